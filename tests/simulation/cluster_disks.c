@@ -13,6 +13,7 @@
 
 void disk_set(struct node *node, enum member_disk state) {
     node->state_of_disk = state;
+    node->disk_latency_ms = 0;
     simulated_disk_heal(node->simulated);
     simulated_disk_fill(node->simulated, state == MEMBER_DISK_FULL);
     if (state == MEMBER_DISK_FAILS) {

@@ -82,8 +82,9 @@ static void follow(struct node *node) {
         static const struct replica_slots no_images;
         replica_copy_complete(&node->server.state, 0, &no_images);
     }
-    bool lags = node->server.lags_until > world->now_ms;
-    size_t room = node->state_of_disk == MEMBER_DISK_WRITES && !lags ? COPY_WRITES : 0;
+    bool lags = node->server.lags_until > world->now_ms || node->server.synced_ms != world->now_ms;
+    size_t batch = node->disk_latency_ms == 0 ? COPY_WRITES : SIZE_MAX;
+    size_t room = node->state_of_disk == MEMBER_DISK_WRITES && !lags ? batch : 0;
     for (size_t i = 0; i < room && copy->count < from->count; i++) {
         copy_push(copy, from->writes[copy->count]);
     }
@@ -91,6 +92,7 @@ static void follow(struct node *node) {
         copy->history = from->history;
     }
     primary->server.follower_position[node->number] = copy->count;
+    primary->server.follower_applied[node->number] = copy->applied;
     primary->server.follower_heard[node->number] = world->now_ms;
 }
 
@@ -360,7 +362,7 @@ void server_start(struct node *node) {
     struct server *server = &node->server;
     struct copy copy = server->copy;
     copy.applied = copy.count;
-    *server = (struct server){.copy = copy, .is_replica = true};
+    *server = (struct server){.copy = copy, .is_replica = true, .synced_ms = node->world->now_ms};
     replica_copy_begin(&server->state, true);
     act(server, role_step_loaded(&server->role));
 }
@@ -404,6 +406,7 @@ static size_t list_followers(const struct node *node, struct member_follower *fo
         if (server->follower_heard[i] != 0 && ago_ms < link_lasts_ms(node, i)) {
             followers[count++] = (struct member_follower){.id = world->nodes[i].id,
                                                           .position = server->follower_position[i],
+                                                          .applied = server->follower_applied[i],
                                                           .heard_ms = world_clock(node) - ago_ms};
         }
     }
@@ -425,6 +428,9 @@ static void tell(struct node *node) {
     state.position = server->copy.count;
     state.workers_ms = server->workers_ms;
     state.disk = node->state_of_disk;
+    state.disk_stall.blocking_ms = node->world->now_ms - server->synced_ms;
+    state.disk_stall.any_ms = state.disk_stall.blocking_ms;
+    state.awaited = server->awaited;
     state.followers = followers;
     state.follower_count = list_followers(node, followers);
     member_replication_set(node->member, &state, world_clock(node));
@@ -442,6 +448,9 @@ static void cut_end(struct node *node) {
 void server_turn(struct node *node) {
     struct world *world = node->world;
     struct server *server = &node->server;
+    if (world->now_ms - server->synced_ms >= node->disk_latency_ms) {
+        server->synced_ms = world->now_ms;
+    }
     if (server->state.is_changing) {
         if (server->changing_until <= world->now_ms) {
             cut_end(node);
@@ -450,7 +459,7 @@ void server_turn(struct node *node) {
         follow(node);
     }
     tick(node);
-    if (!server->is_replica) {
+    if (!server->is_replica && server->synced_ms == world->now_ms) {
         acknowledge(node);
     }
     act(server, role_step_look(&server->role));

@@ -62,8 +62,11 @@ struct server {
     uint64_t given_up; /* leases, so far */
     uint64_t stalls_until;
     uint64_t lags_until; /* as a replica it is heard, and takes nothing */
+    uint64_t synced_ms;  /* its disk last completed a write to the WAL */
+    size_t awaited;      /* a cross-shard write waits until all heirs hold this much; 0: none */
     uint64_t workers_ms; /* on the node's clock: a tick began last */
     uint64_t follower_position[NETWORK_NODES_MAX];
+    uint64_t follower_applied[NETWORK_NODES_MAX];
     uint64_t follower_heard[NETWORK_NODES_MAX];
     uint64_t confirmed_ms; /* it last acknowledged a write of its own */
     bool is_new;           /* as a primary: nobody has read yet */

@@ -35,6 +35,7 @@
 #include "tests/simulation/cluster_losses.h"
 #include "tests/simulation/cluster_moves.h"
 #include "tests/simulation/cluster_override.h"
+#include "tests/simulation/cluster_progress.h"
 #include "tests/simulation/cluster_weaknesses.h"
 #include "tests/simulation/cluster_wishes.h"
 #include "tests/simulation/cluster_world.h"
@@ -53,6 +54,7 @@
 #define LARGE_SEEDS_EACH 100 /* one large cluster for so many seeds */
 #define BALANCING_SEEDS_EACH 4
 #define LASTING_RUNS 4 /* for each seed */
+#define PROGRESS_RUNS 3
 #define BEAT_MS 50
 #define TICKET 1
 
@@ -367,6 +369,9 @@ static void fault(struct world *world) {
         break;
     case 8:
         disk_set(node, (enum member_disk)world_below(world, MEMBER_DISK_FAILS + 1));
+        if (node->state_of_disk == MEMBER_DISK_WRITES) {
+            node->disk_latency_ms = (uint64_t[]){0, 100, 1000, UINT64_MAX}[world_below(world, 4)];
+        }
         break;
     default:
         if (node->member != NULL && node->role == MEMBER_REPLICA) {
@@ -657,6 +662,28 @@ static bool run_lasting(uint64_t seed, struct figures *figures) {
     return end(world, figures);
 }
 
+/* Breaks one node in an otherwise healthy cluster: see cluster_progress.h. */
+static bool run_progress(uint64_t seed, struct figures *figures) {
+    const size_t primaries = 1 + seed % 2;
+    struct world *world = world_new(seed, 3 * primaries);
+    for (size_t i = 0; i < world->count; i++) {
+        world->nodes[i].features = FEATURES_KNOWN;
+    }
+    world->network.keeps_order = true;
+    world->quorum = (uint16_t)(1 + world_below(world, 2));
+    world->voters = (uint16_t[]){0, 3}[world_below(world, 2)];
+    world->ends_silent_links = world_below(world, 2) == 0;
+    meet_all(world, primaries);
+    form_shards(world, primaries);
+    member_want_features(world->nodes[0].member, FEATURES_ONE_SERVER, world_clock(world->nodes));
+    await_in_sync(world);
+    await_votes(world, CALM_MS_MAX);
+    progress_break_node(world);
+    turns_until_agreed(world, CALM_MS_MAX, true, "a partly broken node recovers");
+    await_in_sync(world);
+    return end(world, figures);
+}
+
 /* ---- a large cluster ---- */
 
 /* The last node joins when all others are there. */
@@ -759,6 +786,9 @@ static bool run_seed(uint64_t seed, void *context) {
     bool is_whole = figures->seeds++ % LARGE_SEEDS_EACH != 0 || run_large(seed, figures);
     is_whole &= seed % BALANCING_SEEDS_EACH != 0 || run_balancing(seed, figures);
     is_whole &= run_moves(seed, figures);
+    for (uint64_t i = 0; i < PROGRESS_RUNS; i++) {
+        is_whole &= run_progress(seed * PROGRESS_RUNS + i, figures);
+    }
     for (uint64_t i = 0; i < LASTING_RUNS; i++) {
         is_whole &= run_lasting(seed * LASTING_RUNS + i, figures);
     }

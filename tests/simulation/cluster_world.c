@@ -131,6 +131,24 @@ static void address_of(const struct node *node, char ip[MAP_IP_BYTES]) {
     snprintf(ip, MAP_IP_BYTES, "10.0.0.%zu", hosts == 0 ? node->number : node->number % hosts);
 }
 
+/* Holds a save back until the disk's latency has passed. */
+static void outlet_offload(void *context, void (*run)(void *argument), void *argument) {
+    struct node *node = context;
+    node->save =
+        (struct pending_save){.run = run, .argument = argument, .began_ms = node->world->now_ms};
+}
+
+/* Runs the save if it is due. In a crash it runs on a stopped disk, and is lost. */
+static bool outlet_await_offload(void *context, uint64_t wait_ms) {
+    struct node *node = context;
+    if (wait_ms == UINT64_MAX || node->member == NULL ||
+        node->world->now_ms - node->save.began_ms >= node->disk_latency_ms) {
+        node->save.run(node->save.argument);
+        node->save.run = NULL;
+    }
+    return node->save.run == NULL;
+}
+
 static struct member_plan plan_of(struct node *node) {
     struct world *world = node->world;
     struct member_plan plan = {
@@ -153,7 +171,9 @@ static struct member_plan plan_of(struct node *node) {
                    .say = outlet_say,
                    .draw = outlet_draw,
                    .measure = outlet_measure,
-                   .wall_ms = outlet_wall_ms},
+                   .wall_ms = outlet_wall_ms,
+                   .offload = outlet_offload,
+                   .await_offload = outlet_await_offload},
     };
     plan.settings.balance.weight = node->weight;
     if (!world->names_no_zones) {

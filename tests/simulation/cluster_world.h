@@ -29,6 +29,13 @@ struct answer {
     char error[MEMBER_ERROR_BYTES]; /* "": done */
 };
 
+/* A save of the Raft log that waits for the disk. */
+struct pending_save {
+    void (*run)(void *argument); /* NULL: none */
+    void *argument;
+    uint64_t began_ms;
+};
+
 struct node {
     struct world *world;
     size_t number;
@@ -55,6 +62,8 @@ struct node {
     uint64_t epoch;
     char warning[512]; /* the last one that it told */
     enum member_disk state_of_disk;
+    uint64_t disk_latency_ms; /* of each write to the WAL or the Raft log; UINT64_MAX: it hangs */
+    struct pending_save save;
     uint16_t weight;        /* cluster-rebalance-weight */
     bool is_to_be_measured; /* its member waits for figures: cluster_balancing.h */
     struct server server;

@@ -269,7 +269,7 @@ static size_t list_followers(const struct scale_node *node, struct member_follow
         if (other->member != NULL && other->role == MEMBER_REPLICA && count < FOLLOWERS_MAX &&
             raft_id_equal(&other->primary, &node->id)) {
             followers[count++] = (struct member_follower){
-                .id = other->id, .position = 1, .heard_ms = node->world->now_ms};
+                .id = other->id, .position = 1, .applied = 1, .heard_ms = node->world->now_ms};
         }
     }
     return count;

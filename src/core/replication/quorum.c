@@ -186,6 +186,24 @@ uint64_t quorum_kept(struct quorum *quorum, bool is_synced) {
     return kept;
 }
 
+uint64_t quorum_demand_kept(struct quorum *quorum, struct quorum_demand demand) {
+    const uint64_t kept = quorum_kept(quorum, demand.is_synced);
+    if (kept < demand.position) {
+        mutex_lock(&quorum->mutex);
+        quorum->demand = demand.position > quorum->demand.position ? demand : quorum->demand;
+        mutex_unlock(&quorum->mutex);
+    }
+    return kept;
+}
+
+struct quorum_demand quorum_take_demand(struct quorum *quorum) {
+    mutex_lock(&quorum->mutex);
+    const struct quorum_demand demand = quorum->demand;
+    quorum->demand.position = 0;
+    mutex_unlock(&quorum->mutex);
+    return demand;
+}
+
 bool quorum_is_known(const struct quorum *quorum) {
     return atomic_load(&quorum->is_known);
 }

@@ -60,6 +60,12 @@ struct quorum_columns {
     atomic_uint_least64_t answered[QUORUM_MEMBERS_MAX];
 };
 
+/* What cross-shard transactions need all heirs to hold. */
+struct quorum_demand {
+    uint64_t position; /* 0: nothing */
+    bool is_synced;
+};
+
 struct quorum {
     struct mutex mutex; /* of what is told: members, peers */
     struct quorum_member members[QUORUM_MEMBERS_MAX];
@@ -68,6 +74,7 @@ struct quorum {
     bool has_peers; /* else all members are */
     unsigned char heirs[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
     uint32_t heirs_count;
+    struct quorum_demand demand;
     atomic_bool is_known;
     struct quorum_columns all; /* for WAIT: no position is beyond its member's applied one */
     struct quorum_columns of_peers;
@@ -103,6 +110,11 @@ void quorum_set_heirs(struct quorum *quorum, const unsigned char (*heirs)[QUORUM
 /* The position that all heirs hold, written or synced: 0 if one of them is not connected,
  * UINT64_MAX if there is none. Takes the mutex. */
 uint64_t quorum_kept(struct quorum *quorum, bool is_synced);
+/* Like quorum_kept(), but also records the demand if an heir does not meet it. A transaction calls
+ * this repeatedly while it waits. */
+uint64_t quorum_demand_kept(struct quorum *quorum, struct quorum_demand demand);
+/* Returns the highest demand since the last call. The cluster drops heirs that stay behind it. */
+struct quorum_demand quorum_take_demand(struct quorum *quorum);
 bool quorum_is_known(const struct quorum *quorum);
 /* The node became a primary, as it is at first, or a replica. */
 void quorum_set_primary(struct quorum *quorum, bool is_primary);

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/io/network.h"
+#include "base/io/offload.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
@@ -34,6 +35,7 @@ struct answered {
 struct cluster_member {
     struct cluster_seat *seat;
     struct member *member;
+    struct offload *raft_writer;
     struct loop_timer timer;
     uint64_t timer_ms; /* when it fires; 0: it does not run */
     uint64_t heartbeat_ms;
@@ -145,6 +147,18 @@ static uint64_t outlet_wall_ms(void *context) {
     return (uint64_t)clock_wall_ms();
 }
 
+/* Starts a save of the Raft log on its own thread. */
+static void outlet_offload(void *context, void (*run)(void *argument), void *argument) {
+    const struct cluster_member *part = context;
+    offload_start(part->raft_writer, run, argument);
+}
+
+/* Waits for that save. Startup sends no heartbeats yet, and waits without a limit. */
+static bool outlet_await_offload(void *context, uint64_t wait_ms) {
+    const struct cluster_member *part = context;
+    return offload_wait(part->raft_writer, part->seat->is_running ? wait_ms : UINT64_MAX);
+}
+
 static struct member_plan plan_of(struct cluster_member *part,
                                   const struct cluster_settings *settings) {
     return (struct member_plan){
@@ -170,6 +184,8 @@ static struct member_plan plan_of(struct cluster_member *part,
                 .draw = outlet_draw,
                 .measure = outlet_measure,
                 .wall_ms = outlet_wall_ms,
+                .offload = outlet_offload,
+                .await_offload = outlet_await_offload,
             },
     };
 }
@@ -599,6 +615,7 @@ void cluster_member_close(struct cluster_member *part) {
     if (part->member != NULL) {
         member_close(part->member);
     }
+    offload_free(part->raft_writer);
     cluster_balance_free(part->balance);
     memory_free(part->targets);
     memory_free(part);
@@ -609,6 +626,7 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
     struct cluster_member *part = memory_alloc_zeroed(sizeof(*part));
     part->seat = seat;
     part->connectivity.settings = settings->member;
+    part->raft_writer = offload_new(THREAD_RAFT_WRITER);
     part->heartbeat_ms = member_timing_of(settings->member.node_timeout_ms).heartbeat_ms;
     part->announces_address = settings->facts.ip[0] != '\0';
     /* Until the group's log says more. */

@@ -1,7 +1,7 @@
 #include "node/cluster/cluster_role.h"
 
 #include "base/io/clock.h"
-#include "base/io/files.h"
+#include "base/io/disk_probe.h"
 #include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
@@ -29,6 +29,7 @@ struct cluster_role {
     struct server *server;
     struct replication_link links[REPLICATION_LINKS_MAX];
     struct member_follower followers[REPLICATION_LINKS_MAX];
+    struct disk_probe *disk_probe;
     uint64_t disk_look_ms; /* when the free disk is measured next */
     bool is_disk_low;
 
@@ -253,7 +254,8 @@ static enum member_disk disk_of(const struct node *node) {
 static void disk_measure(struct cluster_role *role) {
     if (now_ms(role) >= role->disk_look_ms) {
         role->disk_look_ms = now_ms(role) + DISK_LOOK_MS;
-        role->is_disk_low = weakness_disk_is_low(file_system_free("."), file_system_size("."),
+        const struct disk_space space = disk_probe_measure(role->disk_probe);
+        role->is_disk_low = weakness_disk_is_low(space.free_bytes, space.size_bytes,
                                                  cold_status_data_bytes(&role->server->node));
     }
 }
@@ -288,6 +290,8 @@ static size_t read_followers(struct cluster_role *role, bool *is_copying) {
         _Static_assert(sizeof(figures->node_id) == RAFT_ID_BYTES, "names of nodes are alike");
         memcpy(follower->id.bytes, figures->node_id, RAFT_ID_BYTES);
         follower->position = figures->written;
+        follower->synced = figures->synced;
+        follower->applied = figures->applied;
         follower->heard_ms = (uint64_t)(figures->heard_ms + ago_ms);
     }
     return found;
@@ -311,6 +315,10 @@ void cluster_role_read(struct cluster_seat *seat, struct member_replication *sta
     state->history = replication_history(server->replication);
     state->position = replication_log_end(server->replication);
     state->workers_ms = workers_seen_ms(role);
+    const struct quorum_demand demand = quorum_take_demand(&server->node.quorum);
+    state->awaited = demand.position <= state->position ? demand.position : state->position;
+    state->awaits_sync = demand.is_synced;
+    state->disk_stall = disk_watch_read(clock_coarse_us());
     state->disk = disk_of(&server->node);
     disk_measure(role);
     state->is_disk_low = role->is_disk_low;
@@ -334,12 +342,14 @@ struct cluster_role *cluster_role_new(struct cluster_seat *seat) {
     struct cluster_role *role = memory_alloc_zeroed(sizeof(*role));
     role->seat = seat;
     role->server = seat->server;
+    role->disk_probe = disk_probe_new();
     role->visit = (struct visit){.run = visit_run, .context = role};
     mutex_init(&role->mutex, MUTEX_CLUSTER_ROLE);
     return role;
 }
 
 void cluster_role_free(struct cluster_role *role) {
+    disk_probe_free(role->disk_probe);
     mutex_destroy(&role->mutex);
     memory_free(role);
 }

@@ -1,6 +1,7 @@
 #include "node/worker/gate.h"
 
 #include "base/io/clock.h"
+#include "base/io/disk_watch.h"
 #include "core/commands/effect_codec.h"
 #include "core/forwarding/flight.h"
 #include "node/worker/blocking.h"
@@ -8,6 +9,8 @@
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/notes.h"
 #include "node/worker/slots/replica_expiry.h"
+
+#include <errno.h>
 
 /* A read may change something too: it lets go of what has expired. */
 bool gate_is_write(const struct call *call) {
@@ -221,9 +224,17 @@ static bool may_leave(const struct worker *worker, const struct connection *conn
            ((connection->flags & CONNECTION_HAS_WRITTEN) == 0 && oplog_error(log) != 0);
 }
 
+/* Whether the disk hangs, and the node has lost its shard. Its waiting clients must be released, so
+ * that they can find the new primary. */
+static bool is_deposed_by_disk(const struct worker *worker) {
+    return worker->node->cluster != NULL &&
+           (worker->lacks_lease || node_state(worker->node)->is_replica) && disk_watch_is_hung();
+}
+
 /* Output waits for the log. Answers its error once that is so old that who waits is told, or 0. */
 static int due_error(struct worker *worker) {
     int error = log_gates(worker->node) ? oplog_error(node_state(worker->node)->log) : 0;
+    error = error == 0 && is_deposed_by_disk(worker) ? ETIMEDOUT : error;
     if (error == 0) {
         worker->gated_due_us = DEADLINE_NEVER;
         return 0;

@@ -12,6 +12,8 @@
 #define SUCCESSOR_MS 100
 /* News that can wait does so for a millisecond per so many nodes. */
 #define NODES_PER_MS 20u
+/* How often a pending save of the Raft log is checked. */
+#define SAVE_POLL_MS 5
 #define NODE_TIMEOUT_MS_MIN 200
 #define NODE_TIMEOUT_MS_MAX 60000
 
@@ -29,6 +31,8 @@ struct member_timing member_timing_of(uint64_t node_timeout_ms) {
         .election_ms = timeout_ms * 3 / 10,
         .failed_ms = timeout_ms,
         .hanging_ms = timeout_ms > MEMBER_HANGING_MS_MIN ? timeout_ms : MEMBER_HANGING_MS_MIN,
+        .stall_ms = DISK_WATCH_HUNG_MS +
+                    (timeout_ms > MEMBER_NODE_TIMEOUT_MS ? timeout_ms - MEMBER_NODE_TIMEOUT_MS : 0),
     };
 }
 
@@ -48,7 +52,8 @@ void member_say(struct member *member, enum member_weight weight, const char *fo
 void member_send_direct(struct member *member, const struct raft_id *target,
                         struct member_message *message) {
     const struct member_node *node = member_node_find(member, target);
-    if (node == NULL || !node->is_linked || member_features_exclude(member, node, message->kind)) {
+    if (node == NULL || !node->is_linked || member_features_exclude(member, node, message->kind) ||
+        (member_has_withdrawn(member) && message->kind != MEMBER_HELLO)) {
         return;
     }
     struct buffer bytes = BUFFER_EMPTY;
@@ -180,7 +185,7 @@ void member_settle(struct member *member) {
         is_moving |= member_step_down_settle(member);
         is_moving |= member_handover_settle(member);
         is_moving |= member_yield_settle(member) && member_role_settle(member);
-        if (member->state.map != NULL) {
+        if (member->state.map != NULL && !member_is_saving(member)) {
             member_failover_explain(member);
             member_failover_lead(member);
             member_voters_lead(member);
@@ -368,6 +373,7 @@ static uint64_t earlier(uint64_t time_ms, uint64_t other_ms) {
 
 uint64_t member_tick_ms(const struct member *member) {
     uint64_t raft_ms = member->log == NULL ? member->reopen_ms : raft_member_tick_ms(member->log);
+    raft_ms = member_is_saving(member) ? member->polled_ms + SAVE_POLL_MS : raft_ms;
     uint64_t tick_ms = raft_ms < member->beat_ms ? raft_ms : member->beat_ms;
     tick_ms = earlier(tick_ms, member->settle_ms);
     tick_ms = earlier(tick_ms, member->voters_ask_ms);
@@ -570,6 +576,7 @@ void member_replication_set(struct member *member, const struct member_replicati
                    replication->is_loaded != old.is_loaded ||
                    replication->role_epoch != old.role_epoch;
     member->replication = *replication;
+    member_progress_judge_disk(member);
     member->readings++;
     member->replication.followers = NULL;
     if (replication->follower_count > 0) {
@@ -686,8 +693,8 @@ void member_status_read(const struct member *member, struct member_status *statu
     *status = (struct member_status){
         .id = member->file.id,
         .group = member->file.group,
-        .leader = log.leader,
-        .is_leader = log.role == RAFT_LEADER,
+        .leader = member_leader(member),
+        .is_leader = log.role == RAFT_LEADER && !member_has_withdrawn(member),
         .is_voter = raft_config_has_voter(log.config, &member->file.id),
         .lacks_leader = lacks_leader,
         .lacks_primary = lacks_leader && misses_primary(member),

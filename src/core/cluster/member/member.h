@@ -19,7 +19,9 @@
  *   member_lease       promises, until when a primary may serve
  *   member_failover    reports of candidates; who succeeds; hand-over
  *   member_sync        the in-sync set of this node's shard
- *   member_yield       a primary without replication links makes way
+ *   member_yield       a primary without replication links, or with a hung disk, makes way
+ *   member_progress    hung disks and stalled replicas
+ *   member_backlog     what waits while the Raft log is written to a slow disk
  *   member_voters      who votes
  *   member_addresses   whom to be linked with; finding voters that have new addresses
  *   member_facts       addresses and names of nodes, for the map
@@ -55,6 +57,7 @@
 #ifndef TARN_MEMBER_MEMBER_H
 #define TARN_MEMBER_MEMBER_H
 
+#include "base/io/disk_watch.h"
 #include "core/cluster/map/map.h"
 #include "core/cluster/member/balance/balance_settings.h"
 #include "core/cluster/raft/raft_store.h"
@@ -146,6 +149,10 @@ struct member_outlet {
     void (*measure)(void *context);
     /* The wall clock, for the times that a move shows. */
     uint64_t (*wall_ms)(void *context);
+    /* Starts a job that writes to the disk on another thread. NULL: the member writes itself. */
+    void (*offload)(void *context, void (*run)(void *argument), void *argument);
+    /* Waits for that job for at most wait_ms, or UINT64_MAX. Returns true if it has finished. */
+    bool (*await_offload)(void *context, uint64_t wait_ms);
 };
 
 /* ---- lifecycle ---- */
@@ -189,6 +196,7 @@ struct member_timing {
     uint64_t election_ms;
     uint64_t failed_ms;
     uint64_t hanging_ms;
+    uint64_t stall_ms; /* a disk or a replica may make no progress for so long */
 };
 struct member_timing member_timing_of(uint64_t node_timeout_ms);
 
@@ -230,6 +238,8 @@ void member_relay(struct member *member, const struct raft_id *target, unsigned 
 struct member_follower {
     struct raft_id id;
     uint64_t position; /* up to where it holds the log in the current history */
+    uint64_t synced;
+    uint64_t applied;
     uint64_t heard_ms;
 };
 
@@ -237,7 +247,7 @@ struct member_follower {
 enum member_disk {
     MEMBER_DISK_WRITES,
     MEMBER_DISK_FULL,  /* there is no room, or the log has reached log-size-max */
-    MEMBER_DISK_FAILS, /* writing or syncing ends with another error */
+    MEMBER_DISK_FAILS, /* writing or syncing ends with another error, or hangs */
 };
 
 /* The local replication. Told when its role is reached, when positions advance (at each heartbeat
@@ -252,6 +262,9 @@ struct member_replication {
     struct history history; /* its log's current one */
     uint64_t position;      /* and where it ends */
     uint64_t workers_ms;    /* when all workers were last seen to run */
+    uint64_t awaited;       /* a transaction waits until all heirs hold this position; 0: none */
+    bool awaits_sync;       /* the last such transaction needed them to sync it */
+    struct disk_stall disk_stall;
     enum member_disk disk;
     bool is_disk_low;                        /* weakness_disk_is_low(): only people act on it */
     const struct member_follower *followers; /* linked, following the log, without missing images */

@@ -115,8 +115,10 @@ enum member_pulse_flag {
     MEMBER_PULSE_DISK_LOW = 1024,
     MEMBER_PULSE_KNOWN = 2048, /* the sender leads, and all nodes have the receiver in their maps */
     MEMBER_PULSE_YIELDS = 4096, /* it waits as a primary, and is no candidate: member_yield.c */
-    MEMBER_PULSE_BUSY = 8192,   /* one of its workers is held up by a long command */
-    MEMBER_PULSE_FLAGS = 16383,
+    MEMBER_PULSE_BUSY = 8192,   /* one of its workers is held up by a long command or the disk */
+    /* Its disk blocks requests. Earlier versions ignore this, and see only DISK_FAILS. */
+    MEMBER_PULSE_DISK_HANGS = 16384,
+    MEMBER_PULSE_FLAGS = 32767,
 };
 
 struct member_pulse {

@@ -43,6 +43,17 @@ struct member_routes {
     uint64_t spread[MEMBER_PROBES_SEEN]; /* hashes of probes that this node has spread */
 };
 
+/* A replica's progress, as its primary sees it: member_progress.c. */
+struct member_progress {
+    uint64_t written;
+    uint64_t written_ms; /* when `written` last advanced, or was at the end of the WAL */
+    uint64_t applied;
+    uint64_t applied_ms; /* when `applied` last advanced, or was level with `written` */
+    uint64_t owed;       /* an offset that a transaction needed and the replica lacks; 0: none */
+    uint64_t owed_ms;    /* when that wait began */
+    uint64_t excused_ms; /* earlier time is not held against the replica */
+};
+
 /* Another node, or this one. */
 struct member_node {
     struct raft_id id;
@@ -83,6 +94,7 @@ struct member_node {
     uint64_t mark;     /* in the set it may be when it holds so much */
     uint64_t position; /* it has reported as a follower in this epoch */
     uint64_t moved_ms; /* it has come to hold more, or held all, last */
+    struct member_progress progress;
     /* Of member.readings, when it became an heir on its way into the set; 0: it is not ... */
     uint64_t heir_reading;
     uint64_t heir_mark; /* ... and where the log ended at the next one, 0: not read yet */
@@ -185,6 +197,9 @@ struct member {
     /* The group. */
     struct member_file file;
     struct raft_member *log; /* NULL: it failed, and is tried again */
+    uint64_t save_began_ms;  /* of its last save */
+    uint64_t polled_ms;      /* when that save was last checked */
+    struct buffer backlog;   /* Raft messages that wait for that save, each after its length */
     uint64_t reopen_ms;
     struct buffer problem;
     uint64_t opens; /* for seeds */
@@ -247,6 +262,7 @@ struct member {
     bool is_reset_hard;
     struct member_wish override;
     struct member_wish refresh;
+    bool is_refresh_deferred; /* its Raft read waits for a save */
     uint64_t unknown_messages;
     uint64_t targets_hash;
     struct member_addresses addresses; /* of voters, as another node told them */
@@ -265,6 +281,8 @@ struct member {
     uint64_t asks_since_ms;   /* for a lease in this epoch; 0: it does not */
     uint64_t voters_until_ms; /* the lease of the voters, for a shard with reserves */
     uint64_t voters_ask_ms;   /* they are asked again then; 0: their lease is not needed */
+    bool is_disk_stalled;     /* an operation is overdue */
+    bool is_disk_hung;        /* and it blocks requests */
     struct member_yield yield;
     enum member_role_kind role;
     uint64_t role_hash; /* of what was told last */
@@ -333,13 +351,26 @@ void member_group_tick(struct member *member);
 bool member_has_caught_up(struct member *member);
 bool member_leads(const struct member *member);
 struct raft_id member_leader(const struct member *member);
+
+/* ---- member_backlog.c ---- */
+
+/* Whether the consensus waits for a save. */
+bool member_is_saving(const struct member *member);
+/* Whether that save is so late that the node acts as if it were unreachable. Its topology is stale,
+ * and its vote must go to another node. */
+bool member_has_withdrawn(const struct member *member);
+/* Passes an encoded message to the consensus, or queues it during a save. */
 void member_raft_received(struct member *member, struct span bytes);
+/* Completes a save that has finished, and delivers what has waited for it. */
+void member_backlog_resume(struct member *member);
 
 /* ---- member_refresh.c ---- */
 
 /* Set in the id of a Raft read for member_refresh(). The ids of lease reads are timestamps. */
 #define MEMBER_READ_REFRESH (UINT64_C(1) << 63)
 
+/* Starts the Raft read of a new refresh, unless a save is pending. */
+void member_refresh_ask(struct member *member);
 /* Notes that a Raft read has succeeded or failed. Ignores the read of an earlier refresh. */
 void member_refresh_read_done(struct member *member, uint64_t read_id);
 /* Answers the refresh if it has finished or timed out. */
@@ -439,6 +470,19 @@ bool member_hangs(const struct member *member);
 
 /* False: nothing has changed. */
 bool member_role_settle(struct member *member);
+
+/* ---- member_progress.c ---- */
+
+/* Decides from a new reading whether this node's disk hangs. Such a disk counts as failing. */
+void member_progress_judge_disk(struct member *member);
+/* Whether this node's disk has blocked requests for half the limit. */
+bool member_disk_is_suspect(const struct member *member);
+/* Whether the node's last pulse reported a disk that blocks requests. */
+bool member_disk_hangs(const struct member_node *node);
+/* On a primary: updates the progress of all replicas. */
+void member_progress_follow(struct member *member);
+/* Returns why the replica counts as stalled, for the server log, or NULL if it makes progress. */
+const char *member_stall_of(const struct member *member, const struct member_node *node);
 
 /* ---- member_sync.c ---- */
 

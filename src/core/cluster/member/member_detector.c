@@ -133,7 +133,9 @@ static bool primary_is_heard(struct member *member) {
            (primary->pulse.flags & MEMBER_PULSE_WAITS) == 0;
 }
 
+/* Returns the flags that this node's pulses carry to every receiver. */
 static unsigned flags_of(struct member *member) {
+    bool is_held_up = member_is_busy(member) || member_disk_is_suspect(member);
     bool waits = member->role == MEMBER_WAITS;
     bool serves_nothing = waits || member_hangs(member);
     bool refuses = member->epoch != 0 && member->file.refused_epoch == member->epoch;
@@ -143,7 +145,8 @@ static unsigned flags_of(struct member *member) {
     return (serves_nothing ? (unsigned)MEMBER_PULSE_WAITS : 0) |
            (refuses ? (unsigned)MEMBER_PULSE_REFUSES : 0) |
            (member_yields(member) ? (unsigned)MEMBER_PULSE_YIELDS : 0) |
-           (member_is_busy(member) ? (unsigned)MEMBER_PULSE_BUSY : 0) |
+           (is_held_up ? (unsigned)MEMBER_PULSE_BUSY : 0) |
+           (member->is_disk_hung ? (unsigned)MEMBER_PULSE_DISK_HANGS : 0) |
            (reports ? (unsigned)MEMBER_PULSE_REPORTS : 0) |
            (replication->is_loaded ? 0 : (unsigned)MEMBER_PULSE_LOADING) |
            (replication->disk == MEMBER_DISK_FULL ? (unsigned)MEMBER_PULSE_DISK_FULL : 0) |
@@ -349,13 +352,13 @@ static void send_few_pulses(struct member *member, const struct raft_id *leader)
 }
 
 /* Each voter hears of a node that is about to stop: if it leads next, it is to know that the node
- * has not failed. */
+ * has not failed. The same goes for a node that is saving, which would not notice a new leader. */
 static void send_pulses(struct member *member) {
     struct raft_id leader = member_leader(member);
     bool leads = member->leads_since_ms != 0;
-    bool stops = member_self(member)->stops_ms != 0;
+    bool tells_voters = member_self(member)->stops_ms != 0 || member_is_saving(member);
     const struct map *map = member->state.map;
-    if (!leads && !stops) {
+    if (!leads && !tells_voters) {
         send_few_pulses(member, &leader);
         return;
     }
@@ -363,7 +366,7 @@ static void send_pulses(struct member *member) {
         struct member_node *node = member_node_at(member, i);
         if (node != member_self(member) &&
             (leads || raft_id_equal(&node->id, &leader) || member_is_mate(member, i) ||
-             (stops && member_is_voter(member, &node->id)))) {
+             (tells_voters && member_is_voter(member, &node->id)))) {
             member_pulse_send(member, node);
         }
     }
@@ -398,7 +401,7 @@ void member_detector_beat(struct member *member) {
     if (member->leads_since_ms == 0) {
         return;
     }
-    if (member_hears_voters(member)) {
+    if (member_hears_voters(member) && !member_is_saving(member)) {
         lead_health(member);
     }
     census_send(member);

@@ -28,8 +28,12 @@ static void refusal_set(struct member *member, uint64_t epoch, uint64_t map_inde
     (void)member_file_save(member->plan.disk, &member->file);
 }
 
+/* A primary does not wait for its stalled disk: a restart ends its epoch in any case. */
 void member_refuse_epoch(struct member *member, uint64_t map_index) {
-    if (member->file.refused_epoch != member->epoch) {
+    if (member->role == MEMBER_PRIMARY && member->is_disk_stalled) {
+        member->file.refused_epoch = member->epoch;
+        member->file.refused_index = map_index;
+    } else if (member->file.refused_epoch != member->epoch) {
         refusal_set(member, member->epoch, map_index);
     }
 }
@@ -155,7 +159,7 @@ static void look_at(struct member *member, struct election *election, uint16_t i
     } else if (is_of_epoch(election, node) &&
                !member_is_silent(member, node, member->timing.silent_ms) &&
                (node->pulse.flags & MEMBER_PULSE_LOADING) == 0) {
-        election->awaited++;
+        election->awaited += !member_disk_hangs(node);
         election->is_contradicted |= (node->pulse.flags & MEMBER_PULSE_HEARS_PRIMARY) != 0;
     }
 }
@@ -202,11 +206,13 @@ static void put_change(const struct election *election, struct map_change *chang
     map_change_write(change, changes);
 }
 
-/* Whether the node is in the successor's in-sync set: it has reported as much of the log. */
+/* Whether the node is in the successor's in-sync set: it has reported as much of the log. A node
+ * with a hung disk would only hold up the successor. */
 static bool stays_in_sync(struct member *member, const struct election *election, uint16_t i) {
     const struct member_node *node = member_node_at(member, i);
     return is_of_set(election, i) && has_reported(member, election, node) &&
-           compare(node, member_node_at(member, election->best)) == 0;
+           compare(node, member_node_at(member, election->best)) == 0 &&
+           (i == election->best || !member_disk_hangs(node));
 }
 
 /* Whether the members that leave the set become reserves. If the old primary has reported, links
@@ -258,7 +264,8 @@ static void decide(struct member *member, const struct election *election) {
     }
     change->kind = MAP_SUCCEED;
     memcpy(change->peer, best->pulse.start.bytes, MAP_ID_BYTES);
-    change->flag = has_reported(member, election, primary) && compare(primary, best) == 0;
+    change->flag = has_reported(member, election, primary) && compare(primary, best) == 0 &&
+                   (primary == best || !member_disk_hangs(primary));
     put_change(election, change, election->best, &changes);
     memory_free(change);
     primary->proposed_ms = member->now_ms;

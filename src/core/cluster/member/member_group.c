@@ -86,14 +86,20 @@ static void machine_read(void *context, uint64_t id, bool is_confirmed) {
     }
 }
 
-void member_raft_received(struct member *member, struct span bytes) {
-    struct raft_message_entries *entries = memory_alloc(sizeof(*entries));
-    struct raft_message message;
-    if (member->log != NULL &&
-        raft_message_read(&bytes, 0, &message, entries) == RAFT_MESSAGE_DONE) {
-        raft_member_receive(member->log, &message, member->now_ms);
-    }
-    memory_free(entries);
+/* Starts a save of the Raft log. Waits briefly, so that a fast disk interrupts no event. */
+static bool machine_offload(void *context, void (*run)(void *argument), void *argument) {
+    struct member *member = context;
+    const struct member_outlet *outlet = &member->plan.outlet;
+    member->save_began_ms = member->now_ms;
+    outlet->offload(outlet->context, run, argument);
+    return outlet->await_offload(outlet->context, member->timing.heartbeat_ms / 2);
+}
+
+/* Checks or awaits the end of that save. */
+static bool machine_has_saved(void *context, bool must_wait) {
+    const struct member *member = context;
+    const struct member_outlet *outlet = &member->plan.outlet;
+    return outlet->await_offload(outlet->context, must_wait ? UINT64_MAX : 0);
 }
 
 /* ---- opening ---- */
@@ -119,7 +125,9 @@ static struct raft_member_plan log_plan(struct member *member) {
                     .restore = machine_restore,
                     .send = machine_send,
                     .flush = machine_flush,
-                    .read = machine_read},
+                    .read = machine_read,
+                    .offload = member->plan.outlet.offload == NULL ? NULL : machine_offload,
+                    .has_saved = machine_has_saved},
     };
 }
 
@@ -185,6 +193,7 @@ void member_group_leave(struct member *member) {
         raft_member_close(member->log);
         member->log = NULL;
     }
+    buffer_free(&member->backlog);
 }
 
 /* ---- going over ---- */
@@ -322,7 +331,7 @@ static bool decides(const struct member *member) {
     if (member->log != NULL) {
         raft_status_read(raft_member_raft(member->log), &status);
     }
-    return status.is_current && member->state.map != NULL;
+    return status.is_current && member->state.map != NULL && !member_has_withdrawn(member);
 }
 
 bool member_group_settle(struct member *member) {
@@ -352,6 +361,7 @@ bool member_group_settle(struct member *member) {
 }
 
 void member_group_tick(struct member *member) {
+    member_backlog_resume(member);
     if (member->log != NULL) {
         raft_member_tick(member->log, member->now_ms);
     } else if (member->now_ms >= member->reopen_ms) {
@@ -380,7 +390,7 @@ bool member_leads(const struct member *member) {
 
 struct raft_id member_leader(const struct member *member) {
     struct raft_status status = {.leader = RAFT_ID_NONE};
-    if (member->log != NULL) {
+    if (member->log != NULL && !member_has_withdrawn(member)) {
         raft_status_read(raft_member_raft(member->log), &status);
     }
     return status.leader;

@@ -141,12 +141,12 @@ static bool hand_settle(struct member *member) {
  * CLUSTER REPLICATE. Only a link that stays down is an error. */
 static void hand_begin_if_ready(struct member *member, uint16_t place) {
     struct member_node *node = member_node_at(member, place);
-    if (!member_is_mate(member, place) || !map_of(member)->nodes[place].is_in_sync) {
+    if (!member_is_mate(member, place)) {
         return;
     }
     if (!member_lacks_data_link(member, node)) {
         node->reconnect_due_ms = 0;
-        if (node->is_follower) {
+        if (node->is_follower && map_of(member)->nodes[place].is_in_sync) {
             hand_begin(member, &node->id);
         }
     } else if (node->reconnect_due_ms == 0 ||
@@ -373,11 +373,13 @@ static bool gives_leadership(struct member *member, uint64_t trouble_ms) {
            trouble_ms < RELIEF_MS + member->timing.election_ms && member_transfer(member);
 }
 
+/* Begins that hand-over when it is due. A hung disk cannot drain its writes: see member_yield.c. */
 static bool relief_settle(struct member *member) {
     note_troubles(member);
     uint64_t trouble_ms =
         member->trouble_since_ms == 0 ? 0 : member->now_ms - member->trouble_since_ms;
-    if (trouble_ms < RELIEF_MS || member->now_ms < member->relief_ms || member->hand.is_active) {
+    if (trouble_ms < RELIEF_MS || member->now_ms < member->relief_ms || member->hand.is_active ||
+        member->is_disk_hung) {
         return false;
     }
     const struct member_node *to = successor(member, true);

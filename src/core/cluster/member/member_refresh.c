@@ -12,11 +12,24 @@ void member_refresh(struct member *member, uint64_t ticket, uint64_t now_ms) {
     ASSERT(!member->refresh.is_active);
     member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
     member_wish_begin(member, &member->refresh, ticket, REFRESH_MS_MAX);
-    if (member->log == NULL ||
-        raft_member_read(member->log, MEMBER_READ_REFRESH | ticket) != RAFT_ACCEPTED) {
-        member->refresh.is_done = true;
-    }
+    member->is_refresh_deferred = true;
+    member->refresh.deadline_ms += member->timing.stall_ms;
+    member_refresh_ask(member);
     member_settle(member);
+}
+
+/* The wait for this node's own disk does not count against the leader's time. */
+void member_refresh_ask(struct member *member) {
+    struct member_wish *refresh = &member->refresh;
+    if (!refresh->is_active || !member->is_refresh_deferred || member_is_saving(member)) {
+        return;
+    }
+    member->is_refresh_deferred = false;
+    refresh->deadline_ms = member->now_ms + REFRESH_MS_MAX;
+    if (member->log == NULL ||
+        raft_member_read(member->log, MEMBER_READ_REFRESH | refresh->ticket) != RAFT_ACCEPTED) {
+        refresh->is_done = true;
+    }
 }
 
 void member_refresh_read_done(struct member *member, uint64_t read_id) {

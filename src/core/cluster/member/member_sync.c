@@ -16,6 +16,7 @@ void member_sync_forget(struct member *member) {
         node->heir_reading = 0;
         node->position = 0;
         node->moved_ms = member->now_ms;
+        node->progress = (struct member_progress){.owed = 0};
         node->orphan_ms = 0;
     }
     member->sync_index = 0;
@@ -46,7 +47,8 @@ static void forget_others(struct member *member) {
     member->sync_index = map->index;
     for (size_t i = 0; i < member->node_count; i++) {
         struct member_node *node = &member->nodes[i];
-        if (!node->is_follower && !node->has_mark && !node->is_leaving) {
+        if (!node->is_follower && !node->has_mark && !node->is_leaving &&
+            node->progress.excused_ms == 0) {
             continue;
         }
         uint16_t place = map_find(map, node->id.bytes);
@@ -54,6 +56,7 @@ static void forget_others(struct member *member) {
             node->is_follower = false;
             node->has_mark = false;
             node->is_leaving = false;
+            node->progress = (struct member_progress){.owed = 0};
         }
     }
 }
@@ -121,22 +124,28 @@ static bool is_gone(const struct member *member, const struct member_node *node)
            member_holds_up_lease(member, node);
 }
 
+/* Returns why a reachable replica leaves the in-sync set, or NULL if no cause is known. */
+static const char *reason_to_leave(const struct member *member, const struct member_node *node) {
+    if (is_gone(member, node)) {
+        return NULL;
+    }
+    if (member_disk_of(node) == MEMBER_DISK_WRITES || member_disk_hangs(node)) {
+        return member_stall_of(member, node);
+    }
+    return member_disk_of(node) == MEMBER_DISK_FULL ? "its disk is full" : "its disk is failing";
+}
+
 /* Writes the change by which the replica joins the in-sync set or leaves it, and logs it. */
 static void put_in_sync(struct member *member, uint16_t node, enum map_change_kind kind, bool flag,
                         struct buffer *changes) {
-    static const char *const reasons[] = {
-        [MEMBER_DISK_WRITES] = "",
-        [MEMBER_DISK_FULL] = ": its disk is full",
-        [MEMBER_DISK_FAILS] = ": its disk is failing",
-    };
-    const struct member_node *who = member_node_at(member, node);
+    const char *reason = flag ? NULL : reason_to_leave(member, member_node_at(member, node));
     struct map_change change = {.kind = kind, .flag = flag};
     memcpy(change.node, member->state.map->nodes[node].id, MAP_ID_BYTES);
     put_change(member, &change, changes);
     char text[MAP_ID_TEXT_BYTES];
-    member_say(member, MEMBER_NOTICE, "Replica %s %s the in-sync set%s.",
+    member_say(member, MEMBER_NOTICE, "Replica %s %s the in-sync set%s%s.",
                map_id_format(text, change.node), flag ? "joins" : "leaves",
-               flag || is_gone(member, who) ? "" : reasons[member_disk_of(who)]);
+               reason == NULL ? "" : ": ", reason == NULL ? "" : reason);
 }
 
 /* ---- members that leave ---- */
@@ -150,12 +159,14 @@ static bool is_stuck(const struct member *member, const struct member_node *node
 
 /* A member that is gone leaves once the others hold what it held, and until then there is no lease.
  * So one that is stuck leaves with it. If its disk takes no writes, or only relays reach it, it
- * leaves before that, unless the quorum needs it. `left`: members that are not gone. */
+ * leaves before that, unless the quorum needs it. So does any stalled member, because cross-shard
+ * transactions wait for the whole set. `left`: members that are not gone. */
 static bool must_leave(const struct member *member, const struct member_node *node,
                        bool is_any_gone, uint32_t left) {
     bool has_cause = member_disk_of(node) != MEMBER_DISK_WRITES || node->route.is_used;
-    bool is_spare = has_cause && left > member_shard(member)->quorum;
-    return is_gone(member, node) || (is_stuck(member, node) && (is_any_gone || is_spare));
+    bool is_spare = left > member_shard(member)->quorum && !member->is_disk_hung;
+    return is_gone(member, node) || (is_spare && member_stall_of(member, node) != NULL) ||
+           (is_stuck(member, node) && (is_any_gone || (is_spare && has_cause)));
 }
 
 /* Members that are to leave cease to count for the quorum: it may be that their links to this log
@@ -254,7 +265,9 @@ static void remove_leaving(struct member *member, struct buffer *changes) {
             if (node->is_leaving && node->leaving_mark == 0) {
                 node->leaving_mark = member->replication.position;
             }
-            uint64_t most = node->is_follower ? node->position : node->leaving_mark;
+            uint64_t most = node->is_follower && node->position < node->leaving_mark
+                                ? node->position
+                                : node->leaving_mark;
             held = node->is_leaving && most > held ? most : held;
             stays = !node->is_leaving && node->position < stays ? node->position : stays;
             staying += !node->is_leaving;
@@ -293,7 +306,8 @@ static bool has_moved_slots(struct member *member, struct member_node *node) {
 static void drop_heirs(struct member *member) {
     MEMBER_FOR_MATES(member, i) {
         struct member_node *node = member_node_at(member, i);
-        if (node->heir_reading != 0 && (!node->is_follower || is_stuck(member, node))) {
+        if (node->heir_reading != 0 && (!node->is_follower || is_stuck(member, node) ||
+                                        member_stall_of(member, node) != NULL)) {
             node->heir_reading = 0;
             node->has_mark = false;
         }
@@ -309,7 +323,7 @@ static void add_followers(struct member *member, struct buffer *changes) {
             node->granted_until_ms > member->now_ms &&
             (node->pulse.flags & (MEMBER_PULSE_REFUSES | MEMBER_PULSE_LOADING)) == 0 &&
             !member_is_silent(member, node, member->timing.silent_ms) &&
-            has_moved_slots(member, node)) {
+            member_stall_of(member, node) == NULL && has_moved_slots(member, node)) {
             node->is_joining = true;
             node->heir_reading = 0;
             put_in_sync(member, i, MAP_IN_SYNC, true, changes);
@@ -374,6 +388,7 @@ bool member_sync_settle(struct member *member) {
     forget_others(member);
     marks_renew(member);
     follow(member);
+    member_progress_follow(member);
     drop_heirs(member);
     if (member->is_sync_proposed || member->hand.is_active || !member->replication.is_loaded) {
         return false; /* Who is being removed counts for nothing until that is settled. */

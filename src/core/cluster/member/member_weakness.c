@@ -13,6 +13,7 @@ static struct weakness_node look_at(struct member *member, uint16_t i, uint16_t 
         .is_away = place->has_failed ||
                    (is_heard && member_is_silent(member, node, member->timing.failed_ms)),
         .is_voter = member_is_voter(member, &node->id),
+        .is_linked = node->is_linked,
         .is_disk_low = member_disk_is_low(node),
         .disk = member_disk_of(node),
         .has_other_users = node->verdict.has_other_users,

@@ -10,6 +10,9 @@
  * If the others cannot prove that one of them has all confirmed writes, the primary stands for the
  * election again. Nobody knows in advance whether the successor has better links. So a node that
  * has yielded in vain waits twice as long each time.
+ *
+ * A primary also yields when its disk hangs (member_progress.c). A planned failover would wait for
+ * that disk.
  */
 
 /* A replica reports on its link at least each FOLLOWER_REPORT_MS. */
@@ -52,10 +55,10 @@ bool member_lacks_data_link(const struct member *member, const struct member_nod
 }
 
 /* Whether the others could hold an election without this node, and then form a quorum. This node
- * can be part of that quorum only if one of its links works. */
+ * can be part of that quorum only if its disk and one of its links work. */
 static bool others_could_serve(struct member *member) {
     const struct map *map = member->state.map;
-    uint32_t ready = links_of(member) > 0;
+    uint32_t ready = links_of(member) > 0 && !member->is_disk_hung;
     uint32_t members = 1;
     uint32_t reports = 0;
     bool has_candidate = false;
@@ -85,17 +88,43 @@ static uint64_t patience_ms(const struct member *member) {
     return (first_ms > PATIENCE_MS_MIN ? first_ms : PATIENCE_MS_MIN) << member->yield.doublings;
 }
 
+/* Gives up the epoch, and stays out of the election for a while. */
+static void give_up_epoch(struct member *member) {
+    member->yield.epoch = member->epoch;
+    member->yield.until_ms = member->now_ms + YIELD_LEASES * member->timing.lease_ms;
+    member->yield.lacks_ms = 0;
+    member_refuse_epoch(member, member->state.map->index);
+}
+
+/* Whether the cluster can replace this primary without the help of its disk. Otherwise the primary
+ * stays, and serves the requests that need no disk. During a save the leader may be unknown. */
+static bool is_replaceable(struct member *member) {
+    return member_shard(member)->slots > 0 && others_could_serve(member) &&
+           member_has_votes_without(member) && member->state.merge.number == 0 &&
+           (member_is_saving(member) || leader_understands(member)) &&
+           member->now_ms >= member->yield.until_ms;
+}
+
+/* Yields because the disk hangs. As the leader, this node could not log the election's result. */
+static void yield_for_disk(struct member *member) {
+    member_say(member, MEMBER_WARNING,
+               "This primary cannot serve requests because its disk is not responding. Requesting "
+               "a failover to a replica.");
+    give_up_epoch(member);
+    if (member_leads(member)) {
+        member_transfer(member);
+    }
+}
+
+/* Yields because too few replication links work. */
 static void yield(struct member *member) {
     member_say(member, MEMBER_WARNING,
                "This primary cannot reach its write-quorum of %u: its replicas are running, but "
                "their replication links are down. Requesting a failover to a replica. Check that "
                "the nodes can reach each other's client ports.",
                member_shard(member)->quorum);
-    member->yield.epoch = member->epoch;
-    member->yield.until_ms = member->now_ms + YIELD_LEASES * member->timing.lease_ms;
-    member->yield.lacks_ms = 0;
     member->yield.doublings += member->yield.doublings < DOUBLINGS_MAX;
-    member_refuse_epoch(member, member->state.map->index);
+    give_up_epoch(member);
 }
 
 bool member_yields(const struct member *member) {
@@ -116,10 +145,17 @@ bool member_yield_settle(struct member *member) {
         state->lacks_ms = 0;
         return false;
     }
+    if (member->is_disk_hung && is_replaceable(member)) {
+        yield_for_disk(member);
+        return true;
+    }
     bool lacks_links = links_of(member) + 1 < shard->quorum;
     state->doublings = lacks_links ? state->doublings : 0;
+    /* The links also fall silent while their thread waits for a slow disk. */
+    bool awaits_disk =
+        member->replication.disk_stall.blocking_ms >= 2 * member->timing.heartbeat_ms;
     /* A replica that is being copied has a link, and will count soon. */
-    if (!lacks_links || member->replication.is_copying || shard->slots == 0 ||
+    if (!lacks_links || awaits_disk || member->replication.is_copying || shard->slots == 0 ||
         member->replication.role_epoch != member->epoch || member_is_busy(member) ||
         !others_could_serve(member)) {
         state->lacks_ms = 0;

@@ -46,9 +46,11 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
                             "The disk is full, or the append-only log has reached log-size-max",
                             "an affected primary rejects writes, and an affected replica falls "
                             "behind. Free some disk space, or raise log-size-max"},
-    [WEAKNESS_DISK_FAILS] = {"disk_fails", "The disk fails with I/O errors",
-                             "an affected primary rejects writes, and an affected replica falls "
-                             "behind. See the node's server log for the error"},
+    [WEAKNESS_DISK_FAILS] =
+        {"disk_fails", "The disk fails with I/O errors",
+         "an affected primary rejects writes, and an affected replica falls "
+         "behind. See the node's server log for the error. A disk that does not "
+         "respond also counts as failing"},
     [WEAKNESS_DISK_LOW] = {"disk_low", "The disk is nearly full",
                            "snapshots and writes will soon fail. Free some disk space"},
     [WEAKNESS_HALF_MOVED] =
@@ -207,11 +209,14 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
     }
 }
 
-/* Finds the nodes whose disk takes no writes, or soon will not. */
+/* Finds the nodes whose disk takes no writes, or soon will not. A failing disk may be the reason
+ * why a running node is away. */
 static void find_disks(const struct weakness_view *view, struct weaknesses *found) {
     for (uint16_t i = 0; i < view->map->nodes_count; i++) {
         const struct weakness_node *node = &view->nodes[i];
-        if (!node->is_away && (node->disk != MEMBER_DISK_WRITES || node->is_disk_low)) {
+        const bool is_known =
+            !node->is_away || (node->is_linked && node->disk == MEMBER_DISK_FAILS);
+        if (is_known && (node->disk != MEMBER_DISK_WRITES || node->is_disk_low)) {
             add_node(found,
                      node->disk == MEMBER_DISK_FULL    ? WEAKNESS_DISK_FULL
                      : node->disk == MEMBER_DISK_FAILS ? WEAKNESS_DISK_FAILS

@@ -60,6 +60,7 @@ struct weaknesses {
 struct weakness_node {
     bool is_away;
     bool is_voter;
+    bool is_linked; /* its process runs, even if it is away */
     bool is_disk_low;
     bool has_other_users;
     bool has_other_options;

@@ -7,6 +7,10 @@ struct raft_member {
     struct raft_store *store;
     struct raft_machine machine;
     uint64_t durable_term;
+    const struct raft_output *output; /* that is being carried out */
+    bool has_sent;                    /* its messages left before its save */
+    bool is_saving;                   /* another thread owns the store and save_status */
+    int save_status;
     struct buffer problem; /* a sentence with its zero, or empty */
 };
 
@@ -68,29 +72,37 @@ static bool may_send_first(const struct raft_member *member, const struct raft_o
            output->entries_from != 0 && output->snapshot == NULL;
 }
 
-static bool save(struct raft_member *member, const struct raft_output *output) {
-    bool is_commit_new = output->apply_to > output->apply_from;
-    if (output->is_sync_needed || is_commit_new) {
-        int status = raft_store_save(member->store, output, raft_log_of(member->raft));
-        if (status != 0) {
-            problem_set(member, "Cannot write " RAFT_STORE_NAME, strerror(-status));
-            return false;
-        }
-        member->durable_term = output->is_sync_needed ? output->term : member->durable_term;
-    }
-    return true;
+/* Writes the current output to disk. May run on another thread, and only reads the consensus. */
+static void save_run(void *argument) {
+    struct raft_member *member = argument;
+    member->save_status = raft_store_save(member->store, member->output, raft_log_of(member->raft));
 }
 
-/* False: the member is broken. */
-static bool carry_out(struct raft_member *member, const struct raft_output *output) {
-    bool sends_first = may_send_first(member, output);
-    if (sends_first) {
+/* Sends what need not wait for the disk, and starts saving the current output. */
+static void output_begin(struct raft_member *member) {
+    const struct raft_output *output = member->output;
+    member->has_sent = may_send_first(member, output);
+    if (member->has_sent) {
         send_all(member, output);
     }
-    if (!save(member, output)) {
+    if (!output->is_sync_needed && output->apply_to <= output->apply_from) {
+        return;
+    }
+    if (member->machine.offload == NULL) {
+        save_run(member);
+    } else {
+        member->is_saving = !member->machine.offload(member->machine.context, save_run, member);
+    }
+}
+
+/* Sends and applies an output whose save has finished. False: the member is broken. */
+static bool carry_out(struct raft_member *member, const struct raft_output *output) {
+    if (member->save_status != 0) {
+        problem_set(member, "Cannot write " RAFT_STORE_NAME, strerror(-member->save_status));
         return false;
     }
-    if (!sends_first) {
+    member->durable_term = output->is_sync_needed ? output->term : member->durable_term;
+    if (!member->has_sent) {
         send_all(member, output);
     }
     if (output->restored != NULL && !restore(member, output->restored)) {
@@ -108,16 +120,25 @@ static void snapshot_take(struct raft_member *member) {
     buffer_free(&state);
 }
 
+/* Completes the current output after its save. False: the member is broken. */
+static bool output_end(struct raft_member *member) {
+    bool is_snapshot_wanted = member->output->is_snapshot_wanted;
+    if (!carry_out(member, member->output)) {
+        return false;
+    }
+    raft_output_done(member->raft);
+    if (is_snapshot_wanted && raft_output(member->raft) == NULL) {
+        snapshot_take(member);
+    }
+    return true;
+}
+
+/* Carries out outputs until none is left, a save is pending, or the member is broken. */
 static void settle(struct raft_member *member) {
-    const struct raft_output *output;
-    while ((output = raft_output(member->raft)) != NULL) {
-        bool is_snapshot_wanted = output->is_snapshot_wanted;
-        if (!carry_out(member, output)) {
+    while ((member->output = raft_output(member->raft)) != NULL) {
+        output_begin(member);
+        if (member->is_saving || !output_end(member)) {
             return;
-        }
-        raft_output_done(member->raft);
-        if (is_snapshot_wanted && raft_output(member->raft) == NULL) {
-            snapshot_take(member);
         }
     }
 }
@@ -136,6 +157,7 @@ enum raft_store_status raft_member_open(const struct raft_member_plan *plan, uin
     }
     struct raft_member *opening = memory_alloc_zeroed(sizeof(*opening));
     opening->machine = plan->machine;
+    opening->machine.offload = NULL; /* The machine must be complete when this call returns. */
     opening->store = opened.store;
     opened.store = NULL;
     struct raft_plan raft_plan = plan->raft;
@@ -151,11 +173,15 @@ enum raft_store_status raft_member_open(const struct raft_member_plan *plan, uin
         raft_member_close(opening);
         return RAFT_STORE_FAILED;
     }
+    opening->machine.offload = plan->machine.offload;
     *member = opening;
     return RAFT_STORE_DONE;
 }
 
 void raft_member_close(struct raft_member *member) {
+    if (member->is_saving) {
+        member->machine.has_saved(member->machine.context, true);
+    }
     if (member->raft != NULL) {
         raft_free(member->raft);
     }
@@ -166,8 +192,13 @@ void raft_member_close(struct raft_member *member) {
 
 /* ---- events ---- */
 
+/* Whether the consensus has carried out all earlier events. */
+static bool takes_events(const struct raft_member *member) {
+    return !is_broken(member) && !member->is_saving;
+}
+
 void raft_member_tick(struct raft_member *member, uint64_t now_ms) {
-    if (!is_broken(member)) {
+    if (takes_events(member)) {
         raft_tick(member->raft, now_ms);
         settle(member);
     }
@@ -179,7 +210,7 @@ uint64_t raft_member_tick_ms(const struct raft_member *member) {
 
 void raft_member_receive(struct raft_member *member, const struct raft_message *message,
                          uint64_t now_ms) {
-    if (!is_broken(member)) {
+    if (takes_events(member)) {
         raft_receive(member->raft, message, now_ms);
         settle(member);
     }
@@ -187,7 +218,7 @@ void raft_member_receive(struct raft_member *member, const struct raft_message *
 
 enum raft_answer raft_member_propose(struct raft_member *member, const struct span *contents,
                                      size_t count, struct raft_position *first) {
-    if (is_broken(member)) {
+    if (!takes_events(member)) {
         return RAFT_NOT_LEADER;
     }
     enum raft_answer answer = raft_propose(member->raft, contents, count, first);
@@ -197,7 +228,7 @@ enum raft_answer raft_member_propose(struct raft_member *member, const struct sp
 
 enum raft_answer raft_member_change(struct raft_member *member, const struct raft_change *change,
                                     struct raft_position *position) {
-    if (is_broken(member)) {
+    if (!takes_events(member)) {
         return RAFT_NOT_LEADER;
     }
     enum raft_answer answer = raft_change(member->raft, change, position);
@@ -206,7 +237,7 @@ enum raft_answer raft_member_change(struct raft_member *member, const struct raf
 }
 
 enum raft_answer raft_member_transfer(struct raft_member *member, const struct raft_id *target) {
-    if (is_broken(member)) {
+    if (!takes_events(member)) {
         return RAFT_NOT_LEADER;
     }
     enum raft_answer answer = raft_transfer(member->raft, target);
@@ -215,7 +246,7 @@ enum raft_answer raft_member_transfer(struct raft_member *member, const struct r
 }
 
 enum raft_answer raft_member_read(struct raft_member *member, uint64_t id) {
-    if (is_broken(member)) {
+    if (!takes_events(member)) {
         return RAFT_NOT_LEADER;
     }
     enum raft_answer answer = raft_read(member->raft, id);
@@ -223,7 +254,20 @@ enum raft_answer raft_member_read(struct raft_member *member, uint64_t id) {
     return answer;
 }
 
+void raft_member_resume(struct raft_member *member) {
+    if (member->is_saving && member->machine.has_saved(member->machine.context, false)) {
+        member->is_saving = false;
+        if (output_end(member)) {
+            settle(member);
+        }
+    }
+}
+
 /* ---- state ---- */
+
+bool raft_member_is_saving(const struct raft_member *member) {
+    return member->is_saving;
+}
 
 const char *raft_member_problem(const struct raft_member *member) {
     return is_broken(member) ? member->problem.bytes : NULL;

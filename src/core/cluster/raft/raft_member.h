@@ -13,7 +13,11 @@
  * nothing more, sends nothing, and answers RAFT_NOT_LEADER; its owner closes it and opens it again,
  * with a machine that is empty again, after a while. Reads that waited then are never answered.
  *
- * Blocks on the disk. One owner, one thread.
+ * With machine.offload, a save may outlast the call. Until raft_member_resume() has completed it,
+ * the member ignores events and answers RAFT_NOT_LEADER. Nothing that depends on the save is sent
+ * or applied before then.
+ *
+ * Otherwise blocks on the disk. One owner, one thread.
  */
 #ifndef TARN_RAFT_RAFT_MEMBER_H
 #define TARN_RAFT_RAFT_MEMBER_H
@@ -44,6 +48,11 @@ struct raft_machine {
     void (*flush)(void *context);
     /* All that was committed when the read was asked for is applied; or nobody could tell. */
     void (*read)(void *context, uint64_t id, bool is_confirmed);
+    /* Starts a save on another thread. Returns true if it has already finished. NULL: saves run on
+     * the calling thread. */
+    bool (*offload)(void *context, void (*run)(void *argument), void *argument);
+    /* Whether that save has finished. With must_wait, blocks until it has. */
+    bool (*has_saved)(void *context, bool must_wait);
 };
 
 struct raft_member_plan {
@@ -73,8 +82,13 @@ enum raft_answer raft_member_transfer(struct raft_member *member, const struct r
 /* machine.read tells when what is applied may be read. */
 enum raft_answer raft_member_read(struct raft_member *member, uint64_t id);
 
+/* Continues the interrupted event if its save has finished. That may start another save. */
+void raft_member_resume(struct raft_member *member);
+
 /* ---- state ---- */
 
+/* Whether a save is pending. */
+bool raft_member_is_saving(const struct raft_member *member);
 /* NULL, or why it is broken: a sentence. */
 const char *raft_member_problem(const struct raft_member *member);
 const struct raft *raft_member_raft(const struct raft_member *member);

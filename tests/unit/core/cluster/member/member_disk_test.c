@@ -1,5 +1,7 @@
-/* Nodes whose disks are full or fail. */
+/* Nodes whose disks are full, fail, hang or are slow, and replicas that make no progress. */
 #include "tests/unit/core/cluster/member/members.h"
+
+#include "core/store/features.h"
 
 #include <errno.h>
 
@@ -208,6 +210,93 @@ START_TEST(a_node_without_room_that_leaves_takes_no_change_of_the_cluster_with_i
 }
 END_TEST
 
+/* Like form_shard_of(), but all nodes have this version, and three of them vote. */
+static void form_current_shard(size_t count, size_t members, uint16_t quorum) {
+    begin(count, quorum);
+    for (size_t i = 0; i < count; i++) {
+        world_stop(&world->nodes[i], false);
+        world->nodes[i].features = FEATURES_KNOWN;
+        world_start(&world->nodes[i]);
+    }
+    meet_all();
+    ck_assert_str_eq(give_slot(&world->nodes[0], 0), "");
+    for (size_t i = 1; i < members; i++) {
+        replicate(&world->nodes[i], &world->nodes[0]);
+        AWAIT(in_sync(&world->nodes[0], &world->nodes[i]));
+    }
+    AWAIT(world_may_serve(&world->nodes[0]) && world_status(&world->nodes[0]).voters == 3);
+    pass_ms(500);
+}
+
+START_TEST(a_primary_whose_disk_hangs_is_replaced_and_returns_as_a_replica) {
+    form_current_shard(3, 3, (uint16_t)_i);
+    world->nodes[0].disk_latency_ms = UINT64_MAX;
+    pass_ms(4000);
+    ck_assert(others_take_over());
+    pass_ms(6000);
+    ck_assert_ptr_nonnull(strstr(world_status(&world->nodes[1]).weakness_counts, "disk_fails=1"));
+    ck_assert(world_status(&world->nodes[0]).lacks_leader);
+    world->nodes[0].disk_latency_ms = 0;
+    AWAIT(in_sync(&world->nodes[1], &world->nodes[0]));
+    end();
+}
+END_TEST
+
+/* The shard has no replica, too few for its quorum, or only replicas whose disks hang too. */
+START_TEST(a_primary_whose_disk_hangs_stays_without_a_successor) {
+    form_current_shard(3, (size_t)_i, _i == 2 ? 2 : 1);
+    const uint64_t epoch = world->nodes[0].epoch;
+    for (size_t i = 0; i < (_i == 3 ? 3 : 1); i++) {
+        world->nodes[i].disk_latency_ms = UINT64_MAX;
+        pass_ms(200);
+    }
+    pass_ms(8000);
+    ck_assert(world_may_serve(&world->nodes[0]));
+    ck_assert(in_sync(&world->nodes[0], &world->nodes[_i - 1]));
+    ck_assert_uint_eq(world->nodes[0].epoch, epoch);
+    end();
+}
+END_TEST
+
+START_TEST(a_primary_keeps_its_lease_while_its_raft_log_is_slow) {
+    form_current_shard(3, 3, 2);
+    world->nodes[0].disk_latency_ms = 1500;
+    member_want_features(world->nodes[1].member, FEATURES_KNOWN, world_clock(&world->nodes[1]));
+    while (member_features(world->nodes[0].member).used != FEATURES_KNOWN) {
+        world_turn(world);
+        ck_assert(world_may_serve(&world->nodes[0]));
+    }
+    end();
+}
+END_TEST
+
+START_TEST(a_replica_without_its_link_leaves_the_in_sync_set_until_it_catches_up) {
+    form_current_shard(3, 3, (uint16_t)_i);
+    world->is_data_cut[0][2] = true;
+    pass_ms(2000);
+    ck_assert(in_sync(&world->nodes[0], &world->nodes[2]));
+    pass_ms(1000);
+    ck_assert(!in_sync(&world->nodes[0], &world->nodes[2]));
+    world->is_data_cut[0][2] = false;
+    AWAIT(in_sync(&world->nodes[0], &world->nodes[2]));
+    end();
+}
+END_TEST
+
+START_TEST(a_replica_that_logs_but_applies_nothing_leaves_the_in_sync_set) {
+    form_current_shard(3, 3, 1);
+    world->nodes[2].hangs_until = UINT64_MAX;
+    pass_ms(MEMBER_HANGING_MS_MIN / 2);
+    ck_assert(in_sync(&world->nodes[0], &world->nodes[2]));
+    AWAIT(!in_sync(&world->nodes[0], &world->nodes[2]));
+    pass_ms(1000);
+    ck_assert(!in_sync(&world->nodes[0], &world->nodes[2]));
+    world->nodes[2].hangs_until = 0;
+    AWAIT(in_sync(&world->nodes[0], &world->nodes[2]));
+    end();
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("member_disk");
     TCase *tcase = tcase_create("member_disk");
@@ -229,6 +318,13 @@ int main(void) {
     tcase_add_test(tcase, a_replica_without_room_is_in_sync_while_it_holds_all);
     tcase_add_test(tcase, a_replica_without_room_stays_in_sync_while_the_quorum_needs_it);
     tcase_add_test(tcase, a_node_without_room_that_leaves_takes_no_change_of_the_cluster_with_it);
+    tcase_add_loop_test(tcase, a_primary_whose_disk_hangs_is_replaced_and_returns_as_a_replica, 1,
+                        3);
+    tcase_add_loop_test(tcase, a_primary_whose_disk_hangs_stays_without_a_successor, 1, 4);
+    tcase_add_test(tcase, a_primary_keeps_its_lease_while_its_raft_log_is_slow);
+    tcase_add_loop_test(
+        tcase, a_replica_without_its_link_leaves_the_in_sync_set_until_it_catches_up, 1, 3);
+    tcase_add_test(tcase, a_replica_that_logs_but_applies_nothing_leaves_the_in_sync_set);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }

@@ -1097,7 +1097,7 @@ START_TEST(a_smaller_quorum_counts_once_all_hold_what_the_larger_one_acknowledge
     AWAIT(quorum_of(&world->nodes[0]) == 2);
     pass_while_late_ms(&world->nodes[2], 1000);
     world->quorum = 1;
-    configure(&world->nodes[0], 0, false);
+    configure(&world->nodes[0], 3000, false); /* The late replica must not count as stalled. */
     pass_while_late_ms(&world->nodes[2], 3000);
     ck_assert_uint_eq(quorum_of(&world->nodes[0]), 2);
     AWAIT(quorum_of(&world->nodes[0]) == 1);
