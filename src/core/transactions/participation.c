@@ -92,9 +92,13 @@ static bool holds_locks(const struct stepping *step) {
 
 bool participation_has_expired(const struct participation *participation,
                                struct participation_wait wait) {
+    /* A prepared part stays locked until the deciding shard answers in any case. Other locks get
+     * the grace only after a late step has shown that waiting helps. */
+    const bool has_grace = participation->state == PARTICIPATION_PREPARED || wait.has_slow_shards;
+    const int64_t timeout_ms = wait.timeout_ms + (has_grace ? wait.grace_ms : 0);
     /* The coordinator is not at fault while the shard is slow to keep a record. */
     return participation->state != PARTICIPATION_IDLE && !participation->is_keeping &&
-           (wait.has_silent_coordinator || wait.idle_ms > wait.timeout_ms);
+           (wait.has_silent_coordinator || wait.idle_ms > timeout_ms);
 }
 
 enum participation_state participation_release(struct participation *participation,

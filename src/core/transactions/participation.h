@@ -131,6 +131,8 @@ enum participation_result participation_keep(struct participation *participation
 struct participation_wait {
     int64_t idle_ms; /* since the end of the last step or `keep` */
     int64_t timeout_ms;
+    int64_t grace_ms;     /* extends the timeout while another shard may just be slow */
+    bool has_slow_shards; /* a step has recently arrived after timeout_ms */
     bool has_silent_coordinator;
 };
 

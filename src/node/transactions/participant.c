@@ -20,6 +20,10 @@
 #define KEEP_LOOK_MS 20
 /* A front has this time to answer a ping, before its silence counts. */
 #define PONG_MS_MAX 250
+/* Added to the lock timeout, this covers the removal of another shard's stalled replica. */
+#define SLOW_SHARD_GRACE_MS 4000
+/* After a late step, other shards count as slow for this long. */
+#define SLOW_SHARD_MEMORY_MS 15000
 
 /* ---- lifecycle ---- */
 
@@ -130,6 +134,7 @@ static bool is_front_silent(const struct worker *worker, const struct participan
 void participants_cron(struct forwarding *forwarding) {
     const struct node *node = forwarding->worker->node;
     const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
+    const int64_t late_step_ms = atomic_load(&node->cluster->pin_waits.late_step_ms);
     LIST_FOR_EACH(link, &forwarding->participants) {
         struct participant *participant = LIST_ENTRY(link, struct participant, link);
         const bool is_silent = is_front_silent(forwarding->worker, participant);
@@ -142,6 +147,9 @@ void participants_cron(struct forwarding *forwarding) {
         }
         const struct participation_wait wait = {.idle_ms = now_ms - participant->stepped_ms,
                                                 .timeout_ms = node->cluster->pin_timeout_ms,
+                                                .grace_ms = SLOW_SHARD_GRACE_MS,
+                                                .has_slow_shards =
+                                                    now_ms - late_step_ms < SLOW_SHARD_MEMORY_MS,
                                                 .has_silent_coordinator = is_silent};
         if (participation_has_expired(&participant->core, wait)) {
             release(node, participant);
@@ -266,7 +274,9 @@ bool participant_take_step(struct connection *connection, struct request *reques
 static bool is_kept(struct node *node, uint64_t position) {
     struct oplog *log = node_state(node)->log;
     const bool has_disk = log != NULL && node_state(node)->log_gates;
-    const uint64_t at_heirs = quorum_kept(&node->quorum, has_disk && oplog_syncs_always(log));
+    const struct quorum_demand demand = {.position = position,
+                                         .is_synced = has_disk && oplog_syncs_always(log)};
+    const uint64_t at_heirs = quorum_demand_kept(&node->quorum, demand);
     if (log == NULL) {
         return at_heirs == UINT64_MAX;
     }

@@ -256,5 +256,10 @@ void participant_run(struct session *session) {
         pin_waits_wake(node); /* The deleted records have locked slots, too. */
     }
     participant->is_stepping = false;
-    participant->stepped_ms = clock_monotonic_us() / US_PER_MS;
+    const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
+    if (input.step == STEP_DECIDE &&
+        now_ms - participant->stepped_ms > node->cluster->pin_timeout_ms) {
+        atomic_store(&node->cluster->pin_waits.late_step_ms, now_ms);
+    }
+    participant->stepped_ms = now_ms;
 }

@@ -270,6 +270,10 @@ START_TEST(locks_expire_except_while_a_record_is_being_kept) {
     ck_assert(participation_has_expired(
         tunnel, (struct participation_wait){.has_silent_coordinator = true}));
     ck_assert(participation_has_expired(tunnel, late));
+    struct participation_wait in_grace = {.idle_ms = 1, .grace_ms = 1};
+    ck_assert(participation_has_expired(tunnel, in_grace));
+    in_grace.has_slow_shards = true;
+    ck_assert(!participation_has_expired(tunnel, in_grace));
     ck_assert(decide(scene));
     ck_assert_int_eq(participation_keep(tunnel, &tenure, false), PARTICIPATION_CONTINUES);
     ck_assert(!participation_has_expired(tunnel, late));
