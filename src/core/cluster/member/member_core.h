@@ -526,6 +526,8 @@ void member_failover_lead(struct member *member);
 void member_make_way_received(struct member *member, struct member_node *node,
                               const struct member_message *message);
 bool member_handover_settle(struct member *member);
+/* Whether a planned failover away from a full or failing disk has stopped making progress. */
+bool member_relief_is_stuck(const struct member *member);
 /* Begins a hand-over to the best replica, for the asker. Returns false if no replica is fit. */
 bool member_hand_to_best(struct member *member, const struct raft_id *asker);
 

@@ -396,6 +396,18 @@ static bool relief_settle(struct member *member) {
     return true;
 }
 
+bool member_relief_is_stuck(const struct member *member) {
+    if (!member->hand.is_active || member->hand.is_done || member->trouble_since_ms == 0 ||
+        member->now_ms >= member->relief_ms) {
+        return false;
+    }
+    const uint64_t began_ms = member->relief_ms - RELIEF_RETRY_MS;
+    const struct member_node *to = member_node_find(member, &member->hand_to);
+    return to != NULL && member->now_ms - began_ms >= member->timing.failed_ms &&
+           (to->position >= member->replication.position ||
+            member->now_ms - to->moved_ms >= member->timing.failed_ms);
+}
+
 /* ---- before the node stops ---- */
 
 /* The others may need this vote: member_voters.c. A leader of version 0.1.0 spares nobody: it

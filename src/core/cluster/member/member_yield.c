@@ -12,7 +12,7 @@
  * has yielded in vain waits twice as long each time.
  *
  * A primary also yields when its disk hangs (member_progress.c). A planned failover would wait for
- * that disk.
+ * that disk. With a full or failing disk it yields only if the planned failover gets stuck.
  */
 
 /* A replica reports on its link at least each FOLLOWER_REPORT_MS. */
@@ -105,11 +105,12 @@ static bool is_replaceable(struct member *member) {
            member->now_ms >= member->yield.until_ms;
 }
 
-/* Yields because the disk hangs. As the leader, this node could not log the election's result. */
+/* Yields because of the disk. As the leader, this node could not log the election's result. */
 static void yield_for_disk(struct member *member) {
     member_say(member, MEMBER_WARNING,
-               "This primary cannot serve requests because its disk is not responding. Requesting "
-               "a failover to a replica.");
+               "This primary cannot serve requests because its disk is %s. Requesting a failover "
+               "to a replica.",
+               member->is_disk_hung ? "not responding" : "full or failing");
     give_up_epoch(member);
     if (member_leads(member)) {
         member_transfer(member);
@@ -145,7 +146,7 @@ bool member_yield_settle(struct member *member) {
         state->lacks_ms = 0;
         return false;
     }
-    if (member->is_disk_hung && is_replaceable(member)) {
+    if ((member->is_disk_hung || member_relief_is_stuck(member)) && is_replaceable(member)) {
         yield_for_disk(member);
         return true;
     }
