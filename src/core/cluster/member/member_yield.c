@@ -64,7 +64,9 @@ static bool others_could_serve(struct member *member) {
     bool has_candidate = false;
     MEMBER_FOR_MATES(member, i) {
         bool is_there = is_ready(member, member_node_at(member, i));
-        bool is_member = map->nodes[i].is_in_sync || map->nodes[i].is_reserve;
+        /* With a hung disk, this node cannot learn that its proposal has been committed. */
+        bool is_member = map->nodes[i].is_in_sync || map->nodes[i].is_reserve ||
+                         (member->is_disk_hung && member_node_at(member, i)->is_joining);
         ready += is_there;
         members += is_member;
         reports += is_there && is_member;
