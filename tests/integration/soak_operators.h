@@ -226,7 +226,11 @@ static inline void soak_tuner_change_one(struct soak_actor *actor) {
     };
     const int node = soak_draw(&actor->random, SOAK_NODES);
     const int row = soak_draw(&actor->random, UNIT_COUNT(options));
-    if (actor->round->plan.appendfsync != NULL && strcmp(options[row].name, "appendfsync") == 0) {
+    /* A primary with "always" waits up to a second for a replica with "everysec", which would
+     * distort the progress checks. */
+    const struct soak_plan *plan = &actor->round->plan;
+    if (!plan->is_brief && soak_plan_is_survivable(plan) &&
+        strcmp(options[row].name, "appendfsync") == 0) {
         return;
     }
     const struct soak_text text =

@@ -75,7 +75,7 @@ struct soak_plan {
     struct soak_fault faults[SOAK_FAULTS_MAX];
     enum soak_move move;
     enum soak_quorum quorum;
-    const char *appendfsync;  /* NULL: changes at random */
+    const char *appendfsync;  /* of all nodes; NULL: as the previous round left it */
     bool migrates_accounts;   /* transfers also use the slots that migrate */
     bool has_undeclared_keys; /* scripts declare only their first account */
     bool is_brief;            /* one transaction per node counts as progress, and ends the faults */
@@ -112,6 +112,7 @@ static inline struct soak_plan soak_plan_make(uint64_t round, struct random *ran
         plan.move = soak_draw(random, 2) == 0 ? SOAK_ATOMIC : SOAK_KEY_BY_KEY;
         plan.migrates_accounts = soak_draw(random, 2) == 0;
     }
+    plan.appendfsync = soak_draw(random, 2) == 0 ? "always" : "everysec";
     plan.has_undeclared_keys = soak_draw(random, 2) == 0;
     for (int i = soak_draw(random, SOAK_FAULTS_MAX); i >= 0; i--) {
         struct soak_fault *fault = &plan.faults[i];

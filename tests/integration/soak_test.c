@@ -240,7 +240,7 @@ static void expect_old_ledgers(const struct soak *soak) {
 
 /* ---- rounds ---- */
 
-/* Sets the options that the plan holds constant. */
+/* Sets the options that the plan specifies. */
 static void round_configure(const struct soak_round *round) {
     if (round->plan.appendfsync != NULL) {
         soak_set_options(round->fleet, soak_format("appendfsync %s", round->plan.appendfsync).text);
@@ -266,6 +266,7 @@ static void round_play(struct soak *soak, struct soak_round *round, struct cast 
     soak_heal(&soak->fleet);
     round->is_healed = true;
     pthread_join(cast->tuner.thread, NULL);
+    round_configure(round);
     soak_set_options(&soak->fleet, SOAK_OPTIONS(""));
     pthread_join(cast->mover.thread, NULL);
     soak_expect_progress(round, "after the faults", 0);
