@@ -7,6 +7,9 @@
 #include "node/worker/access/permission.h"
 
 #define SCRATCH_IDLE_MS 1000
+/* A scratch that has held more is not reused. The memory that an emptied store keeps would count
+ * toward maxmemory. */
+#define SCRATCH_REUSED_BYTES_MAX ((size_t)1024 * 1024)
 
 struct scratch {
     struct worker *worker;
@@ -148,6 +151,7 @@ void scratch_run(struct scratch *scratch, const struct scratch_run *run) {
 
 void scratch_end(struct scratch *scratch) {
     struct store *store = store_of(scratch);
+    const bool was_large = store->heap.held_bytes > SCRATCH_REUSED_BYTES_MAX;
     for (uint32_t database = 0; database < store->database_count; database++) {
         for (uint32_t slot = 0; store_keys(store, database) != 0; slot++) {
             slot = store_next_slot(store, database, slot);
@@ -156,6 +160,9 @@ void scratch_end(struct scratch *scratch) {
     }
     store_bury_step(store, SIZE_MAX);
     buffer_free(&scratch->item);
+    if (was_large) {
+        scratch_trim(scratch->worker->forwarding, true);
+    }
 }
 
 void scratch_trim(struct forwarding *forwarding, bool is_final) {
