@@ -613,9 +613,17 @@ bool network_is_unix(int fd) {
     return getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &family, &length) == 0 && family == AF_UNIX;
 }
 
+/* As getpeername(), for a TCP connection that was reset. Its requests can still be read. The option
+ * needs the exact length of the address, which is that of the socket's own. */
+static int former_peer_name(int fd, struct sockaddr *address, socklen_t *length) {
+    return getsockname(fd, address, length) == -1
+               ? -1
+               : getsockopt(fd, SOL_SOCKET, SO_PEERNAME, address, length);
+}
+
 bool network_peer_is_local(int fd) {
     struct address_text address;
-    if (!read_address(fd, getpeername, &address)) {
+    if (!read_address(fd, getpeername, &address) && !read_address(fd, former_peer_name, &address)) {
         return network_is_unix(fd);
     }
     return address.is_unix || strncmp(address.host, "127.", 4) == 0 ||

@@ -52,3 +52,44 @@ bool call_timeout_ms(struct call *call, uint32_t i, int64_t *timeout_ms) {
     *timeout_ms = wanted_ms;
     return true;
 }
+
+/* Returns the BLOCK option of XREAD or XREADGROUP, or 0. */
+static int64_t block_option_ms(const struct span *args, uint32_t args_count) {
+    int64_t timeout_ms = 0;
+    for (uint32_t i = 1; i + 1 < args_count && !span_is(args[i], "streams"); i++) {
+        if (span_is(args[i], "group")) {
+            i += 2;
+        } else if (span_is(args[i], "block") && !number_parse(args[++i], &timeout_ms)) {
+            return 0;
+        }
+    }
+    return timeout_ms;
+}
+
+/* Returns the index of the timeout in seconds, or 0 if the command has none. */
+static uint32_t timeout_index(const struct command *command, uint32_t args_count) {
+    static const struct {
+        const char *name;
+        uint32_t index; /* 0: the last argument */
+    } rows[] = {{"blpop", 0},  {"brpop", 0},   {"bzpopmin", 0}, {"bzpopmax", 0}, {"brpoplpush", 0},
+                {"blmove", 0}, {"blmovem", 5}, {"blmpop", 1},   {"bzmpop", 1}};
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        if (strcmp(rows[i].name, command->name) == 0) {
+            return rows[i].index == 0 ? args_count - 1 : rows[i].index;
+        }
+    }
+    return 0;
+}
+
+int64_t wait_timeout_ms(const struct command *command, const struct span *args,
+                        uint32_t args_count) {
+    const uint32_t index = timeout_index(command, args_count);
+    long double timeout_ms = 0;
+    long double seconds = 0;
+    if (index != 0 && number_parse_long_double(args[index], &seconds)) {
+        timeout_ms = ceill(seconds * MS_PER_SECOND);
+    } else if ((command->flags & COMMAND_BLOCKING) != 0 && command->keys[0].keyword != NULL) {
+        timeout_ms = (long double)block_option_ms(args, args_count);
+    }
+    return timeout_ms > 0 && timeout_ms <= UINT32_MAX ? (int64_t)timeout_ms : 0;
+}

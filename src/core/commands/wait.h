@@ -69,4 +69,10 @@ static inline bool call_can_look_at(const struct call *call, uint32_t i) {
 bool call_timeout_seconds(struct call *call, uint32_t i, int64_t *timeout_ms);
 bool call_timeout_ms(struct call *call, uint32_t i, int64_t *timeout_ms);
 
+/* Returns the timeout of a command that waits for keys, without running the command. Its arity must
+ * be valid. Returns 0 for other commands, and for a timeout that is absent, invalid or too long to
+ * matter. */
+int64_t wait_timeout_ms(const struct command *command, const struct span *args,
+                        uint32_t args_count);
+
 #endif

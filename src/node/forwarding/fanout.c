@@ -192,8 +192,9 @@ static const struct inlet_listener listener = {
 struct inlet *fanout_begin(struct fanout *fanout, struct question *question, unsigned mode) {
     ASSERT(question->state != QUESTION_UNDER_WAY);
     struct forward_link *link = link_of(fanout, question);
-    const bool is_hopeless = link == NULL || (fanout->due_ms != 0 && link->twin == NULL &&
-                                              (link->is_late || fanout_is_due(fanout)));
+    const bool is_hopeless =
+        link == NULL || (fanout->is_abandoned && question->outage.since_ms != 0) ||
+        (fanout->due_ms != 0 && link->twin == NULL && (link->is_late || fanout_is_due(fanout)));
     struct inlet *inlet = is_hopeless ? NULL : inlet_to(fanout->connection, link);
     if (inlet == NULL) {
         return NULL;
@@ -230,7 +231,7 @@ bool fanout_ask(struct fanout *fanout, const struct queued_command *command, uns
 bool fanout_pause(struct fanout *fanout, struct question *question) {
     ASSERT(fanout->under_way_count == 0);
     struct forward_link *link = link_of(fanout, question);
-    if (link == NULL || link->is_denied || fanout_is_due(fanout) ||
+    if (link == NULL || link->is_denied || fanout->is_abandoned || fanout_is_due(fanout) ||
         (fanout->due_ms != 0 && link->is_late)) {
         return false;
     }
@@ -244,6 +245,7 @@ bool fanout_pause(struct fanout *fanout, struct question *question) {
         return false;
     }
     forwarding_for(fanout)->figures.retries++;
+    delay_of(fanout->connection)->is_outage |= question->is_for_shard && link->state != LINK_UP;
     forwarding_pause(fanout->connection, pause_ms);
     connection_mark_output(fanout->connection);
     return true;
@@ -293,9 +295,15 @@ static void release(struct connection *connection) {
     memory_free(fanout);
 }
 
+/* Makes the questions that await a retry fail, as they would at their timeout. */
+static void abandon(struct connection *connection) {
+    fanout_of(connection)->is_abandoned = true;
+}
+
 static const struct remote_operation_kind operation_kind = {
     .advance = advance,
     .release = release,
+    .abandon = abandon,
     .deletes_user = fanout_awaits_deletion,
     .awaits_gates = true,
 };
@@ -333,6 +341,7 @@ struct reply *fanout_reply(struct fanout *fanout) {
 static void leave(struct fanout *fanout) {
     struct connection *connection = fanout->connection;
     ASSERT(fanout->under_way_count == 0);
+    connection->flags |= fanout->is_abandoned ? CONNECTION_CLOSE_AFTER_REPLY : 0;
     release(connection);
     forwarder_end_attempt(connection);
     forwarder_go_on(connection);

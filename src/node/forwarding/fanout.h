@@ -62,6 +62,7 @@ struct fanout {
     int64_t due_ms;   /* other nodes are not waited for beyond this time; 0: no limit */
     uint32_t stage;   /* the kind's own, as the next one; 0 at first */
     void *own;
+    bool is_abandoned;      /* the client has disconnected, so no question is retried */
     bool is_unblocked;      /* CLIENT UNBLOCK has named the client: no further wait begins */
     bool has_reply;         /* the client's reply has begun ... */
     struct reply_mark mark; /* ... here */

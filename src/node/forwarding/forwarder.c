@@ -7,6 +7,7 @@
 #include "node/forwarding/fanout.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/overdue.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
@@ -72,6 +73,7 @@ void forwarder_free(struct connection *connection) {
         connection->remote.operation->kind->release(connection);
     }
     list_remove(&forwarder->backpressure.link);
+    loop_timer_stop(connection->home->loop, &forwarder->timeout_timer);
     written_shards_free(&forwarder->written);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
@@ -264,6 +266,7 @@ bool forwarder_pause(struct connection *connection, struct forward_link *link) {
     }
     worker->forwarding->figures.retries++;
     connection->is_diverted = true;
+    delay_of(connection)->is_outage |= link == NULL || link->state != LINK_UP;
     forwarding_pause(connection, pause_ms);
     connection_mark_output(connection);
     return true;
@@ -292,6 +295,9 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     }
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     bool is_answered = true;
+    if (UNLIKELY(request->is_delayed)) {
+        overdue_note_reply(connection, reply);
+    }
     if (LIKELY(request->command->command->session == NULL)) {
         reply_append(&connection->reply, reply);
     } else {

@@ -45,9 +45,10 @@ struct attempt {
 struct forwarder {
     struct list inlets;
     uint32_t inlets_opened;
-    struct inlet *blocked_at; /* the next request waits there, as BLPOP does; or NULL */
-    bool is_unblocked;        /* CLIENT UNBLOCK has asked for the end of that wait */
-    int64_t due_ms;           /* monotonic: the end of a pause */
+    struct inlet *blocked_at;        /* the next request waits there, as BLPOP does; or NULL */
+    bool is_unblocked;               /* CLIENT UNBLOCK has asked for the end of that wait */
+    int64_t due_ms;                  /* monotonic: the end of a pause */
+    struct loop_timer timeout_timer; /* of a blocking command: overdue.h */
     struct attempt attempt;
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */

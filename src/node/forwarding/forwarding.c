@@ -5,6 +5,7 @@
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
+#include "node/forwarding/overdue.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
@@ -43,6 +44,7 @@ void forwarding_free(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     forward_links_free(forwarding);
     loop_timer_stop(worker->loop, &forwarding->pause_timer);
+    loop_timer_stop(worker->loop, &forwarding->check_timer);
     worker->node->cross_shard->release(forwarding);
     reply_free(&forwarding->requests);
     memory_free(forwarding->input);
@@ -110,7 +112,7 @@ static void end_pauses(struct forwarding *forwarding, bool has_new_map) {
         const int64_t left_ms = connection->forwarder->due_ms - now_ms;
         link = link->next;
         if (has_new_map || left_ms <= 0) {
-            forwarder_go_on(connection);
+            overdue_end_pause(connection);
         } else if (left_ms < wait_ms) {
             wait_ms = left_ms;
         }
@@ -126,9 +128,23 @@ static void end_pauses(struct forwarding *forwarding, bool has_new_map) {
 
 void forwarding_receive(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
-    const bool has_new_map = forward_links_follow_map(forwarding);
+    forward_links_follow_map(forwarding);
+    const bool has_new_map = forwarding->waits_version != forwarding->map_version;
+    forwarding->waits_version = forwarding->map_version;
     forward_links_read(forwarding);
     outlets_tell(forwarding);
+    if (UNLIKELY(has_new_map)) {
+        overdue_follow_map(forwarding);
+    }
+    if (UNLIKELY(forwarding->check_is_due)) {
+        overdue_check(forwarding);
+    }
+    /* A busy script suspends housekeeping, but links must still time out. */
+    if (UNLIKELY(worker->cron_is_due) && node_state(worker->node)->busy_error != NULL) {
+        worker->cron_is_due = false;
+        worker->steady_ms = clock_monotonic_us() / US_PER_MS;
+        forward_links_cron(forwarding);
+    }
     if (UNLIKELY(has_new_map || forwarding->pauses_are_due)) {
         end_pauses(forwarding, has_new_map);
     }
@@ -146,6 +162,9 @@ void forwarding_depart(struct worker *worker) {
         struct connection *connection =
             connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING);
         transit_set_undeclared(worker, connection->remote.transit_bound != 0);
+        if (!connection->closes && connection->remote.operation == NULL) {
+            overdue_start_timeout(connection);
+        }
         forwarder_depart(connection);
         transit_set_undeclared(worker, false);
         ASSERT(connection->closes || connection_state_has_queue(connection_state(connection)));
@@ -164,7 +183,9 @@ void forwarding_flush(struct worker *worker) {
     }
     backpressure_step(forwarding);
     forward_links_write(forwarding);
-    if (!list_is_empty(&forwarding->outlets)) {
+    overdue_schedule(forwarding);
+    /* A link that has just failed may have made an operation ready for its next step. */
+    if (!list_is_empty(&forwarding->outlets) || !list_is_empty(&forwarding->departing)) {
         loop_wake(worker->loop);
     }
 }

@@ -43,6 +43,9 @@ struct forwarding {
     struct list paused;    /* for another try */
     struct loop_timer pause_timer;
     bool pauses_are_due;
+    struct loop_timer check_timer; /* overdue.h */
+    bool check_is_due;
+    uint64_t waits_version; /* of the topology that the waiting requests have followed */
 
     /* Clients that read their replies too slowly: backpressure.h. */
     struct list behind;    /* of struct backpressure */

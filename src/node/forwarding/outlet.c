@@ -215,11 +215,38 @@ static void has_room(struct tunnel *tunnel) {
     tell(LIST_ENTRY(tunnel, struct outlet, tunnel), LOOP_WRITE);
 }
 
-/* CLIENT UNBLOCK at the front. The wait may have ended meanwhile. */
+/* Whether a recall applies to the tunnel's next request. */
+static bool may_recall(const struct outlet *outlet, bool includes_unread) {
+    const struct connection *connection = outlet->connection;
+    const enum connection_state state = connection_state(connection);
+    if (state == CONNECTION_IDLE) {
+        return includes_unread && outlet->input_at < outlet->input.length;
+    }
+    const struct request_list *list = connection->requests;
+    if (state == CONNECTION_RUNNING || (connection->flags & CONNECTION_WAITED) == 0 ||
+        list == NULL || list->next == list->count) {
+        return false;
+    }
+    const struct command_entry *entry = list->items[list->next].command;
+    return delay_is_for_shard(connection) ||
+           node_state(connection->home->node)->busy_error != NULL ||
+           (entry != NULL && (entry->command->flags & COMMAND_BLOCKING) != 0);
+}
+
+/* CLIENT UNBLOCK on the entry node, or a recall (overdue.h). The wait may have ended meanwhile. */
 static void unblock(struct tunnel *tunnel, bool is_error) {
     struct connection *connection = LIST_ENTRY(tunnel, struct outlet, tunnel)->connection;
-    if (!connection->is_away && connection->blocked != NULL) {
-        blocking_end(connection, is_error ? BLOCKING_UNBLOCKED : NULL);
+    if (connection->is_away) {
+        return;
+    }
+    if (connection->blocked != NULL && is_error) {
+        blocking_end(connection, BLOCKING_UNBLOCKED);
+    } else if (connection->blocked != NULL) {
+        blocking_time_out(connection);
+    } else if (may_recall(connection->outlet, is_error)) {
+        connection->outlet->is_recalled = true;
+        connection->is_diverted = true;
+        connection_end_suspension(connection);
     }
 }
 

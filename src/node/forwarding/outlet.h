@@ -35,6 +35,7 @@ struct outlet {
     unsigned mode;           /* enum tunnel_mode */
     int64_t expected_digest; /* with TUNNEL_EXPECTS */
     bool is_refusing;
+    bool is_recalled;                /* the next request is refused: overdue.h */
     bool uses_tls;                   /* the client does, at its front */
     struct participant *participant; /* NULL until the first step of a transaction over shards */
     char *missing_user;              /* that the front has named, or NULL */

@@ -18,8 +18,8 @@
 /* Requests take the short way only while nothing of the outlet's state concerns them. */
 static void follow_state(struct connection *connection) {
     const struct outlet *outlet = connection->outlet;
-    connection->is_diverted =
-        outlet->is_refusing || outlet->missing_user != NULL || (outlet->mode & TUNNEL_ASKING) != 0;
+    connection->is_diverted = outlet->is_refusing || outlet->is_recalled ||
+                              outlet->missing_user != NULL || (outlet->mode & TUNNEL_ASKING) != 0;
 }
 
 /* ---- the front's words ---- */
@@ -220,6 +220,7 @@ void outlet_refuse(struct connection *connection, enum flight_refusal refusal) {
         transaction_close(connection->transaction);
     }
     connection->outlet->is_refusing = true;
+    connection->outlet->is_recalled = false;
     follow_state(connection);
 }
 
@@ -283,6 +284,12 @@ static enum flight_refusal refusal_of(const struct worker *worker,
     const struct node *node = worker->node;
     if (outlet->is_refusing) {
         return FLIGHT_FOLLOWS;
+    }
+    /* The steps after a PIN that got BUSY have nothing to do, and must not wait for the script. */
+    if (outlet->is_recalled ||
+        (request->is_step && node_state(node)->busy_error != NULL &&
+         connection_has_part(connection) && connection->transaction->is_aborted)) {
+        return FLIGHT_NOT_HERE;
     }
     request->is_for_node = request->command == NULL ||
                            !command_arity_fits(request->command->command, request->args_count) ||

@@ -287,6 +287,9 @@ static bool end(struct server *server, const struct shutdown_step *step,
     if (step->holds_writes) {
         stop_visit(&server->node, end_pause, server);
     }
+    for (uint32_t i = 0; i < server->node.worker_count; i++) {
+        loop_wake(server->node.workers[i]->loop); /* SHUTDOWN waits for its error. */
+    }
     return false;
 }
 

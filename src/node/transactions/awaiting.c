@@ -236,6 +236,9 @@ void awaiting_begin(struct connection *connection, const struct wanted *wanted, 
     if (!attempt->has_waited) {
         attempt->has_waited = true;
         attempt->wait_due_ms = wanted->timeout_ms == 0 ? 0 : now_ms + wanted->timeout_ms;
+        if (delay_of(connection)->due_ms != 0) {
+            attempt->wait_due_ms = delay_of(connection)->due_ms; /* The first try counts too. */
+        }
         buffer_append_span(&attempt->marks, marks);
     }
     attempt->outage = (struct outage){.since_ms = 0};

@@ -6,6 +6,7 @@
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/link_watch.h"
+#include "node/forwarding/overdue.h"
 #include "node/transactions/awaiting.h"
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
@@ -13,6 +14,9 @@
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/session/transactions.h"
+
+/* Added to cluster-forward-timeout, so that a shard's own error comes first. */
+#define STEP_GRACE_MS 1000
 
 /* What the front knows of one part's shard during a try. */
 struct leg {
@@ -23,6 +27,7 @@ struct leg {
     bool has_commands;         /* the shard has the part's current queue */
     bool is_over;              /* the shard holds nothing for the try any more */
     char id[PROMISE_ID_BYTES]; /* that its pin has given */
+    int64_t waiting_since_ms;  /* when check_timeout() first saw the step, or 0 */
     uint16_t slots_count;      /* that it has pinned */
 };
 
@@ -42,9 +47,14 @@ struct crossing {
 
 static void advance(struct connection *connection);
 static void release(struct connection *connection);
+static bool may_abort(const struct connection *connection);
+static void check_timeout(struct connection *connection, int64_t now_ms);
 
-static const struct remote_operation_kind operation_kind = {
-    .advance = advance, .release = release, .is_transaction = true};
+static const struct remote_operation_kind operation_kind = {.advance = advance,
+                                                            .release = release,
+                                                            .may_abort = may_abort,
+                                                            .check_timeout = check_timeout,
+                                                            .is_transaction = true};
 
 /* Returns the connection's operation, which must be of this kind. */
 static struct crossing *crossing_of(const struct connection *connection) {
@@ -228,6 +238,7 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
         span_of(crossing->legs[crossing->coordinator.decider].id, PROMISE_ID_BYTES);
     struct leg *leg = &crossing->legs[index];
     struct inlet *inlet = inlet_of(crossing, index);
+    leg->waiting_since_ms = 0;
     leg->step = step;
     leg->replies = 0;
     if (inlet == NULL || !flight_has_landed(&inlet->flight) ||
@@ -325,6 +336,51 @@ static void send_steps(struct crossing *crossing) {
             report(crossing, index, COORDINATOR_HAS_FAILED);
         } else {
             send_step(crossing, index, step);
+        }
+    }
+}
+
+/* ---- timeouts ---- */
+
+/* Whether the decision has not been sent yet. */
+static bool may_abort(const struct connection *connection) {
+    return crossing_of(connection)->coordinator.phase < COORDINATOR_DECIDING;
+}
+
+/* Ends a step that has timed out. A step that may be running the client's own script is only
+ * recalled. After the decision the client is disconnected, and the shards' resolvers finish. */
+static void time_out_step(struct crossing *crossing, const struct leg *leg, struct inlet *inlet) {
+    if (crossing->plan.has_script && leg->step >= COORDINATOR_RUN && leg->replies == 0) {
+        mux_signal(&inlet->tunnel, MUX_UNBLOCK);
+        return;
+    }
+    if (may_abort(crossing->connection) && crossing->error.length == 0) {
+        buffer_append_string(&crossing->error, "CLUSTERDOWN The request was not executed because ");
+        forward_link_name(inlet->to, &crossing->error);
+        buffer_format(&crossing->error,
+                      " did not prepare its part within cluster-forward-timeout%c", '\0');
+    }
+    crossing->connection->home->forwarding->figures.timeouts++;
+    overdue_cut(inlet);
+}
+
+/* Applies cluster-forward-timeout to each step. A step that still awaits admission is exempt: the
+ * shard limits that wait as for any other request, and CLIENT PAUSE may last longer. */
+static void check_timeout(struct connection *connection, int64_t now_ms) {
+    struct crossing *crossing = crossing_of(connection);
+    const int64_t timeout_ms =
+        connection->home->node->options->cluster_forward_timeout + STEP_GRACE_MS;
+    for (uint32_t i = 0; i < crossing->plan.parts_count; i++) {
+        struct leg *leg = &crossing->legs[i];
+        struct inlet *inlet = inlet_find(connection, leg->inlet);
+        if (inlet == NULL || flight_has_landed(&inlet->flight) ||
+            (!crossing->parts[i].has_pin && leg->replies == 0)) {
+            continue;
+        }
+        if (leg->waiting_since_ms == 0 || overdue_is_exempt(inlet)) {
+            leg->waiting_since_ms = now_ms;
+        } else if (now_ms - leg->waiting_since_ms >= timeout_ms) {
+            time_out_step(crossing, leg, inlet);
         }
     }
 }

@@ -47,10 +47,11 @@ struct scatter {
 
 static void advance(struct connection *connection);
 static void release(struct connection *connection);
+static void abandon(struct connection *connection);
 static void regulate(struct connection *connection);
 
 static const struct remote_operation_kind operation_kind = {
-    .advance = advance, .release = release, .may_pause = true};
+    .advance = advance, .release = release, .abandon = abandon, .may_pause = true};
 
 /* Returns the connection's operation, which must be of this kind. */
 static struct scatter *scatter_of(const struct connection *connection) {
@@ -66,6 +67,11 @@ static void release(struct connection *connection) {
     memory_free(scatter->shares);
     memory_free(scatter->legs);
     memory_free(scatter);
+}
+
+/* Makes the next step answer the finished requests, and close the connection. */
+static void abandon(struct connection *connection) {
+    scatter_of(connection)->loss = INLET_IS_CLOSED;
 }
 
 /* ---- the beginning ---- */

@@ -743,6 +743,14 @@ bool admission_lets_leave(const struct worker *worker, const struct connection *
              (!login_is_missing(connection) && permission_allows_request(connection, request))));
 }
 
+/* Whether the request is an EXEC that only reports the failure of its transaction on the entry
+ * node. */
+static bool is_failed_exec(const struct connection *connection, const struct request *request) {
+    return request->is_for_node && (request->command->command->rules & RULE_RUNS_QUEUE) != 0 &&
+           connection_in_multi(connection) &&
+           (connection->transaction->has_lost_watch || connection->transaction->is_aborted);
+}
+
 /* Whether the node's role and disk are no reason to refuse a request that needs no shard. The
  * client takes this node for a primary, and the owner of the keys judges what MULTI queues. A
  * node that loads can forward, so it answers PING, with which many clients begin. */
@@ -757,7 +765,8 @@ static bool ignores_state(const struct worker *worker, const struct connection *
         (row->categories & CATEGORY_CONNECTION) != 0 && (row->flags & COMMAND_FAST) != 0;
     return request_is_queued(connection, request) ||
            (node_state(node)->busy_error == NULL &&
-            ((node_is_led(node) && (row->flags & (COMMAND_WRITE | COMMAND_READONLY)) == 0) ||
+            (is_failed_exec(connection, request) ||
+             (node_is_led(node) && (row->flags & (COMMAND_WRITE | COMMAND_READONLY)) == 0) ||
              (node_has_flag(node, NODE_IS_LOADING) && is_of_connection)));
 }
 
@@ -923,7 +932,7 @@ enum admission admission_for_memory(struct worker *worker, struct connection *co
                                     const struct request *request) {
     enum removal_room room = worker_make_room(worker);
     connection->had_memory = room != REMOVAL_NO_ROOM;
-    if (LIKELY(room == REMOVAL_ROOM) ||
+    if (LIKELY(room == REMOVAL_ROOM) || is_failed_exec(connection, request) ||
         (request->is_step && !remote_step_of(connection).needs_admission)) {
         return ADMISSION_GRANTED;
     }

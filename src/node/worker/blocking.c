@@ -79,10 +79,21 @@ static void request_wake_up(struct worker *worker, const struct blocked *blocked
     }
 }
 
+/* Shortens the wait of a command that has just blocked by the time for which it was held. */
+static void deduct_delay(struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    const int64_t due_us = connection->delay.due_ms * US_PER_MS;
+    if (list->items[list->next - 1].is_delayed && due_us != 0 &&
+        due_us < connection->blocked->due_us) {
+        connection->blocked->due_us = due_us;
+    }
+}
+
 void blocking_arrive(struct connection *connection) {
     struct worker *home = connection->home;
     const struct blocked *blocked = connection->blocked;
     const struct request_list *list = connection->requests;
+    deduct_delay(connection);
     if (list->next == list->count) {
         connection_requests_done(connection);
     }
@@ -209,14 +220,16 @@ void blocking_end_all(struct node *node) {
 /* ---- the worker ---- */
 
 /* Looks at each command that waits for replicas, the log or a job, and answers it if that is
- * there. */
+ * there. The answer of a job may use the data, so it waits for the end of a busy script. */
 static void look(struct worker *worker) {
+    const bool is_busy = node_state(worker->node)->busy_error != NULL;
     for (struct list *link = worker->lookers.next; link != &worker->lookers;) {
         struct connection *connection = connection_at(link);
         const struct blocked *blocked = connection->blocked;
         link = link->next;
         request_wake_up(worker, blocked);
         if (!blocked->is_over && !connection->closes &&
+            !(is_busy && blocking_is_for_job(blocked)) &&
             blocked->kind->is_there(connection, blocked)) {
             blocking_finish(connection);
         }
@@ -224,10 +237,18 @@ static void look(struct worker *worker) {
 }
 
 /* Without its lease a primary may not answer that a key is empty. While new requests wait for the
- * lease or for a successor, a command whose time is over waits, too. */
+ * lease or for a successor, a command whose time is over waits too, but at most DELAY_STALL_MS. */
 static bool awaits_lease(const struct worker *worker, const struct blocked *blocked) {
     return worker->lacks_lease && follows_map(worker->node, blocked) &&
+           clock_monotonic_us() - blocked->due_us < (int64_t)DELAY_STALL_MS * US_PER_MS &&
            worker->boot_ms < atomic_load(&worker->node->cluster->refuses_from_ms);
+}
+
+bool blocking_time_out(struct connection *connection) {
+    const struct blocked *blocked = connection->blocked;
+    const bool lacks_lease = connection->home->lacks_lease && blocked->due_us != DEADLINE_NEVER &&
+                             follows_map(connection->home->node, blocked);
+    return blocking_end(connection, lacks_lease ? "CLUSTERDOWN The cluster is down" : NULL);
 }
 
 /* Answers the commands whose time is over. One that cannot end now is looked at again soon. */
@@ -238,7 +259,7 @@ static void end_overdue(struct worker *worker) {
         connection_move(connection, CONNECTION_BLOCKED, &worker->blocked);
         if (connection->blocked->looks) {
             start_waiting(connection);
-        } else if (awaits_lease(worker, connection->blocked) || !blocking_end(connection, NULL)) {
+        } else if (awaits_lease(worker, connection->blocked) || !blocking_time_out(connection)) {
             start_timer(connection, AGAIN_MS);
         }
     }

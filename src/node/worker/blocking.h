@@ -76,9 +76,12 @@ void blocking_arrive(struct connection *connection);
 /* Ends the wait: with an error, or, if that is NULL, as when the time is over. False: it is about
  * to end by itself. */
 bool blocking_end(struct connection *connection, const char *error);
-/* The same for all connections of the node, which is a replica from now on: they are closed. In a
- * cluster, commands that wait for keys go on waiting, until a map redirects them, unless the node
- * follows a redis-server. Under a stop of all workers. */
+/* As blocking_end() without an error. A primary without its lease cannot confirm that the keys are
+ * empty, so a command with a timeout gets CLUSTERDOWN there. */
+bool blocking_time_out(struct connection *connection);
+/* As blocking_end(), for all connections of the node, which is a replica from now on: they are
+ * closed. In a cluster, commands that wait for keys go on waiting, until a map redirects them,
+ * unless the node follows a redis-server. Under a stop of all workers. */
 void blocking_end_all(struct node *node);
 /* What it waited for has come: writes the answer, and lets the next request run. An answer that
  * shows data does not join a reply that waits for the log: it comes when that has left, and waits

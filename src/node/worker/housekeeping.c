@@ -22,6 +22,16 @@
 #include "node/worker/tracking/tracking.h"
 #include "node/worker/worker.h"
 
+#include <stdlib.h>
+
+uint64_t housekeeping_period_ms(void) {
+    const char *text = TARN_CHECKS ? getenv("TARN_TEST_PERIOD_MS") : NULL;
+    uint64_t period_ms = 0;
+    return text != NULL && number_parse_unsigned(span_of_string(text), &period_ms) && period_ms > 0
+               ? period_ms
+               : HOUSEKEEPING_PERIOD_MS;
+}
+
 void housekeeping_start(struct worker *worker) {
     worker->memory = memory_thread_find();
 }
@@ -56,6 +66,7 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
         connection_close(connection);
         return;
     }
+    delay_sweep(connection);
     trim(connection);
     transit_review(connection);
     fetching_sweep(connection);

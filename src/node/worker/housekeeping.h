@@ -5,6 +5,7 @@
 #define TARN_WORKER_HOUSEKEEPING_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct worker;
 
@@ -13,6 +14,9 @@ struct worker;
  * most. */
 #define HOUSEKEEPING_SWEEP_MIN 5
 
+/* Returns the period of the timer. In test builds, the environment variable TARN_TEST_PERIOD_MS
+ * overrides it: a long period exposes waits that end only because the timer wakes the worker. */
+uint64_t housekeeping_period_ms(void);
 /* On the worker's thread, before its first tick. */
 void housekeeping_start(struct worker *worker);
 /* Once per tick, for the worker's own store. If that is busy, it is left out in this tick; if it is

@@ -44,6 +44,13 @@ struct remote_operation_kind {
     /* Whether the operation is deleting the client's own user, and will close the client after the
      * reply. May be NULL. */
     bool (*deletes_user)(const struct connection *connection);
+    /* The client has disconnected during a pause. The operation must not retry, and closes the
+     * connection when it ends. NULL if the operation never pauses. */
+    void (*abandon)(struct connection *connection);
+    /* For transactions: whether no shard can have committed yet. */
+    bool (*may_abort)(const struct connection *connection);
+    /* For transactions: ends steps that have waited too long. Called regularly during a wait. */
+    void (*check_timeout)(struct connection *connection, int64_t now_ms);
     /* Every step waits until the client's output has passed the gates, not only the first one. */
     bool awaits_gates;
     /* The operation is a transaction. Its tunnels stay open, and invalidations wait for its end. */

@@ -229,13 +229,13 @@ bool serving_step(struct worker *worker) {
     return !worker->serving_needs_stop;
 }
 
-/* There may always be some key that is held: then it looks with each housekeeping. */
+/* During a migration some key may always be held, so a timer limits the rate of retries. */
 void serving_look_again(struct worker *worker) {
     const struct cluster *cluster = worker->node->cluster;
     bool is_held = key_holds_any(worker->node) ||
                    (cluster != NULL && cluster->holds.strongest >= SLOT_HOLD_WRITES);
     if (!worker->is_paused && !worker->log_has_failed && !worker->lacks_lease &&
-        (!is_held || worker->cron_is_due)) {
+        (!is_held || worker->cron_is_due || worker->deadline_is_over)) {
         worker->has_passed_over = false;
         watch_ready_all(&worker_store(worker)->watches);
     }

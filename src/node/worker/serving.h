@@ -17,6 +17,9 @@
 
 #include "node/worker/worker.h"
 
+/* The interval at which skipped waiters are retried if no event announces that they may run. */
+#define SERVING_RETRY_MS 20
+
 /* Whether a key is ready in one of these stores, which are usable, and has not been served yet. */
 static inline bool serving_is_due_in(const struct worker *worker, uint64_t stores) {
     for (uint64_t left = stores; left != 0; left &= left - 1) {

@@ -240,10 +240,10 @@ static void stand_still(struct stop *stop, const struct worker *worker) {
     }
 }
 
-void stop_serve(struct worker *worker) {
+bool stop_serve(struct worker *worker) {
     struct stop *stop = &worker->node->stop;
     if (!atomic_load_explicit(&stop->is_wanted, memory_order_acquire)) {
-        return;
+        return false;
     }
     worker_publish_memory(worker); /* The tick has changed it. */
     mutex_lock(&stop->mutex);
@@ -262,6 +262,7 @@ void stop_serve(struct worker *worker) {
     }
     mutex_unlock(&stop->mutex);
     gate_follow(worker);
+    return true;
 }
 
 /* ---- taking over ---- */

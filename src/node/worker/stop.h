@@ -76,8 +76,8 @@ void stop_visit(struct node *node, void (*run)(void *context), void *context);
 void stop_post(struct node *node, struct visit *visit);
 
 /* To be called by each worker when it holds nothing that is not appended. Runs the waiting calls as
- * executor, or stands still while another does. */
-void stop_serve(struct worker *worker);
+ * executor, or stands still while another does. Returns false if no stop was wanted. */
+bool stop_serve(struct worker *worker);
 
 /* Makes all other workers stand still in the middle of a request, and waits for that. Only for who
  * has the write token (write_token.h): two workers at once would wait for each other. */

@@ -191,12 +191,29 @@ static void find_route(struct worker *worker, struct connection *connection,
     worker->running = connection;
 }
 
-/* Postpones the connection's next request, and times its wait. Earlier replies are still sent. */
+/* Postpones the connection's next request, and times its wait. Earlier replies are still sent. A
+ * wait for the shard takes place at home, where a disconnect is visible. */
 static void hold(struct worker *worker, struct connection *connection) {
     waits_hold(worker, connection, worker->hold_cause);
+    if (connection->home != worker && delay_is_for_shard(connection)) {
+        mail_send(worker, connection, connection->home->index);
+        return;
+    }
+    if (connection->home == worker && !delay_continues(connection)) {
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+        return;
+    }
     connection_move(connection, CONNECTION_HELD, &worker->held);
     if (connection->home == worker) {
         connection_mark_output(connection); /* It may take long. */
+    }
+}
+
+/* Prepares another try of a held request. */
+static void retry_held(const struct worker *worker, struct connection *connection) {
+    waits_retry(worker, connection);
+    if (connection->home == worker) {
+        delay_before_retry(connection);
     }
 }
 
@@ -223,7 +240,7 @@ static enum remote_outcome route_remotely(struct worker *worker, struct connecti
 static void run_requests(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
     if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
-        waits_retry(worker, connection);
+        retry_held(worker, connection);
     }
     while (list->next < list->count) {
         if (UNLIKELY((connection->home == worker && connection->closes) ||
@@ -454,6 +471,17 @@ static void store_stage(struct worker *worker, bool is_urgent) {
     release_stores(worker);
 }
 
+/* Ends CLIENT PAUSE if its time is over. Otherwise schedules a tick for that time. */
+static void pause_stage(struct worker *worker) {
+    const int64_t left_ms =
+        atomic_load(&node_state(worker->node)->pause_until_ms) - clock_monotonic_us() / US_PER_MS;
+    if (left_ms <= 0) {
+        worker_end_pause(worker);
+    } else {
+        deadlines_add(worker, deadline_us_in(left_ms));
+    }
+}
+
 /* Those that are held go on, if what they wait for may have come. */
 static void release_stage(struct worker *worker) {
     struct node *node = worker->node;
@@ -527,9 +555,10 @@ static void send_stage(struct worker *worker) {
 static void run_busy(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
     if ((connection->flags & CONNECTION_WAITED) != 0) {
-        waits_retry(worker, connection);
+        retry_held(worker, connection);
     }
-    while (list->next < list->count && !connection->closes) {
+    while (list->next < list->count && !connection->closes &&
+           (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0) {
         struct request *request = &list->items[list->next];
         if (!request->is_known) {
             look_ahead_know(worker, connection, request);
@@ -559,7 +588,8 @@ static void run_busy(struct worker *worker, struct connection *connection) {
 }
 
 /* Lets held requests run that are answered while a script is busy: SHUTDOWN, and those that wait
- * for a store, which the script may have. */
+ * for a store, which the script may have. Requests that can time out or be recalled are retried
+ * too. */
 static void release_allowed(struct worker *worker) {
     const unsigned wanted = COMMAND_ALLOW_BUSY | COMMAND_WAITS;
     for (struct list *link = worker->held.next; link != &worker->held;) {
@@ -570,7 +600,8 @@ static void release_allowed(struct worker *worker) {
             continue;
         }
         const struct request *request = &list->items[list->next];
-        if (request->awaits_store ||
+        if (request->awaits_store || request->is_step || request->is_delayed ||
+            delay_is_for_shard(connection) ||
             (request->command != NULL && (request->command->command->flags & wanted) == wanted)) {
             connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
         }
@@ -584,6 +615,12 @@ void worker_serve_busy(struct worker *worker) {
     worker->work = (struct tick_work){0};
     admission_refresh(worker);
     loop_run(worker->loop, 0);
+    if (worker->is_paused) {
+        pause_stage(worker);
+    }
+    gate_open_step(worker);
+    quorum_gate_open_step(worker);
+    blocking_step(worker);
     mail_receive_travellers(worker);
     worker_run_remote(worker, REMOTE_RECEIVE);
     read_stage(worker);
@@ -609,6 +646,13 @@ void worker_serve_busy(struct worker *worker) {
     worker->work = work;
 }
 
+/* Whether anything waits for a condition that the beginning of a tick checks. */
+static bool has_waits(const struct worker *worker) {
+    return worker->is_paused || worker->forwarding != NULL || !list_is_empty(&worker->held) ||
+           !list_is_empty(&worker->lookers) || !list_is_empty(&worker->gated) ||
+           !list_is_empty(&worker->quorum_gates) || atomic_load(&worker->has_passed_over);
+}
+
 /* From here on another worker may answer them: their replies wait for what this tick appended. */
 static void stop_stage(struct worker *worker) {
     while (!list_is_empty(&worker->stopping)) {
@@ -621,7 +665,10 @@ static void stop_stage(struct worker *worker) {
         loop_wake(worker->loop); /* Requests are held for it. */
         worker->serving_needs_stop = false;
     }
-    stop_serve(worker);
+    /* A stop can change the topology, the role or a pause after this tick has checked its waits. */
+    if (stop_serve(worker) && has_waits(worker)) {
+        loop_wake(worker->loop);
+    }
 }
 
 /* ---- the tick ---- */
@@ -693,9 +740,8 @@ void worker_tick(struct worker *worker) {
     }
     bool is_urgent = take_chores(worker);
     bool has_waited = worker->locks.has_reserved;
-    if (UNLIKELY(worker->is_paused) &&
-        clock_monotonic_us() / 1000 >= atomic_load(&node_state(worker->node)->pause_until_ms)) {
-        worker_end_pause(worker);
+    if (UNLIKELY(worker->is_paused)) {
+        pause_stage(worker);
     }
 
     release_stage(worker);
@@ -735,8 +781,17 @@ void worker_tick(struct worker *worker) {
         housekeeping_of_store(worker, is_urgent);
     }
     housekeeping_tick(worker);
+    if (UNLIKELY(!list_is_empty(&worker->closing))) {
+        close_stage(worker); /* Housekeeping closes idle and evicted clients. */
+    }
+    if (UNLIKELY(atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed))) {
+        deadlines_add(worker, deadline_us_in(SERVING_RETRY_MS));
+    }
     gate_append(worker);
     tracking_deliver(worker);
+    if (UNLIKELY(worker->is_paused)) {
+        pause_stage(worker); /* The pause may have begun in this tick. */
+    }
     deadlines_step(worker);
     if (UNLIKELY(worker->cold_reads != NULL)) {
         cold_reads_submit(worker);
@@ -964,7 +1019,7 @@ int worker_start(struct worker *worker) {
     if (atomic_fetch_add(&node->stop.started_workers, 1) == 0) {
         node->constants_checksum = node_constants_checksum(node);
     }
-    loop_timer_start(worker->loop, &worker->cron, HOUSEKEEPING_PERIOD_MS, HOUSEKEEPING_PERIOD_MS,
+    loop_timer_start(worker->loop, &worker->cron, HOUSEKEEPING_PERIOD_MS, housekeeping_period_ms(),
                      cron_is_due, worker);
     worker->thread.number = worker->index;
     int error = thread_start(&worker->thread, THREAD_WORKER, thread_main, worker);

@@ -28,8 +28,9 @@ struct tls_connection {
     SSL *ssl;
     int fd;
     enum stage stage;
-    int error;     /* errno, once it has failed */
-    char *failure; /* or NULL: see tls_transport_failure() */
+    int error;      /* errno, once it has failed */
+    int send_error; /* errno of a failed send. Input that has arrived can still be read */
+    char *failure;  /* or NULL: see tls_transport_failure() */
 
     size_t receive_budget; /* bytes that this call may still take from the socket */
     bool has_received;
@@ -116,7 +117,10 @@ static void send_records(struct tls_connection *tls) {
     struct network_result result =
         network_write(tls->fd, tls->records.bytes + tls->sent, tls->records.length - tls->sent);
     tls->sent += result.bytes;
-    if (result.status == NETWORK_ERROR && tls->stage != STAGE_FAILED) {
+    if (result.status == NETWORK_ERROR && tls->stage == STAGE_OPEN &&
+        network_peer_has_left(tls->fd)) {
+        tls->send_error = result.error;
+    } else if (result.status == NETWORK_ERROR && tls->stage != STAGE_FAILED) {
         tls->stage = STAGE_FAILED;
         tls->error = result.error;
     }
@@ -432,6 +436,21 @@ static void encrypt_batch(struct tls_connection *tls, struct rest *rest) {
     }
 }
 
+/* Whether the socket has taken all records so far. */
+static bool has_sent_all(const struct tls_connection *tls) {
+    return !has_unsent(tls) && tls->stage == STAGE_OPEN && tls->send_error == 0;
+}
+
+/* As finish(), but also reports a failed send. */
+static struct network_result finish_write(struct transport *transport, size_t moved) {
+    const struct network_result result = finish(transport, moved);
+    const int error = transport->tls->send_error;
+    return moved == 0 && error != 0
+               ? (struct network_result){.status = NETWORK_ERROR, .error = error}
+               : result;
+}
+
+/* Encrypts and sends batches of records until the socket is full. */
 static struct network_result tls_write_parts(struct transport *transport, const struct iovec *parts,
                                              size_t count) {
     struct tls_connection *tls = transport->tls;
@@ -449,20 +468,20 @@ static struct network_result tls_write_parts(struct transport *transport, const 
         written = repeated;
     }
     send_records(tls);
-    if (has_unsent(tls) || tls->stage != STAGE_OPEN) {
-        return finish(transport, 0);
+    if (!has_sent_all(tls)) {
+        return finish_write(transport, 0);
     }
     tls->encrypted -= written;
     while (rest.length > 0) {
         encrypt_batch(tls, &rest);
         send_records(tls);
-        if (has_unsent(tls) || tls->stage != STAGE_OPEN) {
+        if (!has_sent_all(tls)) {
             break;
         }
         written += tls->encrypted;
         tls->encrypted = 0;
     }
-    return finish(transport, written);
+    return finish_write(transport, written);
 }
 
 static struct network_result tls_write(struct transport *transport, const void *bytes,

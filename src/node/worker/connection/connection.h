@@ -28,6 +28,7 @@
 #include "base/protocol/reply.h"
 #include "base/units.h"
 #include "core/execute/transaction.h"
+#include "node/worker/connection/delays.h"
 #include "node/worker/connection/waits.h"
 #include "node/worker/remote.h"
 #include "node/worker/worker_options.h"
@@ -74,16 +75,17 @@ struct request {
     uint32_t first_key; /* index of the first key argument, or 0 */
     uint16_t first_slot;
     bool has_blocks;
-    bool is_known;     /* looked ahead: command, first_key, first_slot and first_hash are set */
-    bool is_held;      /* has waited for room in an image */
-    bool is_late;      /* has waited for room in the log */
-    bool awaits_store; /* has waited for a busy store */
-    bool is_for_node;  /* its client sees one server, and it needs no shard: forwarding.h */
-    bool is_step;      /* it is EXEC now, but came as a step of a transaction over shards */
-    bool is_trusted;   /* the front has checked the user for it */
-    bool awaits_pins;  /* has waited for one: pin_waits.h */
-    bool needs_shard;  /* waits for all slot locks, and then runs in a stop: pin_waits.h */
-    uint8_t tries;     /* how often it has failed to get all its stores: route.h */
+    bool is_known;        /* looked ahead: command, first_key, first_slot and first_hash are set */
+    bool is_held;         /* has waited for room in an image */
+    bool is_late;         /* has waited for room in the log */
+    bool awaits_store;    /* has waited for a busy store */
+    bool is_for_node;     /* its client sees one server, and it needs no shard: forwarding.h */
+    bool is_step;         /* it is EXEC now, but came as a step of a transaction over shards */
+    bool is_trusted;      /* the front has checked the user for it */
+    bool awaits_pins;     /* has waited for one: pin_waits.h */
+    bool needs_shard : 1; /* waits for all slot locks, and then runs in a stop: pin_waits.h */
+    bool is_delayed : 1;  /* connection.delay describes this request */
+    uint8_t tries;        /* how often it has failed to get all its stores: route.h */
     uint64_t first_hash;
     size_t bytes; /* of the request on the wire */
 };
@@ -274,6 +276,7 @@ struct connection {
     uint64_t read_bytes;
     uint64_t written_bytes;
     struct remote_client remote;
+    struct delay delay;
 
     /* Travels, too. It stands last because a request touches little of it. */
     struct client_waits waits;

@@ -186,6 +186,17 @@ static void output_finished(struct connection *connection) {
     }
 }
 
+/* Handles a failed write. If the client has disconnected, its received requests still run: only the
+ * output is discarded, and the end of the input closes the connection. */
+static void fail_output(struct connection *connection) {
+    if (connection->face == FACE_TUNNEL || connection->detachment != NULL ||
+        !transport_peer_has_left(&connection->transport)) {
+        connection_close(connection);
+    } else {
+        output_finished(connection);
+    }
+}
+
 /* Writes once of what is to be sent next. wanted: how much it would have been. */
 static struct network_result write_next(struct connection *connection, size_t *wanted) {
     const struct reply *reply = first_output(connection);
@@ -225,7 +236,7 @@ void connection_write(struct connection *connection) {
     connection->home->writes++;
     connection->home->work.writes++;
     if (result.status != NETWORK_MOVED && result.status != NETWORK_WOULD_BLOCK) {
-        connection_close(connection);
+        fail_output(connection);
         return;
     }
     if (result.bytes > 0) {

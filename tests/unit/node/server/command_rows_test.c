@@ -1,4 +1,5 @@
 /* The rows of all commands: what COMMAND and COMMAND DOCS say must be sayable. */
+#include "core/commands/wait.h"
 #include "node/config/syntax.h"
 #include "node/server/server.h"
 #include "tests/unit/unit.h"
@@ -89,11 +90,30 @@ START_TEST(what_only_deletes_is_let_through_on_a_full_disk) {
 }
 END_TEST
 
+/* Checks that a command which waits for keys reveals its timeout without running. */
+static void expect_timeout(const struct command_entry *slot) {
+    const struct command *row = slot->command;
+    if ((row->flags & COMMAND_BLOCKING) == 0 || row->keys[0].flags == 0) {
+        return;
+    }
+    const struct span two = span_of_string("2");
+    const struct span args[] = {span_of_string(row->name), two, span_of_string("BLOCK"),
+                                span_of_string("2000"),    two, two};
+    ck_assert_msg(wait_timeout_ms(row, args, UNIT_COUNT(args)) == 2000,
+                  "the timeout of %s is not found", slot->full_name);
+}
+
+START_TEST(every_blocking_command_has_a_known_timeout) {
+    each_row(expect_timeout);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         every_syntax_is_a_tree,
         every_row_says_what_it_is,
         every_row_runs_in_one_way,
+        every_blocking_command_has_a_known_timeout,
         a_key_in_a_syntax_is_a_key_of_the_row,
         what_only_deletes_is_let_through_on_a_full_disk,
     };

@@ -1,0 +1,134 @@
+#include "node/worker/connection/delays.h"
+
+#include "base/io/clock.h"
+#include "base/io/tls/tls_transport.h"
+#include "core/commands/wait.h"
+#include "node/worker/admission.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/dispatch.h"
+
+/* Returns the monotonic time. */
+static int64_t now_ms(void) {
+    return clock_monotonic_us() / US_PER_MS;
+}
+
+/* Returns the connection's next request, which must exist. */
+static struct request *next_request(const struct connection *connection) {
+    ASSERT(connection->requests->next < connection->requests->count);
+    return &connection->requests->items[connection->requests->next];
+}
+
+/* Whether the next request is a blocking command outside of MULTI, and its user may run it. */
+static bool may_block(const struct connection *connection) {
+    const struct request *request = next_request(connection);
+    return request->command != NULL && (request->command->command->flags & COMMAND_BLOCKING) != 0 &&
+           !connection_in_multi(connection) &&
+           admission_lets_leave(connection->home, connection, request);
+}
+
+struct delay *delay_of(struct connection *connection) {
+    struct request *request = next_request(connection);
+    struct delay *delay = &connection->delay;
+    if (!request->is_delayed) {
+        const int64_t timeout_ms =
+            may_block(connection)
+                ? wait_timeout_ms(request->command->command, request_args(connection, request),
+                                  request->args_count)
+                : 0;
+        request->is_delayed = true;
+        *delay = (struct delay){.since_ms = now_ms()};
+        /* The clock is rounded down, and a timeout must never end early. */
+        delay->due_ms = timeout_ms == 0 ? 0 : delay->since_ms + timeout_ms + 1;
+    }
+    return delay;
+}
+
+/* A waiting connection stops reading at its first event, so a quiet one needs no system call. */
+bool delay_client_has_left(struct connection *connection) {
+    if (connection->is_reading) {
+        return false;
+    }
+    tls_transport_read_ahead(&connection->transport);
+    return transport_peer_has_left(&connection->transport);
+}
+
+bool delay_is_abandoned(struct connection *connection, int64_t grace_ms) {
+    struct delay *delay = delay_of(connection);
+    const int64_t waited_ms = now_ms() - delay->since_ms;
+    if (!delay->is_outage && waited_ms < DELAY_AWAITED_MS) {
+        return false;
+    }
+    if (!delay_client_has_left(connection)) {
+        delay->was_awaited = true;
+        return false;
+    }
+    return delay->is_outage || delay->was_awaited || waited_ms >= grace_ms;
+}
+
+bool delay_has_expired(struct connection *connection) {
+    const struct delay *delay = delay_of(connection);
+    return delay->due_ms != 0 && now_ms() >= delay->due_ms &&
+           now_ms() - delay->since_ms >= DELAY_GRACE_MS;
+}
+
+/* ---- requests that this node holds ---- */
+
+/* An EXEC with a plan has already begun to change the topology. */
+bool delay_is_for_shard(const struct connection *connection) {
+    const enum wait_cause cause = connection->waits.held.cause;
+    return (connection->flags & CONNECTION_WAITED) != 0 && connection->plan == NULL &&
+           (cause == WAIT_FOR_MOVE || cause == WAIT_FOR_PAUSE || cause == WAIT_FOR_LOADING ||
+            cause == WAIT_FOR_CLUSTER || cause == WAIT_FOR_TRANSACTION);
+}
+
+bool delay_continues(struct connection *connection) {
+    struct worker *home = connection->home;
+    if (!delay_is_for_shard(connection) && !may_block(connection)) {
+        return true;
+    }
+    /* No event announces a timeout, or the end of the wait for loading or for a lease. */
+    deadlines_add(home, deadline_us_in(DELAY_CHECK_MS));
+    if (connection->face == FACE_TUNNEL) {
+        return true; /* The entry node watches the client. */
+    }
+    delay_of(connection)->is_outage |=
+        home->lacks_lease && connection->waits.held.cause == WAIT_FOR_CLUSTER;
+    if (!delay_has_expired(connection)) {
+        return true;
+    }
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    reply_null_array(&connection->reply);
+    connection_count_command(connection, next_request(connection)->command);
+    dispatch_end_reply(home, connection, mark);
+    connection->requests->next++;
+    return false;
+}
+
+void delay_before_retry(struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    if (connection->face == FACE_TUNNEL || connection->remote.operation != NULL ||
+        list->next == list->count || !delay_is_for_shard(connection)) {
+        return;
+    }
+    if (connection->waits.held.cause == WAIT_FOR_PAUSE
+            ? delay_client_has_left(connection)
+            : delay_is_abandoned(connection, DELAY_GRACE_MS)) {
+        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    }
+}
+
+/* Outside of a cluster no other node takes newer writes during the stall, so nothing is dropped. */
+void delay_sweep(struct connection *connection) {
+    const enum connection_state state = connection_state(connection);
+    if ((state != CONNECTION_HELD && state != CONNECTION_REMOTE_GATED) ||
+        connection->home->node->cluster == NULL || connection->remote.operation != NULL ||
+        connection->gather.store_count != 0) {
+        return;
+    }
+    const struct wait_span wait = waits_current(connection);
+    if ((wait.cause == WAIT_FOR_LOG || wait.cause == WAIT_FOR_QUORUM) &&
+        now_ms() - wait.since_us / US_PER_MS >= DELAY_STALL_MS &&
+        delay_client_has_left(connection)) {
+        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    }
+}
