@@ -1,4 +1,5 @@
 /* SHUTDOWN: what ends the server, and what does not. */
+#include "tests/integration/injection.h"
 #include "tests/integration/server.h"
 
 #include <sys/stat.h>
@@ -223,7 +224,110 @@ START_TEST(no_write_is_acknowledged_behind_the_last_snapshot) {
 }
 END_TEST
 
-int main(void) {
+/* Starts an endless script on a server that has the key "key". */
+static struct server start_looping(const char *workers, const char *options, const char *script) {
+    struct server server =
+        server_start(workers, "--shutdown-timeout 0 --busy-reply-threshold 10", options, NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    client_send(client, script);
+    server_expect_log(&server, "runs for too long");
+    redisFree(client);
+    return server;
+}
+
+/* Waits for the exit, and checks that a restart finds the key unchanged. */
+static void expect_key_survives(struct server *server, int exit_code, const char *options) {
+    int status = 0;
+    eventually(waitpid(server->pid, &status, WNOHANG) == server->pid);
+    ck_assert(WIFEXITED(status));
+    ck_assert_int_eq(WEXITSTATUS(status), exit_code);
+    injection_heal_disk(server);
+    server_restart(server, options, NULL);
+    redisContext *client = server_connect(server);
+    EXPECT(client, "value", "GET key");
+    redisFree(client);
+    server_stop(server);
+}
+
+/* The servers wait concurrently, to save time. */
+START_TEST(sigterm_ends_a_server_with_an_endless_script_or_a_hung_disk) {
+    injection_begin();
+    const char *workers = server_worker_options[_i];
+    struct server hung = server_start(workers, "--shutdown-timeout 0", NULL);
+    redisContext *client = server_connect(&hung);
+    EXPECT(client, "+OK", "SET key value");
+    redisFree(client);
+    injection_of(&hung)->includes_server_log = true;
+    injection_hang_disk(&hung);
+    kill(hung.pid, SIGTERM);
+    struct server reading =
+        start_looping(workers, "--appendonly no --save 3600 1", "EVAL repeat\tuntil\tfalse 0");
+    kill(reading.pid, SIGTERM);
+    expect_key_survives(&reading, 0, "--appendonly no");
+    expect_key_survives(&hung, 1, NULL);
+}
+END_TEST
+
+START_TEST(sigterm_saves_nothing_of_an_endless_script_that_has_written) {
+    injection_begin();
+    struct server server =
+        start_looping(server_worker_options[_i], NULL,
+                      "EVAL redis.call('DEL','key')\trepeat\tuntil\tfalse 1 key");
+    kill(server.pid, SIGTERM);
+    server_expect_log(&server, "Shutdown has made no progress");
+    expect_key_survives(&server, 1, NULL);
+}
+END_TEST
+
+START_TEST(sigterm_waits_for_a_slow_final_snapshot) {
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i],
+                                        "--shutdown-timeout 0 --appendonly no --save 3600 1", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    redisFree(client);
+    injection_of(&server)->calls[INJECTION_SYNC].delay_us = 1500000;
+    kill(server.pid, SIGTERM);
+    expect_key_survives(&server, 0, "--appendonly no");
+}
+END_TEST
+
+/* Starts a server again, without waiting for it. */
+static void respawn(struct server *server, const char *option, ...) {
+    va_list more;
+    va_start(more, option);
+    server_spawn(server, option, more);
+    va_end(more);
+}
+
+START_TEST(sigterm_ends_a_server_whose_disk_hangs_while_it_loads) {
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    redisFree(client);
+    server_kill(&server);
+    struct injection *faults = injection_of(&server);
+    snprintf(faults->path_part, sizeof(faults->path_part), "/log/");
+    faults->calls[INJECTION_READ].stall = true;
+    respawn(&server, server_worker_options[_i], "--shutdown-timeout 0", NULL);
+    eventually_int(faults->calls[INJECTION_READ].waiting, >=, 1);
+    kill(server.pid, SIGTERM);
+    expect_key_survives(&server, 1, NULL);
+}
+END_TEST
+
+/* With the argument "slow", runs the slower cases instead. */
+int main(int argc, char **argv) {
+    const TTest *slow[] = {
+        sigterm_saves_nothing_of_an_endless_script_that_has_written,
+        sigterm_waits_for_a_slow_final_snapshot,
+        sigterm_ends_a_server_whose_disk_hangs_while_it_loads,
+    };
+    if (argc > 1 && strcmp(argv[1], "slow") == 0) {
+        return unit_run(server_suite("shutdown", slow, UNIT_COUNT(slow)));
+    }
     const TTest *tests[] = {
         shutdown_closes_all_connections_without_a_reply,
         every_way_to_ask_for_the_end_is_understood,
@@ -235,6 +339,7 @@ int main(void) {
         the_end_does_not_wait_for_a_snapshot_that_is_under_way,
         a_second_sigint_does_not_wait_for_the_last_snapshot,
         no_write_is_acknowledged_behind_the_last_snapshot,
+        sigterm_ends_a_server_with_an_endless_script_or_a_hung_disk,
     };
     return unit_run(server_suite("shutdown", tests, UNIT_COUNT(tests)));
 }

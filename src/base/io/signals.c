@@ -102,6 +102,12 @@ int signals_wait_end(uint64_t timeout_ms) {
     return wait_for(&set, timeout_ms);
 }
 
+bool signals_end_is_pending(void) {
+    sigset_t set;
+    return sigpending(&set) == 0 &&
+           (sigismember(&set, SIGTERM) == 1 || sigismember(&set, SIGINT) == 1);
+}
+
 bool signals_take(int number, uint64_t timeout_ms) {
     sigset_t set;
     sigemptyset(&set);

@@ -28,6 +28,8 @@ int signals_wait(uint64_t timeout_ms);
 int signals_wait_end(uint64_t timeout_ms);
 /* Waits for this one alone: the others stay for signals_wait(). False: it did not come. */
 bool signals_take(int number, uint64_t timeout_ms);
+/* Whether SIGTERM or SIGINT has arrived and has not been taken yet. Any thread. */
+bool signals_end_is_pending(void);
 
 /* Installs the crash report. version: a line of text that the report repeats, kept by the caller
  * for ever. Main thread, once. */

@@ -74,6 +74,9 @@ enum thread_trait {
     ROW(HANDSHAKES, "handshakes", THREAD_PLAIN,                                                    \
         "client connections during their TLS handshake",                                           \
         "nobody")                                                                                  \
+    ROW(WATCHDOG, "watchdog", THREAD_PLAIN,                                                        \
+        "no data: it ends the process if a shutdown is stuck",                                     \
+        "nobody")                                                                                  \
     ROW(SCRIPT_WATCH, "scripts", THREAD_PLAIN,                                                     \
         "no data: it interrupts a script that runs for long",                                      \
         "nobody")                                                                                  \

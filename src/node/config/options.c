@@ -611,7 +611,10 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "10",
-        .help = "Maximum time in seconds that a shutdown waits for lagging replicas to catch up.",
+        .help =
+            "Maximum time in seconds that a shutdown waits for lagging replicas to catch up. After "
+            "SIGTERM or SIGINT, scripts that have not written are killed after half this time, and "
+            "a shutdown that makes no progress for this time plus 5 seconds exits with code 1.",
     },
     {
         .name = "shutdown-on-sigint",

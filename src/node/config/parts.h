@@ -30,6 +30,7 @@ struct replica;
 struct replication;
 struct replicator;
 struct saving;
+struct shutdown_watchdog;
 struct undo;
 struct web;
 struct write_pause;
@@ -74,6 +75,7 @@ struct server {
     uint64_t loaded_keys;         /* from the snapshot's images, or a file of Redis */
     uint64_t loaded_keys_expired; /* that such a file held, left out */
     /* SHUTDOWN: see shutdown.h. */
+    struct shutdown_watchdog *watchdog; /* borrowed; set before server_start() */
     atomic_bool is_shutting_down;
     atomic_int shutdown_flags;                  /* enum shutdown_flag */
     atomic_int shutdown_wait;                   /* enum shutdown_wait */

@@ -7,6 +7,8 @@
 #include "node/transactions/participant.h"
 #include "node/worker/connection/busy.h"
 
+/* A shutdown spares shorter scripts, because clients are served until its end. */
+#define SHUTDOWN_RUN_US_MIN 500000
 /* Between two looks at the clients. */
 #define SERVING_PERIOD_US 1000
 /* Replaces a busy-reply-threshold of 0 in a committed transaction, so that KILL can be received. */
@@ -65,12 +67,29 @@ static void serve_others(struct script_run *run) {
     run->served_us = clock_monotonic_us();
 }
 
+/* A shutdown is overdue: kills the script if that leaves nothing half done. Otherwise the process
+ * is about to exit, so the writes before the script are synced. */
+static void yield_to_shutdown(const struct script_run *run) {
+    struct oplog *log = node_state(run->worker->node)->log;
+    if (!run->has_written && !connection_has_part(run->connection)) {
+        if (atomic_exchange(state_of(run), LONG_RUN_KILLED) != LONG_RUN_KILLED) {
+            log_warning("Killing script %s, which is delaying the shutdown.", run->name);
+        }
+    } else if (log != NULL && oplog_synced_position(log) < oplog_written_position(log)) {
+        oplog_sync_soon(log);
+    }
+}
+
 bool long_run_look_up(struct script_run *run) {
     if (script_is_imported(run)) {
         return false; /* It has come to its end before. */
     }
+    const atomic_bool *must_end = run->worker->node->scripts->must_end;
     if (run->began_us == 0) {
         begin(run);
+    } else if (must_end != NULL && atomic_load(must_end) &&
+               clock_monotonic_us() - run->began_us >= SHUTDOWN_RUN_US_MIN) {
+        yield_to_shutdown(run);
     }
     if (!isolation_goes_on(run)) {
         return true;

@@ -14,6 +14,7 @@ struct scripts {
     struct machine *machines[KEYSPACE_STORES_MAX]; /* NULL until the worker's first script */
     struct watch *watch;                           /* of the only worker's machine, or NULL */
     struct script_run *busy;                       /* the one that is busy: long_runs.h; or NULL */
+    const atomic_bool *must_end;                   /* set while a shutdown is overdue; or NULL */
     atomic_uint long_runs[KEYSPACE_STORES_MAX];    /* enum long_run, of each worker */
 };
 

@@ -8,6 +8,7 @@
 #include "node/config/process.h"
 #include "node/server/metrics/metric_documents.h"
 #include "node/server/server.h"
+#include "node/server/shutdown_watchdog.h"
 #include "node/server/start_check.h"
 
 #include <errno.h>
@@ -122,14 +123,19 @@ static int serve(struct config *config, struct options *options, struct buffer *
     }
     server_log_lines(LOG_NOTICE, notes);
     struct server *server = server_new(config, options, title);
+    struct shutdown_watchdog *watchdog = shutdown_watchdog_new(options->server.shutdown_timeout);
+    server->watchdog = watchdog;
     int code = server_start(server);
     if (code == EX_OK) {
         server_wait(server);
         code = server_stop(server);
     }
+    code = code == SERVER_ENDED ? EX_OK : code;
+    shutdown_watchdog_note_done(watchdog, code);
     server_free(server);
+    shutdown_watchdog_free(watchdog);
     logger_thread_stop();
-    return code == SERVER_ENDED ? EX_OK : code;
+    return code;
 }
 
 int main(int argc, char **argv) {

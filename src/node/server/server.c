@@ -31,6 +31,7 @@
 #include "node/server/remote_setup.h"
 #include "node/server/server_users.h"
 #include "node/server/shutdown.h"
+#include "node/server/shutdown_watchdog.h"
 #include "node/server/web/health.h"
 #include "node/server/web/web.h"
 #include "node/snapshot/replication.h"
@@ -87,6 +88,8 @@ static void cron(struct node *node) {
     figures_sample(node->server->samples, node, now_us);
     cold_setup_cron(node->server, now_us);
     memory_warning_cron(node);
+    shutdown_watchdog_set_timeout(node->server->watchdog,
+                                  node->server->options->server.shutdown_timeout);
 }
 
 static void note_latency(struct node *node, const char *event, int64_t duration_ms) {
@@ -617,6 +620,7 @@ static int run_all(struct server *server) {
     code = cluster_start(server);
     code = code != 0 ? code : load(server);
     if (code != 0) {
+        shutdown_watchdog_arm(server->watchdog, code == SERVER_ENDED);
         end_threads(server);
     }
     return code;
@@ -624,6 +628,7 @@ static int run_all(struct server *server) {
 
 int server_start(struct server *server) {
     struct node *node = &server->node;
+    node->scripts->must_end = shutdown_watchdog_script_flag(server->watchdog);
     fit_maxclients(server);
     memory_limit_init(server->memory_limit, server);
     process_title_set(server->title, server->options, config_file(server->config));
@@ -735,7 +740,9 @@ int server_stop(struct server *server) {
     struct node *node = &server->node;
     readiness_notify(getenv("NOTIFY_SOCKET"), READINESS_STOPPING);
     end_threads(server);
+    shutdown_watchdog_note_progress(server->watchdog);
     close_all(server);
+    shutdown_watchdog_note_done(server->watchdog, EX_OK);
     free_workers(node, node->worker_count);
     background_free(node->background);
     log_warning("Tarn is now ready to exit, bye bye...");

@@ -1,6 +1,7 @@
 #include "node/server/shutdown.h"
 
 #include "base/io/clock.h"
+#include "base/io/disk_watch.h"
 #include "base/io/signals.h"
 #include "base/logger.h"
 #include "node/cluster/cluster.h"
@@ -8,6 +9,7 @@
 #include "node/replication/following/replica.h"
 #include "node/scripts/long_runs.h"
 #include "node/server/shutdown_step.h"
+#include "node/server/shutdown_watchdog.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
 #include "node/snapshot/write_pause.h"
@@ -21,6 +23,8 @@
 
 /* Between two looks at what the end waits for. */
 #define LOOK_MS 20
+/* The time by which a planned failover may exceed shutdown-timeout. */
+#define FAILOVER_GRACE_US (INT64_C(2) * US_PER_SECOND)
 
 #define INSISTS "You insist... exiting now."
 
@@ -108,6 +112,9 @@ static bool waits_on(struct server *server, int signal_number, uint64_t *asked) 
     uint64_t now_asked = atomic_load(&server->shutdowns_asked);
     bool is_command = now_asked != *asked;
     *asked = now_asked;
+    if (!is_command) {
+        shutdown_watchdog_arm(server->watchdog, true);
+    }
     return is_command && (atomic_load(&server->shutdown_flags) & SHUTDOWN_FLAG_NOW) == 0;
 }
 
@@ -129,10 +136,11 @@ static bool make_way(struct server *server, uint64_t *asked) {
     if (server->seat == NULL) {
         return true;
     }
-    begin_wait(server);
+    /* The cluster thread has its own time limit, but may be waiting for a disk or a worker. */
+    const int64_t ends_us = begin_wait(server) + FAILOVER_GRACE_US;
     cluster_leave(server, (uint64_t)timeout_ms(server));
     while ((cluster_is_leaving(server) || slot_notices_are_recent(server->node.cluster)) &&
-           waits_on(server, signals_wait_end(LOOK_MS), asked)) {
+           clock_monotonic_us() < ends_us && waits_on(server, signals_wait_end(LOOK_MS), asked)) {
     }
     return end_wait(server);
 }
@@ -223,6 +231,31 @@ static bool is_partial(struct server *server) {
     return !is_whole;
 }
 
+/* What watch_snapshot() has last seen. */
+struct activity {
+    uint64_t ticks[KEYSPACE_STORES_MAX];
+    uint64_t disk_wait_ms;
+};
+
+/* Reports progress if every worker has run, and the oldest disk operation has completed. */
+static void watch_snapshot(struct server *server, struct activity *seen) {
+    const struct node *node = &server->node;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (atomic_load(&node->workers[i]->ticks_seen) == seen->ticks[i]) {
+            return;
+        }
+    }
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        seen->ticks[i] = atomic_load(&node->workers[i]->ticks_seen);
+    }
+    const uint64_t disk_wait_ms = disk_watch_read(clock_coarse_us()).any_ms;
+    if (disk_wait_ms == 0 || disk_wait_ms < seen->disk_wait_ms) {
+        shutdown_watchdog_note_progress(server->watchdog);
+    }
+    seen->disk_wait_ms = disk_wait_ms;
+}
+
+/* Takes the final snapshot, and waits for it. */
 static enum shutdown_result take_snapshot(struct server *server) {
     struct saving *saving = atomic_load(&server->saving);
     if (saving == NULL) {
@@ -231,7 +264,9 @@ static enum shutdown_result take_snapshot(struct server *server) {
     saving_give_up(saving); /* Writes wait: nobody needs the one that is under way. */
     uint64_t number = saving_request(saving, SAVING_SNAPSHOT);
     bool has_failed = false;
+    struct activity seen = {.disk_wait_ms = 0};
     while (!saving_is_done(saving, number, &has_failed)) {
+        watch_snapshot(server, &seen);
         if (signals_take(SIGINT, LOOK_MS)) {
             log_warning(INSISTS);
             end_at_once(server, EXIT_FAILURE);
@@ -282,6 +317,7 @@ static bool end(struct server *server, const struct shutdown_step *step,
         log_warning("The shutdown requested by a signal was canceled. See the previous messages "
                     "for the reason.");
     }
+    shutdown_watchdog_arm(server->watchdog, false);
     cluster_stay(server);
     atomic_store(&server->shutdowns_refused, asked);
     if (step->holds_writes) {
@@ -321,6 +357,10 @@ bool shutdown_prepare(struct server *server, int signal_number) {
     const struct server_options *options = &server->options->server;
     uint64_t asked = atomic_load(&server->shutdowns_asked);
     int flags = announce(server, signal_number);
+    /* A plain SHUTDOWN command does not give up unsaved data. */
+    shutdown_watchdog_arm(server->watchdog,
+                          !atomic_load(&server->is_shutting_down) ||
+                              (flags & (SHUTDOWN_FLAG_NOSAVE | SHUTDOWN_FLAG_FORCE)) != 0);
     wait_for_workers(server);
     struct shutdown_step step;
     shutdown_step_init(&step, &(struct shutdown_wish){
@@ -330,6 +370,7 @@ bool shutdown_prepare(struct server *server, int signal_number) {
                                   .may_follow = server->seat != NULL || node_is_led(&server->node),
                               });
     for (;;) {
+        shutdown_watchdog_note_progress(server->watchdog);
         enum shutdown_action action = shutdown_step_next(&step);
         if (action >= SHUTDOWN_END) {
             return end(server, &step, action, asked);

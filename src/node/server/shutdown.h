@@ -12,6 +12,7 @@
  * as Redis does: up to shutdown-timeout, unless SHUTDOWN NOW, or another signal, says otherwise. A
  * replica that is not whole has nothing to save. SIGINT while the last snapshot is taken, or
  * while a script keeps a worker from ending, ends the process at once, with exit code 1.
+ * shutdown_watchdog.h ends a shutdown that is stuck.
  */
 #ifndef TARN_SERVER_SHUTDOWN_H
 #define TARN_SERVER_SHUTDOWN_H
