@@ -25,8 +25,8 @@ void returned_messages_publish(struct worker *worker, struct span *batch, size_t
     const struct node *node = worker->node;
     for (struct batched_message message; message_batch_take(batch, commands_count, &message);) {
         if (node_is_stopped(node)) {
-            notices_exchange(
-                node); /* Another worker may still hold the client's earlier messages. */
+            /* Another worker may still hold the client's earlier messages. */
+            notices_exchange(node);
         }
         pubsub_deliver(worker, message.is_sharded ? PUBSUB_SHARD_CHANNEL : PUBSUB_CHANNEL,
                        message.channel, message.text);
