@@ -15,7 +15,7 @@ static const char *const shared_options[] = {
     /* Clients. */
     "maxclients", "timeout", "tcp-keepalive", "proto-max-bulk-len", "client-*-buffer-limit",
     "tracking-table-max-keys", "notify-keyspace-events", "busy-reply-threshold", "lua-time-limit",
-    "cluster-forward-timeout", "cluster-copy-limit", "cluster-relaxed",
+    "cluster-forward-timeout", "cluster-copy-limit", "cluster-relaxed", "json-path-work-limit",
     /* Logins. Without cluster-secret, the nodes need the new password for each other, too. */
     "requirepass", "masterauth", "masteruser", "primaryauth", "primaryuser", "acl-pubsub-default",
     "acllog-max-len",
