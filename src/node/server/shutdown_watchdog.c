@@ -63,13 +63,15 @@ static void check(struct shutdown_watchdog *watchdog) {
     }
 }
 
-/* Calls check() once per period. */
+/* Calls check() once per period. A wait that returns early does not end the period. */
 static void thread_main(void *context) {
     struct shutdown_watchdog *watchdog = context;
     mutex_lock(&watchdog->mutex);
     while (watchdog->is_running) {
-        clock_condition_wait(&watchdog->stopped, &watchdog->mutex,
-                             clock_monotonic_us() + PERIOD_MS * US_PER_MS);
+        const int64_t due_us = clock_monotonic_us() + PERIOD_MS * US_PER_MS;
+        while (watchdog->is_running && clock_monotonic_us() < due_us) {
+            clock_condition_wait(&watchdog->stopped, &watchdog->mutex, due_us);
+        }
         mutex_unlock(&watchdog->mutex);
         check(watchdog);
         mutex_lock(&watchdog->mutex);
