@@ -161,7 +161,8 @@ static enum verdict run_standard(struct json_patterns *patterns, const struct co
     if (compiled->is_too_large) {
         return VERDICT_UNDECIDED;
     }
-    patterns->meter = (struct meter){.work_left = work_left, .byte_weight = 1};
+    patterns->meter = (struct meter){.byte_weight = 1};
+    patterns->meter.work_left = work_left;
     const int outcome = pcre2_match(compiled->code, (PCRE2_SPTR)subject.bytes, subject.length, 0,
                                     PCRE2_NO_UTF_CHECK, patterns->match, patterns->context);
     patterns->meter.work_left = NULL;

@@ -20,7 +20,8 @@
 
 /* Lists of pattern fragments and subject characters. A semicolon ends each element. */
 static const char atoms[] =
-    "a;a;a;b;b;A;k;1; ;.;.;é;É;\n;#;-;];{;};,;\\w;\\W;\\d;\\D;\\s;\\S;\\h;\\H;\\v;\\V;\\N;\\n;\\r;"
+    "a;a;a;b;b;A;k;1; ;.;.;é;É;\n;#;-;];{;};,;"
+    "\\w;\\W;\\d;\\D;\\s;\\S;\\h;\\H;\\v;\\V;\\N;\\n;\\r;"
     "\\R;\\X;\\+;\\\\;\\$;\\(;\\ ;\\x61;\\xa;\\x{e9};\\012;\\0;\\141;\\o{141};\\cJ;\\pL;\\p{Lu};"
     "\\P{Ll};\\N{U+61};[ab];[^a];[^k];[]a];[^]b];[a-zé];[\\]+];[$(|];[[:alpha:]];[[:^digit:]+];"
     "[\\w\\s];[ #];[\\Q]\\E];[[:];\\Qa+\\E;\\Q\\\\E;\\Q$\\E;\\1;(?1);\\g{-1};\xe2\x80\xa8;";
