@@ -211,15 +211,18 @@ START_TEST(small_replica_reads_ahead_and_can_take_over) {
     cold_expect_stalled(&disk->reads, 1); /* The first batch may have only one value. */
     EXPECT(replica, ":4", "EXISTS key:0 key:1 key:2 key:3");
     disk->reads.stall = false;
+    catch_up(primary, replica);
+    server_pause(&small); /* The replica receives SWAPDB and the changes after it together. */
     EXPECT(primary, "+OK", "SWAPDB 0 1");
     EXPECT(primary, "+OK", "SELECT 1");
     change(primary, some.count, 2);
+    server_resume(&small);
     EXPECT(primary, "+OK", "SWAPDB 0 1");
     EXPECT(primary, "+OK", "SELECT 0");
     catch_up(primary, replica);
     ck_assert_int_gt(info(replica, "tarn_cold_hits"), some.count / 5);
-    /* The part that swaps the databases may look for some values in the wrong one. */
-    ck_assert_int_lt(info(replica, "tarn_cold_blocking_reads"), some.count / 10);
+    /* The sweep and compaction may move some values while the reads are under way. */
+    ck_assert_int_lt(info(replica, "tarn_cold_blocking_reads"), some.count / 20);
 
     change(primary, some.count, 3);
     const struct reply_text digest = client_ask(primary, "DEBUG DIGEST");

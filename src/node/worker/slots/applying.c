@@ -28,6 +28,7 @@ struct part {
     bool is_joint;
     bool needs_stop;       /* it is joint, and has effects of node scope */
     bool fetches;          /* it is joint, and has effects that may build on cold values */
+    bool swaps_databases;  /* it has a SWAPDB */
     atomic_uint remaining; /* workers that have not taken it yet */
     uint64_t workers;      /* bits: whom it concerns */
     uint64_t number;       /* in the order of handing over, from 1 */
@@ -355,9 +356,10 @@ struct concern {
     bool is_joint;    /* a group concerns several */
     bool is_of_node;  /* an effect does */
     bool fetches;     /* an effect may build on a cold value */
+    bool swaps_databases;
 };
 
-/* Whom a frame concerns. False: it is damaged. */
+/* Finds the workers that must apply a record batch, and how. Returns false if it is corrupt. */
 static bool frame_concerns(const struct node *node, struct span content, struct concern *concern) {
     struct effect_record record;
     enum effect_read_status status;
@@ -370,6 +372,7 @@ static bool frame_concerns(const struct node *node, struct span content, struct 
         concern->workers |= bits;
         concern->is_of_node |= is_of_all;
         concern->fetches |= has_cold && effect_needs_value(record.effect.kind);
+        concern->swaps_databases |= record.effect.kind == EFFECT_DATABASE_SWAP;
         concern->is_joint = concern->is_joint || (group & (group - 1)) != 0;
     }
     return status == EFFECT_READ_END;
@@ -385,6 +388,13 @@ static bool pushes_need_order(const struct applying *applying) {
              atomic_load(&node->counters.subscriber_workers) != 0));
 }
 
+/* Whether another record batch may join the open part. A part's cold values are looked up before
+ * any of it is applied, so after a SWAPDB they would be looked up in the wrong database. */
+static bool accepts_frame(const struct part *part) {
+    return part != NULL && part->kind == PART_FRAMES && !part->swaps_databases &&
+           part_weight(part) < APPLYING_JOINED_BYTES;
+}
+
 bool applying_frame(struct applying *applying, const struct message_frame *frame,
                     struct buffer *report) {
     struct concern concern = {0};
@@ -394,13 +404,14 @@ bool applying_frame(struct applying *applying, const struct message_frame *frame
         return false;
     }
     struct part *part = applying->open;
-    if (part == NULL || part->kind != PART_FRAMES || part_weight(part) >= APPLYING_JOINED_BYTES) {
+    if (!accepts_frame(part)) {
         applying_flush(applying);
         part = part_new(PART_FRAMES, 0);
         applying->open = part;
     }
     part->workers |= concern.workers;
     part->fetches |= concern.fetches;
+    part->swaps_databases |= concern.swaps_databases;
     part->is_joint |= concern.is_joint || concern.fetches || pushes_need_order(applying);
     part->needs_stop |= concern.is_joint && concern.is_of_node;
     char *head = buffer_reserve(&part->bytes, FRAME_HEAD_BYTES);

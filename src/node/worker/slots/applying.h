@@ -88,7 +88,7 @@ void applying_keep(struct applying *applying, const struct slot_set *slots);
  * log does before the position, which is the end of the frames so far. */
 void applying_replace(struct applying *applying, const struct message_slot *slot,
                       struct span image);
-/* False: the content is no effects; a sentence is appended to the report. */
+/* Queues a record batch. If it is corrupt, appends the reason to the report and returns false. */
 bool applying_frame(struct applying *applying, const struct message_frame *frame,
                     struct buffer *report);
 void applying_flush(struct applying *applying);
