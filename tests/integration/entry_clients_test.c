@@ -199,9 +199,32 @@ START_TEST(large_forwarded_replies_are_paced_and_evict_nothing) {
 }
 END_TEST
 
+/* The pop is held back for longer than its timeout, and its shard then delays it briefly. */
+START_TEST(flow_control_does_not_use_up_the_timeout_of_a_blocking_command) {
+    redisContext *client = begin("--workers 1 --cluster-node-timeout 10000");
+    redisContext *owner = server_connect(&nodes[2]);
+    client_ask_with(owner, "SET a", 16 * MIB);
+    EXPECT(owner, ":1", "RPUSH {a}list job");
+    EXPECT(owner, "+OK", "CLIENT PAUSE 1000000 WRITE");
+    redisAppendCommand(client, "GET a");
+    redisAppendCommand(client, "BLPOP {a}list 4");
+    flush(client);
+    eventually(poll(&(struct pollfd){.fd = client->fd, .events = POLLIN}, 1, 0) == 1);
+    server_sleep_ms(4300);
+    drain(client, 1);
+    server_sleep_ms(100);
+    EXPECT(owner, "+OK", "CLIENT UNPAUSE");
+    ck_assert_uint_eq(drain(client, 1), strlen("{a}list") + strlen("job"));
+    redisFree(client);
+    redisFree(owner);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {messages_of_one_connection_keep_their_order,
                                   the_client_id_of_another_node_is_rejected,
-                                  large_forwarded_replies_are_paced_and_evict_nothing};
+                                  large_forwarded_replies_are_paced_and_evict_nothing,
+                                  flow_control_does_not_use_up_the_timeout_of_a_blocking_command};
     return unit_run(unit_suite("entry_clients", tests, UNIT_COUNT(tests)));
 }

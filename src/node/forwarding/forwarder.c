@@ -535,6 +535,7 @@ void forwarder_depart(struct connection *connection) {
     if (backpressure_hold(connection)) {
         return;
     }
+    overdue_start_timeout(connection);
     const struct attempt *attempt = &connection->forwarder->attempt;
     const struct map *map = worker->forwarding->map;
     const struct request *request = next_request(connection);

@@ -162,9 +162,6 @@ void forwarding_depart(struct worker *worker) {
         struct connection *connection =
             connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING);
         transit_set_undeclared(worker, connection->remote.transit_bound != 0);
-        if (!connection->closes && connection->remote.operation == NULL) {
-            overdue_start_timeout(connection);
-        }
         forwarder_depart(connection);
         transit_set_undeclared(worker, false);
         ASSERT(connection->closes || connection_state_has_queue(connection_state(connection)));

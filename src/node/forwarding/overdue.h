@@ -18,7 +18,8 @@
 
 #include "node/forwarding/inlet.h"
 
-/* Starts the timeout of the next request, if it is a blocking command. Called before each try. */
+/* Starts the timeout of the next request, if it is a blocking command. Called before each try. The
+ * time for which the client's earlier replies hold the request back does not count. */
 void overdue_start_timeout(struct connection *connection);
 /* Schedules the next overdue_check() if any request is in flight. */
 void overdue_schedule(struct forwarding *forwarding);
