@@ -135,6 +135,32 @@ START_TEST(a_closed_client_runs_until_its_shard_is_unavailable) {
 }
 END_TEST
 
+/* The entry node runs the PING after the owner has answered. If the owner stays frozen for too long,
+ * the transaction is dropped instead. */
+START_TEST(an_earlier_pause_does_not_stop_a_closed_client_inside_its_transaction) {
+    begin(2, server_worker_options[_i], "");
+    redisContext *sender = standalone_connect(&nodes[0]);
+    redisContext *entry = server_connect(&nodes[0]);
+    EXPECT(sender, "+OK", "CLIENT SETNAME abandoned");
+    EXPECT(sender, "+OK", "MULTI");
+    EXPECT(sender, "+QUEUED", "SET a 1");
+    EXPECT(sender, "+QUEUED", "PING");
+    EXPECT(entry, "+OK", "CLIENT PAUSE 1000000 WRITE");
+    say(sender, "EXEC\r\nSET b 1\r\n");
+    node_expect_soon(&nodes[0], "blocked_clients:1", "INFO clients");
+    server_pause(&nodes[1]);
+    EXPECT(entry, "+OK", "CLIENT UNPAUSE");
+    node_expect_soon(&nodes[0], "blocked_clients:0", "INFO clients");
+    leave(sender, ENDING_CLOSE);
+    server_sleep_ms(50);
+    server_resume(&nodes[1]);
+    eventually_text(client_ask(entry, "CLIENT LIST").bytes, TEXT_LACKS, "name=abandoned");
+    ck_assert_str_ne(client_ask(client, "MGET a b").bytes, "[1 nil]");
+    redisFree(entry);
+    end();
+}
+END_TEST
+
 START_TEST(waits_for_a_shard_that_is_down_end) {
     begin(3, server_worker_options[_i], "");
     nodes_expect_voters(nodes, 3);
@@ -252,6 +278,7 @@ int main(int argc, char **argv) {
     const TTest *quick[] = {
         a_single_server_runs_the_whole_pipeline_of_a_reset_connection,
         a_closed_client_runs_until_its_shard_is_unavailable,
+        an_earlier_pause_does_not_stop_a_closed_client_inside_its_transaction,
         waits_for_a_shard_that_is_down_end,
         a_busy_script_suspends_no_timeout,
         a_failed_watch_gives_nil_on_an_entry_node_that_refuses_writes,

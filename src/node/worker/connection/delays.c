@@ -73,10 +73,12 @@ bool delay_has_expired(struct connection *connection) {
 
 /* ---- requests that this node holds ---- */
 
-/* An EXEC with a plan has already begun to change the topology. */
+/* An EXEC that has begun must finish: one with a plan is changing the topology, and one with answers
+ * has run on its shards. */
 bool delay_is_for_shard(const struct connection *connection) {
     const enum wait_cause cause = connection->waits.held.cause;
     return (connection->flags & CONNECTION_WAITED) != 0 && connection->plan == NULL &&
+           !connection_has_exec_answers(connection) &&
            (cause == WAIT_FOR_MOVE || cause == WAIT_FOR_PAUSE || cause == WAIT_FOR_LOADING ||
             cause == WAIT_FOR_CLUSTER || cause == WAIT_FOR_TRANSACTION);
 }
