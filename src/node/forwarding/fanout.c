@@ -245,7 +245,8 @@ bool fanout_pause(struct fanout *fanout, struct question *question) {
         return false;
     }
     forwarding_for(fanout)->figures.retries++;
-    delay_of(fanout->connection)->is_outage |= question->is_for_shard && link->state != LINK_UP;
+    delay_of(fanout->connection)->is_outage |=
+        question->is_for_shard && forward_link_has_failed(link);
     forwarding_pause(fanout->connection, pause_ms);
     connection_mark_output(fanout->connection);
     return true;

@@ -82,6 +82,11 @@ static inline struct forward_link *forward_link_of(const struct tunnel *tunnel) 
     return LIST_ENTRY(tunnel->mux, struct forward_link, mux);
 }
 
+/* Whether a dialled link has failed, and has not come up since. A first dial is not a failure. */
+static inline bool forward_link_has_failed(const struct forward_link *link) {
+    return UNLIKELY(link->state != LINK_UP) && link->trouble[0] != '\0';
+}
+
 /* The link to this node of the worker's map. It is dialled if it is down and may be. No tunnel can
  * be opened while it stays down. */
 struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t node);

@@ -240,7 +240,7 @@ void forwarder_explain(const struct forward_link *link, const char *subject, str
                       link->is_denied ? "ERR" : "CLUSTERDOWN", subject);
         forward_link_name(link, error);
         buffer_format(error, " cannot serve its keys: %s",
-                      link->state != LINK_UP && link->trouble[0] != '\0' ? link->trouble
+                      forward_link_has_failed(link) ? link->trouble
                       : link_is_suspect(link)
                           ? "the node is not responding"
                           : "the node has lost contact with the voters, is loading, or is "
@@ -266,7 +266,7 @@ bool forwarder_pause(struct connection *connection, struct forward_link *link) {
     }
     worker->forwarding->figures.retries++;
     connection->is_diverted = true;
-    delay_of(connection)->is_outage |= link == NULL || link->state != LINK_UP;
+    delay_of(connection)->is_outage |= link == NULL || forward_link_has_failed(link);
     forwarding_pause(connection, pause_ms);
     connection_mark_output(connection);
     return true;

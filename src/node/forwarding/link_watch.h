@@ -29,7 +29,7 @@ static inline bool link_is_suspect(const struct forward_link *link) {
 
 /* Whether the link has failed, and has not worked for 2T. */
 static inline bool link_is_broken(const struct forward_link *link) {
-    return UNLIKELY(link->state != LINK_UP) && link->trouble[0] != '\0' &&
+    return forward_link_has_failed(link) &&
            link->unanswered_ms >= 2 * link_watch_timeout_ms(link->forwarding);
 }
 
