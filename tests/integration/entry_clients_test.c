@@ -221,10 +221,32 @@ START_TEST(flow_control_does_not_use_up_the_timeout_of_a_blocking_command) {
 }
 END_TEST
 
+/* The old primary shuts down while the client has not read the replies before its write. */
+START_TEST(a_slow_reader_stays_connected_through_a_planned_failover) {
+    enum { READS = 24 };
+    faces_start(nodes, NODES, "--workers 1 --cluster-node-timeout 10000");
+    faces_form(nodes, NODES, 1);
+    redisContext *client = standalone_connect(&nodes[2]);
+    client_ask_with(client, "SET a", MIB);
+    for (int i = 0; i < READS; i++) {
+        redisAppendCommand(client, "GET a");
+    }
+    redisAppendCommand(client, "INCR count");
+    flush(client);
+    node_expect_soon(&nodes[2], "tarn_forward_requests:26\r", "INFO forwarding");
+    server_stop(&nodes[0]);
+    ck_assert_uint_eq(drain(client, READS + 1), READS * MIB);
+    EXPECT(client, "1", "GET count");
+    redisFree(client);
+    nodes_stop(nodes + 1, NODES - 1);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {messages_of_one_connection_keep_their_order,
                                   the_client_id_of_another_node_is_rejected,
                                   large_forwarded_replies_are_paced_and_evict_nothing,
-                                  flow_control_does_not_use_up_the_timeout_of_a_blocking_command};
+                                  flow_control_does_not_use_up_the_timeout_of_a_blocking_command,
+                                  a_slow_reader_stays_connected_through_a_planned_failover};
     return unit_run(unit_suite("entry_clients", tests, UNIT_COUNT(tests)));
 }

@@ -29,6 +29,12 @@ static bool may_pause(const struct connection *connection) {
            (operation == NULL || operation->kind->may_pause);
 }
 
+/* Whether the inlet awaits only replies that can be requested again. If the owner shut down while
+ * it kept the reply to a write, the outcome would be unknown and the client disconnected. */
+static bool awaits_only_reads(const struct inlet *inlet) {
+    return !flight_has_landed(&inlet->flight) && inlet->flight.writes == 0;
+}
+
 bool backpressure_hold(struct connection *connection) {
     if (LIKELY(!is_behind(connection))) {
         return false;
@@ -47,8 +53,8 @@ void backpressure_update(struct connection *connection) {
     const bool is_held = (is_pausable || state->holds_request) && is_behind(connection);
     LIST_FOR_EACH(link, &connection->forwarder->inlets) {
         struct inlet *inlet = LIST_ENTRY(link, struct inlet, link);
-        mux_set_paused(&inlet->tunnel, is_pausable && !flight_has_landed(&inlet->flight) &&
-                                           (is_held || inlet->is_ahead));
+        mux_set_paused(&inlet->tunnel,
+                       is_pausable && awaits_only_reads(inlet) && (is_held || inlet->is_ahead));
     }
     if (!is_held) {
         list_remove(&state->link);

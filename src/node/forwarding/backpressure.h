@@ -10,7 +10,8 @@
  *  - client-output-buffer-limit or maxmemory-clients applies, and disconnects it as in Redis.
  *
  * Tunnels that carry invalidations or events are never paused, nor are those of a cross-shard
- * transaction, which holds slot locks.
+ * transaction, which holds slot locks. A flight is paused only after its last write is answered, so
+ * the entry node may have to hold the replies of one whole flight.
  *
  * Thread: the connection's home, while the connection is there.
  */
