@@ -189,8 +189,10 @@ START_TEST(the_blocked_commands_of_a_frozen_node_take_nothing_and_resume_with_it
     struct server nodes[NODES];
     redisContext *clients[UNIT_COUNT(waits)];
     start_cluster(nodes, NODES);
-    /* The owner never closes the link. */
-    node_do(&nodes[LOW], "CONFIG SET cluster-forward-timeout 600000");
+    /* The owner never closes the link, and a long node timeout does not delay the hand-back. */
+    for (size_t i = 0; i < NODES; i++) {
+        node_do(&nodes[i], "CONFIG SET cluster-forward-timeout 600000 cluster-node-timeout 600000");
+    }
     redisContext *owner = server_connect(&nodes[LOW]);
     EXPECT(owner, "+OK", "XGROUP CREATE {b}stream group $ MKSTREAM");
     for (size_t i = 0; i < UNIT_COUNT(waits); i++) {

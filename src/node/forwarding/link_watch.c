@@ -7,6 +7,8 @@
 
 /* The cluster thread counts as hung after this many node timeouts. */
 #define BUS_STALL_TIMEOUTS 4
+/* The longest time for which blocked commands stay active after an unanswered ping. */
+#define HAND_BACK_MS_MAX 1000
 
 /* Ends the commands that wait for keys in an accepted link, so that they take no element that would
  * be lost. The outlet turns the error into a refusal, and a live entry node resumes the wait. */
@@ -71,7 +73,7 @@ void link_watch_cron(struct forwarding *forwarding) {
         }
         if (link->is_dialled) {
             watch_dialled(link);
-        } else if (link_is_suspect(link)) {
+        } else if (link_is_suspect(link) || link->unanswered_ms >= HAND_BACK_MS_MAX) {
             hand_back_blocked(link);
         }
     }

@@ -6,7 +6,8 @@
  *   T      the node asks the primary and other nodes
  *   2T     the link ends if the primary is running
  *
- * The first row is harmless if the peer is only slow: the entry node sends those requests again. A
+ * The first row is harmless if the peer is only slow: the entry node sends those requests again.
+ * Elements are lost until the hand-back, so the owner waits at most a second, whatever T is. A
  * failed link to a primary is dialled in the background, so the node recovers without traffic.
  *
  * Thread: the worker's.
