@@ -1,6 +1,10 @@
-/* The worker's side of remote.h, against a test double of the layers above. */
+/* The worker's side of remote.h, against a test double of the layers above. Races that need
+ * control of the tick run against the real layers. */
 #include "node/worker/remote.h"
 
+#include "node/forwarding/connectivity.h"
+#include "node/forwarding/dismissal.h"
+#include "node/server/remote_setup.h"
 #include "node/worker/cluster.h"
 #include "tests/unit/core/cluster/map/maps.h"
 #include "tests/unit/node/worker/workers.h"
@@ -149,6 +153,28 @@ START_TEST(a_client_that_leaves_while_it_is_blocked_elsewhere_is_closed) {
 }
 END_TEST
 
+/* Ends the node's isolation between the routing of a request and its departure. */
+static void recover_and_depart(struct worker *worker) {
+    atomic_store(&cluster.connectivity->state, ENTRY_SERVING);
+    forwarding_depart(worker);
+}
+
+START_TEST(a_command_in_multi_is_queued_if_the_node_recovers_before_refusing_it) {
+    begin(FACE_STANDALONE);
+    cluster.connectivity = connectivity_new();
+    remote_setup(&workers->node);
+    struct remote_functions functions = *workers->node.remote;
+    functions.stages[REMOTE_DEPART] = recover_and_depart;
+    workers->node.remote = &functions;
+    run("MULTI\r\n");
+    atomic_store(&cluster.connectivity->state, ENTRY_ISOLATED);
+    run("SET b 1\r\nDISCARD\r\n");
+    peer_expect(&peer, "+OK\r\n+QUEUED\r\n+OK\r\n");
+    end();
+    connectivity_free(cluster.connectivity);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_client_of_the_own_port_causes_no_call,
@@ -157,6 +183,7 @@ int main(void) {
         subscriptions_resets_and_the_close_are_reported,
         held_output_leaves_only_when_it_is_released,
         a_client_that_leaves_while_it_is_blocked_elsewhere_is_closed,
+        a_command_in_multi_is_queued_if_the_node_recovers_before_refusing_it,
     };
     return unit_run(unit_suite("remote", tests, UNIT_COUNT(tests)));
 }
