@@ -217,6 +217,7 @@ void forwarder_refuse(struct connection *connection, const char *error, bool may
             transaction_drop(connection->home, connection);
         }
     }
+    connection_mark_output(connection); /* dismissal_sweep() may close the client in this tick. */
     forwarder_finish(connection, &mark);
 }
 

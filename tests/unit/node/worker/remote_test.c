@@ -175,6 +175,19 @@ START_TEST(a_command_in_multi_is_queued_if_the_node_recovers_before_refusing_it)
 }
 END_TEST
 
+START_TEST(a_refused_client_gets_its_error_before_housekeeping_disconnects_it) {
+    begin(FACE_STANDALONE);
+    cluster.connectivity = connectivity_new();
+    remote_setup(&workers->node);
+    atomic_store(&cluster.connectivity->state, ENTRY_ISOLATED);
+    peer.connection->home->cron_is_due = true;
+    run("SET b 1\r\n");
+    peer_expect(&peer, "-" DISMISSAL_ERROR "\r\n");
+    end();
+    connectivity_free(cluster.connectivity);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_client_of_the_own_port_causes_no_call,
@@ -184,6 +197,7 @@ int main(void) {
         held_output_leaves_only_when_it_is_released,
         a_client_that_leaves_while_it_is_blocked_elsewhere_is_closed,
         a_command_in_multi_is_queued_if_the_node_recovers_before_refusing_it,
+        a_refused_client_gets_its_error_before_housekeeping_disconnects_it,
     };
     return unit_run(unit_suite("remote", tests, UNIT_COUNT(tests)));
 }
