@@ -75,10 +75,15 @@ struct node;
 
 struct script_traits;
 
-enum script_lookup { SCRIPT_IS_FOUND, SCRIPT_IS_MISSING, SCRIPT_NEEDS_STOP };
+/* The result of looking up the script or function that a command calls. */
+enum script_lookup {
+    SCRIPT_IS_FOUND,
+    SCRIPT_IS_MISSING,
+    SCRIPT_NEEDS_STOP, /* function libraries must be loaded first, with the other workers stopped */
+};
 
-/* What forwarding and admission need of the texts of scripts. Any worker may call these functions
- * with any command. */
+/* Access to the source code of cached scripts, for request forwarding and admission. Any worker may
+ * call these functions. Except for traits(), they accept any command. */
 struct script_texts {
     /* Whether the command is EVALSHA of a script that the node lacks. */
     bool (*is_missing)(const struct node *node, const struct queued_command *command);
@@ -89,7 +94,8 @@ struct script_texts {
     void (*keep)(const struct node *node, struct span text);
     /* Another node has run the command. If that is EVAL, this node keeps the text, too. */
     void (*note_run)(const struct node *node, const struct queued_command *command);
-    /* Sets *traits if the script is found. Only for a command with RULE_RUNS_SCRIPT. */
+    /* Looks up the command's script. If it is found, *traits gets what its source code may do:
+     * core/execute/script_traits.h. The command must have RULE_RUNS_SCRIPT. */
     enum script_lookup (*traits)(struct worker *worker, const struct queued_command *command,
                                  struct script_traits *traits);
 };
@@ -158,9 +164,10 @@ enum node_flag {
 struct node_counters {
     atomic_uint lock_waiters; /* workers that wait for the end of another one's group: locks.h */
     atomic_uint_least64_t next_client_id;
-    atomic_uint_least32_t clients;          /* connected */
-    atomic_uint_least32_t sentinel_clients; /* not part of `clients`: budgets.h */
-    atomic_uint_least32_t link_candidates;  /* likewise */
+    /* Each open connection counts in at most one of these three budgets: budgets.h. */
+    atomic_uint_least32_t clients;          /* limited by maxclients */
+    atomic_uint_least32_t sentinel_clients; /* limited by sentinel-maxclients */
+    atomic_uint_least32_t link_candidates;  /* accepted beyond maxclients, as possible node links */
     atomic_uint_least64_t connections_received;
     atomic_uint_least64_t connections_rejected;
     atomic_uint_least32_t monitors;             /* connections in MONITOR mode */
@@ -183,11 +190,14 @@ struct node_counters {
     atomic_uint_least64_t memory_counted_bytes;  /* of that, what maxmemory limits */
     atomic_int_least64_t memory_measured_us;     /* when, by the monotonic clock, and ... */
     atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
-    atomic_int_least64_t memory_quiet_ms[2];     /* when each memory warning may be repeated */
-    atomic_uint_least64_t cutting_bytes;         /* of images, until they are stored or sent */
-    atomic_uint_least64_t transit_bound;         /* in bytes, of all connections: transit.h */
-    atomic_uint_least64_t former_log_bytes;      /* of a replaced log, until it is closed */
-    atomic_uint_least64_t leftover_files; /* in divergence/, with keys of slots that were lost */
+    /* The warning that the data exceeds maxmemory is suppressed until this time. Index 1 is for a
+     * replica that ignores maxmemory, and index 0 for any other node: memory_warning.h. */
+    atomic_int_least64_t memory_quiet_ms[2];
+    atomic_uint_least64_t cutting_bytes; /* of images, until they are stored or sent */
+    /* An upper bound on the bytes that forwarded requests and replies occupy: transit.h. */
+    atomic_uint_least64_t transit_bound;
+    atomic_uint_least64_t former_log_bytes; /* of a replaced log, until it is closed */
+    atomic_uint_least64_t leftover_files;   /* in divergence/, with keys of slots that were lost */
     atomic_uint_least64_t leftover_keys;
     atomic_int disk_error; /* node_disk_error() for other threads, which must not look at the log */
 };
@@ -210,7 +220,7 @@ struct node {
     struct hot_keys *hot_keys;    /* NULL: keys are not sampled */
     struct key_holds *key_holds;  /* keys whose writes wait; NULL: none ever do */
     struct slot_load *slot_loads; /* what clients cost in each slot; NULL: not counted */
-    uint64_t client_id_base;      /* client_ids.h */
+    uint64_t client_id_base;      /* this process's client IDs count up from here: client_ids.h */
     struct client_links links;    /* without read: there are none */
 
     /* The server layer's functions. Any worker may call them, unless the comment names one. */

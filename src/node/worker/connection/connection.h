@@ -75,17 +75,19 @@ struct request {
     uint32_t first_key; /* index of the first key argument, or 0 */
     uint16_t first_slot;
     bool has_blocks;
-    bool is_known;        /* looked ahead: command, first_key, first_slot and first_hash are set */
-    bool is_held;         /* has waited for room in an image */
-    bool is_late;         /* has waited for room in the log */
-    bool awaits_store;    /* has waited for a busy store */
-    bool is_for_node;     /* its client sees one server, and it needs no shard: forwarding.h */
-    bool is_step;         /* it is EXEC now, but came as a step of a transaction over shards */
-    bool is_trusted;      /* the front has checked the user for it */
-    bool awaits_pins;     /* has waited for one: pin_waits.h */
-    bool needs_shard : 1; /* waits for all slot locks, and then runs in a stop: pin_waits.h */
-    bool is_delayed : 1;  /* connection.delay describes this request */
-    uint8_t tries;        /* how often it has failed to get all its stores: route.h */
+    bool is_known;     /* looked ahead: command, first_key, first_slot and first_hash are set */
+    bool is_held;      /* has waited for room in an image */
+    bool is_late;      /* has waited for room in the log */
+    bool awaits_store; /* has waited for a busy store */
+    bool is_for_node;  /* its client sees one server, and it needs no shard: forwarding.h */
+    bool is_step;      /* it is EXEC now, but came as a step of a transaction over shards */
+    bool is_trusted;   /* the front has checked the user for it */
+    bool awaits_pins;  /* has waited for one: pin_waits.h */
+    /* The request's script may use any slot of the shard, or the request changes functions. It
+     * waits until no slot is locked, and runs while the other workers are stopped: pin_waits.h. */
+    bool needs_shard : 1;
+    bool is_delayed : 1; /* the request has had to wait, and connection.delay is valid for it */
+    uint8_t tries;       /* how often it has failed to get all its stores: route.h */
     uint64_t first_hash;
     size_t bytes; /* of the request on the wire */
 };
@@ -138,7 +140,8 @@ enum connection_flag {
     CONNECTION_SERVED = 1 << 26,  /* its output answers as a primary: the lease is to be checked */
     CONNECTION_WAITED = 1 << 27,  /* its next request has been held: waits.h */
     CONNECTION_CACHING = 1 << 29, /* CLIENT CACHING holds for the next command */
-    /* Its request is one share of a relaxed bulk write, and leaves a note: notes.h. */
+    /* The request is this shard's part of a large cross-shard write by a CLIENT RELAXED client. It
+     * is marked in the WAL even if this part is small, so that `undo` finds all parts: notes.h. */
     CONNECTION_BULK_SHARE = 1 << 30,
 };
 
@@ -204,10 +207,11 @@ struct connection {
     uint64_t last_change;       /* log position behind the last change of its own */
     struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
     int64_t pin_ticket_us;      /* since when a request with awaits_pins waits */
-    bool had_memory;            /* the running request was admitted below maxmemory */
-    bool has_write_permit;      /* the node's state has admitted a write of the running EXEC */
-    struct outlet *outlet;      /* with FACE_TUNNEL, else NULL */
-    struct tracker *tracker;    /* NULL until it takes part in tracking; see trackers.h */
+    /* Scripts inside EXEC reuse these two checks, so that the transaction cannot fail halfway. */
+    bool had_memory;         /* memory was available when the running request was admitted */
+    bool has_write_permit;   /* the running request has passed the disk and replica checks */
+    struct outlet *outlet;   /* with FACE_TUNNEL, else NULL */
+    struct tracker *tracker; /* NULL until it takes part in tracking; see trackers.h */
 
     /* What stays at home. */
     _Alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */
@@ -226,7 +230,9 @@ struct connection {
     uint32_t turn; /* requests parsed since others had their turn */
     uint64_t id;
 
-    struct link_candidate *candidate; /* NULL unless it was accepted beyond maxclients */
+    /* Set if the connection was accepted beyond maxclients. It is then closed unless it turns out
+     * to come from another node: link_candidate.h. Otherwise NULL. */
+    struct link_candidate *candidate;
 
     /* Input. */
     char *input;
@@ -276,7 +282,7 @@ struct connection {
     uint64_t read_bytes;
     uint64_t written_bytes;
     struct remote_client remote;
-    struct delay delay;
+    struct delay delay; /* how long the next request has waited, and its timeout: delays.h */
 
     /* Travels, too. It stands last because a request touches little of it. */
     struct client_waits waits;
@@ -319,8 +325,9 @@ bool connection_parse(struct connection *connection);
 void connection_requests_done(struct connection *connection);
 /* Gives back the unused room of the input, while parsed requests wait for long. At home. */
 void connection_shrink_input(struct connection *connection);
-/* Reads more input while parsed requests wait. Returns false if no more can be buffered: the input
- * has reached `bytes_max`, has ended, or is in the middle of a large argument. At home. */
+/* Reads from the socket into the input buffer while parsed requests are still waiting to run.
+ * Returns false if no more can be buffered: the buffer holds `bytes_max`, the input has ended or is
+ * invalid, or a large argument is being received. Call this on the connection's home worker. */
 bool connection_buffer_input(struct connection *connection, size_t bytes_max);
 /* Writes what there is, within the tick's budget. */
 void connection_write(struct connection *connection);
