@@ -89,7 +89,11 @@ static int write_out(struct snapshot_writer *writer, struct span first, struct s
     }
     writer->written += length;
     buffer_clear(&writer->pending);
-    if (writer->written - writer->synced < SNAPSHOT_SYNC_BYTES) {
+    /* The syncs start small and double. The disk watch thus knows the disk's speed before a large
+     * one, and does not take a slow disk for a hung one. */
+    const uint64_t unsynced = writer->written - writer->synced;
+    if (unsynced < SNAPSHOT_WRITE_BYTES ||
+        (unsynced < writer->synced && unsynced < SNAPSHOT_SYNC_BYTES)) {
         return 0;
     }
     status = writer->disk.sync(writer->file);

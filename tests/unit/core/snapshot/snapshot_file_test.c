@@ -266,6 +266,8 @@ START_TEST(no_sync_has_to_write_more_than_the_period) {
         struct memory_file *file = memory_disk_find(&fixture.disk, TEMPORARY);
         ck_assert_uint_le(file->content.length - file->synced,
                           SNAPSHOT_SYNC_BYTES + 2 * SNAPSHOT_WRITE_BYTES);
+        /* The first syncs are small. */
+        ck_assert_uint_le(file->content.length, 2 * file->synced + 2 * SNAPSHOT_WRITE_BYTES);
     }
     ck_assert_int_ge(fixture.disk.syncs, 2);
     ck_assert_int_eq(finish(&fixture), 0);
