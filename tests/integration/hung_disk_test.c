@@ -56,16 +56,22 @@ static int open_health_port(const struct server *server) {
     return port;
 }
 
-/* Returns the whole HTTP response of the readiness check. */
-static struct reply_text readiness(int port) {
-    static const char request[] = "GET /health/ready HTTP/1.0\r\nHost: localhost\r\n\r\n";
+/* Returns the beginning of the HTTP response for a path. */
+static struct reply_text fetch(int port, const char *path) {
+    char request[128];
+    snprintf(request, sizeof(request), "GET %s HTTP/1.0\r\nHost: localhost\r\n\r\n", path);
     struct reply_text text = {.length = 0};
     redisContext *link = redisConnect("127.0.0.1", port);
     ck_assert_int_eq(link->err, 0);
-    ck_assert_int_gt(send(link->fd, request, sizeof(request) - 1, MSG_NOSIGNAL), 0);
+    ck_assert_int_gt(send(link->fd, request, strlen(request), MSG_NOSIGNAL), 0);
     ck_assert_int_gt(recv(link->fd, text.bytes, sizeof(text.bytes) - 1, MSG_WAITALL), 0);
     redisFree(link);
     return text;
+}
+
+/* Returns the whole HTTP response of the readiness check. */
+static struct reply_text readiness(int port) {
+    return fetch(port, "/health/ready");
 }
 
 /* Tries one cross-shard write, as a client with a timeout would. */
@@ -197,6 +203,21 @@ START_TEST(a_hung_server_log_blocks_no_request) {
 }
 END_TEST
 
+START_TEST(a_hung_lookup_of_the_snapshot_blocks_no_http_request) {
+    injection_begin();
+    struct server server = server_start(NULL);
+    const int port = open_health_port(&server);
+    struct injection *faults = injection_of(&server);
+    snprintf(faults->path_part, sizeof(faults->path_part), "dump.snapshot");
+    faults->calls[INJECTION_LOOKUP].stall = true;
+    eventually(strstr(fetch(port, "/data").bytes, " 200 ") != NULL &&
+               faults->calls[INJECTION_LOOKUP].waiting > 0);
+    ck_assert_ptr_nonnull(strstr(readiness(port).bytes, "HTTP/1."));
+    injection_heal_disk(&server);
+    server_stop(&server);
+}
+END_TEST
+
 int main(int count, char **arguments) {
     Suite *suite = suite_create("hung_disk");
     TCase *tcase = tcase_create("hung_disk");
@@ -211,6 +232,7 @@ int main(int count, char **arguments) {
         tcase_add_loop_test(tcase, a_node_whose_disk_hangs_stops_no_writes_and_recovers, 0,
                             HANGS_IN_CI);
         tcase_add_test(tcase, a_hung_server_log_blocks_no_request);
+        tcase_add_test(tcase, a_hung_lookup_of_the_snapshot_blocks_no_http_request);
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

@@ -12,6 +12,7 @@
 struct disk_space {
     uint64_t size_bytes;
     uint64_t free_bytes;
+    int64_t file_modified_s; /* see disk_probe_set_file(); 0: there is no such file */
 };
 
 struct disk_probe;
@@ -21,6 +22,8 @@ struct disk_probe *disk_probe_new(void);
 /* Waits for a measurement that is in progress. */
 void disk_probe_free(struct disk_probe *probe);
 
+/* Makes later measurements include the modification time of this file. */
+void disk_probe_set_file(struct disk_probe *probe, const char *name);
 /* Measures again. Returns the previous result if that takes more than a few milliseconds. */
 struct disk_space disk_probe_measure(struct disk_probe *probe);
 

@@ -1,7 +1,6 @@
 #include "node/server/page/page_report.h"
 
 #include "base/io/clock.h"
-#include "base/io/disk_watch.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/cluster/map/map.h"
@@ -12,7 +11,6 @@
 #include "node/worker/session/slow_commands.h"
 
 #include <math.h>
-#include <sys/stat.h>
 
 #define PER_MILLE 1000
 
@@ -82,9 +80,7 @@ static void write_disk(const struct page_viewer *viewer, struct buffer *out) {
         json_number(out, "free_bytes", space.free_bytes);
         json_close(out, '}');
     }
-    struct stat file;
-    const bool exists = !disk_watch_is_hung() && stat(viewer->survey->snapshot_name, &file) == 0;
-    json_number(out, "snapshot_ms", exists ? (uint64_t)file.st_mtime * MS_PER_SECOND : 0);
+    json_number(out, "snapshot_ms", (uint64_t)space.file_modified_s * MS_PER_SECOND);
 }
 
 static void write_replicas(struct replication *replication, struct buffer *out) {

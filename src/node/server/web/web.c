@@ -92,7 +92,9 @@ static void period_is_over(void *context) {
         saving_free_bytes(atomic_load(&web->server->saving), web_disk_space(web).free_bytes));
 }
 
+/* Passes a new survey to everything that uses it. */
 static void survey_ended(struct web *web) {
+    disk_probe_set_file(web->disk_probe, surveyor_newest(web->surveyor)->snapshot_name);
     page_take_survey(web->page, surveyor_newest(web->surveyor));
     exchanges_survey_ended(web->exchanges);
 }
