@@ -60,10 +60,10 @@ struct quorum_columns {
     atomic_uint_least64_t answered[QUORUM_MEMBERS_MAX];
 };
 
-/* What cross-shard transactions need all heirs to hold. */
+/* A WAL offset that a cross-shard transaction needs on every failover candidate (heir). */
 struct quorum_demand {
-    uint64_t position; /* 0: nothing */
-    bool is_synced;
+    uint64_t position; /* 0: no transaction is waiting */
+    bool is_synced;    /* the offset must be synced to disk, not only written */
 };
 
 struct quorum {
@@ -110,10 +110,11 @@ void quorum_set_heirs(struct quorum *quorum, const unsigned char (*heirs)[QUORUM
 /* The position that all heirs hold, written or synced: 0 if one of them is not connected,
  * UINT64_MAX if there is none. Takes the mutex. */
 uint64_t quorum_kept(struct quorum *quorum, bool is_synced);
-/* Like quorum_kept(), but also records the demand if an heir does not meet it. A transaction calls
- * this repeatedly while it waits. */
+/* Returns the WAL offset that all failover candidates have, like quorum_kept(). If that is less
+ * than the demand, also records the demand. A transaction calls this repeatedly while it waits. */
 uint64_t quorum_demand_kept(struct quorum *quorum, struct quorum_demand demand);
-/* Returns the highest demand since the last call. The cluster drops heirs that stay behind it. */
+/* Returns and clears the highest recorded demand. The cluster thread uses it to remove replicas
+ * that delay transactions from the in-sync set. */
 struct quorum_demand quorum_take_demand(struct quorum *quorum);
 bool quorum_is_known(const struct quorum *quorum);
 /* The node became a primary, as it is at first, or a replica. */

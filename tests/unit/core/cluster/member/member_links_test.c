@@ -201,6 +201,20 @@ START_TEST(last_replica_that_left_succeeds_a_primary_that_is_cut_off) {
 }
 END_TEST
 
+/* The lease of the voters lapses during each save, but the primary must keep its epoch. */
+START_TEST(primary_with_a_reserve_and_a_slow_raft_log_is_not_replaced) {
+    lose_both_replicas();
+    const uint64_t epoch = at(0)->epoch;
+    at(0)->disk_latency_ms = 1500;
+    isolate(1, false);
+    isolate(2, false);
+    AWAIT(in_sync(at(0), at(1)) && in_sync(at(0), at(2)) && confirms(at(0)));
+    expect_undisturbed(at(0));
+    ck_assert_uint_eq(at(0)->epoch, epoch);
+    end();
+}
+END_TEST
+
 START_TEST(replica_that_lacks_confirmed_writes_does_not_succeed) {
     lose_both_replicas();
     world_stop(at(0), false);
@@ -363,6 +377,7 @@ int main(void) {
         primary_that_receives_nothing_is_replaced_whether_it_leads_or_not,
         leader_that_receives_nothing_does_not_make_itself_the_primary,
         last_replica_that_left_succeeds_a_primary_that_is_cut_off,
+        primary_with_a_reserve_and_a_slow_raft_log_is_not_replaced,
         replica_that_lacks_confirmed_writes_does_not_succeed,
         restarted_primary_goes_on_without_its_reserve_and_keeps_it,
         lower_quorum_ends_the_reserves,
