@@ -44,6 +44,7 @@ static struct {
     atomic_bool syslog_enabled;
     atomic_char role;
     _Atomic(logger_sink) sink;
+    _Atomic(const char *) pending_raw;
 } logger = {
     .level = LOG_NOTICE,
     .descriptor = STDERR_FILENO,
@@ -246,6 +247,12 @@ void log_write(enum log_level level, const char *format, ...) {
 
 void logger_write_raw(const char *text) {
     int reason = errno;
+    atomic_store(&logger.pending_raw, text);
     text_write(text, strlen(text));
+    atomic_store(&logger.pending_raw, NULL);
     errno = reason;
+}
+
+const char *logger_pending_raw(void) {
+    return atomic_load(&logger.pending_raw);
 }

@@ -21,5 +21,8 @@ typedef bool (*logger_sink)(const struct log_line *line);
 void logger_set_sink(logger_sink sink);
 /* Writes the line, and then reports any lines that were dropped. May block. */
 void logger_deliver(const struct log_line *line);
+/* Returns the text that logger_write_raw() is writing, or NULL. The text is valid only while that
+ * call is blocked. */
+const char *logger_pending_raw(void);
 
 #endif

@@ -250,6 +250,50 @@ static void expect_key_survives(struct server *server, int exit_code, const char
     server_stop(server);
 }
 
+/* Starts a server without a WAL whose syncs hang, and which has the unsaved key "key". */
+static struct server start_unsaved(const char *workers) {
+    struct server server = server_start(workers, "--shutdown-timeout 0 --appendonly no", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    redisFree(client);
+    injection_of(&server)->calls[INJECTION_SYNC].stall = true;
+    return server;
+}
+
+/* The script runs until the server's wall clock jumps ahead. TIME would stand still in a script. */
+#define WRITE_AND_WAIT                                                                             \
+    "EVAL redis.call('SET','other',1)"                                                             \
+    "local\tfunction\tnow()return\tredis.call('INFO','server'):match('usec:(%d+)')/1e6\tend\t"     \
+    "local\tt=now()repeat\tuntil\tnow()>t+3600 1 other"
+
+/* The servers wait concurrently, to save time. */
+START_TEST(a_stuck_shutdown_keeps_waiting_while_memory_has_the_only_copy) {
+    injection_begin();
+    const char *workers = server_worker_options[_i];
+    struct server asked = start_unsaved(workers);
+    redisContext *clients[] = {server_connect(&asked), server_connect(&asked)};
+    client_send(clients[0], "SHUTDOWN");
+    eventually_int(injection_of(&asked)->calls[INJECTION_SYNC].waiting, >=, 1);
+    client_send(clients[1], "SHUTDOWN");
+    struct server signaled = start_unsaved(workers);
+    kill(signaled.pid, SIGTERM);
+    struct server scripting = start_looping(workers, "--appendonly no", WRITE_AND_WAIT);
+    kill(scripting.pid, SIGTERM);
+
+    server_expect_log(&signaled, "the disk is not responding. Waiting up to");
+    server_expect_log(&scripting, "does not finish. Waiting up to");
+    ck_assert_uint_eq(server_log_count(&asked, "no progress"), 0);
+    injection_of(&scripting)->clock_offset_seconds = 7200;
+    injection_heal_disk(&signaled);
+    injection_heal_disk(&asked);
+    expect_key_survives(&scripting, 0, "--appendonly no");
+    expect_key_survives(&signaled, 0, "--appendonly no");
+    expect_key_survives(&asked, 0, "--appendonly no");
+    redisFree(clients[0]);
+    redisFree(clients[1]);
+}
+END_TEST
+
 /* The servers wait concurrently, to save time. */
 START_TEST(sigterm_ends_a_server_with_an_endless_script_or_a_hung_disk) {
     injection_begin();
@@ -280,16 +324,28 @@ START_TEST(sigterm_saves_nothing_of_an_endless_script_that_has_written) {
 }
 END_TEST
 
-START_TEST(sigterm_waits_for_a_slow_final_snapshot) {
+/* The syncs take longer than the limit together, but not individually. */
+START_TEST(sigterm_waits_for_a_slow_disk) {
     injection_begin();
-    struct server server = server_start(server_worker_options[_i],
-                                        "--shutdown-timeout 0 --appendonly no --save 3600 1", NULL);
+    struct server server = server_start(server_worker_options[_i], "--shutdown-timeout 0", NULL);
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "SET key value");
     redisFree(client);
     injection_of(&server)->calls[INJECTION_SYNC].delay_us = 1500000;
     kill(server.pid, SIGTERM);
-    expect_key_survives(&server, 0, "--appendonly no");
+    expect_key_survives(&server, 0, NULL);
+}
+END_TEST
+
+START_TEST(sigterm_does_not_wait_for_a_script_if_there_is_no_final_snapshot) {
+    injection_begin();
+    struct server server =
+        start_looping(server_worker_options[_i], "--appendonly no --shutdown-on-sigterm nosave",
+                      "EVAL redis.call('DEL','key')\trepeat\tuntil\tfalse 1 key");
+    kill(server.pid, SIGTERM);
+    server_expect_log(&server, "Exiting now");
+    server_kill(&server);
+    server_remove_folder(server.folder);
 }
 END_TEST
 
@@ -318,11 +374,47 @@ START_TEST(sigterm_ends_a_server_whose_disk_hangs_while_it_loads) {
 }
 END_TEST
 
+/* Applies faults to the server log alone, and returns those of its writes. */
+static struct cold_disk_calls *server_log_writes(const struct server *server) {
+    struct injection *faults = injection_of(server);
+    snprintf(faults->path_part, sizeof(faults->path_part), "server.log");
+    faults->includes_server_log = true;
+    return &faults->calls[INJECTION_WRITE];
+}
+
+START_TEST(an_immediate_exit_waits_for_a_slow_server_log) {
+    injection_begin();
+    struct server server =
+        start_looping(server_worker_options[_i], NULL, "EVAL repeat\tuntil\tfalse 0");
+    server_log_writes(&server)->delay_us = 300000;
+    redisContext *client = server_connect(&server);
+    client_send(client, "SHUTDOWN NOSAVE");
+    eventually(waitpid(server.pid, NULL, WNOHANG) == server.pid);
+    ck_assert_uint_eq(server_log_count(&server, "exiting now"), 1);
+    redisFree(client);
+    server_remove_folder(server.folder);
+}
+END_TEST
+
+START_TEST(a_crash_ends_the_process_although_the_server_log_hangs) {
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], NULL);
+    server_log_writes(&server)->stall = true;
+    kill(server.pid, SIGABRT);
+    int status = 0;
+    eventually(waitpid(server.pid, &status, WNOHANG) == server.pid);
+    ck_assert(WIFSIGNALED(status));
+    server_remove_folder(server.folder);
+}
+END_TEST
+
 /* With the argument "slow", runs the slower cases instead. */
 int main(int argc, char **argv) {
     const TTest *slow[] = {
         sigterm_saves_nothing_of_an_endless_script_that_has_written,
-        sigterm_waits_for_a_slow_final_snapshot,
+        sigterm_waits_for_a_slow_disk,
+        sigterm_does_not_wait_for_a_script_if_there_is_no_final_snapshot,
+        a_crash_ends_the_process_although_the_server_log_hangs,
         sigterm_ends_a_server_whose_disk_hangs_while_it_loads,
     };
     if (argc > 1 && strcmp(argv[1], "slow") == 0) {
@@ -340,6 +432,8 @@ int main(int argc, char **argv) {
         a_second_sigint_does_not_wait_for_the_last_snapshot,
         no_write_is_acknowledged_behind_the_last_snapshot,
         sigterm_ends_a_server_with_an_endless_script_or_a_hung_disk,
+        a_stuck_shutdown_keeps_waiting_while_memory_has_the_only_copy,
+        an_immediate_exit_waits_for_a_slow_server_log,
     };
     return unit_run(server_suite("shutdown", tests, UNIT_COUNT(tests)));
 }

@@ -122,6 +122,15 @@ struct disk_stall disk_watch_read(int64_t now_us) {
     };
 }
 
+bool disk_watch_is_busy(void) {
+    for (size_t i = 0; i < THREADS_MAX; i++) {
+        if (atomic_load(&threads[i].began_us) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool disk_watch_is_hung(void) {
     const struct disk_stall stall = disk_watch_read(clock_coarse_us());
     return stall.blocking_ms >= DISK_WATCH_HUNG_MS ||

@@ -50,6 +50,8 @@ struct disk_stall {
 
 /* Returns the waits as of now_us, a time of clock_coarse_us(). */
 struct disk_stall disk_watch_read(int64_t now_us);
+/* Whether some thread is in a disk operation. */
+bool disk_watch_is_busy(void);
 /* Whether a current wait exceeds the limits above. */
 bool disk_watch_is_hung(void);
 

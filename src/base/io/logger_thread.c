@@ -6,12 +6,15 @@
 #include "base/logger_sink.h"
 #include "base/units.h"
 
+#include <unistd.h>
+
 #define LINE_PATIENCE_US ((int64_t)LOGGER_WAIT_MS * US_PER_MS)
 #define STOP_PATIENCE_US (INT64_C(2) * US_PER_SECOND)
 
 /* Global, like the logger. Lines are numbered from 0. */
 static struct {
     struct thread thread;
+    bool has_started;   /* set before other threads exist */
     struct mutex mutex; /* guards the fields below */
     pthread_cond_t line_queued;
     pthread_cond_t line_written;
@@ -87,23 +90,32 @@ void logger_thread_start(void) {
     clock_condition_init(&queue.line_written);
     queue.is_running = true;
     if (thread_start(&queue.thread, THREAD_LOGGER, thread_main, NULL) == 0) {
+        queue.has_started = true;
         logger_set_sink(submit);
     } else {
         queue.is_running = false;
     }
 }
 
-void logger_thread_stop(void) {
+bool logger_thread_stop(void) {
     mutex_lock(&queue.mutex);
     const bool was_running = queue.is_running;
     queue.is_running = false;
     pthread_cond_signal(&queue.line_queued);
     const bool is_drained = await_written(STOP_PATIENCE_US);
-    /* An abandoned thread must not begin another line: the logger's options are freed next. */
-    queue.queued = queue.written;
     mutex_unlock(&queue.mutex);
     if (was_running && is_drained) {
         thread_join(&queue.thread);
         logger_set_sink(NULL);
     }
+    return is_drained;
+}
+
+_Noreturn void logger_thread_exit(int exit_code) {
+    if (queue.has_started) {
+        mutex_lock(&queue.mutex);
+        await_written(STOP_PATIENCE_US);
+        mutex_unlock(&queue.mutex);
+    }
+    _exit(exit_code);
 }

@@ -4,16 +4,21 @@
  * write has taken LOGGER_WAIT_MS, lines are only queued until the queue has drained. Lines that do
  * not fit into the queue are dropped and counted.
  *
- * The main thread calls both functions, after any fork().
+ * The main thread starts and stops the thread, after any fork().
  */
 #ifndef TARN_IO_LOGGER_THREAD_H
 #define TARN_IO_LOGGER_THREAD_H
+
+#include <stdbool.h>
 
 #define LOGGER_QUEUE_LINES 256
 
 /* Starts the thread, once. If the system refuses, each thread keeps writing its own lines. */
 void logger_thread_start(void);
-/* Writes the queued lines and ends the thread. Abandons the thread if the server log hangs. */
-void logger_thread_stop(void);
+/* Writes the queued lines and ends the thread. Returns false if the server log hangs: the thread is
+ * then abandoned, and may still read the logger's options. */
+bool logger_thread_stop(void);
+/* Writes the queued lines unless the server log hangs, and calls _exit(). Any thread. */
+_Noreturn void logger_thread_exit(int exit_code);
 
 #endif

@@ -11,7 +11,9 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <ucontext.h>
 #include <unistd.h>
@@ -100,6 +102,11 @@ int signals_wait_end(uint64_t timeout_ms) {
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGINT);
     return wait_for(&set, timeout_ms);
+}
+
+/* The ID of the main thread is the process ID. */
+void signals_wake_main(void) {
+    (void)syscall(SYS_tgkill, getpid(), getpid(), SIGTERM);
 }
 
 bool signals_end_is_pending(void) {
@@ -268,6 +275,15 @@ static void crash_arrived(int number, siginfo_t *info, void *context) {
     logger_write_raw(
         "\n=== TARN BUG REPORT END. Please include everything from START to END. ===\n\n");
     end_as_signalled(info);
+}
+
+/* Standard error may hang too. SIGALRM then ends the process. */
+_Noreturn void signals_abandon_crash_report(const char *text) {
+    alarm(1);
+    (void)!write(STDERR_FILENO, text, strlen(text));
+    alarm(0);
+    end_as_signalled(&(siginfo_t){.si_signo = SIGABRT, .si_code = SI_USER});
+    abort();
 }
 
 void signals_report_crashes(const char *version) {

@@ -28,11 +28,17 @@ int signals_wait(uint64_t timeout_ms);
 int signals_wait_end(uint64_t timeout_ms);
 /* Waits for this one alone: the others stay for signals_wait(). False: it did not come. */
 bool signals_take(int number, uint64_t timeout_ms);
-/* Whether SIGTERM or SIGINT has arrived and has not been taken yet. Any thread. */
+/* Sends SIGTERM to the main thread alone, so other threads do not see it as pending. Any thread. */
+void signals_wake_main(void);
+/* Whether another process has sent SIGTERM or SIGINT, and the main thread has not taken it yet. Any
+ * other thread. */
 bool signals_end_is_pending(void);
 
 /* Installs the crash report. version: a line of text that the report repeats, kept by the caller
  * for ever. Main thread, once. */
 void signals_report_crashes(const char *version);
+/* Aborts a process whose crash report is blocked by the server log. Writes the blocked text to
+ * standard error instead. */
+_Noreturn void signals_abandon_crash_report(const char *text);
 
 #endif

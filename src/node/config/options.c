@@ -614,7 +614,8 @@ static const struct option rows[] = {
         .help =
             "Maximum time in seconds that a shutdown waits for lagging replicas to catch up. After "
             "SIGTERM or SIGINT, scripts that have not written are killed after half this time, and "
-            "a shutdown that makes no progress for this time plus 5 seconds exits with code 1.",
+            "a shutdown that makes no progress for this time plus 5 seconds exits with code 1. "
+            "Without appendonly, the final snapshot gets 10 more minutes.",
     },
     {
         .name = "shutdown-on-sigint",

@@ -123,7 +123,7 @@ static int serve(struct config *config, struct options *options, struct buffer *
     }
     server_log_lines(LOG_NOTICE, notes);
     struct server *server = server_new(config, options, title);
-    struct shutdown_watchdog *watchdog = shutdown_watchdog_new(options->server.shutdown_timeout);
+    struct shutdown_watchdog *watchdog = shutdown_watchdog_new(server);
     server->watchdog = watchdog;
     int code = server_start(server);
     if (code == EX_OK) {
@@ -134,7 +134,9 @@ static int serve(struct config *config, struct options *options, struct buffer *
     shutdown_watchdog_note_done(watchdog, code);
     server_free(server);
     shutdown_watchdog_free(watchdog);
-    logger_thread_stop();
+    if (!logger_thread_stop()) {
+        _exit(code); /* The logger thread may still use the options, so they must not be freed. */
+    }
     return code;
 }
 

@@ -9,6 +9,7 @@
 #include "node/server/cold_setup.h"
 #include "node/server/memory_limit.h"
 #include "node/server/server.h"
+#include "node/server/shutdown_watchdog.h"
 #include "node/server/web/web.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/replication.h"
@@ -237,6 +238,19 @@ static bool change_maxmemory(void *context, struct buffer *error) {
     return change_cold(context, error) && change_workers(context, error);
 }
 
+/* Passes the options that govern a shutdown to its watchdog. */
+static bool change_shutdown(void *context, struct buffer *error) {
+    (void)error;
+    const struct server *server = context;
+    shutdown_watchdog_configure(server->watchdog, &server->options->server);
+    return true;
+}
+
+/* Save rules affect both tiered storage and the final snapshot. */
+static bool change_save(void *context, struct buffer *error) {
+    return change_shutdown(context, error) && change_cold(context, error);
+}
+
 void option_changes_register(struct server *server) {
     static const struct {
         const char *name;
@@ -276,7 +290,10 @@ void option_changes_register(struct server *server) {
         {"maxmemory", change_maxmemory},
         {"cold-size-max", change_cold},
         {"cold-dir", change_cold},
-        {"save", change_cold},
+        {"save", change_save},
+        {"shutdown-timeout", change_shutdown},
+        {"shutdown-on-sigint", change_shutdown},
+        {"shutdown-on-sigterm", change_shutdown},
         {"maxmemory-policy", change_workers},
         {"slowlog-log-slower-than", change_workers},
         {"slowlog-max-len", change_workers},

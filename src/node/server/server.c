@@ -88,8 +88,6 @@ static void cron(struct node *node) {
     figures_sample(node->server->samples, node, now_us);
     cold_setup_cron(node->server, now_us);
     memory_warning_cron(node);
-    shutdown_watchdog_set_timeout(node->server->watchdog,
-                                  node->server->options->server.shutdown_timeout);
 }
 
 static void note_latency(struct node *node, const char *event, int64_t duration_ms) {
@@ -739,6 +737,7 @@ void server_wait(struct server *server) {
 int server_stop(struct server *server) {
     struct node *node = &server->node;
     readiness_notify(getenv("NOTIFY_SOCKET"), READINESS_STOPPING);
+    shutdown_watchdog_set_flags(server->watchdog, SHUTDOWN_FLAG_NOSAVE); /* Saving is over. */
     end_threads(server);
     shutdown_watchdog_note_progress(server->watchdog);
     close_all(server);

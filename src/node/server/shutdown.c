@@ -1,7 +1,7 @@
 #include "node/server/shutdown.h"
 
 #include "base/io/clock.h"
-#include "base/io/disk_watch.h"
+#include "base/io/logger_thread.h"
 #include "base/io/signals.h"
 #include "base/logger.h"
 #include "node/cluster/cluster.h"
@@ -19,20 +19,28 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 /* Between two looks at what the end waits for. */
 #define LOOK_MS 20
-/* The time by which a planned failover may exceed shutdown-timeout. */
+/* How long past shutdown-timeout the main thread waits for the result of a planned failover. */
 #define FAILOVER_GRACE_US (INT64_C(2) * US_PER_SECOND)
 
 #define INSISTS "You insist... exiting now."
 
+/* Whether SHUTDOWN with these flags has a time limit, like a signal. Otherwise it waits
+ * indefinitely. */
+static bool has_time_limit(int flags) {
+    return (flags & (SHUTDOWN_FLAG_NOSAVE | SHUTDOWN_FLAG_FORCE)) != 0;
+}
+
 uint64_t shutdown_request(struct server *server, int flags) {
+    if (has_time_limit(flags)) {
+        shutdown_watchdog_arm(server->watchdog, true); /* An earlier shutdown may be stuck. */
+    }
     atomic_store(&server->shutdown_flags, flags);
     uint64_t number = atomic_fetch_add(&server->shutdowns_asked, 1) + 1;
     atomic_store(&server->is_shutting_down, true);
-    kill(getpid(), SIGTERM); /* Wakes the main thread from its wait. */
+    signals_wake_main();
     return number;
 }
 
@@ -101,7 +109,8 @@ static int64_t timeout_ms(const struct server *server) {
     return server->options->server.shutdown_timeout * 1000;
 }
 
-/* False: it is to be waited no more. */
+/* Whether the wait for replicas continues. SHUTDOWN ABORT, SHUTDOWN NOW and signals end it. A
+ * signal also arms the watchdog. signal_number is 0 if none has arrived. */
 static bool waits_on(struct server *server, int signal_number, uint64_t *asked) {
     if (atomic_load(&server->shutdown_wait) != SHUTDOWN_WAITS) {
         return false;
@@ -136,7 +145,8 @@ static bool make_way(struct server *server, uint64_t *asked) {
     if (server->seat == NULL) {
         return true;
     }
-    /* The cluster thread has its own time limit, but may be waiting for a disk or a worker. */
+    /* The cluster thread abandons the failover after shutdown-timeout. That thread may itself be
+     * blocked by the disk or a worker, so this wait has its own deadline. */
     const int64_t ends_us = begin_wait(server) + FAILOVER_GRACE_US;
     cluster_leave(server, (uint64_t)timeout_ms(server));
     while ((cluster_is_leaving(server) || slot_notices_are_recent(server->node.cluster)) &&
@@ -191,13 +201,15 @@ bool shutdown_abort(struct server *server) {
 
 /* ---- the last snapshot ---- */
 
-/* As redis-server does. What is on disk stands as after any crash: the next start removes what is
- * unfinished. */
+/* Exits without saving, as redis-server does. The next startup recovers as after a crash. The
+ * watchdog takes over if a hung disk blocks the removal of the pid file. */
 __attribute__((noreturn)) static void end_at_once(const struct server *server, int exit_code) {
+    shutdown_watchdog_note_done(server->watchdog, exit_code);
+    shutdown_watchdog_arm(server->watchdog, true);
     if (server->pid_file != NULL) {
         process_remove_pid_file(server->pid_file);
     }
-    _exit(exit_code);
+    logger_thread_exit(exit_code);
 }
 
 static void arrive(void *context) {
@@ -231,28 +243,19 @@ static bool is_partial(struct server *server) {
     return !is_whole;
 }
 
-/* What watch_snapshot() has last seen. */
-struct activity {
-    uint64_t ticks[KEYSPACE_STORES_MAX];
-    uint64_t disk_wait_ms;
-};
-
-/* Reports progress if every worker has run, and the oldest disk operation has completed. */
-static void watch_snapshot(struct server *server, struct activity *seen) {
+/* Reports progress to the watchdog if every worker has run its event loop since the last report.
+ * `ticks` holds each worker's iteration count at that report. */
+static void watch_workers(struct server *server, uint64_t *ticks) {
     const struct node *node = &server->node;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (atomic_load(&node->workers[i]->ticks_seen) == seen->ticks[i]) {
+        if (atomic_load(&node->workers[i]->ticks_seen) == ticks[i]) {
             return;
         }
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        seen->ticks[i] = atomic_load(&node->workers[i]->ticks_seen);
+        ticks[i] = atomic_load(&node->workers[i]->ticks_seen);
     }
-    const uint64_t disk_wait_ms = disk_watch_read(clock_coarse_us()).any_ms;
-    if (disk_wait_ms == 0 || disk_wait_ms < seen->disk_wait_ms) {
-        shutdown_watchdog_note_progress(server->watchdog);
-    }
-    seen->disk_wait_ms = disk_wait_ms;
+    shutdown_watchdog_note_progress(server->watchdog);
 }
 
 /* Takes the final snapshot, and waits for it. */
@@ -264,9 +267,9 @@ static enum shutdown_result take_snapshot(struct server *server) {
     saving_give_up(saving); /* Writes wait: nobody needs the one that is under way. */
     uint64_t number = saving_request(saving, SAVING_SNAPSHOT);
     bool has_failed = false;
-    struct activity seen = {.disk_wait_ms = 0};
+    uint64_t ticks[KEYSPACE_STORES_MAX] = {0};
     while (!saving_is_done(saving, number, &has_failed)) {
-        watch_snapshot(server, &seen);
+        watch_workers(server, ticks);
         if (signals_take(SIGINT, LOOK_MS)) {
             log_warning(INSISTS);
             end_at_once(server, EXIT_FAILURE);
@@ -318,6 +321,7 @@ static bool end(struct server *server, const struct shutdown_step *step,
                     "for the reason.");
     }
     shutdown_watchdog_arm(server->watchdog, false);
+    shutdown_watchdog_set_flags(server->watchdog, 0);
     cluster_stay(server);
     atomic_store(&server->shutdowns_refused, asked);
     if (step->holds_writes) {
@@ -357,10 +361,10 @@ bool shutdown_prepare(struct server *server, int signal_number) {
     const struct server_options *options = &server->options->server;
     uint64_t asked = atomic_load(&server->shutdowns_asked);
     int flags = announce(server, signal_number);
-    /* A plain SHUTDOWN command does not give up unsaved data. */
-    shutdown_watchdog_arm(server->watchdog,
-                          !atomic_load(&server->is_shutting_down) ||
-                              (flags & (SHUTDOWN_FLAG_NOSAVE | SHUTDOWN_FLAG_FORCE)) != 0);
+    shutdown_watchdog_set_flags(server->watchdog, flags);
+    if (!atomic_load(&server->is_shutting_down) || has_time_limit(flags)) {
+        shutdown_watchdog_arm(server->watchdog, true);
+    }
     wait_for_workers(server);
     struct shutdown_step step;
     shutdown_step_init(&step, &(struct shutdown_wish){

@@ -1,6 +1,7 @@
 #include "node/worker/cold/cold_threads.h"
 
 #include "base/io/clock.h"
+#include "base/io/logger_thread.h"
 #include "base/io/mutex_ranks.h"
 #include "base/io/thread.h"
 #include "base/logger.h"
@@ -8,7 +9,6 @@
 
 #include <errno.h>
 #include <sysexits.h>
-#include <unistd.h>
 
 /* A failed write is tried again after this time. */
 #define RETRY_US 100000
@@ -37,7 +37,7 @@ static void lose(void *context, const char *report) {
     log_warning("Cannot read a value from cold-dir: %s. Exiting. Check the disk, then restart the "
                 "server to reload all values from the snapshot and the append-only log.",
                 report);
-    _exit(EX_IOERR);
+    logger_thread_exit(EX_IOERR);
 }
 
 /* ---- the writer ---- */
