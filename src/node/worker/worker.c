@@ -15,21 +15,14 @@
 #include "node/worker/deadlines.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
-#include "node/worker/hot/hot_tracking.h"
-#include "node/worker/hot/read_leases.h"
 #include "node/worker/housekeeping.h"
 #include "node/worker/look_ahead.h"
 #include "node/worker/mail.h"
-#include "node/worker/pubsub/notices.h"
-#include "node/worker/pubsub/pubsub.h"
 #include "node/worker/serving.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/digesting.h"
-#include "node/worker/slots/loading.h"
-#include "node/worker/slots/removal.h"
-#include "node/worker/slots/replica_expiry.h"
 #include "node/worker/tracking/freshness.h"
 #include "node/worker/tracking/tracking.h"
 
@@ -60,6 +53,16 @@ static void close_stage(struct worker *worker) {
             connection_free(connection);
         }
     }
+}
+
+void worker_close_connections(struct worker *worker) {
+    while (!list_is_empty(&worker->connections)) {
+        connection_close(LIST_ENTRY(worker->connections.next, struct connection, link));
+    }
+    for (struct list *link = worker->closing.next; link != &worker->closing; link = link->next) {
+        LIST_ENTRY(link, struct connection, link)->is_away = false;
+    }
+    close_stage(worker);
 }
 
 /* ---- requests ---- */
@@ -471,6 +474,13 @@ static void store_stage(struct worker *worker, bool is_urgent) {
     release_stores(worker);
 }
 
+void worker_end_pause(struct worker *worker) {
+    worker->is_paused = false;
+    while (!list_is_empty(&worker->suspended)) {
+        connection_end_suspension(connection_at(worker->suspended.next));
+    }
+}
+
 /* Ends CLIENT PAUSE if its time is over. Otherwise schedules a tick for that time. */
 static void pause_stage(struct worker *worker) {
     const int64_t left_ms =
@@ -808,198 +818,11 @@ void worker_tick(struct worker *worker) {
     note_work(worker);
 }
 
-/* ---- options ---- */
-
-void worker_configure_notes(struct worker *worker) {
-    const struct worker_options *options = worker->node->options;
-    int64_t slower_than_us = options->slowlog_log_slower_than;
-    int64_t from_us = slower_than_us >= 0 ? slower_than_us : INT64_MAX;
-    if (options->latency_monitor_threshold > 0 &&
-        options->latency_monitor_threshold < from_us / 1000) {
-        from_us = options->latency_monitor_threshold * 1000;
-    }
-    worker->note_from_us = atomic_load(&worker->node->counters.monitors) != 0 ? 0 : from_us;
-    worker->executor.times_all = options->latency_monitor_threshold > 0 ||
-                                 hot_tracking_is_active(worker->node) ||
-                                 (slower_than_us >= 0 && slower_than_us < EXECUTOR_EXACT_BELOW_US);
-}
-
-void worker_configure(struct worker *worker) {
-    ASSERT(node_is_stopped(worker->node));
-    const struct worker_options *options = worker->node->options;
-    worker->executor.tracks_latency = options->latency_tracking;
-    hot_keys_configure(worker);
-    read_leases_follow_quorum(worker->node);
-    worker_configure_notes(worker);
-    removal_note_keys(worker);
-    pubsub_notify_configure(worker);
-    LIST_FOR_EACH(link, &worker->connections) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        connection_limit_reply(connection);
-        quorum_gate_configure(connection);
-    }
-}
-
-void worker_configure_all(const struct node *node) {
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        worker_configure(node->workers[i]);
-    }
-}
-
-void worker_end_pause(struct worker *worker) {
-    worker->is_paused = false;
-    while (!list_is_empty(&worker->suspended)) {
-        connection_end_suspension(connection_at(worker->suspended.next));
-    }
-}
-
-/* ---- lifecycle ---- */
+/* ---- the thread ---- */
 
 static void cron_is_due(void *context) {
     struct worker *worker = context;
     worker->cron_is_due = true;
-}
-
-struct worker *worker_new(struct node *node, uint32_t index) {
-    struct worker *worker = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*worker));
-    memset(worker, 0, sizeof(*worker));
-    worker->node = node;
-    worker->index = index;
-    worker->private_store = node->keyspace->stores[index];
-    worker_store(worker)->background = node->background;
-    worker_store(worker)->watches.alarm = &worker->may_hold;
-    worker->loop = loop_new();
-    if (worker->loop == NULL) {
-        memory_free(worker);
-        return NULL;
-    }
-    worker->memory_ceiling = UINT64_MAX;
-    worker->locks.usable = node->worker_count == 1;
-    atomic_init(&worker->has_chores, true);
-    mailbox_init(&worker->mailbox);
-    mailbox_init(&worker->store_posts);
-    mailbox_init(&worker->travellers);
-    mailbox_init(&worker->newcomers);
-    uint64_t seed = 0;
-    random_seed_bytes(&seed, sizeof(seed));
-    random_seed(&worker->random, seed);
-    executor_init(&worker->executor, node->commands, clock_monotonic_us);
-    worker->executor.environment = (struct call_environment){
-        .usable_stores = &worker->locks.usable,
-        .keyspace = node->keyspace,
-        .options = node->store_options,
-        .random = &worker->random,
-    };
-    list_init(&worker->connections);
-    list_init(&worker->readable);
-    list_init(&worker->runnable);
-    list_init(&worker->suspended);
-    list_init(&worker->blocked);
-    list_init(&worker->lookers);
-    list_init(&worker->overdue);
-    list_init(&worker->served);
-    list_init(&worker->quorum_gates);
-    list_init(&worker->stopping);
-    list_init(&worker->writable);
-    list_init(&worker->put_aside);
-    list_init(&worker->group);
-    list_init(&worker->gated);
-    worker->gated_due_us = DEADLINE_NEVER;
-    list_init(&worker->held);
-    list_init(&worker->closing);
-    list_init(&worker->monitors);
-    list_init(&worker->spare_lists);
-    for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
-        list_init(&worker->leaving[i]);
-    }
-    worker->pubsub = pubsub_new(worker);
-    worker->notices = notices_new();
-    worker_configure(worker);
-    worker_read_clock(worker);
-    store_tick(worker_store(worker), worker->now_ms);
-    worker->steady_ms = clock_monotonic_us() / 1000;
-    return worker;
-}
-
-static void drop_queue(struct list *queue) {
-    connection_move_all(queue, CONNECTION_DROPPED, NULL);
-}
-
-/* Connections of any home leave the places where they wait to run here. */
-static void drop_travellers(struct worker *worker) {
-    mailbox_take_all(&worker->travellers);
-    fetching_end(worker);
-    drop_queue(&worker->readable);
-    drop_queue(&worker->runnable);
-    drop_queue(&worker->held);
-    drop_queue(&worker->suspended);
-    drop_queue(&worker->blocked);
-    drop_queue(&worker->lookers);
-    drop_queue(&worker->overdue);
-    drop_queue(&worker->stopping);
-    for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
-        drop_queue(&worker->leaving[i]);
-    }
-}
-
-static void end_remote(struct worker *worker) {
-    worker_run_remote(worker, REMOTE_END);
-}
-
-static void close_connections(struct worker *worker) {
-    while (!list_is_empty(&worker->connections)) {
-        connection_close(LIST_ENTRY(worker->connections.next, struct connection, link));
-    }
-    for (struct list *link = worker->closing.next; link != &worker->closing; link = link->next) {
-        LIST_ENTRY(link, struct connection, link)->is_away = false;
-    }
-    close_stage(worker);
-}
-
-/* Lets go of what workers hold of each other: all threads have ended, the worker may be the first
- * of several to be freed, and connections may be anywhere. */
-static void part(const struct node *node) {
-    void (*const steps[])(struct worker *) = {drop_travellers, end_remote,
-                                              mail_run_posts,  close_connections,
-                                              mail_run_posts,  mail_run_store_posts};
-    for (size_t step = 0; step < sizeof(steps) / sizeof(steps[0]); step++) {
-        for (uint32_t i = 0; i < node->worker_count; i++) {
-            if (node->workers[i] != NULL) {
-                steps[step](node->workers[i]);
-            }
-        }
-    }
-}
-
-void worker_free(struct worker *worker) {
-    worker_listen_stop(worker);
-    part(worker->node);
-    worker_run_remote(worker, REMOTE_FREE);
-    cold_reads_free(worker);
-    trackers_free(worker->node);
-    worker->node->workers[worker->index] = NULL;
-    loop_timer_stop(worker->loop, &worker->cron);
-    loop_timer_stop(worker->loop, &worker->removal_timer);
-    loop_timer_stop(worker->loop, &worker->cold_timer);
-    loop_timer_stop(worker->loop, &worker->slow_timer);
-    loop_timer_stop(worker->loop, &worker->deadline_timer);
-    pubsub_free(worker->pubsub);
-    notices_free(worker->notices);
-    while (worker->spare_inputs_count > 0) {
-        memory_free(worker->spare_inputs[--worker->spare_inputs_count]);
-    }
-    for (struct list *link; (link = list_pop_front(&worker->spare_lists)) != NULL;) {
-        request_list_free(LIST_ENTRY(link, struct request_list, link));
-    }
-    worker_store(worker)->background = NULL;
-    worker_store(worker)->watches.alarm = NULL;
-    executor_free(&worker->executor);
-    oplog_batch_free(&worker->batch);
-    key_tally_free(&worker->group_keys);
-    loading_forget(worker);
-    loop_free(worker->loop);
-    replica_expiry_forget(worker);
-    memory_free(worker);
 }
 
 static void thread_main(void *context) {

@@ -341,6 +341,8 @@ static inline bool worker_has_no_writes_left(const struct worker *worker) {
 /* Takes an accepted client in: at home on this worker, whose thread calls it. Returns the
  * client's connection, which has read nothing yet. */
 struct connection *worker_adopt(struct worker *worker, struct transport *transport, bool is_unix);
+/* Closes and frees all connections whose home is this worker. All worker threads have ended. */
+void worker_close_connections(struct worker *worker);
 
 /* Keys whose time has come are hidden, not deleted; but for a command that writes, which runs here
  * if the replica may be written to. */
