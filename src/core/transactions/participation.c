@@ -315,8 +315,13 @@ static bool step_list(struct stepping *step) {
     return true;
 }
 
+int64_t participation_withhold_until(int64_t until_ms, int64_t now_ms) {
+    const bool is_too_soon = until_ms != 0 && now_ms < until_ms + PARTICIPATION_WITHHOLD_MS;
+    return is_too_soon ? until_ms : now_ms + PARTICIPATION_WITHHOLD_MS;
+}
+
 /* Returns the outcome of a transaction that this shard decides. A transaction without a decision
- * loses a lock here, so it can never get one.
+ * loses a lock here, so it can never get one. A resolver that gets no verdict asks again.
  *
  * An epoch above the shard's own either belongs to a successor that this node has not heard of, or
  * dates from before the epochs were renumbered. `is_confirmed` rules out the successor. */
@@ -330,7 +335,7 @@ static enum verdict give_verdict(const struct participation_input *input, struct
         return VERDICT_NONE;
     }
     if (has_decision(input, &id)) {
-        return VERDICT_COMMIT;
+        return input->withholds_commits ? VERDICT_NONE : VERDICT_COMMIT;
     }
     unlock_slot(input->pins, id.slot, id.holder);
     return VERDICT_ABORT;

@@ -28,6 +28,8 @@
 #include "core/store/pins.h"
 #include "core/transactions/step.h"
 
+#define PARTICIPATION_WITHHOLD_MS 1000
+
 enum participation_state {
     PARTICIPATION_IDLE,
     PARTICIPATION_LOCKED,
@@ -79,7 +81,8 @@ struct participation_input {
     bool has_invalid_queue;
     bool reserves_shard; /* for PIN, which then excludes concurrent steps: core/store/pins.h */
     bool has_silent_coordinator;
-    int64_t now_ms; /* wall clock */
+    bool withholds_commits; /* for ASK: participation_withhold_until() */
+    int64_t now_ms;         /* wall clock */
 
     const unsigned char *shard; /* the id of this node's shard */
     uint64_t epoch;             /* of that shard */
@@ -106,6 +109,14 @@ bool participation_knows_step(enum step step);
 /* Runs a known step. If step_needs_admission(), the caller has waited for its slots to be free. */
 enum participation_result participation_step(struct participation *participation,
                                              const struct participation_input *input);
+
+/* After a late DECIDE, for example one with a long script, the other shards' resolvers are already
+ * asking for the outcome. If a resolver commits a part before the coordinator does, the part's
+ * replies are lost and the client is disconnected. So ASK withholds "commit" for a short time.
+ *
+ * Call this after a late DECIDE. Returns the new end of that period, given the previous end or 0.
+ * Periods have gaps of their own length, so that late steps cannot starve the resolvers. */
+int64_t participation_withhold_until(int64_t until_ms, int64_t now_ms);
 
 /* How far the shard's WAL has been replicated and written, as offsets. */
 struct participation_wal {

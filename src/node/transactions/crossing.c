@@ -27,7 +27,7 @@ struct leg {
     bool has_commands;         /* the shard has the part's current queue */
     bool is_over;              /* the shard holds nothing for the try any more */
     char id[PROMISE_ID_BYTES]; /* that its pin has given */
-    int64_t waiting_since_ms;  /* when check_timeout() first saw the step, or 0 */
+    int64_t waiting_since_ms;  /* when check_timeout() first saw this wait, or 0 */
     uint16_t slots_count;      /* that it has pinned */
 };
 
@@ -114,7 +114,8 @@ static void note_error(struct crossing *crossing, struct span reply) {
     }
 }
 
-/* Takes a reply to a step. The first reply of a step is that of its EXEC. */
+/* Takes a reply to a step. The first reply of a step is that of its EXEC. Each reply restarts the
+ * timeout, so that the run time of a script does not count against the `keep` after it. */
 static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
     struct crossing *crossing = crossing_of(inlet->connection);
     const uint32_t index = part_of(crossing, inlet);
@@ -123,6 +124,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     if (is_prelude || leg->has_failed) {
         return;
     }
+    leg->waiting_since_ms = 0;
     const bool is_pin = leg->step == COORDINATOR_PIN || leg->step == COORDINATOR_PIN_AND_PREPARE;
     const struct span bytes = step_bytes_of(reply);
     if (text.bytes[0] == '-') {

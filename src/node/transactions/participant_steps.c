@@ -221,6 +221,7 @@ void participant_run(struct session *session) {
     struct participant *participant = connection->outlet->participant;
     struct node *node = session_node(session);
     struct stepping stepping = {session, connection, node, participant};
+    struct pin_waits *waits = &node->cluster->pin_waits;
     struct buffer answer = BUFFER_EMPTY;
     const struct participation_input input = {
         .step = participant->step,
@@ -230,12 +231,15 @@ void participant_run(struct session *session) {
         .has_invalid_queue = connection->transaction->is_aborted,
         .reserves_shard = connection->requests->items[connection->requests->next].needs_shard,
         .has_silent_coordinator = atomic_load(&participant->has_silent_front),
+        .withholds_commits =
+            participant->step == STEP_ASK &&
+            clock_monotonic_us() / US_PER_MS < atomic_load(&waits->withhold_until_ms),
         .now_ms = session->worker->now_ms,
         .shard = participant_shard(node)->id,
         .epoch = participant_shard(node)->epoch,
         .topology = participant_topology(node->cluster->map),
         .pins = node->keyspace->pins,
-        .last_holder = &node->cluster->pin_waits.last_holder,
+        .last_holder = &waits->last_holder,
         .host = &server_host,
         .host_context = &stepping,
         .answer = &answer,
@@ -259,7 +263,9 @@ void participant_run(struct session *session) {
     const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
     if (input.step == STEP_DECIDE &&
         now_ms - participant->stepped_ms > node->cluster->pin_timeout_ms) {
-        atomic_store(&node->cluster->pin_waits.late_step_ms, now_ms);
+        atomic_store(&waits->late_step_ms, now_ms);
+        atomic_store(&waits->withhold_until_ms,
+                     participation_withhold_until(atomic_load(&waits->withhold_until_ms), now_ms));
     }
     participant->stepped_ms = now_ms;
 }

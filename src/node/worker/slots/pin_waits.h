@@ -43,8 +43,9 @@ struct pin_waits {
     atomic_uint_least64_t shard_mark;   /* of the oldest request that waits for the whole shard */
     atomic_uint_least64_t oldest_mark;  /* of the oldest request that waits for anything */
     atomic_uint_least64_t last_holder;
-    atomic_int_least64_t late_step_ms; /* when a step last came after the lock timeout */
-    atomic_bool needs_resolver;        /* resolver.h */
+    atomic_int_least64_t late_step_ms;      /* when a step last came after the lock timeout */
+    atomic_int_least64_t withhold_until_ms; /* monotonic: participation_withhold_until() */
+    atomic_bool needs_resolver;             /* resolver.h */
     /* As of the resolver's last round: open_transactions.h. */
     atomic_uint prepared_count;
     atomic_int_least64_t prepared_age_ms;

@@ -245,6 +245,24 @@ START_TEST(no_decision_follows_the_verdict_abort) {
 }
 END_TEST
 
+START_TEST(only_the_verdict_commit_is_withheld_and_never_for_long) {
+    struct scene *scene = scene_new();
+    scene->input.withholds_commits = true;
+    pin(scene);
+    ck_assert(decide(scene));
+    ck_assert_int_eq(ask(scene, tenure_of(GROUP, EPOCH)), VERDICT_NONE);
+    ck_assert(run(scene, &scene->resolver, STEP_FORGET, NONE));
+    ck_assert_int_eq(ask(scene, tenure_of(GROUP, EPOCH)), VERDICT_ABORT);
+    scene_free(scene);
+
+    const int64_t period_ms = PARTICIPATION_WITHHOLD_MS;
+    const int64_t until_ms = participation_withhold_until(0, 1);
+    ck_assert_int_eq(until_ms, 1 + period_ms);
+    ck_assert_int_eq(participation_withhold_until(until_ms, 2 * period_ms), until_ms);
+    ck_assert_int_eq(participation_withhold_until(until_ms, 3 * period_ms), 4 * period_ms);
+}
+END_TEST
+
 START_TEST(a_higher_epoch_gets_a_verdict_only_in_a_confirmed_tenure) {
     struct scene *scene = scene_new();
     pin(scene);
@@ -322,6 +340,7 @@ int main(void) {
         no_record_names_an_unknown_shard_epoch_or_holder,
         an_abandoned_part_stays_locked_and_commits_once_at_the_time_of_its_pin,
         no_decision_follows_the_verdict_abort,
+        only_the_verdict_commit_is_withheld_and_never_for_long,
         a_higher_epoch_gets_a_verdict_only_in_a_confirmed_tenure,
         locks_expire_except_while_a_record_is_being_kept,
         keep_ends_a_decided_transaction_whose_locks_have_expired,
