@@ -119,6 +119,17 @@ static void check_late_changes(struct scene *scene) {
     redisFree(admin);
 }
 
+/* A transaction that copies values sends its script again after PIN, and survives SCRIPT FLUSH. */
+static void check_flush_while_copying(struct scene *scene) {
+    ask(scene, scene->other, "SCRIPT LOAD " INCREMENT, INCREMENT_SHA);
+    node_do(scene->preparer, PAUSE);
+    send_exec(scene, scene->client, "RENAME $P $D\nEVALSHA " INCREMENT_SHA " 1 $D\n");
+    node_expect_soon(scene->decider, "tarn_forward_has_pins:1", "INFO forwarding");
+    ask(scene, scene->other, "SCRIPT FLUSH", "+OK");
+    node_do(scene->preparer, "CLIENT UNPAUSE");
+    EXPECT_NEXT(scene->client, "[+OK :1]");
+}
+
 /* A transaction that fills the memory itself still runs its script. */
 static void check_filling(struct scene *scene) {
     redisContext *admin = server_connect(scene->preparer);
@@ -310,9 +321,18 @@ static void check_restart(struct scene *scene) {
 
 START_TEST(nothing_runs_halfway) {
     static void (*const checks[])(struct scene * scene) = {
-        check_refusals,        check_late_changes, check_filling,         check_first_use,
-        check_undeclared_keys, check_reservation,  check_indirect_access, check_contention,
-        check_migrate,         check_kill,         check_restart,
+        check_refusals,
+        check_late_changes,
+        check_flush_while_copying,
+        check_filling,
+        check_first_use,
+        check_undeclared_keys,
+        check_reservation,
+        check_indirect_access,
+        check_contention,
+        check_migrate,
+        check_kill,
+        check_restart,
     };
     struct scene scene = {.options = text_of("%s --appendonly yes --busy-reply-threshold 20",
                                              patient_options(server_worker_options[_i]).bytes)};

@@ -2,6 +2,8 @@
 #include "node/transactions/participant.h"
 
 #include "base/bytes.h"
+#include "base/hash/sha1.h"
+#include "base/hex.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
@@ -97,6 +99,7 @@ void participant_finish(struct worker *worker, struct connection *connection) {
     }
     participant->uses_watches = false;
     part_rights_clear(&participant->rights);
+    buffer_free(&participant->scripts);
     release(worker->node, participant);
     give_up_places(participant, false);
 }
@@ -157,6 +160,54 @@ void participants_cron(struct forwarding *forwarding) {
     }
 }
 
+/* ---- scripts ---- */
+
+/* Precedes each text in participant.scripts. */
+struct script_header {
+    char sha[2 * SHA1_BYTES + 1];
+    size_t length;
+};
+
+/* Whether the command has this name, or is the read-only form of that command. */
+static bool is_script_command(const struct queued_command *command, const char *name) {
+    const char *own = command->command->full_name;
+    const size_t length = strlen(name);
+    return strncmp(own, name, length) == 0 &&
+           (own[length] == '\0' || strcmp(own + length, "_ro") == 0);
+}
+
+/* Saves the scripts of a queue that is about to be replaced. A transaction that copies values sends
+ * its commands again after PIN, and the script caches may have been flushed by then. */
+static void save_scripts(struct participant *participant, const struct transaction *transaction) {
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        const struct queued_command *command = &transaction->commands[i];
+        if (is_script_command(command, "eval")) {
+            struct script_header header = {.length = command->args[1].length};
+            unsigned char sha[SHA1_BYTES];
+            sha1_bytes(command->args[1], sha);
+            hex_write(header.sha, sha, SHA1_BYTES);
+            buffer_append(&participant->scripts, &header, sizeof(header));
+            buffer_append_span(&participant->scripts, command->args[1]);
+        }
+    }
+}
+
+/* Appends the text of the command's script, if the command is EVALSHA of a saved script. */
+static bool find_saved_script(const struct participant *participant,
+                              const struct queued_command *command, struct buffer *text) {
+    const struct buffer *scripts = &participant->scripts;
+    struct script_header header;
+    for (size_t at = 0; at < scripts->length && is_script_command(command, "evalsha");
+         at += sizeof(header) + header.length) {
+        memcpy(&header, scripts->bytes + at, sizeof(header));
+        if (span_is(command->args[1], header.sha)) {
+            buffer_append(text, scripts->bytes + at + sizeof(header), header.length);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- words ---- */
 
 /* The command of a part that has this name, whatever rename-command says; or NULL. */
@@ -193,6 +244,9 @@ void participant_begin_part(struct connection *connection, bool uses_watches) {
         connection->transaction = NULL;
     }
     struct transaction *transaction = transaction_of(connection);
+    if (participant->core.state == PARTICIPATION_LOCKED) {
+        save_scripts(participant, transaction);
+    }
     participant->uses_watches = uses_watches;
     transaction_close(transaction);
     transaction->is_open = true;
@@ -208,7 +262,8 @@ void participant_take_user(struct connection *connection, struct span argument) 
 static bool queue_with_source(struct connection *connection, const struct queued_command *command) {
     const struct node *node = connection->home->node;
     struct buffer source = BUFFER_EMPTY;
-    if (!node->script_texts->find(node, command, &source)) {
+    if (!node->script_texts->find(node, command, &source) &&
+        !find_saved_script(connection->outlet->participant, command, &source)) {
         return transaction_queue(connection->transaction, command);
     }
     const bool only_reads = (command->command->command->flags & COMMAND_READONLY) != 0;

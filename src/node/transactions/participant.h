@@ -41,7 +41,8 @@ struct participant {
 
     struct participation core;
     struct part_rights rights;
-    int64_t stepped_ms; /* monotonic: the last step */
+    struct buffer scripts; /* texts from the queue of PIN, if another queue has replaced that one */
+    int64_t stepped_ms;    /* monotonic: the last step */
     /* Home writes this, also while PIN waits on another worker. */
     atomic_bool has_silent_front;
 
@@ -61,6 +62,7 @@ struct participant {
 
 /* ---- the words, at home ---- */
 
+/* Begins an empty queue. If slots are locked, the scripts of the previous queue remain available. */
 void participant_begin_part(struct connection *connection, bool uses_watches);
 /* Acts on the word `as`. */
 void participant_take_user(struct connection *connection, struct span argument);
