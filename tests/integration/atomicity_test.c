@@ -10,6 +10,7 @@
 #define PAUSE "CLIENT PAUSE 180000 WRITE"
 /* Moves one unit from its declared key to the key in its argument. */
 #define TRANSFER "\"redis.call('decr', KEYS[1]) redis.call('incr', ARGV[1]) return 1\""
+#define INCREMENT_DERIVED "return(redis.call([[incr]],KEYS[1]..ARGV[1]))"
 #define ENDLESS "redis.call('incr', KEYS[1]) while true do end"
 #define LIBRARY(body) "\"#!lua name=l\\nredis.register_function('f', function(KEYS) " body " end)\""
 
@@ -150,14 +151,22 @@ static void check_first_use(struct scene *scene) {
 
 /* ---- slot locks ---- */
 
-/* Only a script that may use undeclared keys waits for the locks of other slots. */
+/* Only a script that may use any slot waits for the locks of other slots. If it only reads, it
+ * stops waiting once the transaction is stuck. */
 static void check_undeclared_keys(struct scene *scene) {
     prepare(scene, scene->client, "INCR $D\nINCR $P\n");
     ask(scene, scene->other, "EVAL " INCREMENT " 1 $Q", ":1");
+    ask(scene, scene->other, "EVAL " INCREMENT_DERIVED " 1 {$Q} count", ":1");
+    ask(scene, scene->other, "EVAL return(redis.call([[get]],ARGV[1])) 1 $Q {$Q}count", "1");
+    redisContext *untagged = standalone_connect(&scene->nodes[2]);
+    say(scene, untagged, "EVAL " INCREMENT_DERIVED " 1 $Q {$P}count");
+    expect_held(untagged);
     say(scene, scene->other, "EVAL " TRANSFER " 1 $Q $P");
     expect_held(scene->other);
     commit(scene, "[:1 :1]");
     EXPECT_NEXT(scene->other, ":1");
+    EXPECT_NEXT(untagged, ":1");
+    redisFree(untagged);
     ask(scene, scene->other, "MGET $P $Q", "[2 0]");
 }
 

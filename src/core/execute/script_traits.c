@@ -12,6 +12,7 @@ enum role {
     ROLE_ESCAPE,   /* gives access to globals without naming them */
     ROLE_KEYS,     /* the table of declared keys */
     ROLE_KEY,      /* one declared key */
+    ROLE_DERIVED,  /* a declared key with a suffix */
     ROLE_READER,   /* a built-in function that does not modify its table argument */
     ROLE_CALLBACK, /* a registered function */
 };
@@ -32,6 +33,7 @@ struct analysis {
     struct span names[SCRIPT_TRAITS_NAMES_MAX];
     enum role roles[SCRIPT_TRAITS_NAMES_MAX];
     size_t names_count;
+    bool changes_derived; /* a variable with ROLE_DERIVED also gets some other value */
 };
 
 /* ---- tokens: an index outside the source is allowed, and matches nothing ---- */
@@ -72,13 +74,19 @@ static void match_brackets(struct analysis *self) {
     }
 }
 
+/* Returns the token after an operand, such as `'text'`, `(a + b)` or `name.field[1](x)`. */
+static size_t skip_operand(const struct analysis *self, size_t at) {
+    at = skip(self, at);
+    while (is_any(self, at, ".:([{") || kind_at(self, at) == TOKEN_STRING) {
+        at = is_any(self, at, ".:") ? at + 2 : skip(self, at);
+    }
+    return at;
+}
+
 /* Whether the variable that ends before this token is the target of an assignment. */
 static bool is_assigned(const struct analysis *self, size_t at) {
     while (is(self, at, ",")) {
-        at = skip(self, at + 1);
-        while (is_any(self, at, ".:([{") || kind_at(self, at) == TOKEN_STRING) {
-            at = is_any(self, at, ".:") ? at + 2 : skip(self, at);
-        }
+        at = skip_operand(self, at + 1);
     }
     return is(self, at, "=");
 }
@@ -124,12 +132,25 @@ static bool bind_name(struct analysis *self, size_t at, enum role role) {
     return self->tokens[at].is_accepted;
 }
 
-/* Whether the whole expression that begins here is a declared key. */
-static bool is_key(const struct analysis *self, size_t at) {
-    if (role_at(self, at) == ROLE_KEYS && is(self, at + 1, "[")) {
-        return ends_expression(self, skip(self, at + 1));
+/* Classifies the expression that begins at `at` as ROLE_KEY, ROLE_DERIVED or ROLE_NONE. Unless the
+ * result is ROLE_NONE, *end is the token after the expression. */
+static enum role key_role_at(const struct analysis *self, size_t at, size_t *end) {
+    enum role role = role_at(self, at++);
+    if (role == ROLE_KEYS && is(self, at, "[")) {
+        role = ROLE_KEY;
+        at = skip(self, at);
+    } else if (role != ROLE_KEY && role != ROLE_DERIVED) {
+        return ROLE_NONE;
     }
-    return role_at(self, at) == ROLE_KEY && ends_expression(self, at + 1);
+    while (is(self, at, "..")) {
+        role = ROLE_DERIVED;
+        if (kind_at(self, at + 1) == TOKEN_SYMBOL && !is(self, at + 1, "(")) {
+            return ROLE_NONE; /* A unary operator is not a whole operand. */
+        }
+        at = skip_operand(self, at + 1);
+    }
+    *end = at;
+    return ends_expression(self, at) ? role : ROLE_NONE;
 }
 
 /* Whether the whole expression that begins here is `function(KEYS, ...)`. */
@@ -168,9 +189,12 @@ static void read_local(struct analysis *self, size_t name) {
     if (is_redis_call(self, value) && ends_expression(self, value + 3)) {
         self->tokens[value].is_accepted = bind_name(self, name, ROLE_CALL);
     }
-    for (; name < end && is_any(self, value - 1, "=,") && is_key(self, value); name += 2) {
-        bind_name(self, name, ROLE_KEY);
-        value = (is(self, value + 1, "[") ? skip(self, value + 1) : value + 1) + 1;
+    for (; name < end && is_any(self, value - 1, "=,"); name += 2, value++) {
+        const enum role role = key_role_at(self, value, &value);
+        if (role == ROLE_NONE) {
+            return;
+        }
+        bind_name(self, name, role);
     }
 }
 
@@ -263,8 +287,9 @@ static bool may_be_key(const struct command *row, int position, bool or_later) {
     return may_be;
 }
 
-/* Whether all keys are declared in the argument list that begins at `open`. */
-static bool has_declared_keys(const struct analysis *self, const struct command *row, size_t open) {
+/* Sets has_undeclared_keys and has_derived_keys for the key arguments of one redis.call(). `open`
+ * is the call's opening parenthesis. */
+static void check_keys(struct analysis *self, const struct command *row, size_t open) {
     const size_t close = skip(self, open) - 1;
     int position = 1;
     for (size_t first = open + 3; first < close; position++) {
@@ -276,13 +301,14 @@ static bool has_declared_keys(const struct analysis *self, const struct command 
         const bool is_single = end < close || is(self, end - 1, "]") ||
                                kind_at(self, end - 1) == TOKEN_WORD ||
                                (end == first + 1 && kind_at(self, first) == TOKEN_STRING);
-        if (may_be_key(row, position, !is_single) && !is_key(self, first) &&
-            !reads_keys(self, first, "unpack")) {
-            return false;
+        if (may_be_key(row, position, !is_single) && !reads_keys(self, first, "unpack")) {
+            size_t ignored;
+            const enum role role = key_role_at(self, first, &ignored);
+            self->traits.has_undeclared_keys |= role == ROLE_NONE;
+            self->traits.has_derived_keys |= role == ROLE_DERIVED;
         }
         first = end + 1;
     }
-    return true;
 }
 
 /* Accounts for a use of redis.call. `open` is the token after it. */
@@ -300,8 +326,9 @@ static void check_call(struct analysis *self, size_t open) {
     self->traits.flags |= row->flags & (COMMAND_WRITE | COMMAND_DENY_OOM);
     self->traits.adds_data |= writes && (row->rules & RULE_DELETES) == 0;
     self->traits.has_undeclared_keys |= (writes && row->keys[0].flags == 0) ||
-                                        row->reads_any_key != NULL || row->databases.first != 0 ||
-                                        !has_declared_keys(self, row, open);
+                                        row->reads_any_key != NULL || row->databases.first != 0;
+    self->traits.has_effects |= (row->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+    check_keys(self, row, open);
 }
 
 /* Whether this occurrence of KEYS neither modifies the table nor passes it on. */
@@ -321,7 +348,9 @@ static void check_use(struct analysis *self, size_t at, enum role role) {
     } else if (is_redis_call(self, at)) {
         check_call(self, at + 3);
     }
-    self->traits.has_undeclared_keys |= self->tokens[at].is_declared || is_assigned(self, at + 1) ||
+    const bool is_changed = self->tokens[at].is_declared || is_assigned(self, at + 1);
+    self->changes_derived |= is_changed && role == ROLE_DERIVED;
+    self->traits.has_undeclared_keys |= (is_changed && role != ROLE_DERIVED) ||
                                         role == ROLE_CALLBACK ||
                                         (role == ROLE_KEYS && !only_reads_table(self, at));
 }
@@ -331,6 +360,7 @@ static void check_use(struct analysis *self, size_t at, enum role role) {
 void script_traits_add_unknown(struct script_traits *traits) {
     traits->has_unknown_commands = true;
     traits->has_undeclared_keys = true;
+    traits->has_effects = true;
     traits->adds_data = true;
     traits->flags |= COMMAND_WRITE | COMMAND_DENY_OOM;
 }
@@ -375,6 +405,8 @@ struct script_traits script_traits_of(const struct command_table *commands, stru
             check_use(&self, at, role);
         }
     }
+    /* Such a variable may hold a message instead of a key, and is then harmless. */
+    self.traits.has_undeclared_keys |= self.changes_derived && self.traits.has_derived_keys;
     buffer_free(&tokens);
     return self.traits;
 }

@@ -9,6 +9,9 @@
  *   unpack(KEYS)
  *   a variable     that is only ever bound by `local key = KEYS[...]` or a loop over ipairs(KEYS)
  *
+ * A derived key is a declared key with a suffix, as in `KEYS[1] .. ':lock'`, or a variable that is
+ * only ever bound to one. It is in the slot of the declared key if that key has a hash tag.
+ *
  * Anything else counts as an undeclared key. Scopes are ignored: a name must have the same role in
  * the whole source. The traits are not a security boundary, because each call is still checked when
  * it runs.
@@ -27,6 +30,8 @@
 
 struct script_traits {
     bool has_undeclared_keys;
+    bool has_derived_keys;
+    bool has_effects;          /* a command writes or publishes */
     bool has_unknown_commands; /* a command name is computed, so the worst case is assumed */
     bool adds_data;            /* a write does more than delete */
     unsigned flags;            /* COMMAND_WRITE and COMMAND_DENY_OOM of its commands */

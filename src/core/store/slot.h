@@ -14,6 +14,14 @@
 /* In a cluster, the owner of this slot has the databases that are not spread over the slots. */
 #define SLOT_ANCHOR (SLOTS - 1)
 
+/* Whether the key has a hash tag. Appending to such a key does not change its slot. */
+static inline bool slot_key_has_tag(struct span key) {
+    const char *open = memchr(key.bytes, '{', key.length);
+    const char *close =
+        open == NULL ? NULL : memchr(open, '}', key.length - (size_t)(open - key.bytes));
+    return close != NULL && close != open + 1;
+}
+
 static inline uint16_t slot_of_key(struct span key) {
     const char *open = memchr(key.bytes, '{', key.length);
     if (UNLIKELY(open != NULL)) {

@@ -1012,8 +1012,8 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
         admission_reject(worker, connection, command->command, ADMISSION_OUT_OF_MEMORY);
         return false;
     }
-    /* Admission has waited for the locks, unless an earlier version prepared this part or the
-     * source hides what the script does. */
+    /* Admission has waited for the locks, unless the script only reads, an earlier version
+     * prepared this part, or the source hides what the script does. */
     if (pins_any(worker->node->keyspace->pins) && worker->node->cluster->is_primary &&
         pin_waits_bar(worker->node, connection, connection->database, command)) {
         admission_reject(worker, connection, command->command,

@@ -31,6 +31,17 @@ static struct script_traits traits_of(struct needs_walk *walk,
     return traits;
 }
 
+/* Whether each key that the command declares has a hash tag. */
+static bool has_tagged_keys(const struct queued_command *command) {
+    uint64_t count = 0;
+    bool has_tags = number_parse_unsigned(command->args[FIRST_SCRIPT_ARGUMENT - 1], &count) &&
+                    count <= command->args_count - FIRST_SCRIPT_ARGUMENT;
+    for (uint64_t i = 0; has_tags && i < count; i++) {
+        has_tags = slot_key_has_tag(command->args[FIRST_SCRIPT_ARGUMENT + i]);
+    }
+    return has_tags;
+}
+
 /* Adds the needs of one command. */
 static void add_command(struct needs_walk *walk, const struct queued_command *command) {
     const struct cluster *cluster = walk->worker->node->cluster;
@@ -45,7 +56,12 @@ static void add_command(struct needs_walk *walk, const struct queued_command *co
     const struct script_traits traits = traits_of(walk, command);
     /* All keys of an unsharded database have the same lock. */
     const bool is_unsharded = cluster != NULL && cluster_keeps_whole(cluster, walk->database);
-    needs->shard |= traits.has_undeclared_keys && (!is_unsharded || traits.leaves_database);
+    const bool uses_any_slot =
+        traits.has_undeclared_keys || (traits.has_derived_keys && !has_tagged_keys(command));
+    needs->shard |= uses_any_slot && (!is_unsharded || traits.leaves_database);
+    needs->only_reads = !walk->is_queue && !needs->stop &&
+                        (!traits.has_effects || (queued_command_flags(walk->worker, command) &
+                                                 (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) == 0);
     if ((row->flags & COMMAND_READONLY) != 0) {
         return;
     }

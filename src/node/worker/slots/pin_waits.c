@@ -194,15 +194,28 @@ static void mark_shard(struct wait *wait) {
     }
 }
 
+/* Whether the request must wait until the shard has no slot locks: rule 5 in pin_waits.h. */
+static bool waits_for_shard(struct worker *worker, const struct connection *connection,
+                            const struct request *request) {
+    const struct cluster *cluster = worker->node->cluster;
+    if (!cluster->is_primary) {
+        return false;
+    }
+    const bool is_stuck = atomic_load(&cluster->pin_waits.prepared_age_ms) >= PIN_WAITS_STUCK_MS;
+    if (request->needs_shard && !is_stuck) {
+        return true; /* This saves another analysis of the source. */
+    }
+    const struct script_needs needs = script_needs_of(worker, connection, request);
+    return (request->needs_shard || needs.shard) && !(needs.only_reads && is_stuck);
+}
+
 enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connection,
                               const struct request *request, bool will_pin) {
     const struct node *node = worker->node;
     struct request *noted = &connection->requests->items[connection->requests->next];
     const int64_t now_us = clock_monotonic_us();
     const int64_t ticket_us = request->awaits_pins ? connection->pin_ticket_us : now_us;
-    noted->needs_shard =
-        node->cluster->is_primary &&
-        (request->needs_shard || script_needs_of(worker, connection, request).shard);
+    noted->needs_shard = waits_for_shard(worker, connection, request);
     struct wait wait = wait_of(node, ticket_us, now_us);
     wait.will_pin = will_pin;
     wait.needs_shard = noted->needs_shard;

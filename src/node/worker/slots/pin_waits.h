@@ -11,6 +11,8 @@
  *  5. A request that may use any slot (script_needs.h) waits until the shard has no slot locks, and
  *     marks the whole shard. It then runs in a stop, so that no PIN can overtake it. It sets no
  *     such mark while a part is orphaned, because one stuck transaction would then stop all others.
+ *     A script that only reads stops waiting once a part is stuck, because it cannot be left half
+ *     done. It fails only if it reaches a locked slot.
  *  6. PIN takes the write token, so no slot is locked while a script that has written is running.
  *
  * Thread: the worker that has the connection.
@@ -22,6 +24,8 @@
 
 #define PIN_WAITS_LOOK_MS 5  /* a waiting request looks again after this time at the latest */
 #define PIN_WAITS_MARK_MS 25 /* a mark lapses after this time */
+
+#define PIN_WAITS_STUCK_MS 1000 /* a prepared part counts as stuck at this age */
 
 #define PIN_TIMEOUT_MS_MIN 1000
 

@@ -22,6 +22,7 @@ static struct script_traits traits_of(const char *source) {
 START_TEST(common_uses_of_declared_keys_are_recognized) {
     static const char *const sources[] = {
         "return 1",
+        "local text = KEYS[1] .. '!' text = 1 redis.call('set', KEYS[1], text)",
         "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.pcall(\"del\", KEYS[1]) end",
         "#!lua flags=allow-oom\nredis.call('set', KEYS[1], tostring(1.5), 'px', f(1, 2))",
         "local key = KEYS[1]" GET_KEY "return {key, 1}",
@@ -37,7 +38,22 @@ START_TEST(common_uses_of_declared_keys_are_recognized) {
                 "end redis.register_function{function_name = 'f', callback = f}",
     };
     for (size_t i = 0; i < UNIT_COUNT(sources); i++) {
-        ck_assert_msg(!traits_of(sources[i]).has_undeclared_keys, "%s", sources[i]);
+        const struct script_traits traits = traits_of(sources[i]);
+        ck_assert_msg(!traits.has_undeclared_keys && !traits.has_derived_keys, "%s", sources[i]);
+    }
+}
+END_TEST
+
+START_TEST(a_declared_key_with_a_suffix_is_a_derived_key) {
+    static const char *const sources[] = {
+        "redis.call('incr', KEYS[1] .. 'x')",
+        "redis.call('set', KEYS[1] .. ':' .. ARGV[1] .. (a or b) .. t.f(1), 1)",
+        "local key = KEYS[1]\n.. 'x'" GET_KEY,
+        "local a, b = KEYS[1] .. ':', KEYS[2] local key = a .. b" GET_KEY,
+    };
+    for (size_t i = 0; i < UNIT_COUNT(sources); i++) {
+        const struct script_traits traits = traits_of(sources[i]);
+        ck_assert_msg(!traits.has_undeclared_keys && traits.has_derived_keys, "%s", sources[i]);
     }
 }
 END_TEST
@@ -46,7 +62,9 @@ START_TEST(any_other_key_counts_as_undeclared) {
     static const char *const sources[] = {
         "redis.call('incr', 'c')",
         "redis.call('incr', ARGV[1])",
-        "redis.call('incr', KEYS[1] .. 'x')",
+        "redis.call('incr', 'x' .. KEYS[1])",
+        "redis.call('incr', KEYS[1] .. 'x' and 'c')",
+        "redis.call('incr', KEYS[1] .. #t and 'c')",
         "redis.call('incr', KEYS[2] or 'c')",
         "redis.call('incr', KEYS[1]:upper())",
         "redis.call('rename', KEYS[1], 'c')",
@@ -75,7 +93,8 @@ START_TEST(any_other_key_counts_as_undeclared) {
         "local KEYS = ARGV",
         "local function unpack() return 'c' end",
         "local key = KEYS[1] key = 'c'" GET_KEY,
-        "local key = KEYS[1]\n.. 'x'" GET_KEY,
+        "local key = KEYS[1] .. 'x' key = 'c'" GET_KEY,
+        "local key = KEYS[1] local key = KEYS[1] .. 'x'" GET_KEY,
         "local a, key = KEYS[1], 'c'" GET_KEY,
         "local key = KEYS[1] for _, key in ipairs(ARGV) do" GET_KEY "end",
         "local key = KEYS[1] local function f(a, key)" GET_KEY "end",
@@ -94,6 +113,8 @@ START_TEST(the_commands_determine_what_a_script_needs) {
     ck_assert_uint_eq(traits_of("redis.call('get', 'c')").flags, 0);
     ck_assert_uint_eq(traits_of("redis.call('del', 'c')").flags, COMMAND_WRITE);
     ck_assert_uint_eq(traits_of("redis.call(ARGV[1])").flags, COMMAND_WRITE | COMMAND_DENY_OOM);
+    ck_assert(!traits_of("redis.call('get', 'c')").has_effects);
+    ck_assert(traits_of("redis.call('publish', 'c', 1)").has_effects);
     ck_assert(!traits_of("redis.call('del', 'c')").adds_data);
     ck_assert(traits_of("redis.call('incr', 'c')").adds_data);
     ck_assert(!traits_of("redis.call(name, '')").leaves_database);
@@ -122,9 +143,8 @@ END_TEST
 
 int main(void) {
     const TTest *tests[] = {
-        common_uses_of_declared_keys_are_recognized,
-        any_other_key_counts_as_undeclared,
-        the_commands_determine_what_a_script_needs,
+        common_uses_of_declared_keys_are_recognized, a_declared_key_with_a_suffix_is_a_derived_key,
+        any_other_key_counts_as_undeclared,          the_commands_determine_what_a_script_needs,
         the_worst_case_is_assumed_beyond_the_limits,
     };
     return unit_run(unit_suite("script_traits", tests, UNIT_COUNT(tests)));
