@@ -109,6 +109,37 @@ START_TEST(two_nodes_without_a_link_speak_through_the_third) {
 }
 END_TEST
 
+START_TEST(messages_keep_their_order_when_the_route_changes) {
+    struct shard shard;
+    if (!shard_begin(&shard)) {
+        return;
+    }
+    bool leads = strstr(node_ask(node_at(&shard, 2), "INFO cluster").bytes, "is_leader:1") != NULL;
+    size_t cut = leads ? 2 : 1;
+    redisContext *subscriber = server_connect(node_at(&shard, cut));
+    redisContext *publisher = server_connect(node_at(&shard, 0));
+    EXPECT(subscriber, "[subscribe news :1]", "SUBSCRIBE news");
+    EXPECT(publisher, ":0", "PUBLISH news 1");
+    EXPECT_NEXT(subscriber, "[message news 1]");
+    drop_packets(&shard, "add", 0, cut);
+    EXPECT(publisher, ":0", "PUBLISH news 2"); /* TCP delivers this when the link works again. */
+    server_expect_log(&shard.nodes[0], "does not work: messages go through node");
+    EXPECT(publisher, ":0", "PUBLISH news 3");
+    drop_packets(&shard, "del", 0, cut);
+    struct reply_text message = client_read(subscriber);
+    if (strcmp(message.bytes, "[message news 2]") == 0) { /* The route had already changed. */
+        message = client_read(subscriber);
+    }
+    ck_assert_str_eq(message.bytes, "[message news 3]");
+    server_expect_log(&shard.nodes[0], "works again");
+    EXPECT(publisher, ":0", "PUBLISH news 4");
+    EXPECT_NEXT(subscriber, "[message news 4]");
+    redisFree(subscriber);
+    redisFree(publisher);
+    shard_end(&shard);
+}
+END_TEST
+
 START_TEST(a_replica_takes_over_when_only_the_replication_links_are_broken) {
     struct shard shard;
     if (!shard_begin(&shard)) {
@@ -128,6 +159,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         two_nodes_without_a_link_speak_through_the_third,
+        messages_keep_their_order_when_the_route_changes,
         a_replica_takes_over_when_only_the_replication_links_are_broken,
     };
     return unit_run(unit_suite("broken_links", tests, UNIT_COUNT(tests)));

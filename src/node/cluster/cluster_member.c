@@ -192,9 +192,11 @@ static struct member_plan plan_of(struct cluster_member *part,
 
 /* ---- what the links bring ---- */
 
+/* The bus has a new link to a node. */
 static void link_up(void *context, const struct raft_id *id, const char *ip, uint16_t bus_port) {
     struct cluster_member *part = context;
     part->peers_ms = 0;
+    cluster_publications_link_up(part->seat->publications);
     member_link_up(part->member, id, ip, bus_port, now_ms(part));
 }
 
@@ -254,6 +256,9 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
         return member_receive(part->member, id, body, now_ms(part));
     case BUS_PUBLICATION:
         return publication_receive(part, id, body);
+    case BUS_PUBLICATION_NUMBER:
+        cluster_publications_receive_number(part->seat->publications, id, body);
+        return true;
     case BUS_PAGE:
         page_receive(part, id, body);
         return true;

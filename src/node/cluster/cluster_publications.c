@@ -1,16 +1,20 @@
 #include "node/cluster/cluster_publications.h"
 
+#include "base/bytes.h"
 #include "base/io/clock.h"
 #include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "core/cluster/member/bus_order.h"
 #include "core/cluster/member/bus_publication.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
 #include "node/worker/worker.h"
 
 #define TELL_MS 1000
+/* A direct link that carries messages repeats their number at this interval. */
+#define NUMBER_PERIOD_MS 1000
 
 /* In a buffer: this, then the whole of which frames have pieces. */
 struct message_header {
@@ -31,7 +35,10 @@ struct cluster_publications {
     atomic_size_t arriving_bytes[KEYSPACE_STORES_MAX]; /* to that worker, and not delivered yet */
     struct bus_parts *parts;
     struct bus_parts *relayed_parts;
-    uint64_t number; /* of the last message that was sent */
+    uint64_t number;                      /* of the last message that was sent */
+    int64_t number_due_ms[MAP_NODES_MAX]; /* by node: when its link needs the next number */
+    struct bus_order order;
+    uint64_t overtaken; /* messages that were dropped for their order, and not logged yet */
     struct buffer sending;
     struct buffer frame;
     int64_t told_ms;
@@ -64,6 +71,7 @@ void cluster_publications_free(struct cluster_publications *publications) {
     }
     bus_parts_free(publications->parts);
     bus_parts_free(publications->relayed_parts);
+    bus_order_free(&publications->order);
     buffer_free(&publications->sending);
     buffer_free(&publications->frame);
     buffer_free(&publications->waiting);
@@ -119,21 +127,32 @@ struct receivers {
     struct member *member;
     const struct map *map;
     uint16_t myself;
+    int64_t now_ms;
 };
 
 /* Sends all pieces of a message to one node: over its link, or through relays. */
 static void pieces_send(struct cluster_publications *publications,
-                        const struct receivers *receivers, const struct raft_id *target,
+                        const struct receivers *receivers, uint16_t node,
                         struct bus_relayed message) {
     struct buffer *frame = &publications->frame;
-    if (member_is_relayed(receivers->member, target)) {
+    struct raft_id target;
+    memcpy(target.bytes, receivers->map->nodes[node].id, MAP_ID_BYTES);
+    if (member_is_relayed(receivers->member, &target)) {
+        publications->number_due_ms[node] = 0;
         while (bus_publication_next_relayed(&message, frame)) {
-            member_relay(receivers->member, target, BUS_PUBLICATION, buffer_span(frame));
+            member_relay(receivers->member, &target, BUS_PUBLICATION, buffer_span(frame));
         }
         return;
     }
+    if (receivers->now_ms >= publications->number_due_ms[node]) {
+        char number[sizeof(message.number)];
+        bytes_store_u64(number, message.number);
+        cluster_links_send(receivers->links, &target, BUS_PUBLICATION_NUMBER,
+                           span_of(number, sizeof(number)));
+        publications->number_due_ms[node] = receivers->now_ms + NUMBER_PERIOD_MS;
+    }
     while (bus_publication_next(&message.whole, message.is_sharded, frame)) {
-        cluster_links_send(receivers->links, target, BUS_PUBLICATION, buffer_span(frame));
+        cluster_links_send(receivers->links, &target, BUS_PUBLICATION, buffer_span(frame));
     }
 }
 
@@ -155,18 +174,23 @@ static void message_send(struct cluster_publications *publications,
     const uint16_t owner = message.is_sharded ? owner_of(map, message.whole) : MAP_NOBODY;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const struct map_node *node = &map->nodes[i];
-        struct raft_id id;
         if (i != receivers->myself &&
             (!message.is_sharded || node->shard == map->nodes[receivers->myself].shard ||
              node->shard == owner || (node->ports.standalone | node->ports.standalone_tls) != 0)) {
-            memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
-            pieces_send(publications, receivers, &id, message);
+            pieces_send(publications, receivers, i, message);
         }
     }
 }
 
-static void tell_lost(struct cluster_publications *publications) {
-    int64_t now_ms = clock_boot_ms();
+/* Logs the messages that were dropped, at most once per TELL_MS. */
+static void tell_lost(struct cluster_publications *publications, int64_t now_ms) {
+    if (publications->overtaken != 0 && now_ms - publications->told_ms >= TELL_MS) {
+        publications->told_ms = now_ms;
+        log_warning("Cluster bus: dropped %llu Pub/Sub messages that arrived out of order after a "
+                    "route change. Check the network between the nodes.",
+                    (unsigned long long)publications->overtaken);
+        publications->overtaken = 0;
+    }
     if (atomic_load(&publications->lost) != 0 && now_ms - publications->told_ms >= TELL_MS) {
         publications->told_ms = now_ms;
         log_warning("Cluster bus: %llu messages of PUBLISH were too large or too frequent to "
@@ -178,9 +202,10 @@ static void tell_lost(struct cluster_publications *publications) {
 void cluster_publications_send(struct cluster_publications *publications,
                                struct cluster_links *links, struct member *member,
                                const struct raft_id *self) {
-    struct receivers receivers = {.links = links, .member = member, .map = member_map(member)};
+    struct receivers receivers = {
+        .links = links, .member = member, .map = member_map(member), .now_ms = clock_boot_ms()};
     receivers.myself = map_find(receivers.map, self->bytes);
-    tell_lost(publications);
+    tell_lost(publications, receivers.now_ms);
     mutex_lock(&publications->mutex);
     struct buffer taken = publications->waiting;
     publications->waiting = publications->sending;
@@ -197,10 +222,15 @@ void cluster_publications_send(struct cluster_publications *publications,
     publications->sending = taken;
 }
 
+void cluster_publications_link_up(struct cluster_publications *publications) {
+    memset(publications->number_due_ms, 0, sizeof(publications->number_due_ms));
+}
+
 /* ---- from other nodes ---- */
 
 void cluster_publications_forget(struct cluster_publications *publications,
                                  const struct raft_id *source, bool is_relayed) {
+    bus_order_end_link(&publications->order, source);
     bus_parts_forget(publications->parts, source);
     if (!is_relayed) {
         bus_parts_forget(publications->relayed_parts, source);
@@ -255,12 +285,22 @@ static void deliver(struct cluster_publications *publications,
     }
 }
 
+void cluster_publications_receive_number(struct cluster_publications *publications,
+                                         const struct raft_id *source, struct span body) {
+    bus_order_take_number(&publications->order, source, body);
+}
+
 void cluster_publications_receive_relayed(struct cluster_publications *publications,
                                           const struct raft_id *source, struct span body) {
     struct bus_publication publication;
-    if (bus_parts_receive_relayed(publications->relayed_parts, source, body, &publication) ==
+    if (bus_parts_receive_relayed(publications->relayed_parts, source, body, &publication) !=
         BUS_ARRIVED) {
+        return;
+    }
+    if (bus_order_take_relayed(&publications->order, source, body)) {
         deliver(publications, &publication);
+    } else {
+        publications->overtaken++;
     }
 }
 
@@ -271,7 +311,11 @@ bool cluster_publications_receive(struct cluster_publications *publications,
     if (arrival != BUS_ARRIVED) {
         return arrival == BUS_AWAITED;
     }
-    deliver(publications, &publication);
+    if (bus_order_link_is_overtaken(&publications->order, source)) {
+        publications->overtaken++;
+    } else {
+        deliver(publications, &publication);
+    }
     return true;
 }
 

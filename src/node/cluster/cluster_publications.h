@@ -5,7 +5,8 @@
  *   frame ==[the cluster's thread]==> a post for each worker with listeners -> pubsub_deliver()
  *
  * Who publishes does not wait for that, and is told of the receivers on its own node, as with
- * Redis. What one worker publishes arrives in order.
+ * Redis. What one worker publishes arrives in order, or not at all
+ * (core/cluster/member/bus_order.h).
  *
  * Bounds: PUBLICATIONS_BYTES_MAX wait for the thread, and as many for a worker; a message is no
  * larger than BUS_PUBLICATION_BYTES_MAX. What is beyond that is lost for the other nodes; the log
@@ -45,6 +46,11 @@ bool cluster_publications_receive(struct cluster_publications *publications,
 /* The same for a frame that has come through relays. */
 void cluster_publications_receive_relayed(struct cluster_publications *publications,
                                           const struct raft_id *source, struct span body);
+/* Takes the body of a BUS_PUBLICATION_NUMBER frame. */
+void cluster_publications_receive_number(struct cluster_publications *publications,
+                                         const struct raft_id *source, struct span body);
+/* Notes that some node has a new link, which has not carried a number yet. */
+void cluster_publications_link_up(struct cluster_publications *publications);
 /* What was received goes to the workers. */
 void cluster_publications_deliver(struct cluster_publications *publications);
 /* The link to the node has ended: the rest of its message does not come. With is_relayed, the

@@ -54,11 +54,12 @@ _Static_assert(BUS_BODY_BYTES_MAX >= MEMBER_MESSAGE_BYTES_MAX, "a message is one
 
 /* Permanent. */
 enum bus_kind {
-    BUS_PING = 1,        /* nothing: this end is there */
-    BUS_MEMBER = 2,      /* a message of member_bus.h */
-    BUS_PUBLICATION = 3, /* a message for subscribers, or a piece of one: the server's */
-    BUS_PAGE = 4,        /* a message of node/server/page/page_message.h */
-    BUS_FORWARDING = 5,  /* a message of reachability.h; earlier versions skip it */
+    BUS_PING = 1,               /* nothing: this end is there */
+    BUS_MEMBER = 2,             /* a message of member_bus.h */
+    BUS_PUBLICATION = 3,        /* a message for subscribers, or a piece of one: the server's */
+    BUS_PAGE = 4,               /* a message of node/server/page/page_message.h */
+    BUS_FORWARDING = 5,         /* a message of reachability.h; earlier versions skip it */
+    BUS_PUBLICATION_NUMBER = 6, /* bus_order.h; earlier versions skip it */
 };
 
 struct bus_link;

@@ -1,5 +1,7 @@
 #include "core/cluster/member/bus_publication.h"
 
+#include "base/bytes.h"
+#include "core/cluster/member/bus_order.h"
 #include "tests/unit/unit.h"
 
 static const struct raft_id source = {.bytes = {1}};
@@ -142,6 +144,51 @@ START_TEST(a_relayed_message_arrives_only_with_all_of_its_own_pieces) {
 }
 END_TEST
 
+/* Receives a relayed message with this number, and returns whether it is delivered. */
+static bool take_relayed(struct bus_order *order, const struct raft_id *id, uint64_t number) {
+    char body[sizeof(number)];
+    bytes_store_u64(body, number);
+    return bus_order_take_relayed(order, id, span_of(body, sizeof(body)));
+}
+
+/* Receives a number on the direct link, and returns whether the next messages are delivered. */
+static bool take_direct(struct bus_order *order, uint64_t number) {
+    char body[sizeof(number)];
+    bytes_store_u64(body, number);
+    bus_order_take_number(order, &source, span_of(body, sizeof(body)));
+    return !bus_order_link_is_overtaken(order, &source);
+}
+
+START_TEST(messages_that_another_route_has_overtaken_are_dropped) {
+    struct bus_order order = {.has_relayed = false};
+    ck_assert(take_direct(&order, UINT64_MAX));
+    ck_assert(take_relayed(&order, &another, 9) && !bus_order_link_is_overtaken(&order, &source));
+    ck_assert(take_relayed(&order, &source, 5) && bus_order_link_is_overtaken(&order, &source));
+    ck_assert(!take_direct(&order, 3));
+    ck_assert(!take_relayed(&order, &source, 4));
+    ck_assert(take_direct(&order, 7));
+    ck_assert(!take_relayed(&order, &source, 6) && !bus_order_link_is_overtaken(&order, &source));
+    bus_order_free(&order);
+}
+END_TEST
+
+START_TEST(restarts_and_earlier_versions_lose_no_messages_to_the_order) {
+    struct bus_order order = {.has_relayed = false};
+    ck_assert(take_direct(&order, UINT64_MAX / 2));
+    ck_assert(take_relayed(&order, &source, 5));
+    bus_order_end_link(&order, &source);
+    bus_order_take_number(&order, &source, span_of_string("short"));
+    ck_assert(take_relayed(&order, &source, 6) && !bus_order_link_is_overtaken(&order, &source));
+    for (uint16_t i = 0; i < BUS_ORDER_SOURCES_MAX; i++) {
+        struct raft_id id = {.bytes = {9}};
+        bytes_store_u16(id.bytes + 1, i);
+        ck_assert(take_relayed(&order, &id, 1));
+    }
+    ck_assert(take_relayed(&order, &source, 1));
+    bus_order_free(&order);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         messages_come_back_whole_in_as_many_frames_as_they_need,
@@ -149,6 +196,8 @@ int main(void) {
         what_makes_no_sense_is_told,
         a_relayed_message_arrives_only_with_all_of_its_own_pieces,
         parts_are_bounded_in_bytes_and_in_nodes,
+        messages_that_another_route_has_overtaken_are_dropped,
+        restarts_and_earlier_versions_lose_no_messages_to_the_order,
     };
     return unit_run(unit_suite("bus_publication", tests, UNIT_COUNT(tests)));
 }
