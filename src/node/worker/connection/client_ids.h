@@ -1,8 +1,7 @@
 /* Client IDs. A single server counts from 1. A cluster node counts from a random 52-bit base that
- * it draws at startup, so an ID never names a client of another node or of an earlier process. This
- * needs no coordination, and holds for clients that connect before the node joins. Two nodes that
- * have each issued N IDs have one in common with a probability of N / 2^51. IDs stay below 2^53,
- * where JavaScript and Lua represent them exactly.
+ * it draws at startup, so an ID practically never names a client of another node or of an earlier
+ * process. This also holds for clients that connect before the node joins. IDs stay below 2^53,
+ * where a double represents them exactly. node/worker/README.md gives the collision probability.
  */
 #ifndef TARN_WORKER_CLIENT_IDS_H
 #define TARN_WORKER_CLIENT_IDS_H
