@@ -1,10 +1,18 @@
+/* The analysis works on tokens, and does not parse Lua. It has two passes:
+ *
+ *  1. find_roles() gives a role to each name that matters, such as a variable that holds KEYS[1].
+ *  2. check_use() examines every other occurrence of these names. It inspects the arguments of
+ *     redis.call(), and assumes the worst if a name is reassigned or used in an unknown way.
+ *
+ * A parameter named `at` is an index into analysis.tokens.
+ */
 #include "core/execute/script_traits.h"
 
 #include "base/buffer.h"
 #include "core/execute/lua_tokens.h"
 #include "core/store/features.h"
 
-/* What a name stands for. */
+/* What a Lua variable is known to hold. */
 enum role {
     ROLE_NONE,
     ROLE_REDIS,    /* the table `redis` */
@@ -14,15 +22,15 @@ enum role {
     ROLE_KEY,      /* one declared key */
     ROLE_DERIVED,  /* a declared key with a suffix */
     ROLE_READER,   /* a built-in function that does not modify its table argument */
-    ROLE_CALLBACK, /* a registered function */
+    ROLE_CALLBACK, /* a function that is passed to redis.register_function */
 };
 
 struct token {
     struct span text;
     enum token_kind kind;
-    size_t next;      /* the following token; for an opening bracket, the one after its partner */
-    bool is_declared; /* a name that `local`, `for` or `function` introduces */
-    bool is_accepted; /* this occurrence gives a name its role */
+    size_t next;      /* index of the next token; after an opening bracket, skips its contents */
+    bool is_declared; /* `local`, `for` or `function` introduces this name here */
+    bool is_accepted; /* pass 1 has understood this occurrence, so pass 2 skips it */
 };
 
 struct analysis {
@@ -33,12 +41,12 @@ struct analysis {
     struct span names[SCRIPT_TRAITS_NAMES_MAX];
     enum role roles[SCRIPT_TRAITS_NAMES_MAX];
     size_t names_count;
-    bool changes_derived; /* a variable with ROLE_DERIVED also gets some other value */
+    bool changes_derived; /* a ROLE_DERIVED variable is reassigned or declared again */
 };
 
-/* ---- tokens: an index outside the source is allowed, and matches nothing ---- */
+/* ---- tokens: these functions accept an index that is out of range ---- */
 
-/* Returns the kind of a token. */
+/* Returns the kind of a token, or TOKEN_END if the index is out of range. */
 static enum token_kind kind_at(const struct analysis *self, size_t at) {
     return at < self->count ? self->tokens[at].kind : TOKEN_END;
 }
@@ -55,7 +63,7 @@ static bool is_any(const struct analysis *self, size_t at, const char *symbols) 
            memchr(symbols, self->tokens[at].text.bytes[0], strlen(symbols)) != NULL;
 }
 
-/* Skips one token, or a pair of brackets with its contents. */
+/* Returns the index after a token. For an opening bracket, that is after the closing bracket. */
 static size_t skip(const struct analysis *self, size_t at) {
     return at < self->count ? self->tokens[at].next : at + 1;
 }
@@ -83,7 +91,8 @@ static size_t skip_operand(const struct analysis *self, size_t at) {
     return at;
 }
 
-/* Whether the variable that ends before this token is the target of an assignment. */
+/* Whether an assignment to a variable follows, as in `a = 1` or `a, b = 1, 2`. `at` is the token
+ * after the variable. */
 static bool is_assigned(const struct analysis *self, size_t at) {
     while (is(self, at, ",")) {
         at = skip_operand(self, at + 1);
@@ -99,7 +108,7 @@ static bool ends_expression(const struct analysis *self, size_t at) {
 
 /* ---- names ---- */
 
-/* Returns the role of a variable. The name of a field has none. */
+/* Returns the role of the variable at this token. A field name, as in `t.KEYS`, has no role. */
 static enum role role_at(const struct analysis *self, size_t at) {
     if (kind_at(self, at) != TOKEN_WORD || is_any(self, at - 1, ".:")) {
         return ROLE_NONE;
@@ -112,7 +121,7 @@ static enum role role_at(const struct analysis *self, size_t at) {
     return ROLE_NONE;
 }
 
-/* Gives a new name its role, if there is space. */
+/* Records the role of a new name. Does nothing if the table of names is full. */
 static void add_name(struct analysis *self, struct span name, enum role role) {
     if (self->names_count < SCRIPT_TRAITS_NAMES_MAX) {
         self->names[self->names_count] = name;
@@ -120,7 +129,8 @@ static void add_name(struct analysis *self, struct span name, enum role role) {
     }
 }
 
-/* Accepts an occurrence that gives a name this role. Returns false if the name cannot have it. */
+/* Gives the role to the name at this token, and marks the token as accepted. Returns false if the
+ * token is not a name, the name already has another role, or the table of names is full. */
 static bool bind_name(struct analysis *self, size_t at, enum role role) {
     if (kind_at(self, at) != TOKEN_WORD) {
         return false;
@@ -179,7 +189,7 @@ static size_t declare(struct analysis *self, size_t at) {
     return at;
 }
 
-/* Reads `local a, b = ...` from its first name on. */
+/* Finds variables in `local a, b = ...` that hold keys or redis.call. `name` is the token `a`. */
 static void read_local(struct analysis *self, size_t name) {
     const size_t end = declare(self, name);
     if (!is(self, end, "=")) {
@@ -198,7 +208,7 @@ static void read_local(struct analysis *self, size_t name) {
     }
 }
 
-/* Reads the head of a loop from its first name on. */
+/* Finds the key variable in `for i, key in ipairs(KEYS)`. `name` is the token after `for`. */
 static void read_for(struct analysis *self, size_t name) {
     const size_t end = declare(self, name);
     if (end == name + 3 && is(self, end, "in") &&
@@ -207,7 +217,8 @@ static void read_for(struct analysis *self, size_t name) {
     }
 }
 
-/* Reads the name and the parameters that follow the keyword `function`. */
+/* Marks the name and parameters after `function` as declared. If the function is registered, its
+ * first parameter holds the declared keys. */
 static void read_function(struct analysis *self, size_t name) {
     size_t open = declare(self, name);
     if (role_at(self, name) == ROLE_CALLBACK && is(self, open, "(")) {
@@ -220,7 +231,8 @@ static void read_function(struct analysis *self, size_t name) {
     declare(self, open + 1);
 }
 
-/* Finds the callback in the arguments of redis.register_function, which begin at `open`. */
+/* Finds the callback of redis.register_function, in the positional or the table form. `open` is the
+ * bracket before the arguments. */
 static void read_registration(struct analysis *self, size_t open) {
     size_t callback = open + 3;
     if (kind_at(self, open + 1) != TOKEN_STRING) {
@@ -240,7 +252,7 @@ static void read_registration(struct analysis *self, size_t open) {
     }
 }
 
-/* Gives roles to the predefined names and to those that the source declares. */
+/* Pass 1: gives roles to Lua's built-in names, and to the variables that the source declares. */
 static void find_roles(struct analysis *self) {
     static const struct {
         const char *name;
@@ -271,8 +283,8 @@ static void find_roles(struct analysis *self) {
 
 /* ---- calls ---- */
 
-/* Whether the argument at this position may be a key. With `or_later`, all later arguments count,
- * too. If the positions of keys depend on other arguments, any argument may be one. */
+/* Whether the command may take a key at this argument position or, with `or_later`, at a later one.
+ * Always true for a command whose key positions depend on its arguments, such as ZUNIONSTORE. */
 static bool may_be_key(const struct command *row, int position, bool or_later) {
     bool may_be = row->find_keys != NULL;
     for (size_t i = 0; i < COMMAND_KEY_SPECS_MAX && row->keys[i].flags != 0; i++) {
@@ -311,7 +323,8 @@ static void check_keys(struct analysis *self, const struct command *row, size_t 
     }
 }
 
-/* Accounts for a use of redis.call. `open` is the token after it. */
+/* Adds the command and the keys of one redis.call() to the traits. `open` is the token after the
+ * function name. Unless a literal command name follows, any command may be called. */
 static void check_call(struct analysis *self, size_t open) {
     const bool is_literal = is(self, open, "(") && kind_at(self, open + 1) == TOKEN_STRING &&
                             is_any(self, open + 2, ",)");
@@ -331,7 +344,8 @@ static void check_call(struct analysis *self, size_t open) {
     check_keys(self, row, open);
 }
 
-/* Whether this occurrence of KEYS neither modifies the table nor passes it on. */
+/* Whether this occurrence of KEYS only reads the table. Passing the table to an unknown function,
+ * or storing it in a variable, could change its contents. */
 static bool only_reads_table(const struct analysis *self, size_t at) {
     if (is(self, at + 1, "[")) {
         return !is_assigned(self, skip(self, at + 1));
@@ -339,7 +353,7 @@ static bool only_reads_table(const struct analysis *self, size_t at) {
     return is(self, at - 1, "#") || (is(self, at - 1, "(") && role_at(self, at - 2) == ROLE_READER);
 }
 
-/* Accounts for one occurrence of a name that has a role. */
+/* Pass 2: updates the traits for one occurrence of a name that has a role. */
 static void check_use(struct analysis *self, size_t at, enum role role) {
     if (role == ROLE_ESCAPE || (role == ROLE_REDIS && !is(self, at + 1, "."))) {
         script_traits_add_unknown(&self->traits);
@@ -405,7 +419,7 @@ struct script_traits script_traits_of(const struct command_table *commands, stru
             check_use(&self, at, role);
         }
     }
-    /* Such a variable may hold a message instead of a key, and is then harmless. */
+    /* A reassigned ROLE_DERIVED variable matters only if the script uses derived keys at all. */
     self.traits.has_undeclared_keys |= self.changes_derived && self.traits.has_derived_keys;
     buffer_free(&tokens);
     return self.traits;

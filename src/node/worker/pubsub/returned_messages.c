@@ -7,7 +7,8 @@ bool returned_messages_fit(const struct session *session) {
     const struct connection *connection = session->connection;
     const size_t bytes =
         MESSAGE_BATCH_HEADER_BYTES + session->args[1].length + session->args[2].length;
-    /* Outside of transactions and scripts, PUBLISH always runs on the entry node. */
+    /* Only a forwarded client has `messages`. Its PUBLISH needs returning only inside a transaction
+     * or script, because the entry node itself delivers any other PUBLISH. */
     return connection->remote.messages != NULL && (connection->flags & CONNECTION_IN_GROUP) != 0 &&
            connection->remote.messages->length + bytes <= MUX_MESSAGES_BYTES_MAX;
 }
@@ -25,7 +26,8 @@ void returned_messages_publish(struct worker *worker, struct span *batch, size_t
     const struct node *node = worker->node;
     for (struct batched_message message; message_batch_take(batch, commands_count, &message);) {
         if (node_is_stopped(node)) {
-            /* Another worker may still hold the client's earlier messages. */
+            /* During a stop-the-world pause, earlier messages of this client may still be queued
+             * between workers. Deliver those first, so that this message cannot overtake them. */
             notices_exchange(node);
         }
         pubsub_deliver(worker, message.is_sharded ? PUBSUB_SHARD_CHANNEL : PUBSUB_CHANNEL,
