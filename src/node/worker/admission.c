@@ -9,6 +9,7 @@
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
+#include "node/worker/feature_admission.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/script_needs.h"
@@ -476,8 +477,7 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
 
 /* ---- the cluster ---- */
 
-#define DOWN "CLUSTERDOWN The cluster is down"
-#define DOWN_FOR_WRITES DOWN " and only accepts read commands"
+#define DOWN_FOR_WRITES ADMISSION_DOWN " and only accepts read commands"
 
 static bool needs_no_lease(const struct command_entry *entry) {
     return !cluster_needs_lease(entry->command);
@@ -521,7 +521,7 @@ static enum admission without_lease(struct worker *worker, struct connection *co
         return ADMISSION_GRANTED;
     }
     admission_reject(worker, connection, entry,
-                     cluster->state.allows_reads_when_down ? DOWN_FOR_WRITES : DOWN);
+                     cluster->state.allows_reads_when_down ? DOWN_FOR_WRITES : ADMISSION_DOWN);
     return ADMISSION_REFUSED;
 }
 
@@ -534,7 +534,7 @@ static enum admission for_moves(struct worker *worker, struct connection *connec
         return ADMISSION_GRANTED;
     }
     if (cluster->state.lacks_leader && cluster->holds.strongest == SLOT_HOLD_ALL) {
-        admission_reject(worker, connection, request->command, DOWN);
+        admission_reject(worker, connection, request->command, ADMISSION_DOWN);
         return ADMISSION_REFUSED;
     }
     return held_for(worker, WAIT_FOR_MOVE);
@@ -611,96 +611,14 @@ static enum admission for_slots(struct worker *worker, struct connection *connec
 
 /* ---- what nodes of earlier versions cannot read ---- */
 
-/* The level that the command needs. In a cluster, naming a database other than 0 has one. */
-static unsigned level_of(const struct connection *connection, const struct queued_command *queued) {
-    const struct command *command = queued->command->command;
-    if (command->databases.first != 0 && connection->home->node->cluster != NULL &&
-        databases_highest_named(connection, queued) > 0) {
-        return FEATURES_ONE_SERVER;
-    }
-    return command->find_features == NULL
-               ? command->features
-               : command->find_features(queued->args, queued->args_count);
-}
-
-/* Refuses a command that names a database which another node of the cluster lacks. */
-static bool refuse_for_databases(struct worker *worker, struct connection *connection,
-                                 const struct queued_command *command) {
-    const struct cluster *cluster = worker->node->cluster;
-    struct buffer error = BUFFER_EMPTY;
-    if (LIKELY(command->command->command->databases.first == 0) || cluster == NULL ||
-        !databases_is_lacking(cluster, databases_highest_named(connection, command), &error)) {
-        return false;
-    }
-    buffer_append_byte(&error, '\0');
-    admission_reject(worker, connection, command->command, error.bytes);
-    buffer_free(&error);
-    return true;
-}
-
-/* Whether the request must wait until the cluster has enabled the commands that its scripts name.
- * If the cluster cannot enable a command, only a call of that command fails: has_level(). */
-static bool scripts_await_level(struct worker *worker, const struct connection *connection,
-                                const struct request *request) {
-    struct node *node = worker->node;
-    const unsigned allowed = atomic_load_explicit(&node->features.allowed, memory_order_relaxed);
-    if (node->cluster == NULL || allowed >= FEATURES_KNOWN || node->cluster->state.lacks_leader ||
-        request_is_queued(connection, request) ||
-        !transaction_runs_script(connection, request->command->command)) {
-        return false;
-    }
-    const unsigned level = script_needs_of(worker, connection, request).features;
-    struct buffer error = BUFFER_EMPTY;
-    const bool waits =
-        level > allowed && features_ask(&node->features, level, &error) == FEATURES_WAIT;
-    buffer_free(&error);
-    return waits;
-}
-
-/* The slow half of for_features(). */
-__attribute__((noinline)) static enum admission
-for_level(struct worker *worker, struct connection *connection, const struct request *request) {
-    const struct command_entry *entry = request->command;
-    struct features *features = &worker->node->features;
-    const struct queued_command command = {
-        .command = entry,
-        .args = request_args(connection, request),
-        .args_count = request->args_count,
-    };
-    if (refuse_for_databases(worker, connection, &command)) {
-        return ADMISSION_REFUSED;
-    }
-    if (scripts_await_level(worker, connection, request)) {
-        return held_for(worker, WAIT_FOR_CLUSTER);
-    }
-    unsigned level = request->is_step ? FEATURES_ONE_SERVER : level_of(connection, &command);
-    if (level <= atomic_load_explicit(&features->allowed, memory_order_relaxed)) {
-        return ADMISSION_GRANTED;
-    }
-    struct buffer error = BUFFER_EMPTY;
-    enum features_answer answer = features_ask(features, level, &error);
-    const struct cluster *cluster = worker->node->cluster;
-    if (answer == FEATURES_WAIT && cluster != NULL && cluster->state.lacks_leader) {
-        buffer_append_string(&error, DOWN); /* Nobody can agree on it. */
-        answer = FEATURES_REFUSED;
-    }
-    if (answer == FEATURES_REFUSED) {
-        buffer_append_byte(&error, '\0');
-        admission_reject(worker, connection, entry, error.bytes);
-    }
-    buffer_free(&error);
-    return answer == FEATURES_GRANTED ? ADMISSION_GRANTED
-           : answer == FEATURES_WAIT  ? held_for(worker, WAIT_FOR_CLUSTER)
-                                      : ADMISSION_REFUSED;
-}
-
 /* Admits a request by the feature level and the databases that it needs. */
 static inline enum admission for_features(struct worker *worker, struct connection *connection,
                                           const struct request *request) {
     const struct command *command = request->command->command;
     bool needs_level = command->features != 0 || command->find_features != NULL ||
                        command->databases.first != 0 || (command->rules & RULE_RUNS_QUEUE) != 0;
-    return UNLIKELY(needs_level) ? for_level(worker, connection, request) : ADMISSION_GRANTED;
+    return UNLIKELY(needs_level) ? feature_admission_decide(worker, connection, request)
+                                 : ADMISSION_GRANTED;
 }
 
 /* ---- the decision ---- */
@@ -977,29 +895,6 @@ static bool refuse_script_for_state(struct worker *worker, struct connection *co
     return false;
 }
 
-/* A running script cannot wait for a level that scripts_await_level() did not foresee. False: the
- * reply says which nodes lack it, or that the cluster is about to agree on it. */
-static bool has_level(struct worker *worker, struct connection *connection,
-                      const struct queued_command *command) {
-    unsigned level = level_of(connection, command);
-    struct features *features = &worker->node->features;
-    if (LIKELY(level <= FEATURES_COLLECTIONS) || level <= atomic_load(&features->allowed)) {
-        return true;
-    }
-    struct buffer error = BUFFER_EMPTY;
-    enum features_answer answer = features_ask(features, level, &error);
-    if (answer != FEATURES_GRANTED) {
-        buffer_append_byte(&error, '\0');
-        admission_reject(
-            worker, connection, command->command,
-            answer == FEATURES_WAIT
-                ? "TRYAGAIN The cluster is enabling this command on all nodes for its first use"
-                : error.bytes);
-    }
-    buffer_free(&error);
-    return answer == FEATURES_GRANTED;
-}
-
 bool admission_for_script(struct worker *worker, struct connection *connection,
                           const struct queued_command *command,
                           const struct script_admission *script) {
@@ -1031,6 +926,5 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
         admission_reject(worker, connection, command->command, error);
         buffer_free(&text);
     }
-    return error == NULL && !refuse_for_databases(worker, connection, command) &&
-           has_level(worker, connection, command);
+    return error == NULL && feature_admission_for_script(worker, connection, command);
 }

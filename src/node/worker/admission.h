@@ -20,6 +20,7 @@ enum admission {
     ADMISSION_HELD,      /* it waits for worker.hold_cause */
 };
 
+#define ADMISSION_DOWN "CLUSTERDOWN The cluster is down"
 #define ADMISSION_OUT_OF_MEMORY "OOM command not allowed when used memory > 'maxmemory'."
 #define ADMISSION_CUT_OFF                                                                          \
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
