@@ -16,7 +16,6 @@
 #include "node/worker/session/transactions.h"
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/long_restore.h"
-#include "node/worker/slots/removal.h"
 
 /* ---- refusals ---- */
 
@@ -846,11 +845,10 @@ static bool script_needs_room(const struct node *node, const struct connection *
            transaction_runs_script(connection, request->command->command);
 }
 
-enum admission admission_for_memory(struct worker *worker, struct connection *connection,
-                                    const struct request *request) {
-    enum removal_room room = worker_make_room(worker);
+enum admission admission_at_maxmemory(struct worker *worker, struct connection *connection,
+                                      const struct request *request, enum removal_room room) {
     connection->had_memory = room != REMOVAL_NO_ROOM;
-    if (LIKELY(room == REMOVAL_ROOM) || is_failed_exec(connection, request) ||
+    if (is_failed_exec(connection, request) ||
         (request->is_step && !remote_step_of(connection).needs_admission)) {
         return ADMISSION_GRANTED;
     }

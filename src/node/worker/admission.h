@@ -12,6 +12,7 @@
 
 #include "node/worker/cluster.h"
 #include "node/worker/session/session.h"
+#include "node/worker/slots/removal.h"
 
 enum admission {
     ADMISSION_GRANTED,
@@ -102,10 +103,22 @@ int64_t admission_heard_from_ms(const struct node *node);
 bool admission_may_serve(const struct worker *worker, uint32_t database,
                          const struct queued_command *command);
 
+/* The slow path of admission_for_memory(), for a `room` other than REMOVAL_ROOM. */
+enum admission admission_at_maxmemory(struct worker *worker, struct connection *connection,
+                                      const struct request *request, enum removal_room room);
+
 /* Evicts or spills before any command, on the worker that will run the command. Only a command that
  * can take more memory is refused. With cold-size-max, any script that may write can be held. */
-enum admission admission_for_memory(struct worker *worker, struct connection *connection,
-                                    const struct request *request);
+static inline enum admission admission_for_memory(struct worker *worker,
+                                                  struct connection *connection,
+                                                  const struct request *request) {
+    const enum removal_room room = worker_make_room(worker);
+    if (UNLIKELY(room != REMOVAL_ROOM)) {
+        return admission_at_maxmemory(worker, connection, request, room);
+    }
+    connection->had_memory = true;
+    return ADMISSION_GRANTED;
+}
 
 /* The slow half of admission_for_user(). */
 bool admission_check_user(struct worker *worker, struct connection *connection,
