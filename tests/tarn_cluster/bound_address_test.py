@@ -50,13 +50,23 @@ class BoundAddress(unittest.TestCase):
         wait_until("the new address is known", lambda: hosts(first) == {"127.0.0.11", "127.0.0.13"})
         socket.create_connection(("127.0.0.13", second.address.port + 10000)).close()
 
-    def test_replication_and_migrate_connect_from_the_bound_address(self) -> None:
+    def test_a_replica_is_known_by_its_bound_address_but_connects_from_the_default_one(self) -> None:
         primary, node = self.start("127.0.0.11"), self.start("127.0.0.12")
         node.ask_in_turn([("SET", "key", 1), ("MIGRATE", *primary.address, "key", 0, 60000)])
-        self.assertIn(" addr=127.0.0.12:", primary.text("CLIENT", "LIST"))
         node.ask("REPLICAOF", *primary.address)
         wait_until("the replica is listed", lambda: "ip=127.0.0.12," in primary.text("INFO", "replication"))
-        self.assertIn(" addr=127.0.0.12:", primary.text("CLIENT", "LIST", "TYPE", "replica"))
+        self.assertNotIn(" addr=127.0.0.12:", primary.text("CLIENT", "LIST"))
+
+    def test_bind_stays_if_the_bus_port_is_taken(self) -> None:
+        node = self.start("127.0.0.11", *IN_CLUSTER)
+        bus_port = node.address.port + 10000
+        with socket.create_server(("127.0.0.13", bus_port)), self.assertRaisesRegex(NodeError, "cluster bus"):
+            node.ask("CONFIG", "SET", "bind", "127.0.0.13")
+        socket.create_connection(("127.0.0.11", bus_port)).close()
+        node.ask_each([("CONFIG", "SET", "bind", bind) for bind in ("127.0.0.11 127.0.0.13", "127.0.0.11") * 2])
+        other = self.start("127.0.0.12", *IN_CLUSTER)
+        other.ask("CLUSTER", "MEET", *node.address)
+        wait_until("the bus accepts links", lambda: hosts(other) == {"127.0.0.11", "127.0.0.12"})
 
     def test_a_node_is_known_by_its_address_in_another_family(self) -> None:
         try:

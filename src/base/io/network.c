@@ -3,7 +3,6 @@
 #include "base/io/network.h"
 
 #include "base/assertion.h"
-#include "base/io/source_address.h"
 #include "base/logger.h"
 
 #include <arpa/inet.h>
@@ -294,16 +293,13 @@ static bool bind_source(int fd, const char *host, int family) {
     return is_bound;
 }
 
-/* Starts a connection from the source host or list. Returns the socket, or -1 with errno. */
 static int connect_to(const struct addrinfo *to, const char *source_host) {
     int fd = open_socket(to->ai_family);
     if (fd == -1) {
         return -1;
     }
-    if (source_host != NULL && source_is_list(source_host)) {
-        source_list_bind(source_host, fd, to);
-    } else if (source_host != NULL && source_host[0] != '\0' &&
-               !bind_source(fd, source_host, to->ai_family)) {
+    if (source_host != NULL && source_host[0] != '\0' &&
+        !bind_source(fd, source_host, to->ai_family)) {
         return close_failed(fd);
     }
     if (connect(fd, to->ai_addr, to->ai_addrlen) == -1 && errno != EINPROGRESS) {

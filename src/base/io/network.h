@@ -56,9 +56,7 @@ enum network_accept_status network_accept(int listener, int *fd);
 struct network_connect_options {
     const char *host; /* an address; a name is resolved at once, which blocks */
     uint16_t port;
-    /* The address to bind to first, or a list (source_address.h). NULL or "": the kernel's
-     * choice. */
-    const char *source_host;
+    const char *source_host; /* bind to this address first; NULL or "": the kernel's choice */
 };
 
 /* The fd of a connection under way, or -1 with errno (EHOSTUNREACH: a name that does not

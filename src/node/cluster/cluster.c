@@ -18,7 +18,6 @@
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/cluster/sentinel.h"
-#include "node/config/own_address.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
 #include "node/moves/migrate/migrate.h"
@@ -61,14 +60,13 @@ static void facts_read(const struct cluster_seat *seat, struct map_facts *facts)
         .tls_port = port_of(options->announce_tls_port, seat->server->options->tls.port),
         .bus_port = port_of(options->announce_bus_port, seat->bus_port),
     };
-    const char *ip = own_address_announced(&seat->server->options->server, options->announce_ip);
-    if (strlen(ip) < sizeof(facts->ip)) {
-        snprintf(facts->ip, sizeof(facts->ip), "%s", ip);
+    if (strlen(options->announce_ip) < sizeof(facts->ip)) {
+        snprintf(facts->ip, sizeof(facts->ip), "%s", options->announce_ip);
         snprintf(facts->hostname, sizeof(facts->hostname), "%s", options->announce_hostname);
         snprintf(facts->human_name, sizeof(facts->human_name), "%s",
                  options->announce_human_nodename);
     } else {
-        snprintf(facts->hostname, sizeof(facts->hostname), "%s", ip);
+        snprintf(facts->hostname, sizeof(facts->hostname), "%s", options->announce_ip);
         snprintf(facts->human_name, sizeof(facts->human_name), "%c%s", MAP_NAMED_MARK,
                  options->announce_human_nodename);
     }
@@ -112,8 +110,7 @@ static void links_read(const struct options *options, struct cluster_links_setti
     };
     snprintf(settings->secret, sizeof(settings->secret), "%s", options->cluster.secret);
     snprintf(settings->source_ip, sizeof(settings->source_ip), "%s",
-             own_address_source(&options->server));
-    memcpy(settings->bound, options->server.bound, sizeof(settings->bound));
+             options->server.bind_source_addr);
 }
 
 static struct balance_settings balance_read(const struct cluster_options *options) {
@@ -879,4 +876,23 @@ void cluster_options_changed(struct server *server) {
     struct cluster_settings settings;
     cluster_settings_read(seat, &settings);
     inbox_send(&seat->inbox, options_run, &settings, sizeof(settings));
+}
+
+/* Gives the member the sockets that cluster_rebind() has opened. */
+static void listen_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    cluster_member_listen(seat->member, argument);
+}
+
+bool cluster_rebind(struct server *server) {
+    ASSERT(node_is_stopped(&server->node));
+    struct cluster_seat *seat = server->seat;
+    if (seat == NULL) {
+        return true;
+    }
+    if (!cluster_member_open_sockets(seat)) {
+        return false;
+    }
+    inbox_send(&seat->inbox, listen_run, &seat->sockets, sizeof(seat->sockets));
+    return true;
 }

@@ -152,7 +152,8 @@ struct cluster_seat {
     struct thread thread;
     struct loop_timer timer;
     uint16_t bus_port;
-    int64_t now_ms; /* the boot clock, of this iteration */
+    struct cluster_sockets sockets; /* the latest ones; under a stop */
+    int64_t now_ms;                 /* the boot clock, of this iteration */
     bool is_stopping;
     bool is_running;                /* the thread */
     struct disk disk;               /* of CLUSTER_FOLDER */
@@ -225,6 +226,9 @@ void cluster_end(struct server *server); /* the thread ends; allowed where none 
 void cluster_close(struct server *server);
 /* Options have changed: the state that workers see follows; the part is told. Under a stop. */
 void cluster_options_changed(struct server *server);
+/* Moves the bus to the addresses in bind. Returns false and logs the reason if that fails. The bus
+ * then accepts no links until the next call. Under a stop. */
+bool cluster_rebind(struct server *server);
 
 /* Sends a BUS_PAGE frame to a node, or to all other nodes if `target` is NULL. A node without a
  * link does not get it. Any thread. */

@@ -9,7 +9,6 @@
 #include "base/random.h"
 #include "node/cluster/cluster_dials.h"
 #include "node/cluster/cluster_link_rows.h"
-#include "node/cluster/cluster_listeners.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -281,8 +280,8 @@ static void close_ended(struct cluster_links *links) {
 
 /* ---- accepting ---- */
 
-bool cluster_links_listen(struct cluster_links *links, const char *bind, uint16_t port) {
-    return cluster_listeners_open(&links->listeners, links->loop, bind, port);
+void cluster_links_listen(struct cluster_links *links, const struct cluster_sockets *sockets) {
+    cluster_listeners_take(&links->listeners, links->loop, sockets);
 }
 
 /* The oldest of those that prove makes way for a younger one: who is honest is quick. After a
@@ -444,10 +443,15 @@ static bool stays(const struct link *old, const struct link *young) {
     return raft_id_compare(connector_of(old), connector_of(young)) < 0;
 }
 
+/* Adopts an authenticated link, unless the node already has one that takes precedence. */
 static void link_proved(struct link *link) {
     struct cluster_links *links = link->links;
     link->peer = *bus_link_peer(link->bus);
-    links->accepted_proving -= link->is_connector ? 0 : 1;
+    if (link->is_connector) {
+        links->outlet.dialed(links->outlet.context, link->stream.transport.fd);
+    } else {
+        links->accepted_proving--;
+    }
     struct link *old = find(links, &link->peer);
     bool is_self = raft_id_equal(&link->peer, &links->self);
     if (is_self || (old != NULL && stays(old, link))) {
@@ -713,9 +717,6 @@ void cluster_links_configure(struct cluster_links *links,
         LIST_FOR_EACH(at, &links->all) {
             LIST_ENTRY(at, struct link, list)->heard_ms = links->now_ms;
         }
-    }
-    if (strcmp(settings->bound, links->settings.bound) != 0) {
-        cluster_listeners_rebind(&links->listeners, settings->bound);
     }
     links->settings = *settings;
 }

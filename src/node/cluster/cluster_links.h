@@ -28,10 +28,10 @@
 #ifndef TARN_CLUSTER_CLUSTER_LINKS_H
 #define TARN_CLUSTER_CLUSTER_LINKS_H
 
-#include "base/io/source_address.h"
 #include "base/io/tls/tls.h"
 #include "base/protocol/reply.h"
 #include "core/cluster/member/bus_link.h"
+#include "node/cluster/cluster_listeners.h"
 #include "node/cluster/cluster_traffic.h"
 #include "node/config/cluster_options.h"
 
@@ -49,6 +49,8 @@ struct cluster_links;
  * be called from them. */
 struct cluster_links_outlet {
     void *context;
+    /* A link that this node dialed has been authenticated. Precedes up(). */
+    void (*dialed)(void *context, int fd);
     /* The link to a node is there, or is another one; ip and port (0: it is not known) as it was
      * connected. */
     void (*up)(void *context, const struct raft_id *id, const char *ip, uint16_t bus_port);
@@ -66,8 +68,7 @@ struct cluster_links_settings {
     bool has_tls_port;
     uint64_t silence_ms;
     size_t waiting_bytes_max;
-    char source_ip[SOURCE_LIST_BYTES]; /* network_connect_options.source_host */
-    char bound[SOURCE_LIST_BYTES];     /* the addresses to listen on */
+    char source_ip[MAP_IP_BYTES]; /* "": the kernel's choice */
 };
 
 struct cluster_links_plan {
@@ -80,8 +81,8 @@ struct cluster_links_plan {
 
 struct cluster_links *cluster_links_new(const struct cluster_links_plan *plan);
 void cluster_links_free(struct cluster_links *links);
-/* At each address of the list. False: errno and the log say why. */
-bool cluster_links_listen(struct cluster_links *links, const char *bind, uint16_t port);
+/* As cluster_listeners_take(). */
+void cluster_links_listen(struct cluster_links *links, const struct cluster_sockets *sockets);
 /* Closes all, listeners too. */
 void cluster_links_end(struct cluster_links *links);
 

@@ -1,28 +1,21 @@
 #include "node/cluster/cluster_listeners.h"
 
-#include "base/logger.h"
-
-#define BACKLOG 128
-
 static void listener_is_ready(void *context, unsigned events) {
     struct cluster_listener *listener = context;
     (void)events;
     listener->is_ready = true;
 }
 
-bool cluster_listeners_open(struct cluster_listeners *listeners, struct loop *loop,
-                            const char *bind, uint16_t port) {
-    int fds[NETWORK_LISTENERS_MAX];
-    int count = network_listen_tcp(
-        &(struct network_listen_options){.bind = bind, .port = port, .backlog = BACKLOG}, fds);
+void cluster_listeners_take(struct cluster_listeners *listeners, struct loop *loop,
+                            const struct cluster_sockets *sockets) {
+    cluster_listeners_close(listeners);
     listeners->loop = loop;
-    listeners->port = port;
-    for (int i = 0; i < count; i++) {
+    for (int i = 0; i < sockets->count; i++) {
         struct cluster_listener *listener = &listeners->items[listeners->count++];
-        *listener = (struct cluster_listener){.fd = fds[i]};
-        loop_watch_start(loop, &listener->watch, fds[i], LOOP_READ, listener_is_ready, listener);
+        *listener = (struct cluster_listener){.fd = sockets->fds[i]};
+        loop_watch_start(loop, &listener->watch, listener->fd, LOOP_READ, listener_is_ready,
+                         listener);
     }
-    return count > 0;
 }
 
 void cluster_listeners_close(struct cluster_listeners *listeners) {
@@ -31,18 +24,6 @@ void cluster_listeners_close(struct cluster_listeners *listeners) {
         network_close(listeners->items[i].fd);
     }
     listeners->count = 0;
-}
-
-void cluster_listeners_rebind(struct cluster_listeners *listeners, const char *bind) {
-    if (listeners->port == 0 || bind[0] == '\0') {
-        return;
-    }
-    cluster_listeners_close(listeners);
-    if (!cluster_listeners_open(listeners, listeners->loop, bind, listeners->port)) {
-        log_warning("Cannot listen on port %u (cluster bus), so other nodes cannot connect. Set "
-                    "bind to addresses on which that port is free.",
-                    listeners->port);
-    }
 }
 
 int cluster_listeners_accept(struct cluster_listeners *listeners) {

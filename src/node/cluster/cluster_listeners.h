@@ -5,8 +5,16 @@
 #ifndef TARN_CLUSTER_CLUSTER_LISTENERS_H
 #define TARN_CLUSTER_CLUSTER_LISTENERS_H
 
+#include "base/io/bound_addresses.h"
 #include "base/io/loop.h"
-#include "base/io/network.h"
+
+/* The listening sockets of the bus. The thread that reads the options opens them, so that CONFIG
+ * SET can report a failure. The cluster thread closes them. */
+struct cluster_sockets {
+    int fds[NETWORK_LISTENERS_MAX];
+    int count;
+    char addresses[BOUND_ADDRESSES_BYTES];
+};
 
 struct cluster_listener {
     struct loop_watch watch;
@@ -20,15 +28,12 @@ struct cluster_listeners {
     struct loop *loop;
     struct cluster_listener items[NETWORK_LISTENERS_MAX];
     size_t count;
-    uint16_t port; /* 0: never opened */
 };
 
-/* At each address of the list. False: none is open, errno and the log say why. */
-bool cluster_listeners_open(struct cluster_listeners *listeners, struct loop *loop,
-                            const char *bind, uint16_t port);
+/* Closes the current sockets, and accepts on these instead. */
+void cluster_listeners_take(struct cluster_listeners *listeners, struct loop *loop,
+                            const struct cluster_sockets *sockets);
 void cluster_listeners_close(struct cluster_listeners *listeners);
-/* Moves the listeners to other addresses after CONFIG SET bind. Logs a failure. */
-void cluster_listeners_rebind(struct cluster_listeners *listeners, const char *bind);
 
 /* The connection of somebody who knocks, or -1. */
 int cluster_listeners_accept(struct cluster_listeners *listeners);

@@ -17,7 +17,10 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sysexits.h>
+
+#define BUS_BACKLOG 128
 
 /* A role that is told while another is reported is reported too; what is left then waits for the
  * next heartbeat. */
@@ -53,6 +56,7 @@ struct cluster_member {
     struct member_target *targets; /* room for all that there can be */
     bool has_targets;              /* others than the links know */
     bool announces_address;
+    char bound[BOUND_ADDRESSES_BYTES]; /* the addresses on which the bus listens */
     char own_ip[MAP_IP_BYTES]; /* the map's, if the machine had it at the last look; or "" */
     uint64_t unknown_messages;
     struct member_features features; /* that the workers were told of ... */
@@ -191,6 +195,15 @@ static struct member_plan plan_of(struct cluster_member *part,
 }
 
 /* ---- what the links bring ---- */
+
+/* Keeps the peer from taking the link's source for this node's address, if nothing listens there. */
+static void link_dialed(void *context, int fd) {
+    struct cluster_member *part = context;
+    char ip[NETWORK_ADDRESS_BYTES];
+    if (bound_addresses_replace_source(part->bound, fd, ip)) {
+        member_suggest_address(part->member, ip);
+    }
+}
 
 /* The bus has a new link to a node. */
 static void link_up(void *context, const struct raft_id *id, const char *ip, uint16_t bus_port) {
@@ -642,23 +655,50 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
     part->links = cluster_links_new(&(struct cluster_links_plan){
         .loop = seat->loop,
         .traffic = &seat->traffic,
-        .outlet = {.context = part, .up = link_up, .down = link_down, .receive = link_receive},
+        .outlet = {.context = part,
+                   .dialed = link_dialed,
+                   .up = link_up,
+                   .down = link_down,
+                   .receive = link_receive},
         .settings = &settings->links,
     });
     return part;
 }
 
-/* 0 or an exit code. */
-static int listen_all(struct cluster_member *part) {
-    const struct cluster_seat *seat = part->seat;
+/* The old sockets may overlap the new ones, and only the cluster thread may close them. shutdown()
+ * frees their addresses at once. */
+bool cluster_member_open_sockets(struct cluster_seat *seat) {
+    struct cluster_sockets *sockets = &seat->sockets;
+    for (int i = 0; i < sockets->count; i++) {
+        (void)shutdown(sockets->fds[i], SHUT_RDWR);
+    }
+    const struct server_options *options = &seat->server->options->server;
     struct buffer bind = BUFFER_EMPTY;
-    options_bind_addresses(&seat->server->options->server, &bind);
-    bool is_done = cluster_links_listen(part->links, bind.bytes, seat->bus_port);
+    options_bind_addresses(options, &bind);
+    const struct network_listen_options wanted = {
+        .bind = bind.bytes, .port = seat->bus_port, .backlog = BUS_BACKLOG};
+    sockets->count = network_listen_tcp(&wanted, sockets->fds);
     buffer_free(&bind);
-    if (!is_done) {
+    memcpy(sockets->addresses, options->bound, sizeof(sockets->addresses));
+    /* A running node may stop listening altogether, as it may on its client ports. */
+    const bool is_open = sockets->count > 0 || (sockets->count == 0 && seat->member != NULL);
+    if (!is_open) {
         log_warning("Failed listening on port %u (cluster bus)", seat->bus_port);
     }
-    return is_done ? 0 : EX_UNAVAILABLE;
+    return is_open;
+}
+
+/* An address that this host does not have is the result of NAT, and stays. */
+void cluster_member_listen(struct cluster_member *part, const struct cluster_sockets *sockets) {
+    cluster_links_listen(part->links, sockets);
+    memcpy(part->bound, sockets->addresses, sizeof(part->bound));
+    const char *own = member_address(part->member);
+    char ip[NETWORK_ADDRESS_BYTES];
+    if (!part->announces_address && own[0] != '\0' && !network_lacks_address(own) &&
+        bound_addresses_replace(part->bound, own, ip)) {
+        member_forget_address(part->member);
+        member_suggest_address(part->member, ip);
+    }
 }
 
 static int open_member(struct cluster_member *part, const struct cluster_settings *settings) {
@@ -687,14 +727,15 @@ int cluster_member_open(struct cluster_seat *seat) {
     if (code == 0 && !cluster_databases_suffice(seat->server, member_map(part->member))) {
         code = EX_CONFIG;
     }
-    if (code == 0) {
-        code = listen_all(part);
+    if (code == 0 && !cluster_member_open_sockets(seat)) {
+        code = EX_UNAVAILABLE;
     }
     if (code != 0) {
         cluster_member_close(part);
         return code;
     }
     seat->member = part;
+    cluster_member_listen(part, &seat->sockets);
     seat->profile = cluster_profile_read(seat->server);
     publish(part);
     return 0;

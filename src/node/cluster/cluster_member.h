@@ -24,6 +24,11 @@ void cluster_member_step(struct cluster_member *part);
 void cluster_member_end(struct cluster_member *part); /* the last call on the cluster's thread */
 void cluster_member_close(struct cluster_member *part);
 void cluster_member_configure(struct cluster_member *part, const struct cluster_settings *settings);
+/* Replaces seat->sockets with sockets on the addresses in bind. Returns false and logs the reason
+ * if that fails. At startup, or on a worker under a stop. */
+bool cluster_member_open_sockets(struct cluster_seat *seat);
+/* Accepts links on these sockets from now on, and announces one of their addresses if needed. */
+void cluster_member_listen(struct cluster_member *part, const struct cluster_sockets *sockets);
 
 /* Carry out what clients ask for with CLUSTER. cluster_answer() answers each ticket, within the
  * call or later. */

@@ -199,9 +199,9 @@ static const struct option rows[] = {
      .type = OPTION_MEMORY, .min = 0, .max = INT64_MAX},
     STRING("cluster-announce-ip", announce_ip, settle_ip,
            "IP address or host name that this node advertises to clients and other nodes. If it is "
-           "empty, the only address in bind is used, or else the one that other nodes observe. A "
-           "name longer than 45 characters "
-           "also becomes the node's hostname."),
+           "empty, the address that other nodes observe is used, or one from bind if the node does "
+           "not listen on its source address. A name longer than 45 characters also becomes the "
+           "node's hostname."),
     PORT("cluster-announce-port", announce_port, 0,
          "Client port that this node advertises, for use behind NAT or in a container. 0 "
          "advertises the listening port."),

@@ -1037,6 +1037,13 @@ bool server_options_check_log_file(const struct server_options *options, struct 
     return is_free;
 }
 
+void options_resolve_bind(struct server_options *options) {
+    options->bound[0] = '\0';
+    for (size_t i = 0; i < options->bind.count; i++) {
+        bound_addresses_add(options->bound, options->bind.items[i]);
+    }
+}
+
 void options_bind_addresses(const struct server_options *options, struct buffer *text) {
     for (size_t i = 0; i < options->bind.count; i++) {
         buffer_format(text, "%s%s", i == 0 ? "" : " ", options->bind.items[i]);

@@ -8,7 +8,7 @@
 #ifndef TARN_CONFIG_OPTIONS_H
 #define TARN_CONFIG_OPTIONS_H
 
-#include "base/io/source_address.h"
+#include "base/io/bound_addresses.h"
 #include "base/io/tls/tls_options.h"
 #include "core/store/keyspace.h"
 #include "core/store/store_options.h"
@@ -119,11 +119,11 @@ struct server_options {
     char *cold_dir;
 
     /* Replication */
-    struct option_list replicaof;  /* host and port; none: a primary */
-    char *masterauth;              /* "" is none */
-    char *masteruser;              /* "" is the default user */
-    char *bind_source_addr;        /* "" is any */
-    char bound[SOURCE_LIST_BYTES]; /* not an option: see own_address.h */
+    struct option_list replicaof;      /* host and port; none: a primary */
+    char *masterauth;                  /* "" is none */
+    char *masteruser;                  /* "" is the default user */
+    char *bind_source_addr;            /* "" is any */
+    char bound[BOUND_ADDRESSES_BYTES]; /* not an option: options_resolve_bind() */
     int64_t replica_priority;
     bool replica_announced;
     char *replica_announce_ip;     /* "" is that of the connection */
@@ -173,5 +173,7 @@ static inline int64_t options_main_port(const struct options *options) {
 
 /* Appends the addresses to listen at, as network_listen_tcp() takes them, and a zero. */
 void options_bind_addresses(const struct server_options *options, struct buffer *text);
+/* Fills `bound` from the option bind. Call it at startup or under a stop. Blocks to resolve names. */
+void options_resolve_bind(struct server_options *options);
 
 #endif

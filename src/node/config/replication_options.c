@@ -60,7 +60,7 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, bind_source_addr),
         .default_text = "",
         .help = "Source address for outgoing connections to other servers. If it is empty, the "
-                "server prefers an address from bind.",
+                "operating system chooses one.",
     },
     {
         .name = "replica-priority",
@@ -86,8 +86,9 @@ static const struct option rows[] = {
         .type = OPTION_STRING,
         .offset = offsetof(struct server_options, replica_announce_ip),
         .default_text = "",
-        .help = "Address that this replica advertises to its primary. If it is empty, the only "
-                "address in bind is used, or else the source address of the connection.",
+        .help = "Address that this replica advertises to its primary. If it is empty, the source "
+                "address of the connection is used, or one from bind if the replica does not "
+                "listen there.",
     },
     {
         .name = "replica-announce-port",

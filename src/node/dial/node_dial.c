@@ -1,6 +1,5 @@
 #include "node/dial/node_dial.h"
 
-#include "base/io/source_address.h"
 #include "base/io/tls/tls.h"
 #include "base/protocol/resp_command.h"
 
@@ -44,7 +43,7 @@ const char *node_dial_begin(struct node_dial *dial, const struct node_dial_plan 
     dial->uses_tls = plan->uses_tls;
     dial->peer = plan->peer;
     if (plan->may_open_early && network_is_address(plan->host) &&
-        (source[0] == '\0' || source_is_list(source) || network_is_address(source))) {
+        (source[0] == '\0' || network_is_address(source))) {
         const int fd = network_connect_start(&options);
         if (fd < 0) {
             return strerror(errno);

@@ -25,7 +25,8 @@ struct replica_identity {
     char *password;
     char *announced_address;
     char *source_address;
-    char *cluster_secret; /* "": there is none */
+    char *bound_addresses; /* base/io/bound_addresses.h */
+    char *cluster_secret;  /* "": there is none */
     uint16_t announced_port;
     bool has_tls;   /* certificates are loaded */
     bool wants_tls; /* tls-replication */

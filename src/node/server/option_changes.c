@@ -3,7 +3,6 @@
 #include "base/io/tls/tls.h"
 #include "base/logger.h"
 #include "node/cluster/cluster.h"
-#include "node/config/own_address.h"
 #include "node/config/process.h"
 #include "node/replication/following/replica.h"
 #include "node/server/cold_setup.h"
@@ -181,10 +180,22 @@ static bool change_listeners(void *context, struct buffer *error) {
         return false;
     }
     process_title_set(server->title, server->options, config_file(server->config));
-    own_address_refresh(&server->options->server);
+    options_resolve_bind(&server->options->server);
     replica_configure(server->replica);
     cluster_options_changed(server);
     return change_web(context, error);
+}
+
+/* Moves the client ports and the cluster bus to the addresses in bind. */
+static bool change_bind(void *context, struct buffer *error) {
+    if (!change_listeners(context, error)) {
+        return false;
+    }
+    if (!cluster_rebind(context)) {
+        buffer_append_string(error, "Failed to bind the cluster bus port to specified addresses.");
+        return false;
+    }
+    return true;
 }
 
 /* Reads the certificates again, and tells the links to other nodes whether to use them. */
@@ -276,7 +287,7 @@ void option_changes_register(struct server *server) {
         {"proc-title-template", change_title},
         {"port", change_port},
         {"tls-port", change_tls_port},
-        {"bind", change_listeners},
+        {"bind", change_bind},
         {"metrics-port", change_web},
         {"metrics-allow", change_web},
         {"metrics-hosts", change_web},

@@ -11,7 +11,6 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/face_answers.h"
 #include "node/config/client_ports.h"
-#include "node/config/own_address.h"
 #include "node/config/process.h"
 #include "node/forwarding/link_watch.h"
 #include "node/moves/migrate/migrate.h"
@@ -182,7 +181,7 @@ struct server *server_new(struct config *config, struct options *options,
                           const struct process_title *title) {
     struct server *server = parts_new();
     server->options = options;
-    own_address_refresh(&options->server);
+    options_resolve_bind(&options->server);
     server->config = config;
     server->title = title;
     server->reply_face_role = face_answers_role;

@@ -284,6 +284,10 @@ void member_set_profile(struct member *member, struct profile *profile);
 /* The address at which the others saw this node is not its own any more. The next hello tells it
  * another one, as after a start. */
 void member_forget_address(struct member *member);
+/* Returns the configured, suggested or observed address, or "" if there is none yet. */
+const char *member_address(const struct member *member);
+/* Makes the node announce this address, unless it already has a configured or observed one. */
+void member_suggest_address(struct member *member, const char *ip);
 
 /* ---- wishes: each is answered by its ticket, perhaps before the call returns ---- */
 

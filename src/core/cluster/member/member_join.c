@@ -110,6 +110,11 @@ static bool is_called(const struct member *member, const struct member_absorbed 
            member_me(member) == MAP_NOBODY;
 }
 
+/* Returns the address at which a linked node listens. It can differ from the link's source. */
+static const char *address_of(const struct member_node *node) {
+    return node->facts.ip[0] != '\0' ? node->facts.ip : node->ip;
+}
+
 static void welcomed(struct member *member, struct member_node *node, const struct raft_id *group,
                      const struct member_absorbed *absorbed) {
     if (!raft_id_equal(&absorbed->group, &member->file.group) || member->next.phase != 0) {
@@ -121,7 +126,7 @@ static void welcomed(struct member *member, struct member_node *node, const stru
     } else if (absorbed->number != 0 && member->state.merge.number == 0 &&
                member->state.map != NULL && may_tell(member, node)) {
         struct member_contact contact = {.id = node->id, .bus_port = node->facts.bus_port};
-        memcpy(contact.ip, node->ip, sizeof(contact.ip));
+        memcpy(contact.ip, address_of(node), sizeof(contact.ip));
         begin_propose(member, group, &contact);
     }
 }
@@ -598,7 +603,7 @@ static void meet_back_received(struct member *member, const struct member_node *
     struct member_meet meet = {.is_back = true,
                                .deadline_ms = member->now_ms + MEET_BACK_WISH_MS,
                                .contact = {.id = node->id, .bus_port = node->bus_port}};
-    memcpy(meet.contact.ip, node->ip, sizeof(meet.contact.ip));
+    memcpy(meet.contact.ip, address_of(node), sizeof(meet.contact.ip));
     meet_add(member, &meet);
 }
 

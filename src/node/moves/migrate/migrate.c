@@ -66,8 +66,8 @@ void migrate_job_set_keys(struct migrate_job *job, const struct span *keys, uint
 /* Copies the plan, its texts and its keys. */
 struct migrate_job *migrate_job_new(struct migrate *migrate, const struct migrate_plan *plan) {
     struct migrate_job *job = memory_alloc_zeroed(sizeof(*job));
-    size_t bytes = plan->host.length + plan->port.length + plan->user.length +
-                   plan->password.length + plan->source.length + 5;
+    size_t bytes =
+        plan->host.length + plan->port.length + plan->user.length + plan->password.length + 4;
     atomic_init(&job->is_answered, false);
     atomic_init(&job->holders, 1);
     list_init(&job->run_link);
@@ -75,7 +75,6 @@ struct migrate_job *migrate_job_new(struct migrate *migrate, const struct migrat
     job->plan = *plan;
     job->texts = memory_alloc(bytes);
     char *place = job->texts;
-    job->plan.source = text_copy(&place, plan->source, true);
     job->plan.host = text_copy(&place, plan->host, true);
     job->plan.port = text_copy(&place, plan->port, true);
     job->plan.user = text_copy(&place, plan->user, true);

@@ -65,7 +65,6 @@
 
 /* What the client asked for. */
 struct migrate_plan {
-    struct span source; /* network_connect_options.source_host */
     struct span host;
     struct span port;
     char port_text[sizeof("65535")]; /* for `port`, if that is not the one that was named */

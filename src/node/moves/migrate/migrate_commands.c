@@ -2,7 +2,6 @@
 #include "base/io/tls/tls_options.h"
 #include "base/numbers.h"
 #include "core/commands/value_needs.h"
-#include "node/config/own_address.h"
 #include "node/config/parts.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/worker/cluster.h"
@@ -128,7 +127,6 @@ static void plan_connection(const struct node *node, struct migrate_plan *plan) 
 static bool parse(struct session *session, struct migrate_plan *plan) {
     const struct span *args = session->args;
     *plan = (struct migrate_plan){
-        .source = span_of_string(own_address_source(&session_server(session)->options->server)),
         .host = args[HOST],
         .port = args[PORT],
         .keys = args + KEY,

@@ -116,7 +116,7 @@ static struct migrate_target *target_new(struct migrate_targets *targets, char *
 
 enum migrate_connect migrate_target_take(struct migrate_targets *targets, struct tls *tls,
                                          const char *host, const char *port, int64_t timeout_ms,
-                                         const char *source_host, struct migrate_target **target) {
+                                         struct migrate_target **target) {
     char *name = name_of(host, port);
     while ((*target = take_kept(targets, name)) != NULL) {
         if (transport_is_tls(&(*target)->exchange.transport) == (tls != NULL) &&
@@ -130,8 +130,7 @@ enum migrate_connect migrate_target_take(struct migrate_targets *targets, struct
     }
     struct migrate_target *made = target_new(targets, name);
     made->exchange.timeout_ms = timeout_ms;
-    const struct network_connect_options options = {
-        .host = host, .port = port_of(port), .source_host = source_host};
+    const struct network_connect_options options = {.host = host, .port = port_of(port)};
     if (!exchange_connect(&made->exchange, &options)) {
         /* An address that cannot be reached at all, or a wait that was too long. */
         bool is_unreachable =

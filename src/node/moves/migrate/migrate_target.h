@@ -54,7 +54,7 @@ enum migrate_connect { MIGRATE_CONNECTED, MIGRATE_UNREACHABLE, MIGRATE_REFUSED }
  * CONNECTED *target is NULL. */
 enum migrate_connect migrate_target_take(struct migrate_targets *targets, struct tls *tls,
                                          const char *host, const char *port, int64_t timeout_ms,
-                                         const char *source_host, struct migrate_target **target);
+                                         struct migrate_target **target);
 /* Back among those that are kept; one that has answered more than it was asked is closed. */
 void migrate_target_give(struct migrate_target *target, int64_t now_ms);
 void migrate_target_close(struct migrate_target *target);

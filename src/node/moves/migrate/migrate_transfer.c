@@ -281,8 +281,7 @@ static enum attempt talk(struct transfer *transfer) {
 static enum attempt try_once(struct transfer *transfer) {
     const struct migrate_plan *plan = &transfer->job->plan;
     switch (migrate_target_take(&transfer->job->migrate->targets, plan->tls, plan->host.bytes,
-                                plan->port.bytes, plan->timeout_ms, plan->source.bytes,
-                                &transfer->target)) {
+                                plan->port.bytes, plan->timeout_ms, &transfer->target)) {
     case MIGRATE_UNREACHABLE:
         return ATTEMPT_UNREACHABLE;
     case MIGRATE_REFUSED:

@@ -5,7 +5,6 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/protocol/resp_command.h"
-#include "node/config/own_address.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
@@ -29,6 +28,7 @@ static void identity_clear(struct replica_identity *words) {
     memory_free(words->password);
     memory_free(words->announced_address);
     memory_free(words->source_address);
+    memory_free(words->bound_addresses);
     memory_free(words->cluster_secret);
 }
 
@@ -41,9 +41,9 @@ bool replica_lend_identity(const struct node *node, struct replica_identity *ide
     *identity = (struct replica_identity){
         .user = options->masteruser,
         .password = options->masterauth,
-        .announced_address =
-            (char *)(uintptr_t)own_address_announced(options, options->replica_announce_ip),
-        .source_address = (char *)(uintptr_t)own_address_source(options),
+        .announced_address = options->replica_announce_ip,
+        .source_address = options->bind_source_addr,
+        .bound_addresses = node->server->options->server.bound,
         .cluster_secret = all->cluster.secret,
         .announced_port = (uint16_t)(port != 0 ? port : own_port),
         .has_tls = tls_options_are_on(tls),
@@ -60,6 +60,7 @@ void replica_configure(struct replica *replica) {
     identity.password = memory_copy_string(identity.password);
     identity.announced_address = memory_copy_string(identity.announced_address);
     identity.source_address = memory_copy_string(identity.source_address);
+    identity.bound_addresses = memory_copy_string(identity.bound_addresses);
     identity.cluster_secret = memory_copy_string(identity.cluster_secret);
     mutex_lock(&replica->mutex);
     identity_clear(&replica->identity);

@@ -1,5 +1,6 @@
 #include "node/replication/following/primary_link_engine.h"
 
+#include "base/io/bound_addresses.h"
 #include "base/logger.h"
 #include "node/replication/failover.h"
 #include "node/replication/following/redis_primary.h"
@@ -21,13 +22,20 @@ static void say(struct primary_link *link, enum word word, const char *const *re
     expect(link, word);
 }
 
+/* Announces the replica's port. The address follows only if the primary must not assume the source
+ * address of the connection. */
 static void say_address(struct primary_link *link, const struct replica_identity *words) {
     char port[16];
     snprintf(port, sizeof(port), "%u", words->announced_port);
     say(link, WORD_PORT, (const char *[]){"REPLCONF", "listening-port", port, NULL});
-    if (words->announced_address[0] != '\0') {
-        say(link, WORD_ADDRESS,
-            (const char *[]){"REPLCONF", "ip-address", words->announced_address, NULL});
+    char bound[NETWORK_ADDRESS_BYTES];
+    const char *address = words->announced_address;
+    if (address[0] == '\0' &&
+        bound_addresses_replace_source(words->bound_addresses, link->stream.transport.fd, bound)) {
+        address = bound;
+    }
+    if (address[0] != '\0') {
+        say(link, WORD_ADDRESS, (const char *[]){"REPLCONF", "ip-address", address, NULL});
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/io/network.h"
 
+#include "base/io/bound_addresses.h"
 #include "base/logger.h"
 #include "tests/unit/unit.h"
 
@@ -406,6 +407,27 @@ START_TEST(connect_to_a_port_without_listener_ends_as_refused) {
 }
 END_TEST
 
+START_TEST(a_bound_address_replaces_only_a_source_address_on_which_nothing_listens) {
+    static const struct {
+        const char *list, *local, *replacement;
+    } cases[] = {
+        {"10.0.0.5", "10.0.0.4", "10.0.0.5"},
+        {"10.0.0.5", "10.0.0.5", ""}, /* NAT may translate it. */
+        {"0.0.0.0 ::", "10.0.0.4", ""},
+        {"0.0.0.0", "fd00::4", ""},
+        {"127.0.0.2 ::1 fe80::5%eth0", "10.0.0.4", ""},
+        {"127.0.0.1 10.1.0.5 10.0.0.5 fd00::5", "10.0.0.4", "10.0.0.5"},
+        {"10.0.0.5 127.0.0.2", "127.0.0.1", "127.0.0.2"},
+        {"fd00::5", "10.0.0.4", "fd00::5"},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
+        char found[NETWORK_ADDRESS_BYTES];
+        const bool is_found = bound_addresses_replace(cases[i].list, cases[i].local, found);
+        ck_assert_str_eq(is_found ? found : "", cases[i].replacement);
+    }
+}
+END_TEST
+
 START_TEST(connect_binds_the_source_address_first) {
     int fds[NETWORK_LISTENERS_MAX];
     ck_assert_int_eq(listen_at("127.0.0.1", 0, fds), 1);
@@ -571,6 +593,7 @@ int main(void) {
         unix_socket_never_replaces_a_file_and_its_path_has_a_limit,
         the_longest_path_of_a_unix_socket_fits_into_an_address,
         connect_to_a_port_without_listener_ends_as_refused,
+        a_bound_address_replaces_only_a_source_address_on_which_nothing_listens,
         connect_binds_the_source_address_first,
         read_tells_bytes_from_would_block_from_closed_from_error,
         write_stops_at_what_the_socket_holds_and_survives_a_closed_peer,
