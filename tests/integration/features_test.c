@@ -1,5 +1,6 @@
 /* What version 0.1.0 cannot read is not written while nodes of it are there. The replica in the
  * test's process says what one of that version says. */
+#include "core/cluster/map/map.h"
 #include "tests/integration/link.h"
 #include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
@@ -68,6 +69,24 @@ START_TEST(a_replica_of_this_version_follows_what_is_new) {
 }
 END_TEST
 
+/* An older replica of the first node can read all data, and follows unless it is a member. */
+static void check_old_replicas(const struct server *nodes) {
+    redisContext *client = server_connect(&nodes[0]);
+    struct replica *external = replica_new(1);
+    replica_connect(external, &nodes[0]);
+    replica_catch_up(external, client);
+    EXPECT(client, "+OK", "SET key 2");
+    replica_catch_up(external, client);
+    replica_disconnect(external);
+    replica_free(external);
+    struct replica *member = replica_new(2);
+    ck_assert(map_id_parse(span_of_string(node_id(&nodes[1]).bytes), member->node_id));
+    replica_connect(member, &nodes[0]);
+    expect_refusal(member, "upgrade it");
+    replica_free(member);
+    redisFree(client);
+}
+
 START_TEST(a_cluster_agrees_on_what_is_new_when_it_is_needed_first) {
     struct server nodes[3];
     nodes_start_with(nodes, 3, debug);
@@ -76,8 +95,7 @@ START_TEST(a_cluster_agrees_on_what_is_new_when_it_is_needed_first) {
     node_expect_soon(&nodes[0], "cluster_state:ok", "CLUSTER INFO");
     node_expect_soon(&nodes[0], "+OK", "DEBUG PROBE key value");
     node_expect_soon(&nodes[0], "value", "GET key");
-    node_expect_soon(&nodes[0], "cannot read the data of this cluster: upgrade it",
-                     "REPLCONF " HANDSHAKE_WORD " 1 0123456789abcdef0123456789abcdef");
+    check_old_replicas(nodes);
     /* It is remembered: nobody has to be asked again. */
     server_kill(&nodes[1]);
     server_kill(&nodes[2]);

@@ -107,6 +107,12 @@ static bool refuse_version(struct feed *feed, struct buffer *out) {
     return fail(feed, "%s", why);
 }
 
+void feed_refuse_version(struct feed *feed, struct buffer *out) {
+    if (feed->stage != FEED_ENDED) {
+        refuse_version(feed, out);
+    }
+}
+
 /* ---- what the replica says ---- */
 
 static const struct lineage *lineage_of(struct feed *feed) {

@@ -88,6 +88,9 @@ bool feed_receive(struct feed *feed, struct span bytes, int64_t now_ms);
  * False: the link is to be closed once what is there has been sent. */
 bool feed_fill(struct feed *feed, struct buffer *out, size_t room, int64_t now_ms);
 
+/* Ends the feed, and appends a message that tells the replica to upgrade. */
+void feed_refuse_version(struct feed *feed, struct buffer *out);
+
 /* These slots of the replica differ from what they should be: their images are sent between frames
  * of the log, a slot at a time. are_outvoted: most copies say so, and not only this node's. */
 void feed_heal(struct feed *feed, const struct slot_set *slots, bool are_outvoted);

@@ -169,6 +169,14 @@ static void take_shown(struct moves *moves) {
     mutex_unlock(&moves->mutex);
 }
 
+bool moves_has_node(struct moves *moves, const unsigned char id[MAP_ID_BYTES]) {
+    mutex_lock(&moves->mutex);
+    const struct map *map = moves->shown.map != NULL ? moves->shown.map : moves->cluster.map;
+    const bool is_found = map != NULL && map_find(map, id) != MAP_NOBODY;
+    mutex_unlock(&moves->mutex);
+    return is_found;
+}
+
 static struct move_view view_of(const struct moves *moves) {
     const struct moves_cluster *cluster = &moves->cluster;
     const struct node *node = moves->node;

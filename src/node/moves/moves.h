@@ -55,6 +55,8 @@ bool moves_pause_at(struct moves *moves, struct span stage);
 bool moves_step(struct moves *moves);
 /* Whether a step is due every REPLICATOR_PERIOD_MS. */
 bool moves_want_time(const struct moves *moves);
+/* Whether the node with this ID is in the topology that moves_show() has passed on. */
+bool moves_has_node(struct moves *moves, const unsigned char id[MAP_ID_BYTES]);
 /* As replicator_set_log(). */
 void moves_set_log(struct moves *moves, const struct served_log *log);
 /* From where on the moves need the log, or RETENTION_NOBODY. */

@@ -31,12 +31,6 @@ void features_limit(struct features *features, enum features_side side,
     mutex_unlock(&features->mutex);
 }
 
-const char *features_refuse_replica(const struct features *features, unsigned level) {
-    return level < atomic_load(&features->agreed)
-               ? "the replica's version cannot read the data of this cluster: upgrade it"
-               : NULL;
-}
-
 static enum features_answer ask_side(const struct features_limit *limit, unsigned level,
                                      struct buffer *error) {
     if (limit->known >= level) {

@@ -44,10 +44,6 @@ void features_free(struct features *features);
 void features_limit(struct features *features, enum features_side side,
                     const struct features_limit *limit);
 
-/* Returns why a replica that knows this level may not follow this node, or NULL. The WAL does not
- * show every use of a level: a write to database 1 looks like any other. */
-const char *features_refuse_replica(const struct features *features, unsigned level);
-
 enum features_answer {
     FEATURES_GRANTED,
     FEATURES_WAIT,    /* all know it, and the cluster is about to agree: ask again */

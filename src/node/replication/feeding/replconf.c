@@ -166,12 +166,6 @@ static void begin_link(struct session *session) {
         reply_error(session->reply, "ERR a node cannot replicate from itself");
         return;
     }
-    const char *outdated =
-        features_refuse_replica(&server->node.features, words_of(session)->features);
-    if (outdated != NULL) {
-        reply_error_format(session->reply, "ERR %s", outdated);
-        return;
-    }
     if (!replication_has_room(server->replication)) {
         reply_error_format(session->reply,
                            "ERR the maximum of %d replica connections has been reached",

@@ -446,14 +446,11 @@ static void note_needs(struct link *link) {
     }
 }
 
-/* Ends the link if its log has gone, or if the replica is silent, outdated or holds up others. */
+/* Ends the link if its log has gone, or if the replica is silent or holds up others. */
 static void link_check(struct link *link) {
     note_needs(link);
     const struct feeding_link view = view_of(link, feed_stage(link->feed));
     link->socket.reason = feeding_step_end(&view);
-    if (link->socket.reason == NULL) {
-        link->socket.reason = features_refuse_replica(&link->links->node->features, link->features);
-    }
 }
 
 static struct feeding_wait wait_of(const struct link *link) {
@@ -519,6 +516,19 @@ static void grant_read_lease(struct link *link) {
     }
 }
 
+/* Whether the replica is a cluster member below the agreed feature level. Its WAL would become
+ * unreadable to it: a write to database 1 looks like any other, but its version refuses that
+ * database in a cluster. An external replica follows until it meets data that it cannot read. */
+static bool is_outdated_member(const struct link *link) {
+    if (link->features >= atomic_load(&link->links->node->features.agreed)) {
+        return false;
+    }
+    struct feed_figures figures;
+    feed_figures_read(link->feed, &figures);
+    return moves_has_node(link->links->replicator->moves, figures.node_id);
+}
+
+/* Exchanges messages with the replica. Returns true if there is more to send. */
 static bool link_step(struct link *link) {
     if (link->takes_over[0] != '\0') {
         take_over(link);
@@ -530,6 +540,9 @@ static bool link_step(struct link *link) {
         return false;
     }
     link_read(link);
+    if (is_outdated_member(link)) {
+        feed_refuse_version(link->feed, &link->socket.stream.out);
+    }
     grant_read_lease(link);
     feed_ask(link->feed, quorum_asked(&link->links->node->quorum));
     bool has_more = link_write(link);
