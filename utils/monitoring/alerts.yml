@@ -28,7 +28,7 @@ groups:
           summary: "Worker {{ $labels.worker }} is blocked by a long-running script or command."
           description: "On {{ $labels.instance }}. See TarnWorkerStuck in docs/operations.md."
       - alert: TarnClientsNearLimit
-        expr: "redis_connected_clients / redis_config_maxclients > 0.9"
+        expr: "(redis_connected_clients - (tarn_sentinel_clients or redis_connected_clients * 0)) / redis_config_maxclients > 0.9"
         for: 5m
         labels:
           severity: warning

@@ -677,6 +677,7 @@ static struct cluster_seat *seat_new(struct server *server) {
     seat->publications = cluster_publications_new(&server->node);
     seat->publication.visit = (struct visit){.run = publication_run, .context = seat};
     seat->face.read_leases = read_leases_new(&server->node, &seat->face.clock);
+    seat->face.secret = &server->options->cluster.secret;
     seat->face.sentinel_password = &server->options->cluster.sentinel_requirepass;
     seat->face.connectivity = connectivity_new();
     seat->role = cluster_role_new(seat);

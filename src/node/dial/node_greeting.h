@@ -34,8 +34,8 @@ struct node_greeting {
     size_t line_bytes; /* of that line */
 };
 
-/* An empty request, which every version ignores. It precedes AUTH, so that a node at maxclients can
- * tell the greeting from a client's login. */
+/* An empty request, which every version ignores. It precedes AUTH and the requests of MIGRATE,
+ * so that a node at maxclients can tell another node from a client. */
 #define NODE_GREETING_MARK "*0\r\n"
 
 enum node_greeting_status {

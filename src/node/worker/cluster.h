@@ -52,6 +52,7 @@ struct cluster {
     atomic_uint_least64_t refuses_from_ms;
     struct slot_notices notices;
     struct connectivity *connectivity; /* node/forwarding/connectivity.h */
+    char *const *secret;               /* the option cluster-secret */
     char *const *sentinel_password;    /* the option sentinel-requirepass */
     /* For slots notes: notes.h. */
     struct slot_set noted;                /* what the next note is to say */

@@ -6,6 +6,7 @@
 #include "base/protocol/resp_command.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
+#include "node/dial/node_greeting.h"
 #include "node/moves/migrate/migrate.h"
 
 #include <string.h>
@@ -44,9 +45,13 @@ static bool is_error(struct span line) {
 
 /* ---- AUTH and SELECT ---- */
 
-/* Answers how many commands there are. */
+/* Appends AUTH and SELECT as needed, and returns the number of replies to expect. A new connection
+ * always selects. */
 static int append_login(const struct migrate_plan *plan, bool selects, struct buffer *commands) {
     int count = 0;
+    if (selects && plan->is_to_node) {
+        buffer_append_string(commands, NODE_GREETING_MARK);
+    }
     if (plan->password.bytes != NULL) {
         resp_command_begin(commands, plan->user.bytes == NULL ? 2 : 3);
         resp_command_argument(commands, span_of_string("AUTH"));

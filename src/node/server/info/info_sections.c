@@ -94,7 +94,9 @@ void info_clients_with(struct buffer *info, struct server *server, const struct 
     const struct tally_sums sums = tally->sums;
     struct cluster_figures cluster;
     cluster_figures_read(server->seat, &cluster);
-    info_unsigned(info, "connected_clients", atomic_load(&node->counters.clients) + links);
+    const uint64_t sentinel_clients = atomic_load(&node->counters.sentinel_clients);
+    info_unsigned(info, "connected_clients",
+                  atomic_load(&node->counters.clients) + sentinel_clients + links);
     info_unsigned(info, "cluster_connections", cluster.links);
     info_signed(info, "maxclients", server->options->worker.maxclients);
     info_unsigned(info, "client_recent_max_input_buffer", tally->input_max);
@@ -108,6 +110,7 @@ void info_clients_with(struct buffer *info, struct server *server, const struct 
     info_unsigned(info, "total_watched_keys", sums.watched_keys);
     info_unsigned(info, "total_blocking_keys", sums.waited_keys);
     info_unsigned(info, "total_blocking_keys_on_nokey", sums.waited_keys_removal);
+    info_unsigned(info, "tarn_sentinel_clients", sentinel_clients);
 }
 
 static void policy_found(void *context, struct span name, struct span value) {

@@ -111,9 +111,13 @@ const struct metric metric_table[] = {
 
     {SECTION("Clients")},
     {GAUGE("redis_connected_clients", "Open client connections."), .field = "connected_clients",
-     .alert = {"TarnClientsNearLimit", "redis_connected_clients / redis_config_maxclients > 0.9",
+     .alert = {"TarnClientsNearLimit",
+               "(redis_connected_clients - (tarn_sentinel_clients or redis_connected_clients * 0)) "
+               "/ redis_config_maxclients > 0.9",
                "5m", WARNING, "Client connections exceed 90% of maxclients."},
      PANEL("Clients", "short")},
+    {GAUGE("tarn_sentinel_clients", "Open connections to the Sentinel ports."),
+     .field = "tarn_sentinel_clients"},
     {GAUGE("redis_config_maxclients", "Configured value of maxclients."), .field = "maxclients"},
     {GAUGE("redis_max_clients", "Alias of redis_config_maxclients."), .field = "maxclients"},
     {GAUGE("redis_blocked_clients", "Clients blocked in a command such as BLPOP."),

@@ -1,8 +1,11 @@
 #include "node/worker/connection/link_candidate.h"
 
 #include "base/glob.h"
+#include "base/io/network.h"
 #include "base/memory.h"
 #include "node/dial/node_greeting.h"
+#include "node/worker/access/login.h"
+#include "node/worker/cluster.h"
 
 #define CHECK_MS 20
 /* Deadlines for the first request, and for the whole greeting. */
@@ -16,26 +19,36 @@ struct link_candidate {
     uint64_t budget;
     uint32_t age_ms; /* counted in timer calls, so that a stalled worker does not expire it */
     bool has_greeted;
+    bool has_sent_auth; /* before a greeting */
+    bool is_for_migrate;
 };
 
-/* Sends the error if the socket takes it, and closes the connection. */
+/* Sends the error if the socket takes it, and closes the connection. MIGRATE gets no error, because
+ * it would take that for the reply to a RESTORE that may have succeeded. */
 static void refuse(struct connection *connection) {
     atomic_fetch_add(&connection->home->node->counters.connections_rejected, 1);
-    if (connection->is_writable) {
+    if (connection->is_writable && !connection->candidate->is_for_migrate) {
         transport_write(&connection->transport, MAXCLIENTS_ERROR, strlen(MAXCLIENTS_ERROR));
     }
     connection_close(connection);
 }
 
+/* Whether the candidate has missed its deadline. */
+static bool is_overdue(const struct connection *connection) {
+    const struct link_candidate *candidate = connection->candidate;
+    const bool is_crowded = link_candidates_are_crowded(connection->home->node, candidate->budget);
+    if (candidate->is_for_migrate && !login_is_missing(connection)) {
+        return is_crowded && candidate->age_ms >= GREETING_MS;
+    }
+    const uint32_t limit_ms = candidate->has_greeted ? GREETING_MS : SILENT_MS;
+    return candidate->age_ms >= (is_crowded ? limit_ms / CROWDED_DIVISOR : limit_ms);
+}
+
 /* Timer callback: refuses a candidate that has missed its deadline. */
 static void check_deadline(void *context) {
     struct connection *connection = context;
-    struct link_candidate *candidate = connection->candidate;
-    const bool is_crowded = link_candidates_are_crowded(connection->home->node, candidate->budget);
-    const uint32_t limit_ms = candidate->has_greeted ? GREETING_MS : SILENT_MS;
-    candidate->age_ms += CHECK_MS;
-    if (!connection->closes && !connection->is_away &&
-        candidate->age_ms >= (is_crowded ? limit_ms / CROWDED_DIVISOR : limit_ms)) {
+    connection->candidate->age_ms += CHECK_MS;
+    if (!connection->closes && !connection->is_away && is_overdue(connection)) {
         refuse(connection);
     }
 }
@@ -54,15 +67,46 @@ static bool is_greeting(struct span input) {
            glob_match(span_of_string("*\r\nREPLCONF\r\n*"), input);
 }
 
+/* Whether the peer is on the host of a cluster node, and nodes log in with a password. */
+static bool may_be_node_with_password(const struct connection *connection) {
+    const struct cluster *cluster = connection->home->node->cluster;
+    if (cluster == NULL || (*cluster->secret)[0] != '\0') {
+        return false;
+    }
+    char host[NETWORK_ADDRESS_BYTES];
+    uint16_t port = 0;
+    network_peer_host(connection->transport.fd, host, &port);
+    for (uint16_t i = 0; i < cluster->map->nodes_count; i++) {
+        if (i != cluster->myself && strcmp(cluster->map->nodes[i].facts.ip, host) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Records the candidate's next command. Returns whether the command may run. */
+static bool take_command(struct connection *connection, struct span name) {
+    struct link_candidate *candidate = connection->candidate;
+    if (!candidate->has_greeted) {
+        const bool is_first_auth = span_is(name, "auth") && !candidate->has_sent_auth;
+        candidate->has_sent_auth = true;
+        return is_first_auth && may_be_node_with_password(connection);
+    }
+    if (connection->home->node->cluster != NULL &&
+        (span_is(name, "select") || span_is(name, "restore-asking"))) {
+        candidate->is_for_migrate = true;
+        return true;
+    }
+    return span_is(name, "replconf") || span_is(name, "auth") || span_is(name, "ping");
+}
+
 bool link_candidate_screen(struct connection *connection) {
     struct link_candidate *candidate = connection->candidate;
     const struct request_list *list = connection->requests;
+    candidate->has_greeted =
+        candidate->has_greeted || is_greeting(span_of(connection->input, connection->input_length));
     for (uint32_t i = 0; i < list->count && !connection->closes; i++) {
-        const struct span name = request_args(connection, &list->items[i])[0];
-        candidate->has_greeted = candidate->has_greeted ||
-                                 is_greeting(span_of(connection->input, connection->input_length));
-        if (!candidate->has_greeted ||
-            !(span_is(name, "replconf") || span_is(name, "auth") || span_is(name, "ping"))) {
+        if (!take_command(connection, request_args(connection, &list->items[i])[0])) {
             refuse(connection);
         }
     }

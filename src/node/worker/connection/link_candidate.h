@@ -1,16 +1,18 @@
 /* Link candidate: a connection to `port` or `tls-port` that was accepted although the node is at
  * maxclients, because it may come from another node. Only its first bytes can tell.
  *
- *   silent -> greeting -> a link for replication, forwarding or migration
- *        \----------\---> the error for maxclients, and the connection is closed
+ * A candidate becomes a link for replication, forwarding or slot migration, or carries another
+ * node's MIGRATE. Otherwise it gets the error for maxclients, and is closed.
  *
  * Invariants
- *  1. A candidate runs nothing unless its first input looks like a node's greeting. So an ordinary
- *     client gets the error in reply to its first command.
- *  2. A candidate runs only AUTH, PING and REPLCONF, with the usual authentication.
+ *  1. A candidate runs nothing until its input looks like a node's greeting. So an ordinary client
+ *     gets the error in reply to its first command. The exception is one AUTH from the host of a
+ *     cluster node, because version 0.2.0 begins its links that way if there is no cluster-secret.
+ *  2. A candidate runs only AUTH, PING and REPLCONF, and in a cluster SELECT and RESTORE-ASKING.
+ *     The usual authentication applies.
  *  3. A candidate has a deadline, which is shorter while the budget is crowded. When the budget is
  *     used up, connections wait in the listen queue. So clients can delay a link, but cannot keep
- *     it out.
+ *     it out. A MIGRATE connection has a deadline only while the budget is crowded.
  *
  * Thread: the connection's home.
  */
