@@ -3,6 +3,9 @@
 #include "core/transactions/step.h"
 #include "tests/integration/tunnels.h"
 
+#include <signal.h>
+#include <sys/wait.h>
+
 #define QUICK "--workers 2 --cluster-node-timeout 1000"
 #define ADDRESS "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"
 /* No new connection to 127.0.0.1 can begin at this address. Existing bus links keep working. */
@@ -249,6 +252,10 @@ static void check_departure(bool is_removed) {
     EXPECT(tool, "+PONG", "PING");
     EXPECT_PART(admin, "process_id", "INFO server");
     if (is_removed) {
+        ck_assert_int_eq(kill(node->pid, SIGTERM), 0);
+        ck_assert_int_eq(waitpid(node->pid, NULL, 0), node->pid);
+        node_restart(&nodes[THIRD], QUICK);
+        expect_sent_away(connect_with(node, "-CLUSTERDOWN", "PING"));
         node_meet(&nodes[LOW], node);
     } else {
         server_resume(&nodes[LOW]);

@@ -45,6 +45,8 @@
 /* An empty file in CLUSTER_FOLDER. Without it the log may be of a version that wrote no slots
  * notes, and the shard may have got any slot in the middle of that log. */
 #define NOTES_MARK "slots-noted"
+/* An empty file in CLUSTER_FOLDER that tells a removed node from a new one after a restart. */
+#define REMOVAL_MARK "removed"
 
 /* ---- what the options say ---- */
 
@@ -648,6 +650,22 @@ static bool has_file(const struct cluster_seat *seat, const char *name, bool mak
     return file != NULL;
 }
 
+/* Creates or deletes REMOVAL_MARK when the node leaves or joins a cluster. A failure is not retried:
+ * without the file, the node only counts as new after a restart, and a stale file is ignored. */
+static void record_removal(struct cluster_seat *seat) {
+    const bool is_removed = connectivity_state(seat->face.connectivity) == ENTRY_REMOVED;
+    if (is_removed == seat->has_removal_mark) {
+        return;
+    }
+    seat->has_removal_mark = is_removed;
+    if (!is_removed) {
+        (void)seat->disk.remove(seat->disk.context, REMOVAL_MARK);
+    } else if (has_file(seat, REMOVAL_MARK, true)) {
+        (void)seat->disk.sync_names(seat->disk.context);
+    }
+}
+
+/* Runs the cluster thread until cluster_end(). */
 static void thread_main(void *context) {
     struct cluster_seat *seat = context;
     loop_timer_start(seat->loop, &seat->timer, STEP_PERIOD_MS, STEP_PERIOD_MS, timer_is_due, seat);
@@ -659,6 +677,7 @@ static void thread_main(void *context) {
             seat->has_notes_mark = has_file(seat, NOTES_MARK, true); /* Losing it is safe. */
         }
         cluster_member_step(seat->member);
+        record_removal(seat);
         cluster_published(seat);
     }
     cluster_member_end(seat->member);
@@ -716,6 +735,10 @@ int cluster_open(struct server *server) {
         goto fail_after_disk;
     }
     seat->has_notes_mark = has_file(seat, NOTES_MARK, false);
+    seat->has_removal_mark = has_file(seat, REMOVAL_MARK, false);
+    if (seat->has_removal_mark) {
+        connectivity_restore_removal(seat->face.connectivity);
+    }
     /* The data of a new node may come from another cluster, whose deciders it will never meet. */
     seat->drops_records = !has_file(seat, MEMBER_FILE_NAME, false);
     code = cluster_member_open(seat);

@@ -158,6 +158,7 @@ struct cluster_seat {
     bool is_running;                /* the thread */
     struct disk disk;               /* of CLUSTER_FOLDER */
     bool has_notes_mark;            /* in that folder; the thread's, once it runs */
+    bool has_removal_mark;          /* likewise */
     unsigned char id[MAP_ID_BYTES]; /* changes under a stop of all workers: RESET HARD */
     struct cluster face;            /* node->cluster: what the workers see */
     atomic_bool lacks_leader;       /* as struct redirect_state has it, from the next ... */

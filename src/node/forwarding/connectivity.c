@@ -91,6 +91,11 @@ struct connectivity *connectivity_new(void) {
     return connectivity;
 }
 
+void connectivity_restore_removal(struct connectivity *connectivity) {
+    connectivity->reachability.was_member = true;
+    atomic_store(&connectivity->state, ENTRY_REMOVED);
+}
+
 /* Frees all messages of a queue. */
 static void drop_all(struct list *queue) {
     for (struct list *link; (link = list_pop_front(queue)) != NULL;) {

@@ -39,6 +39,9 @@ struct connectivity {
 
 struct connectivity *connectivity_new(void);
 void connectivity_free(struct connectivity *connectivity);
+/* Starts in the state of a removed node, which lasts until the node joins or creates a cluster.
+ * Call it before the first step. */
+void connectivity_restore_removal(struct connectivity *connectivity);
 
 /* The node's state. A node whose cluster thread hangs hears no other node, so it is partitioned. */
 static inline enum entry_state connectivity_state(const struct connectivity *connectivity) {
