@@ -14,7 +14,7 @@ struct adoption {
     bool is_unix;
     struct listener_face face;
     struct worker *target;
-    uint64_t candidates_max; /* the budget, if the connection is a link candidate; otherwise 0 */
+    uint64_t candidates_max; /* the limit on link candidates if this is one, otherwise 0 */
     const char *refusal;     /* what a TLS client is told after its handshake; NULL: it is let in */
 };
 
@@ -44,7 +44,8 @@ static bool is_protected(const struct node *node, int fd, bool is_unix) {
            !is_unix && !network_peer_is_local(fd);
 }
 
-/* Recomputes the budgets. The options, the cluster and the open file limit can all change. */
+/* Recomputes the connection limits, because the options, the cluster size and the open file limit
+ * can all change at run time. */
 static void renew_budgets(struct listeners *listeners) {
     const struct node *node = listeners->worker->node;
     listeners->budgets = budgets_divide(&(struct budgets_demand){
@@ -57,7 +58,8 @@ static void renew_budgets(struct listeners *listeners) {
     });
 }
 
-/* Whether the budget of the listener's clients has no place for this socket. */
+/* Whether a new client would exceed its port's connection limit, or use a file descriptor that is
+ * reserved for links between nodes. */
 static bool is_full(const struct listener *listener, int fd) {
     const struct budgets *budgets = &listener->owner->budgets;
     const struct node_counters *counters = &listener->owner->worker->node->counters;
@@ -72,7 +74,7 @@ static bool takes_links(const struct listener *listener) {
     return listener->face.face == FACE_OWN && listener->kind != LISTENER_UNIX;
 }
 
-/* Whether the budget of link candidates has a free place. */
+/* Whether another link candidate (link_candidate.h) can be accepted. */
 static bool has_place_for_candidate(const struct listeners *listeners) {
     return atomic_load(&listeners->worker->node->counters.link_candidates) <
            listeners->budgets.candidates;
@@ -90,7 +92,7 @@ static const char *denial_of(const struct node *node, int fd, bool is_unix) {
     return NULL;
 }
 
-/* Returns the counter of the budget to which a new connection belongs. */
+/* Returns the counter that includes a new connection: clients, Sentinel clients or candidates. */
 static atomic_uint_least32_t *counter_of(const struct adoption *adoption) {
     struct node_counters *counters = &adoption->target->node->counters;
     if (adoption->candidates_max != 0) {
@@ -99,8 +101,8 @@ static atomic_uint_least32_t *counter_of(const struct adoption *adoption) {
     return adoption->face.face == FACE_SENTINEL ? &counters->sentinel_clients : &counters->clients;
 }
 
-/* Decides on a new connection. Unless it is refused, it is counted and gets a home: the workers
- * take turns. The caller owns the result. */
+/* Decides whether a new connection is accepted, accepted as a link candidate, or refused. An
+ * accepted connection is counted, and assigned to the next worker. The caller owns the result. */
 static struct adoption *admit(const struct listener *listener, int fd) {
     struct listeners *listeners = listener->owner;
     struct node *node = listeners->worker->node;
@@ -214,8 +216,9 @@ static void retry_is_due(void *context) {
     listeners_resume(context);
 }
 
-/* Leaves connections in the listen queue while a link among them would have to be refused. Returns
- * whether the listener was paused. No place becomes free while a script is busy. */
+/* Stops accepting briefly at the limit on link candidates. New connections then wait in the listen
+ * queue, because one of them may be a link that must not be refused. Returns whether the listener
+ * was paused. Candidates do not expire while a script is busy, so there is no pause then. */
 static bool pause_for_candidates(struct listener *listener) {
     struct listeners *listeners = listener->owner;
     const struct worker *worker = listeners->worker;

@@ -1,7 +1,7 @@
 /* Listeners: worker 0 accepts, and spreads the connections over the workers in turn. The
  * listeners share TICK_ACCEPTS_MAX evenly, and each may accept at least one client in a tick. A
- * client of the TLS port first goes through base/io/tls/handshakes.h, and counts against its budget
- * (budgets.h) meanwhile.
+ * client of the TLS port first goes through base/io/tls/handshakes.h. It counts toward its
+ * connection limit (budgets.h) from the start of the handshake.
  */
 #ifndef TARN_WORKER_LISTENERS_H
 #define TARN_WORKER_LISTENERS_H
@@ -13,10 +13,12 @@
 /* Each address with a plain and a TLS port for each of four uses, and the unix socket. */
 #define LISTENERS_MAX (8 * NETWORK_LISTENERS_MAX + 1)
 #define LISTENERS_HANDSHAKE_MS 30000
-/* The same for a link candidate, and for one that finds its budget crowded. */
+/* Shorter TLS handshake timeouts for connections beyond maxclients, which are accepted only because
+ * they may come from another node (link_candidate.h). The second applies while more than half of
+ * the allowed number of such connections are open. */
 #define LISTENERS_CANDIDATE_HANDSHAKE_MS 3000
 #define LISTENERS_CROWDED_HANDSHAKE_MS 250
-/* How long a port waits before it checks again for a place among the link candidates. */
+/* How long a port stops accepting when the limit on link candidates has been reached. */
 #define LISTENERS_RETRY_MS 2
 /* A TLS client that is refused hears why only while there are fewer handshakes than this, since it
  * takes a descriptor beyond those of maxclients. */
@@ -44,9 +46,9 @@ struct listeners {
     struct handshakes *handshakes; /* NULL until there is a TLS port */
     uint32_t count;
     uint32_t next_worker;
-    bool is_paused; /* a listener lacks descriptors, or a place for a link candidate */
+    bool is_paused; /* out of file descriptors, or at the limit on link candidates */
     bool has_sentinel_port;
-    struct budgets budgets; /* as of the current round of accepts */
+    struct budgets budgets; /* recomputed whenever a listener becomes readable */
     struct loop_timer retry_timer;
 };
 
