@@ -12,8 +12,7 @@ static void check_matches(const struct json_path *path, struct json_value root) 
     json_selection_init(&selection, true, WORK);
     json_selection_open(&selection, &root);
     selection.work_left = WORK;
-    selection.reserve_left = 0;
-    selection.dfa_work_left = WORK;
+    selection.extra = (struct json_extra_work){.matcher_work_left = WORK};
     const bool is_done = json_selection_run(&selection, path);
     for (size_t i = 0; is_done && i < selection.matches.count; i++) {
         const struct json_match *match = json_selection_at(&selection, i);

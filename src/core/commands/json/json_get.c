@@ -109,7 +109,8 @@ static void print_path(const struct json_request *request, size_t index) {
     memory_free(name);
 }
 
-/* Runs all paths without printing, so that a refusal takes no memory. */
+/* Runs all paths without printing, so that a refusal takes no memory. Restores the budgets, because
+ * printing runs the paths again. */
 static bool grant_paths(struct json_request *request, const struct json_list *paths,
                         bool is_legacy) {
     static const unsigned char one_member[] = {JSON_TAG_NARROW + JSON_OBJECT, 2, 0, JSON_TAG_WORD};
@@ -117,6 +118,7 @@ static bool grant_paths(struct json_request *request, const struct json_list *pa
     const struct json_value frame = json_pack_value(span_of(one_member, sizeof(one_member)));
     const struct path_argument *items = paths->items;
     const int64_t budget = request->selection.work_left;
+    const struct json_extra_work extra = request->selection.extra;
     for (size_t i = 0; i < paths->count; i++) {
         if (!select_path(request, items[i].text) || !grant(request, is_legacy) ||
             !json_reply_grant(request, &frame)) {
@@ -124,6 +126,7 @@ static bool grant_paths(struct json_request *request, const struct json_list *pa
         }
     }
     request->selection.work_left = budget;
+    request->selection.extra = extra;
     return true;
 }
 

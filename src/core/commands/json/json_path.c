@@ -308,6 +308,45 @@ static enum expectation compile_test(struct compiler *compiler) {
     return take(compiler, "(") ? open_group(compiler, NO_JUMP) : compile_operand(compiler);
 }
 
+/* Tells whether two instructions are the same name or index. */
+static bool is_same_step(const struct json_path *path, const struct json_instruction *left,
+                         const struct json_instruction *right) {
+    if (left->opcode != right->opcode || left->joins_next || right->joins_next) {
+        return false;
+    }
+    return left->opcode == JSON_OP_NAME
+               ? span_equal(json_path_operand(path, left), json_path_operand(path, right))
+               : left->opcode == JSON_OP_INDEX && left->start == right->start;
+}
+
+/* Links the COMPARE at `index` to the previous one, if it runs whenever that one is false, and if
+ * both compare the same value with a literal. */
+static void extend_list(const struct json_path *path, size_t index) {
+    const struct json_instruction *step = json_path_at(path, index - 2);
+    struct json_instruction *previous = json_path_at(path, index - 2);
+    while (previous->opcode <= JSON_OP_INDEX) {
+        previous--;
+    }
+    if (step[1].opcode != JSON_OP_LITERAL || previous->opcode != JSON_OP_CURRENT) {
+        return;
+    }
+    if (previous[-1].opcode == JSON_OP_OR) {
+        previous -= 2;
+    } else if (previous[-1].opcode == JSON_OP_AND && previous[-2].opcode == JSON_OP_NOT) {
+        previous -= 3;
+    }
+    if (previous->opcode != JSON_OP_COMPARE || previous[-1].opcode != JSON_OP_LITERAL) {
+        return;
+    }
+    const struct json_instruction *previous_step = previous - 2;
+    for (; is_same_step(path, previous_step, step); step--) {
+        previous_step--;
+    }
+    if (step->opcode == JSON_OP_CURRENT && previous_step->opcode == JSON_OP_CURRENT) {
+        previous->next_in_list = index;
+    }
+}
+
 /* Behind an operand: ends a comparison, begins one, or tests that the operand exists. */
 static enum expectation compile_comparison(struct compiler *compiler) {
     static const struct {
@@ -322,7 +361,9 @@ static enum expectation compile_comparison(struct compiler *compiler) {
                      {"=~", JSON_MATCHES}};
     struct group *group = innermost(compiler);
     if (group->relations != 0) {
-        emit(compiler, JSON_OP_COMPARE)->relations = group->relations;
+        *emit(compiler, JSON_OP_COMPARE) = (struct json_instruction){
+            .opcode = JSON_OP_COMPARE, .relations = group->relations, .next_in_list = 0};
+        extend_list(compiler->path, next_index(compiler) - 1);
         group->relations = 0;
         return EXPECT_CONNECTIVE;
     }

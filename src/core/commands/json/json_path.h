@@ -6,6 +6,8 @@
  *                                       CURRENT, NAME on, EXISTS,
  *                                   FILTER_END
  *
+ * A list such as @.id==1 || @.id==2, or @.id!=1 && @.id!=2, evaluates its left operand only once.
+ *
  * Lifecycle: json_path_init(), json_path_compile() any number of times, json_path_free().
  */
 #ifndef TARN_COMMANDS_JSON_PATH_H
@@ -61,8 +63,11 @@ struct json_instruction {
         struct {
             int64_t start, end, stride; /* SLICE; INDEX has only start */
         };
-        size_t target;      /* of a jump */
-        unsigned relations; /* COMPARE */
+        size_t target; /* of a jump */
+        struct {
+            unsigned relations;  /* COMPARE */
+            size_t next_in_list; /* the COMPARE to run if this one is false, or 0 */
+        };
     };
 };
 

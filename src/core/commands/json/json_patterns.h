@@ -1,13 +1,13 @@
-/* The operator =~, which uses both matchers of PCRE2.
+/* The operator =~, which uses two matchers.
  *
- * 1. The standard matcher is the faster one for most input, so it runs first. It is stopped after a
- *    number of steps that is proportional to the lengths of the pattern and the subject.
- * 2. The DFA matcher then decides without backtracking (json_pattern_rewrite.h).
- * 3. If it cannot, for example because of a backreference, the standard matcher gets the rest of
- *    the command's budget.
+ * 1. PCRE2 is the faster one for most input, so it runs first. It is stopped after a few steps for
+ *    each byte of the subject.
+ * 2. The memoizing matcher then decides in linear time (json_pattern_matcher.h).
+ * 3. If it cannot, for example because of a backreference, PCRE2 gets the rest of the command's
+ *    budget, without the steps that were granted for long paths.
  *
- * Step 2 and an abandoned step 1 have a separate budget. So they never make a command fail that the
- * standard matcher alone could complete.
+ * Step 2 and an abandoned step 1 have a separate budget. So they never make a command fail that
+ * PCRE2 alone could complete.
  */
 #ifndef TARN_COMMANDS_JSON_PATTERNS_H
 #define TARN_COMMANDS_JSON_PATTERNS_H

@@ -230,6 +230,24 @@ static bool compare(const struct machine *machine, const struct filter *filter,
     return false;
 }
 
+/* Runs a comparison. While it is false, also runs those that follow it in a list, with the same
+ * left operand. */
+static void run_comparisons(struct machine *machine, const struct filter *filter,
+                            const struct json_instruction *comparison) {
+    struct json_selection *selection = machine->selection;
+    machine->result = compare(machine, filter, comparison->relations);
+    while (!machine->result && comparison->next_in_list != 0 && selection->work_left >= 0) {
+        machine->next = comparison->next_in_list + 1;
+        comparison = json_path_at(machine->path, comparison->next_in_list);
+        json_selection_at(selection, machine->start)->value =
+            json_pack_value(json_path_operand(machine->path, comparison - 1));
+        json_selection_spend(selection, 1);
+        machine->result = compare(machine, filter, comparison->relations);
+    }
+    selection->matches.count = filter->end;
+}
+
+/* Runs one instruction of the innermost filter. */
 static void run_in_filter(struct machine *machine, const struct json_instruction *instruction) {
     ASSERT(machine->depth > 0);
     struct json_selection *selection = machine->selection;
@@ -249,8 +267,7 @@ static void run_in_filter(struct machine *machine, const struct json_instruction
         selection->matches.count = filter->end;
         break;
     case JSON_OP_COMPARE:
-        machine->result = compare(machine, filter, instruction->relations);
-        selection->matches.count = filter->end;
+        run_comparisons(machine, filter, instruction);
         break;
     case JSON_OP_NOT:
         machine->result = !machine->result;
@@ -307,17 +324,21 @@ static void grant_linear_work(struct json_selection *selection, const struct jso
     }
     const size_t per_byte = path->text.length - JSON_WORK_PER_BYTE;
     const int64_t wanted = (int64_t)(selection->document_bytes * per_byte);
-    const int64_t granted = wanted < selection->reserve_left ? wanted : selection->reserve_left;
-    selection->reserve_left -= granted;
+    struct json_extra_work *extra = &selection->extra;
+    const int64_t granted = wanted < extra->reserve_left ? wanted : extra->reserve_left;
+    extra->reserve_left -= granted;
+    extra->granted += granted;
     selection->work_left += granted;
 }
 
 void json_selection_init(struct json_selection *selection, bool keeps_locations,
                          int64_t work_limit) {
     selection->keeps_locations = keeps_locations;
-    selection->work_left = work_limit == 0 ? JSON_WORK_UNLIMITED : work_limit;
-    selection->reserve_left = selection->work_left * JSON_LINEAR_WORK_FACTOR;
-    selection->dfa_work_left = selection->reserve_left;
+    selection->work_limit = work_limit == 0 ? JSON_WORK_UNLIMITED : work_limit;
+    selection->work_left = selection->work_limit;
+    selection->extra =
+        (struct json_extra_work){.reserve_left = selection->work_left * JSON_RESERVE_FACTOR,
+                                 .matcher_work_left = selection->work_left * JSON_MATCHER_FACTOR};
     selection->patterns = NULL;
     json_list_init(&selection->matches);
     json_list_init(&selection->links);
@@ -327,7 +348,7 @@ void json_selection_open(struct json_selection *selection, const struct json_val
     const size_t bytes = root->tree != NULL ? json_text_bytes(root) : JSON_PACK_BYTES_MAX;
     selection->root = *root;
     selection->document_bytes = bytes;
-    selection->dfa_work_left += JSON_DFA_WORK_PER_BYTE * (int64_t)bytes;
+    selection->extra.matcher_work_left += JSON_MATCHER_WORK_PER_BYTE * (int64_t)bytes;
     selection->work_left += JSON_WORK_PER_BYTE * (int64_t)bytes;
     selection->matches_max =
         JSON_MATCHES_BASE + bytes < JSON_MATCHES_MAX ? JSON_MATCHES_BASE + bytes : JSON_MATCHES_MAX;

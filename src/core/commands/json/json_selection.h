@@ -16,9 +16,11 @@
 #include "core/commands/json/json_compare.h"
 
 #define JSON_WORK_PER_BYTE 32
-#define JSON_DFA_WORK_PER_BYTE 128
-/* The reserve and the DFA matcher's budget, as multiples of json-path-work-limit. */
-#define JSON_LINEAR_WORK_FACTOR 64
+#define JSON_MATCHER_WORK_PER_BYTE 64
+/* The extra budgets, as multiples of json-path-work-limit. They delay a refusal, so keep them
+ * small. */
+#define JSON_RESERVE_FACTOR 6
+#define JSON_MATCHER_FACTOR 2
 #define JSON_WORK_UNLIMITED ((int64_t)1 << 54)
 /* A selection holds so many values, and one more for each byte of the document, up to the
  * maximum. */
@@ -31,12 +33,19 @@ struct json_match {
     uint32_t link;  /* the last step to the value, in selection.links */
 };
 
+/* The steps that a command has in addition to its main budget. */
+struct json_extra_work {
+    int64_t reserve_left;      /* what long paths can still add to the main budget */
+    int64_t granted;           /* what they have added */
+    int64_t matcher_work_left; /* see json_patterns.h */
+};
+
 struct json_selection {
     struct json_value root;
     bool keeps_locations;
-    int64_t work_left;     /* negative: a limit was exceeded */
-    int64_t reserve_left;  /* steps that paths can still add to work_left */
-    int64_t dfa_work_left; /* see json_patterns.h */
+    int64_t work_limit; /* json-path-work-limit */
+    int64_t work_left;  /* negative: a limit was exceeded */
+    struct json_extra_work extra;
     size_t document_bytes;
     size_t matches_max;
     struct json_patterns *patterns; /* the command's compiled regular expressions, or NULL */

@@ -361,13 +361,45 @@ START_TEST(the_work_limit_grows_with_the_filter_and_is_configurable) {
     }
     buffer_append(&line, ")].id", sizeof(")].id"));
     expect_repeated("JSON.SET k $ [|{'id':0},|{'id':200}]", 500, "+OK");
-    harness.options.json_path_work_limit = 100000; /* The filter needs about ten times as much. */
+    harness.options.json_path_work_limit = 100000; /* The filter needs about twice as much. */
     expect(line.bytes, "[200]");
     harness.options.json_path_work_limit = 1000;
     expect(line.bytes, TOO_MUCH);
     harness.options.json_path_work_limit = 0;
     expect(line.bytes, "[200]");
     buffer_free(&line);
+}
+END_TEST
+
+START_TEST(a_path_that_runs_twice_gets_its_extra_steps_twice) {
+    harness.options.json_path_work_limit = 10000;
+    expect_repeated("JSON.SET k $ [|0,|1]", 2000, "+OK");
+    struct buffer line = BUFFER_EMPTY;
+    buffer_append_string(&line, "JSON.GET k $.x $[?(@==2");
+    for (int i = 0; i < 40; i++) {
+        buffer_append_string(&line, "||@==2");
+    }
+    buffer_append(&line, ")]", sizeof(")]"));
+    struct buffer reply = BUFFER_EMPTY;
+    buffer_format(&reply, "{'$.x':[],'%s':[]}", strstr(line.bytes, "$["));
+    buffer_append_byte(&reply, '\0');
+    expect(line.bytes, reply.bytes);
+    buffer_free(&reply);
+    buffer_free(&line);
+}
+END_TEST
+
+START_TEST(a_list_of_comparisons_keeps_the_precedence_of_operators) {
+    expect("JSON.SET k $ [{'a':1,'b':1},{'a':2,'b':2},{'a':3,'b':3},{'b':4}]", "+OK");
+    expect("JSON.GET k $[?(@.a==1||@.a==7||@.a>2)].b", "[1,3]");
+    expect("JSON.GET k $[?(@.a!=1&&@.a!=7&&@.a!=3)].b", "[2,4]");
+    expect("JSON.GET k $[?(@.a==1||@.a==2&&@.b==3)].b", "[1]");
+    expect("JSON.GET k $[?(@.b==2&&@.a==1||@.a==3)].b", "[3]");
+    expect("JSON.GET k $[?(@.a==1||@.a!=2)].b", "[1,3,4]");
+    expect("JSON.GET k $[?(@.a!=1&&@.a==2||@.a==1)].b", "[1,2]");
+    expect("JSON.GET k $[?(@.a!=1||@.a==2)].b", "[2,3,4]");
+    expect("JSON.GET k $[?(@.a==1||!(@.a==2||@.a==3))].b", "[1,4]");
+    expect("JSON.GET k $[?(@.a==1||@.b==4||@==4||$[0].a==2)].b", "[1,4]");
 }
 END_TEST
 
@@ -419,6 +451,8 @@ int main(void) {
         no_command_nests_beyond_the_limit,
         short_commands_cannot_ask_for_huge_jobs,
         the_work_limit_grows_with_the_filter_and_is_configurable,
+        a_path_that_runs_twice_gets_its_extra_steps_twice,
+        a_list_of_comparisons_keeps_the_precedence_of_operators,
         large_jobs_below_the_limits_are_done,
         random_doubles_keep_their_value,
     };
