@@ -21,6 +21,7 @@ struct strings {
     uint64_t count;
     struct span bytes; /* a listpack, or the remaining RDB strings */
     bool is_packed;
+    bool is_pending; /* only the count has been read */
     size_t position; /* of the next element in the listpack */
     struct rdb_scratch scratch;
 };
@@ -94,10 +95,10 @@ static enum rdb_status read_packed(struct span *left, struct strings *strings) {
     return strings->count == 0 ? RDB_DAMAGED : RDB_DONE;
 }
 
-/* Reads `count` RDB strings. The count must not be zero in valid input. */
+/* Reads `count` RDB strings. */
 static enum rdb_status read_plain(struct span *left, uint64_t count, struct strings *strings) {
     const struct span start = *left;
-    enum rdb_status status = count == 0 ? RDB_DAMAGED : RDB_DONE;
+    enum rdb_status status = RDB_DONE;
     for (uint64_t i = 0; i < count && status == RDB_DONE; i++) {
         struct rdb_string string;
         status = rdb_string_read(left, &string);
@@ -107,9 +108,10 @@ static enum rdb_status read_plain(struct span *left, uint64_t count, struct stri
     return status;
 }
 
-/* Reads what precedes the values: the names, a template ID, or nothing. */
-static enum rdb_status read_names(const struct hash_templates *templates, uint8_t type,
-                                  struct span *left, struct strings *names) {
+/* Reads a template ID, packed names, the count of plain names, or nothing. Plain names stay in
+ * `left`. */
+static enum rdb_status read_head(const struct hash_templates *templates, uint8_t type,
+                                 struct span *left, struct strings *names) {
     if (type == RDB_TYPE_TEMPLATE_PACK_BY_ID) {
         return RDB_DONE;
     }
@@ -124,8 +126,9 @@ static enum rdb_status read_names(const struct hash_templates *templates, uint8_
     if (number == NAMES_PACKED) {
         return read_packed(left, names);
     }
-    status = number == NAMES_PLAIN ? rdb_length_read(left, &number) : RDB_DAMAGED;
-    return status == RDB_DONE ? read_plain(left, number, names) : status;
+    names->is_pending = true;
+    status = number == NAMES_PLAIN ? rdb_length_read(left, &names->count) : RDB_DAMAGED;
+    return status == RDB_DONE && names->count == 0 ? RDB_DAMAGED : status;
 }
 
 /* Reads a listpack of values, and removes the template ID at its start. */
@@ -150,12 +153,14 @@ enum rdb_status hash_template_extent_begin(const struct hash_templates *template
                                            struct span body, struct value_extent *extent) {
     struct strings names = {.count = 0};
     struct span left = body;
-    const enum rdb_status status = read_names(templates, type, &left, &names);
+    const enum rdb_status status = read_head(templates, type, &left, &names);
+    const uint64_t strings =
+        (names.is_pending ? names.count : 0) + (has_packed_values(type) ? 1 : names.count);
     rdb_scratch_free(&names.scratch);
     /* The search starts inside "(s)", as if it had just read the count. */
     *extent = (struct value_extent){
         .item = "s)",
-        .rounds = {{.first = "s)", .left = has_packed_values(type) ? 1 : names.count}},
+        .rounds = {{.first = "s)", .left = strings}},
         .depth = 1,
         .length = body.length - left.length,
     };
@@ -168,7 +173,10 @@ static enum rdb_status read_hash(const struct hash_templates *templates, struct 
     const uint8_t type = (uint8_t)payload.bytes[0];
     struct span left = span_of(payload.bytes + 1, payload.length - 1);
     int64_t id = 0;
-    enum rdb_status status = read_names(templates, type, &left, names);
+    enum rdb_status status = read_head(templates, type, &left, names);
+    if (status == RDB_DONE && names->is_pending) {
+        status = read_plain(&left, names->count, names);
+    }
     if (status == RDB_DONE) {
         status = has_packed_values(type) ? read_packed_values(&left, values, &id)
                                          : read_plain(&left, names->count, values);

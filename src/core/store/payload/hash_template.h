@@ -47,7 +47,7 @@ enum rdb_status hash_templates_add(struct hash_templates *templates, struct span
 void hash_templates_free(struct hash_templates *templates);
 
 /* Replaces value_extent_begin() for these types, whose length depends on the number of names.
- * Returns INCOMPLETE until `body` includes the names or the ID. */
+ * Returns INCOMPLETE until `body` includes the ID, the packed names or the count of names. */
 enum rdb_status hash_template_extent_begin(const struct hash_templates *templates, uint8_t type,
                                            struct span body, struct value_extent *extent);
 /* Appends the equivalent plain hash to `target`, and points *payload at it. Returns DECODED,
