@@ -56,9 +56,20 @@ def records(payloads: Dict[bytes, bytes]) -> bytes:
     return b"".join(payload[:1] + rdb_string(key) + payload[1:] for key, payload in payloads.items())
 
 
-def dump(payload: bytes, version: int = 15) -> bytes:
+def replicated(payload: bytes, version: int = 15) -> bytes:
     """Adds a footer without a checksum, as Redis does when it replicates HIMPORT SET."""
     return payload + struct.pack("<HQ", version, 0)
+
+
+def dump(payload: bytes) -> bytes:
+    """Adds a footer with a checksum, as DUMP does."""
+    payload += struct.pack("<H", 15)
+    crc = 0
+    for byte in payload:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x95AC9329AC4BC9B5 * (crc & 1)
+    return payload + struct.pack("<Q", crc)
 
 
 def document(text: bytes) -> bytes:
@@ -82,7 +93,8 @@ BY_ID = {b"id-packed": b"\x1e" + rdb_string(PACKED_VALUES), b"id-plain": b"\x20\
 FILE = (b"REDIS0015\xfa" + strings([b"redis-ver", b"8.10.0"]) + template(1 << 40, list(WIDE)) + template(5, NAMES)
         + b"\xfe\x00\xfc" + struct.pack("<Q", EXPIRY_MS) + records({**BY_ID, **SELF_CONTAINED})
         + records({b"wide": b"\x20" + number(1 << 40) + strings(list(WIDE.values()))}) + b"\xff" + bytes(8))
-STREAM = b"".join([*(encode("RESTORE", b"new:" + key, 0, dump(payload), "REPLACE") for key, payload in SELF_CONTAINED.items()),
+STREAM = b"".join([*(encode("RESTORE", b"new:" + key, 0, replicated(payload), "REPLACE")
+                     for key, payload in SELF_CONTAINED.items()),
                    encode("RPUSH", "list", 1, 2, 3), encode("LMOVEM", "list", "end", "LEFT", "RIGHT", "EXACTLY", 2, "BULK")])
 
 
@@ -172,7 +184,7 @@ class ForeignData(Tools):
         for dumped, error in [*((dump(payload), "Bad data format") for payload in invalid),
                               (dump(b"\x28\x00"), 'key "k" is a value of unknown RDB type 40'),
                               (dump(document(LATIN_1)), 'key "k".*invalid UTF-8 at line 1 column 11'),
-                              (dump(valid)[:-1] + b"\x01", "checksum"), (dump(b"\x00\x01v", 10), "checksum")]:
+                              (replicated(valid)[:-1] + b"\x01", "checksum")]:
             with self.assertRaisesRegex(NodeError, error, msg=dumped):
                 node.ask("RESTORE", "k", 0, dumped)
 

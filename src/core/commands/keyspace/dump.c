@@ -161,6 +161,7 @@ static void refuse_payload(struct call *call, struct span payload) {
 static bool decode(struct call *call, const struct place *place, struct restoring *restored) {
     enum value_decode_status status = VALUE_DAMAGED;
     enum restoring_status progress;
+    restored->is_of_primary = call->is_of_primary;
     store_charge(place->store, place->slot);
     do {
         progress = restoring_step(restored, place->store, call->args[DUMPED], &status);

@@ -2,10 +2,12 @@
 
 #include "base/hash/crc64.h"
 #include "core/store/payload/dump_footer.h"
+#include "core/store/payload/hash_template.h"
 
 void restoring_init(struct restoring *restoring, int64_t now_ms) {
     /* The decoding is left out: it is large, and most payloads need none. */
     restoring->begun_ms = now_ms;
+    restoring->is_of_primary = false;
     restoring->is_unfinished = false;
     restoring->checked_bytes = 0;
     restoring->crc = CRC64_EMPTY;
@@ -22,6 +24,19 @@ static bool check_piece(struct restoring *restoring, struct span payload) {
         crc64_add(restoring->crc, span_of(payload.bytes + restoring->checked_bytes, length));
     restoring->checked_bytes += length;
     return length == left;
+}
+
+/* Reads the version, and verifies the checksum. Redis 8 accepts a zero checksum from any client,
+ * but omits it only in its replication stream and AOF. So a client may omit it only for the payload
+ * of HIMPORT SET, which migration tools relay from that stream. */
+static bool read_footer(struct restoring *restoring, struct span dumped) {
+    const char *footer = dumped.bytes + restoring->payload.length;
+    if (dump_footer_read(footer, restoring->crc, &restoring->version)) {
+        return true;
+    }
+    const bool has_template =
+        restoring->version == RDB_VERSION_8_10 && rdb_type_has_template((uint8_t)dumped.bytes[0]);
+    return (restoring->is_of_primary || has_template) && dump_footer_lacks_checksum(footer);
 }
 
 /* Begins to decode the payload. A string or a single pack is decoded at once. */
@@ -46,8 +61,7 @@ enum restoring_status restoring_step(struct restoring *restoring, struct store *
         if (!check_piece(restoring, restoring->payload)) {
             return RESTORING_UNFINISHED;
         }
-        if (!dump_footer_read(dumped.bytes + restoring->payload.length, restoring->crc,
-                              &restoring->version)) {
+        if (!read_footer(restoring, dumped)) {
             return RESTORING_WRONG_FOOTER;
         }
         *decoded = begin(restoring, store);

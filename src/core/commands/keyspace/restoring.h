@@ -23,6 +23,7 @@
 
 struct restoring {
     int64_t begun_ms;
+    bool is_of_primary; /* the command comes from a Redis primary or AOF */
     bool is_unfinished; /* the last run has left work for another one */
     size_t checked_bytes;
     uint64_t crc; /* of these */

@@ -21,10 +21,13 @@ void dump_footer_append(struct buffer *payload, uint16_t version) {
 
 bool dump_footer_read(const char footer[DUMP_FOOTER_BYTES], uint64_t crc, unsigned *version) {
     *version = bytes_load_u16(footer);
-    const uint64_t checksum = bytes_load_u64(footer + VERSION_BYTES);
-    const bool is_omitted = checksum == 0 && *version == RDB_VERSION_8_10;
     return rdb_version_is_read(*version) &&
-           (is_omitted || checksum == crc64_add(crc, span_of(footer, VERSION_BYTES)));
+           bytes_load_u64(footer + VERSION_BYTES) == crc64_add(crc, span_of(footer, VERSION_BYTES));
+}
+
+bool dump_footer_lacks_checksum(const char footer[DUMP_FOOTER_BYTES]) {
+    return rdb_version_is_read(bytes_load_u16(footer)) &&
+           bytes_load_u64(footer + VERSION_BYTES) == 0;
 }
 
 bool dump_footer_take(struct span *dumped, unsigned *version) {

@@ -290,6 +290,23 @@ START_TEST(restore_refuses_arguments_with_the_errors_of_redis) {
 }
 END_TEST
 
+START_TEST(only_a_primary_or_a_hash_template_may_omit_the_checksum) {
+    const struct span plain = SPAN_LITERAL("\x00\x01v\x0f\0\0\0\0\0\0\0\0\0");
+    const struct span older = SPAN_LITERAL("\x00\x01v\x0e\0\0\0\0\0\0\0\0\0");
+    const struct span newer = SPAN_LITERAL("\x00\x01v\x10\0\0\0\0\0\0\0\0\0");
+    const struct span hash = SPAN_LITERAL("\x1f\x01\x01\x01n\x01v\x0f\0\0\0\0\0\0\0\0\0");
+    open_harness();
+    ck_assert_str_eq(restore_bytes("RESTORE key 0", plain, ""), WRONG_FOOTER);
+    ck_assert_str_eq(restore_bytes("RESTORE key 0", older, ""), WRONG_FOOTER);
+    ck_assert_str_eq(restore_bytes("RESTORE key 0", hash, ""), "+OK\r\n");
+    harness.is_of_primary = true;
+    ck_assert_str_eq(restore_bytes("RESTORE key 0", plain, "REPLACE"), "+OK\r\n");
+    ck_assert_str_eq(restore_bytes("RESTORE key 0", older, "REPLACE"), "+OK\r\n");
+    ck_assert_str_eq(restore_bytes("RESTORE key 0", newer, "REPLACE"), WRONG_FOOTER);
+    close_harness();
+}
+END_TEST
+
 START_TEST(restore_refuses_what_has_no_right_footer) {
     open_harness();
     struct buffer newer = footed(hello, RDB_VERSION_8_10 + 1);
@@ -388,6 +405,7 @@ int main(void) {
         restore_of_what_has_expired_only_deletes_what_was_there,
         restore_takes_the_access_data_that_fit_the_policy,
         restore_refuses_arguments_with_the_errors_of_redis,
+        only_a_primary_or_a_hash_template_may_omit_the_checksum,
         restore_refuses_what_has_no_right_footer,
         restore_takes_what_later_servers_dump,
         pending_ids_without_a_consumer_can_be_claimed,
