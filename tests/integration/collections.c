@@ -46,7 +46,9 @@ void collections_fill(redisContext *client) {
         "RPUSH {t}list 1 -1 two 12345678901 1.5 01",
         "SADD {t}set one 2 3.5",
         "SADD {t}integers 1 -2 70000 12345678901",
-        "ZADD {t}scores 1 one -inf first +inf last 1 also-one 1e300 1000 -0.1 1001",
+        "ZADD {t}scores 1 one -inf first +inf last 1 also-one",
+        /* With all 17 digits, a score has the same DEBUG DIGEST in every version of Redis. */
+        "ZADD {t}scores 1.2345678901234567e300 1000 -0.30000000000000004 1001",
         "SADD {t}expires 1 2 3",
         "PEXPIREAT {t}expires 4000000000000",
         "XADD {t}stream 1-1 a 1 b 2",

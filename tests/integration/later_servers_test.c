@@ -4,10 +4,7 @@
 #include "tests/integration/collections.h"
 #include "tests/integration/redis.h"
 
-/* Of redis-server 7.2 and later the digest of {t}scores has other texts for some scores. */
-static const char digests[] = "DEBUG DIGEST-VALUE {t}list {t}long-list {t}set {t}integers "
-                              "{t}large-set {t}many-integers {t}many-scores {t}expires {t}stream "
-                              "{t}long-stream";
+static const char digests[] = "DEBUG DIGEST-VALUE " COLLECTION_KEYS;
 
 /* What both sides are asked. */
 static const char *const questions[] = {
