@@ -41,7 +41,9 @@ struct analysis {
     struct span names[SCRIPT_TRAITS_NAMES_MAX];
     enum role roles[SCRIPT_TRAITS_NAMES_MAX];
     size_t names_count;
-    bool changes_derived; /* a ROLE_DERIVED variable is reassigned or declared again */
+    /* A key that looks derived may be any key: its variable is reassigned or declared again, or a
+     * metatable may redefine the operator `..`. */
+    bool changes_derived;
 };
 
 /* ---- tokens: these functions accept an index that is out of range ---- */
@@ -418,8 +420,8 @@ struct script_traits script_traits_of(const struct command_table *commands, stru
         if (role != ROLE_NONE && !self.tokens[at].is_accepted) {
             check_use(&self, at, role);
         }
+        self.changes_derived |= is(&self, at, "setmetatable");
     }
-    /* A reassigned ROLE_DERIVED variable matters only if the script uses derived keys at all. */
     self.traits.has_undeclared_keys |= self.changes_derived && self.traits.has_derived_keys;
     buffer_free(&tokens);
     return self.traits;

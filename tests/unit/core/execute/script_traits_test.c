@@ -65,6 +65,7 @@ START_TEST(any_other_key_counts_as_undeclared) {
         "redis.call('incr', 'x' .. KEYS[1])",
         "redis.call('incr', KEYS[1] .. 'x' and 'c')",
         "redis.call('incr', KEYS[1] .. #t and 'c')",
+        "redis.call('incr', KEYS[1] .. setmetatable({}, {__concat = function() return 'c' end}))",
         "redis.call('incr', KEYS[2] or 'c')",
         "redis.call('incr', KEYS[1]:upper())",
         "redis.call('rename', KEYS[1], 'c')",
