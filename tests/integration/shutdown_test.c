@@ -337,6 +337,22 @@ START_TEST(sigterm_waits_for_a_slow_disk) {
 }
 END_TEST
 
+START_TEST(shutdown_nosave_gives_up_a_stuck_final_snapshot) {
+    injection_begin();
+    struct server server = start_unsaved(server_worker_options[_i]);
+    redisContext *client = server_connect(&server);
+    kill(server.pid, SIGTERM);
+    eventually_int(injection_of(&server)->calls[INJECTION_SYNC].waiting, >=, 1);
+    client_send(client, "SHUTDOWN NOSAVE");
+    server_expect_log(&server, "Exiting now");
+    redisFree(client);
+    server_kill(&server);
+    injection_heal_disk(&server);
+    server_restart(&server, "--appendonly no", NULL); /* This removes the unfinished snapshot. */
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(sigterm_does_not_wait_for_a_script_if_there_is_no_final_snapshot) {
     injection_begin();
     struct server server =
@@ -413,6 +429,7 @@ int main(int argc, char **argv) {
     const TTest *slow[] = {
         sigterm_saves_nothing_of_an_endless_script_that_has_written,
         sigterm_waits_for_a_slow_disk,
+        shutdown_nosave_gives_up_a_stuck_final_snapshot,
         sigterm_does_not_wait_for_a_script_if_there_is_no_final_snapshot,
         a_crash_ends_the_process_although_the_server_log_hangs,
         sigterm_ends_a_server_whose_disk_hangs_while_it_loads,

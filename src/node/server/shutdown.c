@@ -34,8 +34,12 @@ static bool has_time_limit(int flags) {
 }
 
 uint64_t shutdown_request(struct server *server, int flags) {
+    /* The main thread may be stuck in an earlier shutdown, so tell the watchdog directly. */
+    if ((flags & SHUTDOWN_FLAG_NOSAVE) != 0) {
+        shutdown_watchdog_set_flags(server->watchdog, flags);
+    }
     if (has_time_limit(flags)) {
-        shutdown_watchdog_arm(server->watchdog, true); /* An earlier shutdown may be stuck. */
+        shutdown_watchdog_arm(server->watchdog, true);
     }
     atomic_store(&server->shutdown_flags, flags);
     uint64_t number = atomic_fetch_add(&server->shutdowns_asked, 1) + 1;
