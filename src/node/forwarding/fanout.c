@@ -385,7 +385,7 @@ void fanout_describe(struct fanout *fanout, const struct question *question, str
     } else {
         buffer_format(
             text, " (%s)",
-            link->state != LINK_UP && link->trouble[0] != '\0'
+            forward_link_has_failed(link)
                 ? link->trouble
                 : "the node has lost contact with the voters, is loading, or is migrating slots");
     }
