@@ -135,8 +135,8 @@ START_TEST(a_closed_client_runs_until_its_shard_is_unavailable) {
 }
 END_TEST
 
-/* The entry node runs the PING after the owner has answered. If the owner stays frozen for too long,
- * the transaction is dropped instead. */
+/* The entry node runs the PING after the owner has answered. If the owner stays frozen for too
+ * long, the transaction is dropped instead. */
 START_TEST(an_earlier_pause_does_not_stop_a_closed_client_inside_its_transaction) {
     begin(2, server_worker_options[_i], "");
     redisContext *sender = standalone_connect(&nodes[0]);

@@ -650,7 +650,7 @@ static bool has_file(const struct cluster_seat *seat, const char *name, bool mak
     return file != NULL;
 }
 
-/* Creates or deletes REMOVAL_MARK when the node leaves or joins a cluster. A failure is not retried:
+/* Creates or deletes REMOVAL_MARK when the node leaves or joins a cluster. Failures are harmless:
  * without the file, the node only counts as new after a restart, and a stale file is ignored. */
 static void record_removal(struct cluster_seat *seat) {
     const bool is_removed = connectivity_state(seat->face.connectivity) == ENTRY_REMOVED;

@@ -196,7 +196,7 @@ static struct member_plan plan_of(struct cluster_member *part,
 
 /* ---- what the links bring ---- */
 
-/* Keeps the peer from taking the link's source for this node's address, if nothing listens there. */
+/* Announces a bound address if this node does not listen on the link's source address. */
 static void link_dialed(void *context, int fd) {
     struct cluster_member *part = context;
     char ip[NETWORK_ADDRESS_BYTES];
@@ -688,7 +688,7 @@ bool cluster_member_open_sockets(struct cluster_seat *seat) {
     return is_open;
 }
 
-/* An address that this host does not have is the result of NAT, and stays. */
+/* The announced address is kept if this host does not have it, because it then comes from NAT. */
 void cluster_member_listen(struct cluster_member *part, const struct cluster_sockets *sockets) {
     cluster_links_listen(part->links, sockets);
     memcpy(part->bound, sockets->addresses, sizeof(part->bound));

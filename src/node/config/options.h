@@ -173,7 +173,7 @@ static inline int64_t options_main_port(const struct options *options) {
 
 /* Appends the addresses to listen at, as network_listen_tcp() takes them, and a zero. */
 void options_bind_addresses(const struct server_options *options, struct buffer *text);
-/* Fills `bound` from the option bind. Call it at startup or under a stop. Blocks to resolve names. */
+/* Fills `bound` from the option bind. At startup or under a stop. Blocks to resolve names. */
 void options_resolve_bind(struct server_options *options);
 
 #endif

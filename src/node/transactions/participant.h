@@ -62,7 +62,7 @@ struct participant {
 
 /* ---- the words, at home ---- */
 
-/* Begins an empty queue. If slots are locked, the scripts of the previous queue remain available. */
+/* Begins an empty queue. If slots are locked, the previous queue's scripts remain available. */
 void participant_begin_part(struct connection *connection, bool uses_watches);
 /* Acts on the word `as`. */
 void participant_take_user(struct connection *connection, struct span argument);

@@ -37,7 +37,8 @@ bool feature_admission_refuse_databases(struct worker *worker, struct connection
 }
 
 /* Whether the request must wait until the cluster has enabled the commands that its scripts name.
- * If the cluster cannot enable a command, only a call of that command fails: feature_admission_has_level(). */
+ * If the cluster cannot enable a command, the script runs, and only its call of that command
+ * fails. */
 static bool scripts_await_level(struct worker *worker, const struct connection *connection,
                                 const struct request *request) {
     struct node *node = worker->node;

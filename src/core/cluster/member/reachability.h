@@ -113,7 +113,7 @@ void reachability_step(struct reachability *reachability, const struct reachabil
 void reachability_free(struct reachability *reachability);
 
 /* Records the health of one worker's link to a primary. Workers repeat this periodically. Returns
- * true if the primary has confirmed that all its workers have been running for two node timeouts. */
+ * true if the primary has confirmed that all its workers have run for two node timeouts. */
 bool reachability_observe(struct reachability *reachability, const unsigned char *primary,
                           enum link_health health, uint64_t now_ms);
 /* Handles a query or a report. Ignores malformed messages, and nodes outside the topology. */

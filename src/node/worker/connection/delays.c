@@ -73,8 +73,8 @@ bool delay_has_expired(struct connection *connection) {
 
 /* ---- requests that this node holds ---- */
 
-/* An EXEC that has begun must finish: one with a plan is changing the topology, and one with answers
- * has run on its shards. */
+/* An EXEC that has begun must finish: one with a plan is changing the topology, and one with
+ * answers has run on its shards. */
 bool delay_is_for_shard(const struct connection *connection) {
     const enum wait_cause cause = connection->waits.held.cause;
     return (connection->flags & CONNECTION_WAITED) != 0 && connection->plan == NULL &&
