@@ -7,8 +7,9 @@ import tempfile
 import threading
 import time
 import unittest
-from typing import Callable, Sequence, Tuple
+from typing import Sequence, Tuple
 
+from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
 from tarn_cluster.link import Access, Address, Link, NodeError
 
@@ -72,7 +73,8 @@ class SentinelMoveTest(unittest.TestCase):
         self.tarn = self.start(TARN_SERVER, ("--requirepass", "p", "--appendonly", "yes"))
         self.sentinel = self.start_sentinel()
         self.sentinel.ask("SENTINEL", "DEBUG", "INFO-PERIOD", 200)
-        self.wait_until(lambda: "slave-priority" in str(self.sentinel.ask("SENTINEL", "REPLICAS", NAME)))
+        wait_until("Sentinel knows the replica",
+                   lambda: "slave-priority" in str(self.sentinel.ask("SENTINEL", "REPLICAS", NAME)))
 
     def start_sentinel(self) -> Link:
         """A Sentinel that watches the primary, and ends with the test."""
@@ -88,7 +90,7 @@ class SentinelMoveTest(unittest.TestCase):
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         link = link_to(port, "")
-        self.wait_until(lambda: answers(link))
+        wait_until("the server answers", lambda: answers(link))
         return link
 
     def start(self, program: str, options: Sequence[str]) -> Server:
@@ -97,17 +99,10 @@ class SentinelMoveTest(unittest.TestCase):
         self.addCleanup(server.kill)
         return server
 
-    def wait_until(self, condition: Callable[[], bool]) -> None:
-        """Fails the test if the condition does not come true."""
-        until = time.monotonic() + PATIENCE_SECONDS
-        while not condition():
-            self.assertLess(time.monotonic(), until)
-            time.sleep(0.02)
-
     def expect_follower(self, link: Link) -> None:
         """Waits until the server is a replica of Tarn."""
         lines = f"master_port:{self.tarn.port}\r\nmaster_link_status:up"
-        self.wait_until(lambda: lines in link.text("INFO", "replication"))
+        wait_until("the server follows Tarn", lambda: lines in link.text("INFO", "replication"))
 
     def move(self, port: int, *words: str) -> Tuple[str, int]:
         """What the program prints, and its exit code."""
@@ -121,11 +116,11 @@ class SentinelMoveTest(unittest.TestCase):
         """Tarn then becomes the first node of a cluster, at the address that the Sentinel names."""
         link_to(self.primary.port).ask_in_turn([("SELECT", 3), ("SET", "job", "old")])
         counter = Counter(self.sentinel.address.port)
-        self.wait_until(lambda: counter.acknowledged > 0)
+        wait_until("a write is acknowledged", lambda: counter.acknowledged > 0)
         output, code = self.move(self.sentinel.address.port, "--sentinel", NAME)
         self.assertEqual(code, 0, output)
         self.assertIn(f"The Sentinels now direct clients to 127.0.0.1:{self.tarn.port}.", output)
-        self.wait_until(lambda: counter.port == self.tarn.port)
+        wait_until("the client has moved to Tarn", lambda: counter.port == self.tarn.port)
         counter.is_ending = True
         counter.join()
         self.assertEqual(counter.steps_back, 0)
@@ -142,17 +137,18 @@ class SentinelMoveTest(unittest.TestCase):
                                 str(port_pick()), "--cluster-standalone-port", str(standalone_port)]
         self.tarn.start()
         own = link_to(self.tarn.port)
-        self.wait_until(lambda: answers(own))   # start() has no password, so it cannot see LOADING
+        wait_until("the node has loaded", lambda: answers(own))   # start() has no password, so it cannot see LOADING
         owned = {slot for row in own.ask("CLUSTER", "SLOTS") for slot in range(row[0], row[1] + 1)}
         own.ask_each([("CLUSTER", "ADDSLOTS", *(set(range(16384)) - owned))])
-        self.wait_until(lambda: "cluster_state:ok" in own.text("CLUSTER", "INFO"))
+        wait_until("the cluster is up", lambda: "cluster_state:ok" in own.text("CLUSTER", "INFO"))
         self.assertEqual(link_to(named_port(self.sentinel)).ask_each([("GET", "counter"), ("SELECT", 3), ("GET", "job")]),
                          [str(counter.acknowledged).encode(), b"OK", b"old"])
 
     def test_what_could_not_end_well_changes_nothing(self) -> None:
         """A wrong address, a wrong name, and a replica that the Sentinel could choose instead."""
         link_to(self.replica.port).ask("CONFIG", "SET", "replica-priority", 1)
-        self.wait_until(lambda: "b'slave-priority', b'1'," in str(self.sentinel.ask("SENTINEL", "REPLICAS", NAME)))
+        wait_until("Sentinel sees the priority",
+                   lambda: "b'slave-priority', b'1'," in str(self.sentinel.ask("SENTINEL", "REPLICAS", NAME)))
         port = self.sentinel.address.port
         for asked, words, reason in ((port, (), "is a Sentinel: add --sentinel NAME"),
                                      (self.primary.port, (), "with --sentinel NAME"),

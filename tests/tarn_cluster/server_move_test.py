@@ -3,10 +3,10 @@
 import os
 import subprocess
 import threading
-import time
 import unittest
 from unittest import mock
 
+from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server
 from tarn_cluster import server_move
 from tarn_cluster.link import Access, Address, Link, NodeError, Refusal
@@ -107,10 +107,7 @@ class ServerMoveTest(unittest.TestCase):
 
     def wait_for(self, link, line):
         """Until INFO has this line."""
-        until = time.monotonic() + 60
-        while line not in link.text("INFO", "replication").splitlines():
-            self.assertLess(time.monotonic(), until, line)
-            time.sleep(0.02)
+        wait_until(line, lambda: line in link.text("INFO", "replication").splitlines())
 
     def test_no_acknowledged_write_is_lost_on_the_way_over_and_back(self):
         self.tarn.ask("SET", "old", "x")

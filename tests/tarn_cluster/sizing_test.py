@@ -7,10 +7,10 @@ import os
 import random
 import re
 import string
-import time
 import unittest
 from typing import List, Sequence, Tuple
 
+from compat.cluster import wait_until
 from compat.server import Server
 from tarn_cluster import footprint
 from tarn_cluster.effort import size_text
@@ -107,12 +107,13 @@ class Sizing(unittest.TestCase):
         self.addCleanup(server.kill)
         link = Link(Address("127.0.0.1", server.port), Access(), 600)
         self.addCleanup(link.close)
-        deadline = time.monotonic() + 600
-        while "cluster_state:ok" not in link.text("CLUSTER", "INFO"):
-            self.assertLess(time.monotonic(), deadline, "the node does not get its slots")
+
+        def has_slots() -> bool:
             with contextlib.suppress(NodeError):  # before the first election, or if it has the slots already
                 link.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-            time.sleep(0.05)
+            return "cluster_state:ok" in link.text("CLUSTER", "INFO")
+
+        wait_until("the node has its slots", has_slots)
         link.ask("SAVE")
         empty = {name: os.path.getsize(os.path.join(server.directory, name)) for name in ("dump.snapshot", "dump.rdb")}
         chance = random.Random(1)
