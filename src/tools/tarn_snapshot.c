@@ -35,7 +35,7 @@ static const char help[] =
     "10)\n"
     "  records     lists the prepare and decision records of cross-shard transactions\n"
     "  import      converts a Redis RDB file, AOF manifest or single-file AOF to a snapshot\n"
-    "  export      converts a snapshot to an RDB file that Redis 7 can load\n"
+    "  export      converts a snapshot to an RDB file of the oldest version that fits the data\n"
     "  batches     prints the keys of an RDB file as commands, for `tarn-cluster restore`\n"
     "\n"
     "Exit codes:\n"

@@ -1,4 +1,4 @@
-"""Measures Tarn against other servers and a bare responder; prints ratios. See README.md.
+"""Benchmarks Tarn against other servers, and prints the results as ratios. See tests/benchmark/README.md.
 
 Every figure is a median over rounds, and in each round the servers are measured one right after
 the other, so that a machine that slows down slows all of them.
@@ -169,37 +169,36 @@ def rows_find(names):
 def main():
     parser = argparse.ArgumentParser(
         prog="utils/benchmark", description=__doc__.splitlines()[0],
-        epilog="CPU rows: " + " ".join(ROWS) + ". TARN_SERVER names the program to measure. "
-        "REDIS_SERVER and VALKEY_SERVER name servers to compare with, several of them with colons "
-        "between; one may be another tarn-server. The CPU rows, memory, collections, scripts and "
-        "streams compare with the best of all servers, the other parts with the first. The figures of "
-        "persistence, with 2 million keys on a machine that does nothing else: utils/benchmark "
-        "log snapshot restart.")
+        epilog="CPU rows: " + " ".join(ROWS) + ". TARN_SERVER is the path of the server to measure. "
+        "REDIS_SERVER and VALKEY_SERVER are colon-separated paths of servers to compare with, which may include "
+        "another tarn-server. The CPU rows, memory, collections, scripts and streams compare with the best of these "
+        "servers; other benchmarks compare with the first. To measure persistence with 2 million keys, run "
+        "'utils/benchmark log snapshot restart' on an idle machine.")
     parser.add_argument("what", nargs="*", default=["all"],
-                        help=f"all, cpu, targets, memory, tick, {', '.join(PARTS)}, or names of CPU rows")
+                        help=f"benchmarks to run: all, cpu, targets, memory, tick, {', '.join(PARTS)}, or CPU rows")
     parser.add_argument("--quick", action="store_true",
-                        help="only what has a target, with shorter and fewer rounds")
+                        help="run only the benchmarks that have a target, with shorter and fewer rounds")
     parser.add_argument("--peer", metavar="COMMAND", action="append", default=[],
-                        help="the command line of any other server to compare with, in which {port}, "
-                        "{threads} and {dir} are replaced; may be given several times")
+                        help="also compare with the server that this command starts; {port}, {threads} and {dir} "
+                        "are substituted. May be repeated")
     parser.add_argument("--rows", metavar="NAME,...",
-                        help="only these rows of collections, scripts, streams, threads, auto, model, undo, "
+                        help="run only these rows of collections, scripts, streams, threads, auto, model, undo, "
                         "forwarding, transactions, shipped, compare, cold or cold-scale; a name may be a pattern")
-    parser.add_argument("--rounds", type=int, help="rounds of every row")
-    parser.add_argument("--seconds", type=float, help="measured time of one run")
-    parser.add_argument("--keys", type=int, help=f"how many keys {', '.join(PARTS)} fill servers with")
+    parser.add_argument("--rounds", type=int, help="number of rounds for each row")
+    parser.add_argument("--seconds", type=float, help="duration of each measurement")
+    parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
     parser.add_argument("--maxmemory", metavar="SIZE", type=cold_data.mib_of,
-                        help=f"of cold ({cold.MEMORY_MIB}mb) and cold-scale ({cold_scale.MEMORY_MIB}mb), "
-                        "which load ten times as much")
+                        help=f"memory limit for cold (default: {cold.MEMORY_MIB}mb) and cold-scale (default: "
+                        f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data")
     parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
                         help="where compare writes its raw results, tables and charts (default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
-                        help="record Tarn with perf during the first run of the first row, and end")
+                        help="profile Tarn with perf during the first run of the first row, and exit")
     group = parser.add_argument_group("threads (also named workers), auto, model")
     group.add_argument("--workers", metavar="N,...",
-                       help="the numbers of threads to compare (threads: 1,2,4; auto: 1,auto)")
+                       help="thread counts to compare (default: 1,2,4 for threads; 1,auto for auto)")
     group.add_argument("--before", metavar="PROGRAM",
-                       help="threads, access, undo, forwarding, transactions, cold: another tarn-server to compare with")
+                       help="compare with this tarn-server in threads, access, undo, forwarding, transactions and cold")
     options = parser.parse_args()
     what = ["threads" if name == "workers" else name for name in options.what]
     if options.quick and what == ["all"]:
