@@ -237,14 +237,20 @@ void importer_library(struct importer *importer, struct span source) {
     buffer_free(&error);
 }
 
+/* Loads the libraries of FUNCTION RESTORE. As for RESTORE, the server may omit the checksum. */
 static void restore_libraries(struct importer *importer, struct span payload) {
     struct rdb_scratch scratch = RDB_SCRATCH_EMPTY;
     struct span source;
     unsigned version;
-    if (dump_footer_take(&payload, &version)) {
+    const bool has_footer = payload.length >= DUMP_FOOTER_BYTES;
+    if (dump_footer_take(&payload, &version) ||
+        (has_footer && dump_footer_lacks_checksum(payload.bytes + payload.length))) {
         while (library_dump_next(&payload, &scratch, &source)) {
             importer_library(importer, source);
         }
+    } else {
+        note_failure(importer, "FUNCTION RESTORE: ",
+                     span_of_string("unsupported payload version or wrong checksum"));
     }
     rdb_scratch_free(&scratch);
 }

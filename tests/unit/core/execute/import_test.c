@@ -370,6 +370,20 @@ START_TEST(import_has_the_server_run_scripts_in_their_turn) {
 }
 END_TEST
 
+#define FUNCTION_RESTORE(checksum)                                                                 \
+    "*3\r\n$8\r\nFUNCTION\r\n$7\r\nRESTORE\r\n$25\r\n\xf5\x0d#!lua name=a\n\x0f\0" checksum "\r\n"
+
+START_TEST(import_restores_libraries_without_a_checksum_and_reports_a_wrong_one) {
+    struct fixture fixture;
+    open_fixture(&fixture);
+    import_aof_of(&fixture,
+                  BYTES(FUNCTION_RESTORE("\0\0\0\0\0\0\0\0") FUNCTION_RESTORE("12345678")));
+    ck_assert_uint_eq(fixture.result.libraries, 1);
+    ck_assert_uint_eq(fixture.result.failed_commands, 1);
+    close_fixture(&fixture);
+}
+END_TEST
+
 START_TEST(import_refuses_commands_that_it_cannot_run) {
     static const struct {
         struct span file;
@@ -430,6 +444,7 @@ int main(void) {
         import_takes_entries_of_streams_with_the_ids_of_their_producers,
         import_deletes_the_keys_of_slots_that_a_node_gave_away,
         import_has_the_server_run_scripts_in_their_turn,
+        import_restores_libraries_without_a_checksum_and_reports_a_wrong_one,
         import_refuses_commands_that_it_cannot_run,
         import_follows_a_manifest_and_tells_of_a_cut_off_end,
     };
