@@ -513,6 +513,14 @@ bool json_program_expand(struct json_program *program, uint32_t index, int64_t *
     return true;
 }
 
+size_t json_program_bytes(const struct json_program *program) {
+    if (program == NULL) {
+        return 0;
+    }
+    return program->capacity * sizeof(struct json_code) +
+           program->atom_count * sizeof(struct json_atom);
+}
+
 void json_program_free(struct json_program *program) {
     if (program == NULL) {
         return;

@@ -49,7 +49,9 @@ struct json_code {
     uint16_t min;
     uint16_t max;
     int32_t jump;
-    uint32_t number; /* SPLIT of a counted group: the distance to the previous SPLIT, or 0 */
+    /* A group number, or the characters of a BACK. In a SPLIT between the copies of a counted
+     * group, the distance to the previous such SPLIT, or 0. */
+    uint32_t number;
     struct json_atom *atom;
 };
 
@@ -76,6 +78,8 @@ struct json_program *json_program_new(struct span pattern, const pcre2_code *cod
 /* Appends a copy of the group that the CALL at `index` names, and points the CALL at it. Recursion
  * is thus unrolled only as deep as a subject needs. Returns false if the program is too long. */
 bool json_program_expand(struct json_program *program, uint32_t index, int64_t *work_left);
+/* Returns the approximate memory of a program, which may be NULL. */
+size_t json_program_bytes(const struct json_program *program);
 /* Frees a program, which may be NULL. */
 void json_program_free(struct json_program *program);
 

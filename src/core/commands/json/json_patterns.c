@@ -6,6 +6,7 @@
 #include "core/commands/json/json_pattern_matcher.h"
 
 #define CACHED_PATTERNS 256
+#define CACHED_PROGRAM_BYTES_MAX ((size_t)32 * 1024 * 1024)
 #define BACKTRACKING_KIB_MAX (32 * 1024)
 /* PCRE2's default limit on backtracking from one position. A higher work limit raises it. */
 #define BACKTRACKING_POINTS_MIN 10000000
@@ -118,6 +119,18 @@ static struct compiled *find_or_compile(struct json_patterns *patterns, struct s
     return oldest;
 }
 
+/* Frees the program of this entry if all cached programs together take too much memory. */
+static void limit_programs(const struct json_patterns *patterns, struct compiled *compiled) {
+    size_t bytes = 0;
+    for (size_t i = 0; i < cached_count(patterns); i++) {
+        bytes += json_program_bytes(patterns->cache[i].program);
+    }
+    if (bytes > CACHED_PROGRAM_BYTES_MAX) {
+        json_program_free(compiled->program);
+        compiled->program = NULL;
+    }
+}
+
 /* ---- matching ---- */
 
 /* Runs PCRE2 until it finishes or runs out of steps or memory. */
@@ -159,12 +172,13 @@ static enum json_verdict run_linear(struct json_selection *selection, struct com
         return JSON_VERDICT_UNDECIDED;
     }
     const int64_t linear = ATTEMPT_WORK_MIN + ATTEMPT_WORK_PER_BYTE * (int64_t)subject.length;
-    const enum json_verdict verdict =
+    enum json_verdict verdict =
         attempt(selection, compiled, subject,
                 linear < selection->work_left ? linear : selection->work_left);
     if (verdict != JSON_VERDICT_UNDECIDED) {
         return verdict;
     }
+    const size_t bytes_before = json_program_bytes(compiled->program);
     if (compiled->program == NULL) {
         compiled->program =
             json_program_new(buffer_span(&compiled->source), compiled->code, work_left);
@@ -173,7 +187,12 @@ static enum json_verdict run_linear(struct json_selection *selection, struct com
         compiled->is_unsupported = *work_left >= 0;
         return JSON_VERDICT_UNDECIDED;
     }
-    return json_matcher_search(compiled->program, subject, selection->patterns->match, work_left);
+    verdict =
+        json_matcher_search(compiled->program, subject, selection->patterns->match, work_left);
+    if (json_program_bytes(compiled->program) > bytes_before) {
+        limit_programs(selection->patterns, compiled);
+    }
+    return verdict;
 }
 
 bool json_patterns_match(struct json_selection *selection, const struct json_value *subject,

@@ -326,6 +326,28 @@ START_TEST(results_are_correct_after_the_cache_overflows) {
 }
 END_TEST
 
+/* Each pattern expands 95 calls of a long group, so its program takes about 3 MiB. */
+START_TEST(cached_programs_have_a_memory_limit) {
+    const struct memory_thread thread = memory_thread_find();
+    const int64_t before = memory_thread_bytes(&thread);
+    struct json_selection selection;
+    json_selection_init(&selection, false, 0);
+    for (int i = 0; i < 24; i++) {
+        struct buffer pattern = BUFFER_EMPTY;
+        buffer_format(&pattern, "(?(DEFINE)(%01000d))^(?:(a+)+b|", i);
+        for (int call = 0; call < 95; call++) {
+            buffer_append_string(&pattern, "(?1)|");
+        }
+        buffer_append_string(&pattern, "a+!)");
+        ck_assert(matches(&selection, span_of_string("aaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!"),
+                          buffer_span(&pattern), WORK_LIMIT));
+        buffer_free(&pattern);
+    }
+    ck_assert_int_lt(memory_thread_bytes(&thread) - before, INT64_C(48) * 1024 * 1024);
+    json_selection_free(&selection);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("json_patterns");
     TCase *patterns = tcase_create("patterns");
@@ -335,6 +357,7 @@ int main(void) {
     tcase_add_test(patterns, the_standard_matcher_takes_over_when_the_separate_budget_is_spent);
     tcase_add_test(patterns, a_refusal_takes_few_multiples_of_the_work_limit);
     tcase_add_test(patterns, results_are_correct_after_the_cache_overflows);
+    tcase_add_test(patterns, cached_programs_have_a_memory_limit);
     suite_add_tcase(suite, patterns);
     return unit_run(suite);
 }
