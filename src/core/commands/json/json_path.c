@@ -320,7 +320,11 @@ static bool is_same_step(const struct json_path *path, const struct json_instruc
 }
 
 /* Links the COMPARE at `index` to the previous one, if it runs whenever that one is false, and if
- * both compare the same value with a literal. */
+ * both compare the same value with a literal. The instructions must end like this, where `steps`
+ * are the same names and indexes:
+ *
+ *   CURRENT steps LITERAL COMPARE, either OR or NOT AND, CURRENT steps LITERAL COMPARE
+ */
 static void extend_list(const struct json_path *path, size_t index) {
     const struct json_instruction *step = json_path_at(path, index - 2);
     struct json_instruction *previous = json_path_at(path, index - 2);

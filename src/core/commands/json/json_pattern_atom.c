@@ -59,9 +59,10 @@ static uint64_t character_at(const struct json_subject *subject, uint32_t positi
     return bytes + 1;
 }
 
-/* Charges the flags before this position, because PCRE2 counts them to find a grapheme's end. */
+/* Charges the run of regional indicators (U+1F1E6 to U+1F1FF) before this position. Each pair forms
+ * a flag emoji, so PCRE2 counts the whole run to find where \X ends. */
 static void charge_regional_indicators(struct json_subject *subject, uint32_t position) {
-    const uint64_t first = 0xf09f87a6 + 1;
+    const uint64_t first = 0xf09f87a6 + 1; /* U+1F1E6, as character_at() returns it */
     while (position > 0 && character_at(subject, --position) - first < 26) {
         subject->work_left--;
     }
