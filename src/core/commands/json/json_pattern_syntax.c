@@ -111,8 +111,14 @@ static bool take_class(struct span *text) {
         if (json_syntax_take(text, "\\")) {
             is_supported = take_any(text, DIGITS, 1) || take_escape(text);
         } else if (json_syntax_take(text, "[:")) {
-            take_any(text, "^abcdefghijklmnopqrstuvwxyz", SIZE_MAX);
-            is_supported = json_syntax_take(text, ":]");
+            /* Without a class name and its terminator, these two characters are literal. */
+            struct span rest = *text;
+            const bool is_word_boundary = take_any(&rest, "<>", 1);
+            take_any(&rest, "^abcdefghijklmnopqrstuvwxyz", SIZE_MAX);
+            if (json_syntax_take(&rest, ":]")) {
+                *text = rest;
+                is_supported = !is_word_boundary;
+            }
         } else {
             is_supported = text->length > 0;
             json_syntax_skip_character(text);
