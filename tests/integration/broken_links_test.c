@@ -5,6 +5,7 @@
 
 #define NODES 3
 #define TEXT_BYTES 160
+#define STANDALONE_PORT 6379                  /* of every node, each in its own network */
 #define LARGE_BYTES ((size_t)3 * 1024 * 1024) /* of a message that needs several frames */
 
 /* One shard, whose primary is node 0. */
@@ -27,7 +28,8 @@ static bool shard_begin(struct shard *shard) {
     for (size_t i = 0; i < NODES; i++) {
         networks_enter(&shard->networks, i);
         shard->nodes[i] = node_start("--cluster-secret hush --protected-mode no --bind * "
-                                     "--write-quorum 2 --write-quorum-timeout 500");
+                                     "--write-quorum 2 --write-quorum-timeout 500 "
+                                     "--cluster-standalone-port 6379");
     }
     node_expect_soon(node_at(shard, 0), "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
     struct reply_text id = node_id(node_at(shard, 0));
@@ -156,11 +158,41 @@ START_TEST(a_replica_takes_over_when_only_the_replication_links_are_broken) {
 }
 END_TEST
 
+/* Whether a closed socket in the thread's network is still retransmitting its data. */
+static bool has_closing_socket(void) {
+    return system("ss -Htn state fin-wait-1 | grep -q .") == 0; // NOLINT(cert-env33-c)
+}
+
+START_TEST(a_write_on_an_abandoned_link_does_not_arrive_when_the_network_recovers) {
+    struct shard shard;
+    if (!shard_begin(&shard)) {
+        return;
+    }
+    const int port = shard.nodes[0].port;
+    networks_enter(&shard.networks, 2);
+    redisContext *client = server_connect(&(struct server){.port = STANDALONE_PORT});
+    EXPECT(client, "before", "GET key");
+    networks_ip("rule add to 10.123.0.1 ipproto tcp dport %d blackhole", port);
+    ck_assert_ptr_null(redisCommand(client, "SET key old")); /* The outcome is unknown. */
+    redisFree(client);
+    expect_of_any(&shard, 0, "+OK", "SET key new");
+
+    networks_enter(&shard.networks, 2);
+    networks_ip("rule del to 10.123.0.1 ipproto tcp dport %d blackhole", port);
+    eventually(!has_closing_socket());
+    const struct server entry = {.port = STANDALONE_PORT};
+    node_expect_soon(&entry, "+OK", "SET other value");
+    ck_assert_str_eq(node_ask(&entry, "GET key").bytes, "new");
+    shard_end(&shard);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         two_nodes_without_a_link_speak_through_the_third,
         messages_keep_their_order_when_the_route_changes,
         a_replica_takes_over_when_only_the_replication_links_are_broken,
+        a_write_on_an_abandoned_link_does_not_arrive_when_the_network_recovers,
     };
     return unit_run(unit_suite("broken_links", tests, UNIT_COUNT(tests)));
 }

@@ -497,6 +497,11 @@ static int set_tcp_option(int fd, int option, int value) {
     return error == EOPNOTSUPP || error == ENOPROTOOPT ? 0 : error;
 }
 
+int network_set_discarding(int fd) {
+    const struct linger linger = {.l_onoff = 1, .l_linger = 0};
+    return setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger)) == -1 ? errno : 0;
+}
+
 int network_set_no_delay(int fd) {
     return set_tcp_option(fd, TCP_NODELAY, 1);
 }

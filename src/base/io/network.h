@@ -113,6 +113,8 @@ void network_close(int fd);
 
 int network_set_no_delay(int fd);
 int network_set_delay(int fd); /* takes that back */
+/* Makes network_close() reset the connection, and discard the bytes that are not yet delivered. */
+int network_set_discarding(int fd);
 /* Probes an idle peer after interval_seconds, then three times, a third of that apart, as Redis
  * does. 0 switches probing off. */
 int network_set_keepalive(int fd, int interval_seconds);

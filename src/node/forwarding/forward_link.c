@@ -91,6 +91,11 @@ static void fail(struct forward_link *link, const char *reason, struct span deta
     link->figures.failures++;
     link->rests_until_ms = clock_monotonic_us() / US_PER_MS +
                            (link->is_denied ? FORWARD_LINK_DENIED_MS : FORWARD_LINK_REST_MS);
+    if (link->state == LINK_UP) {
+        /* Otherwise TCP would deliver the abandoned requests when the network recovers, and they
+         * could overwrite newer data. */
+        (void)network_set_discarding(link->stream.transport.fd);
+    }
     shut(link);
 }
 
