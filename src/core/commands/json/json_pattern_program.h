@@ -67,8 +67,8 @@ struct json_program {
 
 /* Returns a group's bit in a set of groups, or 0 if it has none. */
 static inline uint16_t json_group_bit(uint32_t number) {
-    return number >= 1 && number <= JSON_PROGRAM_TESTED_GROUP_MAX ? (uint16_t)(1U << (number - 1))
-                                                                  : 0;
+    const bool is_testable = number >= 1 && number <= JSON_PROGRAM_TESTED_GROUP_MAX;
+    return (uint16_t)(is_testable ? 1U << (number - 1) : 0);
 }
 
 /* Compiles a pattern that PCRE2 has accepted as `code`. Returns NULL if the pattern is unsupported,
