@@ -143,7 +143,8 @@ static int run_reference(const pcre2_code *reference, struct span subject) {
 }
 
 /* Tells whether the standard matcher finds a match once its optimizations are disabled. They lose a
- * few matches in PCRE2 10.42, such as \P{Ll}+\D in "++". The memoizing matcher need not copy that bug. */
+ * few matches in PCRE2 10.42, such as \P{Ll}+\D in "++". The memoizing matcher need not copy that
+ * bug. */
 static bool matches_unoptimized(struct span subject, struct span pattern) {
     int error;
     size_t offset;
@@ -155,8 +156,8 @@ static bool matches_unoptimized(struct span subject, struct span pattern) {
     return result;
 }
 
-/* Compares the operator with the reference on one subject, both normally and with the memoizing matcher
- * forced. Returns true if the memoizing matcher decided. */
+/* Compares the operator with the reference on one subject, both normally and with the memoizing
+ * matcher forced. Returns true if the memoizing matcher decided. */
 static bool compare(struct json_selection *selection, struct span subject, struct span pattern,
                     const pcre2_code *reference) {
     const int expected = run_reference(reference, subject);
