@@ -181,6 +181,31 @@ START_TEST(a_prepared_part_is_resolved_without_a_link_to_the_deciding_shard) {
 }
 END_TEST
 
+/* The deciding node is the only voter, so nobody marks it as failed. The resolver waits for an
+ * answer over the bus, and housekeeping frees its unused forwarding state meanwhile. */
+START_TEST(a_prepared_part_waits_for_a_deciding_shard_that_has_crashed) {
+    struct server nodes[2];
+    faces_start(nodes, 2, "--workers 1 --cluster-node-timeout 4000");
+    faces_form(nodes, 2, 2);
+    const bool low_votes =
+        strstr(node_ask(&nodes[LOW], "INFO cluster").bytes, "is_voter:1") != NULL;
+    struct server *deciding = &nodes[low_votes ? LOW : HIGH];
+    struct server *prepared = &nodes[low_votes ? HIGH : LOW];
+    struct reply_text id;
+    redisContext *writer = lock_slot(prepared, low_votes ? "a" : "b", &id);
+    redisContext *decider = lock_slot(deciding, low_votes ? "b" : "a", &id);
+    write_record(writer, STEP_PREPARE, text_of("%s \"\"", id.bytes).bytes);
+    server_kill(deciding);
+    redisFree(writer);
+    redisFree(decider);
+    server_sleep_ms(3000);
+    ck_assert_str_eq(node_ask(prepared, "PING").bytes, "+PONG");
+    node_restart(deciding, "--workers 1 --cluster-node-timeout 4000");
+    node_expect_soon(prepared, "nil", low_votes ? "GET a" : "GET b");
+    nodes_stop(nodes, 2);
+}
+END_TEST
+
 START_TEST(the_blocked_commands_of_a_frozen_node_take_nothing_and_resume_with_it) {
     static const char *const waits[] = {
         "BRPOP {b}list 0",
@@ -297,6 +322,7 @@ int main(void) {
         a_node_with_a_broken_link_keeps_only_the_clients_that_it_can_serve,
         a_shard_that_nobody_reaches_causes_no_locks_and_leaves_other_nodes_ready,
         a_prepared_part_is_resolved_without_a_link_to_the_deciding_shard,
+        a_prepared_part_waits_for_a_deciding_shard_that_has_crashed,
         the_blocked_commands_of_a_frozen_node_take_nothing_and_resume_with_it,
         a_removed_node_sends_its_applications_away,
         an_isolated_node_sends_its_applications_away,

@@ -61,6 +61,9 @@ void inlet_free(struct inlet *inlet) {
 }
 
 struct inlet *inlet_find(const struct connection *connection, uint32_t number) {
+    if (connection->forwarder == NULL) {
+        return NULL; /* forwarder_sweep() has freed it, because its last inlet had ended. */
+    }
     LIST_FOR_EACH(at, &connection->forwarder->inlets) {
         struct inlet *inlet = LIST_ENTRY(at, struct inlet, link);
         if (inlet->number == number) {
