@@ -684,10 +684,11 @@ static bool plan_queue(struct worker *worker, struct connection *connection) {
     return connection->plan->kind->is_there(connection, connection->plan);
 }
 
-/* Makes room in memory for the request. False: it does not run now, and *outcome says why. */
-static bool make_room(struct worker *worker, struct connection *connection,
-                      const struct request *request, bool is_stopped,
-                      enum dispatch_outcome *outcome) {
+/* Evicts or spills to free memory for the request. Returns false if the request must not run now;
+ * *outcome then says why. */
+__attribute__((always_inline)) static inline bool
+make_room(struct worker *worker, struct connection *connection, const struct request *request,
+          bool is_stopped, enum dispatch_outcome *outcome) {
     enum admission admission = admission_for_memory(worker, connection, request);
     *outcome = admission == ADMISSION_REFUSED ? DISPATCH_DONE : DISPATCH_HOLD;
     /* While the others stand still for it, it has waited before. */
