@@ -53,6 +53,9 @@ static void watch_primary(struct forward_link *link, uint16_t node) {
 /* Watches a link that this worker has dialled. */
 static void watch_dialled(struct forward_link *link) {
     const struct map *map = link->forwarding->map;
+    if (map != link->forwarding->worker->node->cluster->map) {
+        return; /* Node indexes may have changed in this tick. The next tick follows them. */
+    }
     const uint16_t node = map_find(map, link->node);
     if (map_is_primary(map, node) && !map->nodes[node].has_failed) {
         watch_primary(link, node);
