@@ -526,6 +526,8 @@ static const char *meet_refusal(const struct member *member, const struct member
                                                : member_rejoin_refusal(member, meet);
 }
 
+/* Advances all MEETs, and answers those that have ended. A MEET that another node requested expires
+ * silently: that node has its own, later deadline, and repeats the request until then. */
 static bool meets_settle(struct member *member) {
     bool has_ended = false;
     struct member_meet **place = &member->meets;
@@ -541,7 +543,8 @@ static bool meets_settle(struct member *member) {
             snprintf(error, sizeof(error), "ERR The node at %s:%u %s", meet->contact.ip,
                      meet->contact.bus_port,
                      is_answered ? "did not join the cluster in time" : "is not responding");
-            meet_answer(member, meet, is_met ? NULL : refusal != NULL ? refusal : error);
+            const char *timeout = is_met || meet->is_back ? NULL : error;
+            meet_answer(member, meet, refusal != NULL ? refusal : timeout);
             meet_remove(member, place);
             has_ended = true;
         } else {

@@ -367,6 +367,21 @@ START_TEST(meet_succeeds_if_the_dial_reaches_a_node_that_has_a_link) {
 }
 END_TEST
 
+/* The IDs decide which node joins the other, so the test sends the MEET to each in turn. */
+START_TEST(meet_waits_for_nodes_with_slow_disks) {
+    for (size_t asked = 0; asked < 2; asked++) {
+        begin(2, 1);
+        pass_ms(LONG_MS);
+        at(0)->disk_latency_ms = 2000;
+        at(1)->disk_latency_ms = 2000;
+        world_meet(at(asked), at(1 - asked), TICKET);
+        ck_assert_str_eq(await(), "");
+        AWAIT(all_know(2));
+        end();
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut,
@@ -388,6 +403,7 @@ int main(void) {
         briefly_silent_replicas_stay_in_sync_if_the_others_have_no_replication_link,
         relay_passes_on_only_what_comes_from_the_node_before_it,
         meet_succeeds_if_the_dial_reaches_a_node_that_has_a_link,
+        meet_waits_for_nodes_with_slow_disks,
     };
     return unit_run(unit_suite("member_links", tests, UNIT_COUNT(tests)));
 }
