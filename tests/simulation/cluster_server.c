@@ -265,6 +265,13 @@ static void tick_begin(struct node *node) {
     server->tick.serves = !server->is_replica && now_ms < server->tick.lease.until_ms;
 }
 
+static bool owns_slots(const struct node *node) {
+    const struct map *map = node->map;
+    const uint16_t me = map == NULL ? (uint16_t)MAP_NOBODY : map_find(map, node->id.bytes);
+    return me != MAP_NOBODY && map->shards[map->nodes[me].shard].slots > 0;
+}
+
+/* Runs the tick's requests. A node with cluster-peers stays empty until its shard has slots. */
 static void tick_run(struct node *node) {
     struct world *world = node->world;
     struct server *server = &node->server;
@@ -275,7 +282,7 @@ static void tick_run(struct node *node) {
         copy->applied += world_below(world, 4) == 0 ? world_below(world, APPLY_WRITES) : 0;
         copy->applied = copy->applied < copy->count ? copy->applied : copy->count;
     }
-    if (!tick->serves) {
+    if (!tick->serves || (node->peers.count > 0 && !owns_slots(node))) {
         return;
     }
     bool reads = server->is_new || world_below(world, 16) == 0;
@@ -424,6 +431,7 @@ static void tell(struct node *node) {
     state.is_whole = !server->is_replica || replica_copy_is_whole(&server->state, &progress);
     state.is_stopped =
         waits && !server->state.is_changing && server->copy.applied == server->copy.count;
+    state.is_empty = server->copy.count == 0 && !owns_slots(node);
     state.history.epoch = server->copy.history;
     state.position = server->copy.count;
     state.workers_ms = server->workers_ms;

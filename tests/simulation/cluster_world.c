@@ -161,6 +161,7 @@ static struct member_plan plan_of(struct node *node) {
                      .migration_barrier = 1,
                      .balance = world->balance},
         .features = node->features,
+        .peers = node->peers,
         .outlet = {.context = node,
                    .send = outlet_send,
                    .map = outlet_map,
@@ -259,6 +260,26 @@ void world_stop(struct node *node, bool loses_power) {
     unlink_node(node, world_below(node->world, 2) == 0);
 }
 
+void world_wipe(struct node *node) {
+    struct world *world = node->world;
+    simulated_disk_free(node->simulated);
+    node->simulated = simulated_disk_new(world_below(world, UINT64_MAX));
+    node->disk = simulated_disk_interface(node->simulated);
+    node->id = RAFT_ID_NONE;
+    node->server.copy.count = 0;
+    node->server.copy.history = 0;
+    for (size_t i = 0; i < world->count; i++) {
+        world->nodes[i].server.follower_heard[node->number] = 0;
+    }
+    /* Messages of the old links must not arrive on new ones. No node has a link to itself. */
+    for (size_t i = 0; i < world->network.count; i++) {
+        struct packet *packet = &world->network.packets[i];
+        if (packet->source == node->number || packet->target == node->number) {
+            packet->source = packet->target;
+        }
+    }
+}
+
 struct world *world_new(uint64_t seed, size_t count) {
     struct world *world = memory_alloc_zeroed(sizeof(*world));
     world->seed = seed;
@@ -344,6 +365,7 @@ void world_greet(struct world *world) {
     }
 }
 
+/* Dials the node's targets. A wiped peer refuses a dial that is meant for its former ID. */
 static void links_make(struct node *node) {
     struct world *world = node->world;
     struct member_target targets[2 * WORLD_NODES_MAX];
@@ -351,9 +373,14 @@ static void links_make(struct node *node) {
     for (size_t i = 0; i < count && i < 2 * WORLD_NODES_MAX; i++) {
         size_t number = (size_t)(targets[i].bus_port - 17000) % 1000;
         struct node *other = number < world->count ? &world->nodes[number] : NULL;
-        if (other != NULL && other != node && other->member != NULL &&
-            other->port + 10000 == targets[i].bus_port && !node->is_linked[number] &&
-            !world_is_cut(world, node->number, number) && other->paused_until <= world->now_ms) {
+        if (other == NULL || other->member == NULL || other->port + 10000 != targets[i].bus_port ||
+            world_is_cut(world, node->number, number) || other->paused_until > world->now_ms ||
+            (other->peers.count > 0 && !raft_id_is_none(&targets[i].id) &&
+             !raft_id_equal(&targets[i].id, &other->id))) {
+            continue;
+        }
+        member_peer_found(node->member, targets[i].peer_name, &other->id);
+        if (other != node && !node->is_linked[number]) {
             link_make(node, other);
         }
     }

@@ -66,6 +66,7 @@ struct node {
     struct pending_save save;
     uint16_t weight;        /* cluster-rebalance-weight */
     bool is_to_be_measured; /* its member waits for figures: cluster_balancing.h */
+    struct member_peers_plan peers;
     struct server server;
 };
 
@@ -114,6 +115,8 @@ void world_start(struct node *node);
 /* What the world has of voters and quorum becomes the node's. */
 void world_settings(struct node *node);
 void world_stop(struct node *node, bool loses_power);
+/* Gives a stopped node an empty disk. */
+void world_wipe(struct node *node);
 uint64_t world_clock(const struct node *node);
 /* Time goes on by one turn: links, messages, servers, checks. */
 void world_turn(struct world *world);

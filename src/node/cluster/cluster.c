@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "base/units.h"
+#include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/member_file.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
@@ -190,6 +191,7 @@ static void state_settle(struct cluster_seat *seat) {
     struct cluster *face = &seat->face;
     face->endpoint = (enum map_endpoint)options->preferred_endpoint_type;
     face->allows_cross_slot = options->allow_cross_slot;
+    face->awaits_peers = options->peers.count > 0 && map_awaits_peers(face->map);
     face->pin_timeout_ms = options->node_timeout_ms < PIN_TIMEOUT_MS_MIN ? PIN_TIMEOUT_MS_MIN
                                                                          : options->node_timeout_ms;
     face->state = (struct redirect_state){

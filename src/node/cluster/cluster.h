@@ -99,6 +99,7 @@ struct cluster_figures {
     bool has_weakness;
     char weakness[CLUSTER_WEAKNESS_BYTES];     /* sentences of core/cluster/member/weakness.h ... */
     char weaknesses[CLUSTER_WEAKNESSES_BYTES]; /* ... and how many there are of each kind */
+    char waiting_for[MEMBER_WAITING_BYTES];    /* see struct member_status */
 };
 
 /* The node's role, according to the workers' copy of the cluster map. */

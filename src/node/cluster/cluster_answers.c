@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/map_peers.h"
 #include "node/config/parts.h"
 
 /* RESP2 and RESP3 for plain clients, then the same for those with TLS, which get other ports. */
@@ -73,11 +74,29 @@ static unsigned count_own_moves(const struct map_view *view) {
     return count;
 }
 
+/* Appends the fields of cluster-peers. The caller holds the seat's mutex. */
+static void append_peers(const struct cluster_seat *seat, struct buffer *text) {
+    const struct map *map = seat->face.map;
+    if (map_marks_removal(map)) {
+        buffer_append_string(text, "cluster_peers_state:removed\r\n");
+    } else if (seat->face.awaits_peers) {
+        const char *reason = seat->figures.waiting_for;
+        buffer_format(text, "cluster_peers_state:waiting\r\ncluster_peers_waiting_for:%s\r\n",
+                      reason[0] == '\0' ? "startup to finish" : reason);
+    } else {
+        buffer_format(text, "cluster_peers_state:member\r\ncluster_peers_spare:%d\r\n",
+                      map->nodes[seat->face.myself].listing.is_spare);
+    }
+}
+
 void cluster_answers_append_info(struct cluster_seat *seat, struct buffer *text) {
     mutex_lock(&seat->mutex);
     const struct map_view view = cluster_view(&seat->face, seat->peers, false);
     map_view_info(&view, is_served(&seat->face), text);
     const unsigned moves = count_own_moves(&view);
+    if (seat->server->options->cluster.peers.count > 0) {
+        append_peers(seat, text);
+    }
     mutex_unlock(&seat->mutex);
     cluster_traffic_append(&seat->traffic, text);
     buffer_format(text, "cluster_slot_migration_active_tasks:%u\r\n", moves);

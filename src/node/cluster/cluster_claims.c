@@ -4,6 +4,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_peers.h"
 #include "core/cluster/map/placement.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
@@ -42,9 +43,13 @@ static void propose(struct cluster_seat *seat, struct map_change *change) {
 /* ---- slots with keys that nobody owns ---- */
 
 /* Proposes to own the free slots that this node has keys of. Keys of whole databases need the
- * anchor. Returns the number of slots. */
+ * anchor. Returns the number of slots. A removed peer claims none, because its cluster serves
+ * them. */
 static uint32_t claim_loaded_slots(struct cluster_seat *seat) {
     const struct map *map = seat->face.map;
+    if (seat->server->options->cluster.peers.count > 0 && map_marks_removal(map)) {
+        return 0;
+    }
     struct map_change *change = memory_alloc_zeroed(sizeof(*change));
     change->kind = MAP_SLOTS_ADD;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {

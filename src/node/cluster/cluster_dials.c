@@ -12,7 +12,8 @@
 
 static bool is_same(const struct member_target *a, const struct member_target *b) {
     return raft_id_equal(&a->id, &b->id) && a->bus_port == b->bus_port &&
-           a->is_guess == b->is_guess && strcmp(a->host, b->host) == 0;
+           a->is_guess == b->is_guess && a->peer_name == b->peer_name &&
+           strcmp(a->host, b->host) == 0;
 }
 
 /* Maps change seldom, and then little: the search begins at *place, behind the last hit. */

@@ -39,6 +39,7 @@ struct link {
     bool is_up;            /* it is the one link to its peer */
     struct raft_id wanted; /* of a connector ... */
     bool is_sure;          /* ... whose process is gone if this address refuses */
+    uint64_t peer_name;    /* of its target */
     struct raft_id peer;
     char ip[NETWORK_ADDRESS_BYTES];
     uint16_t port;
@@ -382,6 +383,7 @@ static void connect_to(struct cluster_links *links, struct dial *dial) {
     struct link *link = link_new(links, fd, &dial->target);
     dial->link = link->number;
     link->wanted = dial->target.id;
+    link->peer_name = dial->target.peer_name;
     link->is_sure = address.is_sure;
     link->port = address.port;
     snprintf(link->ip, sizeof(link->ip), "%s", address.ip);
@@ -448,7 +450,8 @@ static void link_proved(struct link *link) {
     struct cluster_links *links = link->links;
     link->peer = *bus_link_peer(link->bus);
     if (link->is_connector) {
-        links->outlet.dialed(links->outlet.context, link->stream.transport.fd);
+        links->outlet.dialed(links->outlet.context, link->stream.transport.fd, &link->peer,
+                             link->peer_name);
     } else {
         links->accepted_proving--;
     }

@@ -50,7 +50,7 @@ struct cluster_links;
 struct cluster_links_outlet {
     void *context;
     /* A link that this node dialed has been authenticated. Precedes up(). */
-    void (*dialed)(void *context, int fd);
+    void (*dialed)(void *context, int fd, const struct raft_id *id, uint64_t peer_name);
     /* The link to a node is there, or is another one; ip and port (0: it is not known) as it was
      * connected. */
     void (*up)(void *context, const struct raft_id *id, const char *ip, uint16_t bus_port);

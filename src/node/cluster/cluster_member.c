@@ -163,8 +163,10 @@ static bool outlet_await_offload(void *context, uint64_t wait_ms) {
     return offload_wait(part->raft_writer, part->seat->is_running ? wait_ms : UINT64_MAX);
 }
 
+/* Collects the options and callbacks with which the member is opened. */
 static struct member_plan plan_of(struct cluster_member *part,
                                   const struct cluster_settings *settings) {
+    const struct cluster_options *options = &part->seat->server->options->cluster;
     return (struct member_plan){
         .disk = &part->seat->disk,
         .seed = random_seed_draw(),
@@ -172,7 +174,11 @@ static struct member_plan plan_of(struct cluster_member *part,
         .settings = settings->member,
         .features = FEATURES_KNOWN,
         .databases = part->seat->server->node.keyspace->database_count,
-        .spread_databases = (uint32_t)part->seat->server->options->cluster.databases,
+        .spread_databases = (uint32_t)options->databases,
+        .peers = {.addresses = options->peers.items,
+                  .count = options->peers.count,
+                  .copies = (size_t)options->copies,
+                  .may_create = options->bootstrap},
         .outlet =
             {
                 .context = part,
@@ -196,9 +202,11 @@ static struct member_plan plan_of(struct cluster_member *part,
 
 /* ---- what the links bring ---- */
 
-/* Announces a bound address if this node does not listen on the link's source address. */
-static void link_dialed(void *context, int fd) {
+/* Announces a bound address if this node does not listen on the link's source address. Also tells
+ * the member which node has answered at an entry of cluster-peers. */
+static void link_dialed(void *context, int fd, const struct raft_id *id, uint64_t peer_name) {
     struct cluster_member *part = context;
+    member_peer_found(part->member, peer_name, id);
     char ip[NETWORK_ADDRESS_BYTES];
     if (bound_addresses_replace_source(part->bound, fd, ip)) {
         member_suggest_address(part->member, ip);
@@ -437,6 +445,7 @@ static void loss_tell(struct cluster_member *part, atomic_bool *seen, bool is_la
     part->has_map |= atomic_exchange(seen, is_lacking) != is_lacking;
 }
 
+/* Publishes the member's status for INFO and CLUSTER INFO. */
 static void figures_show(struct cluster_member *part) {
     struct member_status status;
     member_status_read(part->member, &status);
@@ -463,6 +472,7 @@ static void figures_show(struct cluster_member *part) {
     snprintf(figures.weakness, sizeof(figures.weakness), "%s%s%s", problem,
              problem[0] != '\0' && weakness[0] != '\0' ? WEAKNESS_SEPARATOR : "", weakness);
     snprintf(figures.weaknesses, sizeof(figures.weaknesses), "%s", status.weakness_counts);
+    snprintf(figures.waiting_for, sizeof(figures.waiting_for), "%s", status.waiting_for);
     cluster_set_figures(part->seat, &figures);
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_peers.h"
 #include "node/config/parts.h"
 #include "node/worker/blocking.h"
 #include "node/worker/gate.h"
@@ -126,6 +127,12 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
             question->wish.kind = CLUSTER_WISH_NOTHING;
             buffer_append_string(&step->error, "ERR This command cannot be combined with other "
                                                "cluster topology changes in one transaction");
+        }
+        if (question->entry.length > from && step->error.length == 0 && face->awaits_peers &&
+            map_is_vacant(face->map)) {
+            buffer_append_string(&step->error,
+                                 "ERR This node is waiting for its cluster-peers, and cannot form "
+                                 "a cluster by itself. See CLUSTER INFO");
         }
         if (step->error.length > 0) {
             question->entry.length = from;

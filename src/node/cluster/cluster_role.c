@@ -312,6 +312,7 @@ void cluster_role_read(struct cluster_seat *seat, struct member_replication *sta
     unsigned signs = replica_signs(server->replica);
     state->is_stopped = waits && (signs & REPLICA_STILL) != 0;
     state->is_whole = (signs & REPLICA_WHOLE) != 0;
+    state->is_empty = atomic_load(&seat->face.is_drained);
     state->history = replication_history(server->replication);
     state->position = replication_log_end(server->replication);
     state->workers_ms = workers_seen_ms(role);

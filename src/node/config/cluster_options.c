@@ -3,6 +3,7 @@
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_view.h"
 #include "core/cluster/member/balance/balance_settings.h"
+#include "core/cluster/member/peers/peer_address.h"
 #include "core/store/store.h"
 
 #define DNS_NAME_BYTES 254 /* the longest name, with its zero */
@@ -129,6 +130,26 @@ static bool settle_voters(const struct option *row, void *place, struct buffer *
     return is_valid;
 }
 
+/* Refuses malformed and repeated entries of cluster-peers. */
+static bool settle_peers(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    const struct option_list *list = place;
+    uint64_t names[PEER_ADDRESSES_MAX];
+    for (size_t i = 0; i < list->count; i++) {
+        struct peer_address address;
+        const char *reason = peer_address_parse(span_of_string(list->items[i]), &address);
+        names[i] = address.name;
+        for (size_t j = 0; reason == NULL && j < i; j++) {
+            reason = names[j] == names[i] ? "it is listed twice" : NULL;
+        }
+        if (reason != NULL) {
+            buffer_format(error, "Invalid peer '%s': %s", list->items[i], reason);
+            return false;
+        }
+    }
+    return true;
+}
+
 #define ROW(row_name, field, row_flags, row_default, row_help)                                     \
     .name = (row_name), .flags = (row_flags), .offset = offsetof(struct cluster_options, field),   \
     .default_text = (row_default), .help = (row_help)
@@ -146,6 +167,20 @@ static const struct option rows[] = {
     BOOL("cluster-enabled", enabled, OPTION_IMMUTABLE, "no",
          "Runs the server in cluster mode. A new node starts as a single-node cluster until it "
          "joins another one."),
+    {ROW("cluster-peers", peers, OPTION_IMMUTABLE | OPTION_MULTI, "",
+         "Addresses of all nodes, including this one, as HOST:PORT. Append @BUSPORT for a node "
+         "that sets cluster-port. Empty nodes with the same list form a cluster by themselves, "
+         "added nodes join it, and a node that has lost its disk returns as a replica. Implies "
+         "cluster-enabled yes."),
+     .type = OPTION_LIST, .max = PEER_ADDRESSES_MAX, .settle = settle_peers},
+    INTEGER(
+        "cluster-copies", copies, OPTION_IMMUTABLE, "3", 1, 16,
+        "Number of nodes per shard, including the primary, when cluster-peers is set. With fewer "
+        "peers, all of them form one shard. Lowering it does not change existing shards."),
+    BOOL(
+        "cluster-bootstrap", bootstrap, OPTION_IMMUTABLE, "yes",
+        "Creates a new cluster when all cluster-peers are empty. With no, an empty node only joins "
+        "an existing cluster, so that the loss of all disks is not mistaken for a first start."),
     INTEGER(
         "cluster-node-timeout", node_timeout_ms, 0, "1000", 0, INT64_MAX,
         "Time in milliseconds after which an unreachable node is marked as failed. Values are "

@@ -11,6 +11,9 @@ enum replica_reads { REPLICA_READS_STALE, REPLICA_READS_LEASE };
 
 struct cluster_options {
     bool enabled;
+    struct option_list peers;
+    int64_t copies;
+    bool bootstrap;
     int64_t node_timeout_ms;
     int64_t voters;
     int64_t databases; /* that are spread. Once the node runs, the number in its map */
@@ -52,9 +55,6 @@ struct cluster_options {
     bool allow_cross_slot;
     int replica_reads; /* enum replica_reads */
 };
-
-/* As Redis has it. */
-#define CLUSTER_BUS_PORT_DISTANCE 10000
 
 extern const struct option_table cluster_option_table;
 

@@ -26,8 +26,12 @@ bool dismissal_follows_failure(const struct connection *connection,
                 link_watch_timeout_ms(connection->home->forwarding));
 }
 
-/* The primary that Sentinels name cannot have been replaced while it holds its lease. */
+/* The primary that Sentinels name cannot have been replaced while it holds its lease. A node that
+ * waits for its peers knows no primary, so its clients must ask another Sentinel. */
 bool dismissal_closes_sentinel(const struct cluster *cluster) {
+    if (cluster->awaits_peers) {
+        return true;
+    }
     return connectivity_state(cluster->connectivity) >= ENTRY_PARTITIONED &&
            (map_slot_owner(cluster->map, SLOT_ANCHOR) != cluster->myself ||
             (uint64_t)machine_clock_ms(&cluster->clock) >= atomic_load(&cluster->lease_until_ms));

@@ -63,6 +63,7 @@ struct cluster {
     /* At the end of this node's log, the shard has no slots and no keys. So the log has no write
      * that would be lost if the node joined another shard. */
     atomic_bool is_drained;
+    bool awaits_peers; /* cluster-peers is set, and has not yet led to a cluster with slots */
 };
 
 /* Whether all keys of the database are on the shard that owns SLOT_ANCHOR. */

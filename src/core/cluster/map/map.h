@@ -28,6 +28,7 @@
 
 #include "base/buffer.h"
 #include "core/cluster/map/id_index.h"
+#include "core/cluster/map/map_listing.h"
 #include "core/store/slot_set.h"
 
 #include <stdatomic.h>
@@ -87,7 +88,8 @@ static inline bool map_ports_any(const struct map_ports *ports) {
 struct map_node {
     unsigned char id[MAP_ID_BYTES];
     struct map_facts facts;
-    struct map_ports ports; /* map_write() leaves them out: the group's state has them */
+    struct map_ports ports;     /* map_write() leaves them out: the group's state has them */
+    struct map_listing listing; /* likewise */
     uint16_t shard;
     bool is_in_sync;  /* may become primary without losing what was acknowledged */
     bool is_reserve;  /* not in sync, but counts in an election that the in-sync set cannot hold */

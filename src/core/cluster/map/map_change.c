@@ -18,6 +18,7 @@ enum field {
     FIELD_SLOTS = 64,
     FIELD_MOVE = 128,
     FIELD_PORTS = 256,
+    FIELD_LISTING = 512,
 };
 
 static const uint16_t fields_of[] = {
@@ -48,6 +49,8 @@ static const uint16_t fields_of[] = {
     [MAP_SPREAD] = FIELD_EPOCH,
     [MAP_ANCHOR] = FIELD_NODE | FIELD_EPOCH | FIELD_FLAG,
     [MAP_NODE_PORTS] = FIELD_NODE | FIELD_PORTS,
+    [MAP_NODE_LISTING] = FIELD_NODE | FIELD_LISTING,
+    [MAP_EXPECT] = FIELD_PEER | FIELD_EPOCH,
 };
 
 #define KINDS (sizeof(fields_of) / sizeof(fields_of[0]))
@@ -106,6 +109,9 @@ void map_change_write(const struct map_change *change, struct buffer *out) {
     if ((fields & FIELD_PORTS) != 0) {
         map_ports_write(&change->ports, out);
     }
+    if ((fields & FIELD_LISTING) != 0) {
+        map_listing_write(&change->listing, out);
+    }
     out->bytes[start] = (char)change->kind;
     bytes_store_u32(out->bytes + start + 1, (uint32_t)(out->length - start - HEAD_BYTES));
 }
@@ -163,6 +169,7 @@ static bool read_fields(struct span body, unsigned fields, struct map_change *ch
            ((fields & FIELD_SLOTS) == 0 || take(&body, change->slots.bits, SLOT_SET_BYTES)) &&
            ((fields & FIELD_MOVE) == 0 || take_move(&body, &change->move)) &&
            ((fields & FIELD_PORTS) == 0 || map_ports_read(&body, &change->ports)) &&
+           ((fields & FIELD_LISTING) == 0 || map_listing_read(&body, &change->listing)) &&
            body.length == 0 && change->slot < SLOTS;
 }
 
@@ -189,6 +196,7 @@ bool map_change_read(struct span *entry, struct map_change *change) {
 
 struct application {
     struct map *map; /* the new one */
+    uint64_t index_before;
     const struct map_change *change;
     struct buffer *report;
     uint16_t node; /* change->node, or MAP_NOBODY */
@@ -344,6 +352,22 @@ static bool apply_node_ports(struct application *apply) {
     }
     apply->map->nodes[apply->node].ports = apply->change->ports;
     return true;
+}
+
+/* Sets a node's entry in cluster-peers. */
+static bool apply_node_listing(struct application *apply) {
+    if (apply->node == MAP_NOBODY) {
+        return refuse_unknown(apply, apply->change->node);
+    }
+    apply->map->nodes[apply->node].listing = apply->change->listing;
+    return true;
+}
+
+/* Refuses an entry that was planned for another topology. */
+static bool apply_expect(struct application *apply) {
+    return (apply->change->epoch == apply->index_before &&
+            memcmp(apply->change->peer, apply->map->group, MAP_ID_BYTES) == 0) ||
+           refuse(apply, "ERR The cluster topology has changed in the meantime");
 }
 
 /* The list of those that were removed; the oldest makes room. */
@@ -893,7 +917,8 @@ static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_MOVE_RETRY] = apply_move,         [MAP_MOVE_FAIL] = apply_move,
     [MAP_MOVE_CANCEL] = apply_move,        [MAP_RESERVE] = apply_reserve,
     [MAP_SPREAD] = apply_spread,           [MAP_ANCHOR] = apply_anchor,
-    [MAP_NODE_PORTS] = apply_node_ports,
+    [MAP_NODE_PORTS] = apply_node_ports,   [MAP_NODE_LISTING] = apply_node_listing,
+    [MAP_EXPECT] = apply_expect,
 };
 
 static bool has_gaps(const struct map *map) {
@@ -928,7 +953,8 @@ static void close_gaps(struct map *map) {
 struct map *map_change_apply(const struct map *map, uint64_t index, struct span entry,
                              struct buffer *report) {
     struct map_change *change = memory_alloc(sizeof(*change));
-    struct application apply = {.map = map_copy(map), .change = change, .report = report};
+    struct application apply = {
+        .map = map_copy(map), .index_before = map->index, .change = change, .report = report};
     apply.map->index = index;
     bool is_done = true;
     uint32_t count = 0;
@@ -953,6 +979,7 @@ struct map *map_change_apply(const struct map *map, uint64_t index, struct span 
     reserves_settle(apply.map);
     map_moves_settle(apply.map);
     map_lookup_renew(apply.map);
+    map_listings_settle(apply.map);
     map_check(apply.map);
     return apply.map;
 }

@@ -16,6 +16,7 @@
  *   move   ...   id 20, time 8, attempt 8, source's epoch 8, target's epoch 8, bytes 8, hold 8,
  *                rate 8, error (length 1 before it): struct map_move_change
  *   ports  12    map_ports_write()
+ *   listing 12   map_listing_write()
  *
  *   KIND  NAME          FIELDS
  *   1     node_add      node, peer (its new shard's id), facts
@@ -50,10 +51,12 @@
  *   49    anchor        node (of the anchor's shard), flag: whole databases have keys, epoch: the
  *                       number of databases up to the highest of them
  *   50    node_ports    node, ports: its standalone and Sentinel ports
+ *   56    node_listing  node, listing: its entry in cluster-peers
+ *   57    expect        peer (a group), epoch (an index): the entry is void for any other map
  *
  * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
  * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS, those from 48 on
- * FEATURES_ONE_SERVER.
+ * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS.
  */
 #ifndef TARN_MAP_MAP_CHANGE_H
 #define TARN_MAP_MAP_CHANGE_H
@@ -91,6 +94,8 @@ enum map_change_kind {
     MAP_SPREAD = 48,
     MAP_ANCHOR = 49,
     MAP_NODE_PORTS = 50,
+    MAP_NODE_LISTING = 56,
+    MAP_EXPECT = 57,
 };
 
 struct map_change {
@@ -104,6 +109,7 @@ struct map_change {
     struct slot_set slots;
     struct map_move_change move;
     struct map_ports ports;
+    struct map_listing listing;
 };
 
 void map_change_write(const struct map_change *change, struct buffer *out);

@@ -65,9 +65,11 @@ void member_send_direct(struct member *member, const struct raft_id *target,
     buffer_free(&bytes);
 }
 
+/* Whether messages of this kind pass between different groups. */
 static bool is_about_joining(enum member_message_kind kind) {
     return kind == MEMBER_HELLO || kind == MEMBER_WELCOME || kind == MEMBER_MEET_BACK ||
-           kind == MEMBER_MEET_REFUSED || kind == MEMBER_ADOPT || kind == MEMBER_ADOPT_ANSWER;
+           kind == MEMBER_MEET_REFUSED || kind == MEMBER_ADOPT || kind == MEMBER_ADOPT_ANSWER ||
+           kind == MEMBER_PEER_QUERY || kind == MEMBER_PEER_STATUS;
 }
 
 static bool is_about_routes(enum member_message_kind kind) {
@@ -299,6 +301,7 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     member->next = MEMBER_FILE_EMPTY;
     member->nodes = memory_alloc(MEMBER_PEERS_MAX * sizeof(*member->nodes));
     facts_set(member, &plan->facts);
+    member_peers_open(member);
     plan->outlet.draw(plan->outlet.context, member->start.bytes, RAFT_ID_BYTES);
     enum raft_store_status status = file_open(member, report);
     member_lease_open(member);
@@ -314,6 +317,9 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     }
     *opened = member;
     member_settle(member);
+    if (member->map == NULL) {
+        member->map = member_group_placeholder(member);
+    }
     return status;
 }
 
@@ -338,6 +344,7 @@ void member_close(struct member *member) {
     for (size_t i = 0; i < member->node_count; i++) {
         memory_free(member->nodes[i].profile);
     }
+    memory_free(member->peers.list);
     memory_free(member->nodes);
     memory_free(member);
 }
@@ -362,6 +369,7 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member_weakness_beat(member);
         member_addresses_beat(member);
         member_balance_beat(member);
+        member_peers_beat(member);
     }
     member_settle(member);
 }
@@ -710,6 +718,8 @@ void member_status_read(const struct member *member, struct member_status *statu
         .weakness = member->weakness_text.length <= 1 ? NULL : member->weakness_text.bytes,
         .weakness_counts = member->weakness_counts.length == 0 ? "" : member->weakness_counts.bytes,
         .has_other_config = verdict->has_other_users || verdict->has_other_options,
+        .peers_state = member_peers_state(member),
+        .waiting_for = member->peers.waiting_for,
     };
 }
 

@@ -29,6 +29,7 @@
  *   member_features    what nodes of earlier versions must know before it is written
  *   member_moves       whether a new node is known everywhere; moves whose source is gone
  *   member_spares      shards that lack a replica, and who gives them one
+ *   peers/             forming and repairing a cluster from cluster-peers
  *   balance/           figures of slots, and moves that the leader begins by itself
  *   member_profiles    which nodes have other users or options than the rest
  *   member_weakness    tells what the cluster could not survive
@@ -60,6 +61,7 @@
 #include "base/io/disk_watch.h"
 #include "core/cluster/map/map.h"
 #include "core/cluster/member/balance/balance_settings.h"
+#include "core/cluster/member/peers/peer_address.h"
 #include "core/cluster/raft/raft_store.h"
 #include "core/oplog/history.h"
 
@@ -68,6 +70,8 @@ struct profile;
 
 /* Longest error of an answer, with its zero. */
 #define MEMBER_ERROR_BYTES 256
+/* Longest text of member_status.waiting_for, with its zero. */
+#define MEMBER_WAITING_BYTES 768
 /* Of proposals that wait here; one more is answered with an error. */
 #define MEMBER_PROPOSALS_MAX 128
 /* Of MEETs that wait here, likewise. */
@@ -111,11 +115,13 @@ struct member_target {
     struct raft_id id;         /* none: whoever is there (a MEET) */
     char host[MAP_NAME_BYTES]; /* address or name; "" if it has told none: it comes by itself */
     uint16_t bus_port;
-    bool lacks_tls; /* it is in the map, and has no TLS port there */
-    bool is_guess;  /* a second place to look for the node: a refusal there proves nothing */
+    bool lacks_tls;     /* it is in the map, and has no TLS port there */
+    bool is_guess;      /* a second place to look for the node: a refusal there proves nothing */
+    uint64_t peer_name; /* of an entry of cluster-peers, for member_peer_found(); or 0 */
 };
-/* Address and hostname of each node, MEETs, a merge, and the voters' new addresses. */
-#define MEMBER_TARGETS_MAX (2 * MAP_NODES_MAX + MEMBER_MEETS_MAX + 1 + RAFT_VOTERS_MAX)
+/* Address and hostname of each node, MEETs, a merge, the voters' new addresses, and the peers. */
+#define MEMBER_TARGETS_MAX                                                                         \
+    (2 * MAP_NODES_MAX + MEMBER_MEETS_MAX + 1 + RAFT_VOTERS_MAX + PEER_ADDRESSES_MAX)
 
 enum member_weight { MEMBER_NOTICE, MEMBER_WARNING };
 
@@ -169,6 +175,13 @@ struct member_settings {
     struct map_ports ports; /* as this node announces them */
 };
 
+struct member_peers_plan {
+    char *const *addresses; /* cluster-peers: valid entries that outlive the member */
+    size_t count;
+    size_t copies;   /* cluster-copies */
+    bool may_create; /* cluster-bootstrap */
+};
+
 struct member_plan {
     const struct disk *disk; /* of the folder; stays */
     uint64_t seed;           /* another one at each start */
@@ -178,6 +191,7 @@ struct member_plan {
     uint16_t features;  /* that this node knows: FEATURES_KNOWN; 0: it is as version 0.1.0 was */
     uint32_t databases; /* that this node has; 0: it does not tell */
     uint32_t spread_databases; /* cluster-databases, for a group of its own; 0 counts as 1 */
+    struct member_peers_plan peers;
     struct member_outlet outlet;
 };
 
@@ -220,6 +234,10 @@ void member_link_up(struct member *member, const struct raft_id *id, const char 
 void member_link_down(struct member *member, const struct raft_id *id, bool is_dead,
                       uint64_t now_ms);
 
+/* The node, which may be this one, has answered at the target with this peer_name. Precedes
+ * member_link_up(). */
+void member_peer_found(struct member *member, uint64_t name, const struct raft_id *id);
+
 /* A message of the node at the other end of a link. One of a kind that only a later version knows
  * is counted and skipped. False: it is no message; the link is to be closed. */
 bool member_receive(struct member *member, const struct raft_id *source, struct span bytes,
@@ -254,6 +272,7 @@ enum member_disk {
  * is enough; at once while a hand-over is under way), and when a follower comes or goes. */
 struct member_replication {
     bool is_loaded;         /* recovery is over: what follows is true */
+    bool is_empty;          /* as a primary, it has neither slots nor keys */
     bool is_whole;          /* no image is missing, so it could become a primary */
     bool is_paused;         /* writes wait, as its role says: position does not grow */
     bool is_stopped;        /* follows nobody: what it holds does not grow. True within a role
@@ -348,6 +367,13 @@ void member_want_features(struct member *member, uint16_t features, uint64_t now
 /* How many targets there are; up to room of them. */
 size_t member_targets(const struct member *member, struct member_target *targets, size_t room);
 
+enum member_peers_state {
+    MEMBER_PEERS_OFF,     /* cluster-peers is not set */
+    MEMBER_PEERS_WAITING, /* the node has no cluster yet, or a new one without slots */
+    MEMBER_PEERS_MEMBER,
+    MEMBER_PEERS_REMOVED, /* it has left its cluster, and does not rejoin by itself */
+};
+
 struct member_status {
     struct raft_id id;
     struct raft_id group;
@@ -368,6 +394,8 @@ struct member_status {
     const char *weakness; /* NULL, or sentences of weakness.h. Valid until the next event */
     const char *weakness_counts;
     bool has_other_config; /* this node's users or options differ from those of most nodes */
+    enum member_peers_state peers_state;
+    const char *waiting_for; /* in MEMBER_PEERS_WAITING. Valid until the next event */
 };
 void member_status_read(const struct member *member, struct member_status *status);
 

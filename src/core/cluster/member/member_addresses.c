@@ -74,6 +74,14 @@ static void add_voter(struct target_list *list, const struct map *map,
     }
 }
 
+/* Adds an entry of cluster-peers. A known node is first given time to return at its own address. */
+static void add_peer(struct target_list *list, const struct listed_peer *peer) {
+    const struct member_target target = {.bus_port = peer->address.bus_port,
+                                         .is_guess = !raft_id_is_none(&peer->id),
+                                         .peer_name = peer->address.name};
+    list_add(list, &target, peer->address.host);
+}
+
 size_t member_targets(const struct member *member, struct member_target *targets, size_t room) {
     struct target_list list = {.targets = targets, .room = room};
     const struct map *map = map_of(member);
@@ -90,6 +98,11 @@ size_t member_targets(const struct member *member, struct member_target *targets
     }
     for (size_t i = 0; i < member->addresses.count; i++) {
         add_voter(&list, map, &member->addresses.voters[i]);
+    }
+    for (size_t i = 0; i < member->peers.count; i++) {
+        if (member_peers_dials(member, &member->peers.list[i])) {
+            add_peer(&list, &member->peers.list[i]);
+        }
     }
     return list.count;
 }
@@ -110,6 +123,11 @@ void member_targets_settle(struct member *member) {
     hash = contact_hash(&member->state.merge.contact, hash);
     for (size_t i = 0; i < member->addresses.count; i++) {
         hash = contact_hash(&member->addresses.voters[i], hash);
+    }
+    for (size_t i = 0; i < member->peers.count; i++) {
+        if (member_peers_dials(member, &member->peers.list[i])) {
+            hash = XXH3_64bits_withSeed(member->peers.list[i].id.bytes, RAFT_ID_BYTES, hash + i);
+        }
     }
     if (hash != member->targets_hash) {
         member->targets_hash = hash;

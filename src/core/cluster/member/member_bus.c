@@ -81,6 +81,15 @@ static void put_relay(struct buffer *out, const struct member_message *message) 
     }
 }
 
+static void put_peering(struct buffer *out, const struct member_peering *peering) {
+    fields_put_u8(out, peering->condition);
+    fields_put_u64(out, peering->list_hash);
+    map_listing_write(&peering->listing, out);
+    fields_put_u64(out, peering->receiver_name);
+    fields_put_id(out, &peering->cluster);
+}
+
+/* Appends the body that the message's kind has. */
 static void put_content(struct buffer *out, const struct member_message *message) {
     switch (message->kind) {
     case MEMBER_HELLO:
@@ -110,6 +119,10 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_PROBE_ANSWER:
     case MEMBER_RELAYED:
         put_relay(out, message);
+        break;
+    case MEMBER_PEER_QUERY:
+    case MEMBER_PEER_STATUS:
+        put_peering(out, &message->peering);
         break;
     case MEMBER_MEET_REFUSED:
         fields_put_text(out, message->error);
@@ -240,6 +253,16 @@ static void take_relay(struct fields *fields, struct member_message *message) {
     }
 }
 
+static void take_peering(struct fields *fields, struct member_peering *peering) {
+    peering->condition = (enum peer_condition)fields_take_u8(fields);
+    peering->list_hash = fields_take_u64(fields);
+    fields->is_bad = fields->is_bad || peering->condition > PEER_MEMBER ||
+                     !map_listing_read(&fields->rest, &peering->listing);
+    peering->receiver_name = fields_take_u64(fields);
+    peering->cluster = fields_take_id(fields);
+}
+
+/* Reads the body that the message's kind has. */
 static void take_content(struct fields *fields, unsigned version, struct member_message *message) {
     switch (message->kind) {
     case MEMBER_HELLO:
@@ -269,6 +292,10 @@ static void take_content(struct fields *fields, unsigned version, struct member_
     case MEMBER_PROBE_ANSWER:
     case MEMBER_RELAYED:
         take_relay(fields, message);
+        break;
+    case MEMBER_PEER_QUERY:
+    case MEMBER_PEER_STATUS:
+        take_peering(fields, &message->peering);
         break;
     case MEMBER_MEET_REFUSED:
         fields_take_text(fields, message->error, sizeof(message->error));
@@ -319,7 +346,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_PROFILE);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_PEER_STATUS);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

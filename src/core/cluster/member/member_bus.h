@@ -42,6 +42,9 @@
  *   26    step down      shard's epoch 8, error
  *         answer
  *   27    profile        of the sender, for the leader (length 4 before it): profile.h
+ *   28    peer query     struct member_peering: condition 1, list hash 8, listing (map_listing.h),
+ *                        receiver's name 8, cluster 20. Only for nodes that know FEATURES_PEERS
+ *   29    peer status    the same, in answer to a query
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
  * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
@@ -90,6 +93,8 @@ enum member_message_kind {
     MEMBER_STEP_DOWN = 25,
     MEMBER_STEP_DOWN_ANSWER = 26,
     MEMBER_PROFILE = 27,
+    MEMBER_PEER_QUERY = 28,
+    MEMBER_PEER_STATUS = 29,
 };
 
 struct member_hello {
@@ -175,6 +180,28 @@ struct member_relay {
     struct span body;
 };
 
+/* Permanent. From PEER_LEADERLESS on, the node belongs to a cluster. */
+enum peer_condition {
+    PEER_UNDECIDED, /* it is loading, has keys without slots, or is changing its cluster */
+    PEER_EMPTY,
+    PEER_JOIN_ONLY, /* it is empty, and has cluster-bootstrap no */
+    PEER_REMOVED,
+    PEER_LEADERLESS,
+    PEER_OUTDATED, /* not all members know FEATURES_PEERS */
+    PEER_MEMBER,   /* it can admit nodes */
+};
+
+/* An empty node and its peers exchange this: peers/member_peers.h. */
+struct member_peering {
+    enum peer_condition condition;
+    uint64_t list_hash; /* of cluster-peers and cluster-copies */
+    struct map_listing listing;
+    uint64_t receiver_name; /* the entry at which the sender found the receiver, or 0 */
+    /* In a query, the cluster that the sender wants to join. In a status, the cluster that has
+     * admitted the receiver. Otherwise none. */
+    struct raft_id cluster;
+};
+
 struct member_message {
     enum member_message_kind kind;
     struct raft_id group;
@@ -188,6 +215,7 @@ struct member_message {
         struct member_make_way make_way; /* also of STEP_DOWN and its answer */
         struct member_addresses addresses;
         struct member_relay relay;
+        struct member_peering peering;
         uint64_t map_index; /* STRANGER */
     };
     uint64_t census_index;

@@ -11,6 +11,7 @@
 #include "core/cluster/member/member.h"
 #include "core/cluster/member/member_bus.h"
 #include "core/cluster/member/member_file.h"
+#include "core/cluster/member/peers/member_peers.h"
 #include "core/cluster/member/weakness.h"
 #include "core/cluster/raft/raft_member.h"
 
@@ -18,6 +19,8 @@
 #define MEMBER_ASKS_MAX 256
 /* Wishes that nobody answers end after so long, or after five times the node timeout. */
 #define MEMBER_WISH_MS 5000
+/* A node that is down for this long is no longer expected back soon. */
+#define MEMBER_LOST_MS 60000
 #define MEMBER_IS_LEAVING "ERR The node is currently joining another cluster"
 
 #define MEMBER_PROBES_SEEN 256
@@ -82,6 +85,7 @@ struct member_node {
     uint64_t census_ms;
     struct profile *profile;        /* owned; NULL: the node has sent none */
     struct profile_verdict verdict; /* of the leader */
+    struct peer_contact contact;
     /* As a member of the own shard, while this node is its primary. */
     uint64_t granted_until_ms;
     bool is_joining;          /* perhaps it is in the in-sync set: a proposal is on its way */
@@ -255,6 +259,7 @@ struct member {
     uint64_t unmarked_index;       /* ... and index has no migrating or importing slot */
     struct member_balance balance;
     struct member_profiles profiles;
+    struct member_peers peers;
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
     unsigned char bereft[MAP_REMOVED_MAX][MAP_ID_BYTES];
     size_t bereft_count;
@@ -345,6 +350,8 @@ void member_group_leave(struct member *member);
 void member_group_join(struct member *member, const struct raft_id *group);
 void member_group_found(struct member *member, const struct raft_id *id, struct buffer *state);
 void member_group_found_alone(struct member *member, bool is_new_id);
+/* Returns a topology of this node alone, for a node that was stopped before it received its own. */
+struct map *member_group_placeholder(const struct member *member);
 bool member_group_settle(struct member *member);
 void member_group_tick(struct member *member);
 /* Since it is in this group, its log has come to where the leader's was. */

@@ -1,4 +1,5 @@
 #include "base/memory.h"
+#include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/member_core.h"
 #include "core/store/features.h"
 
@@ -242,6 +243,12 @@ static struct map *map_alone(const struct member *member, const struct raft_id *
     return map;
 }
 
+struct map *member_group_placeholder(const struct member *member) {
+    return map_alone(member, &member->file.id);
+}
+
+/* Prepares a group of this node alone. A node with cluster-peers records there that it has left a
+ * cluster, so that it does not rejoin, not even after a crash. */
 void member_group_found_alone(struct member *member, bool is_new_id) {
     struct raft_id id = member->file.id;
     member_proposals_end(member);
@@ -254,6 +261,10 @@ void member_group_found_alone(struct member *member, bool is_new_id) {
     struct member_state state = MEMBER_STATE_EMPTY;
     struct buffer bytes = BUFFER_EMPTY;
     state.map = map_alone(member, &id);
+    const struct map *old = member->state.map;
+    if (member->peers.count > 0 && old != NULL && (!map_is_vacant(old) || map_marks_removal(old))) {
+        memcpy(state.map->removed[state.map->removed_count++], old->group, MAP_ID_BYTES);
+    }
     if (member->plan.spread_databases > 1) {
         state.map->spread_databases = member->plan.spread_databases;
         state.map->used_databases = member->plan.spread_databases;

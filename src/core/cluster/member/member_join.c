@@ -760,6 +760,10 @@ void member_join_received(struct member *member, struct member_node *node,
     case MEMBER_ADOPT_ANSWER:
         adopt_answered(member, node, message);
         break;
+    case MEMBER_PEER_QUERY:
+    case MEMBER_PEER_STATUS:
+        member_peers_received(member, node, message);
+        break;
     case MEMBER_STRANGER:
         stranger_received(member, message->map_index);
         break;

@@ -15,8 +15,6 @@
 /* A shard without replicas waits this long for a spare one, as in Redis. A restarted replica is
  * back by then, and a spare would have to copy all data. */
 #define ORPHAN_MS 5000
-/* A shard that still has a replica waits longer, until a member counts as lost for good. */
-#define LOST_MS 60000
 
 /* ---- shards whose replicas were removed ---- */
 
@@ -102,7 +100,7 @@ static uint16_t neediest_shard(struct member *member, const struct replica_count
     uint16_t found = MAP_NOBODY;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         struct member_node *primary = member_node_at(member, map->shards[shard].primary);
-        uint64_t wait_ms = counts->living[shard] == 0 ? ORPHAN_MS : LOST_MS;
+        uint64_t wait_ms = counts->living[shard] == 0 ? ORPHAN_MS : MEMBER_LOST_MS;
         if (!lacks_replica(member, counts, shard)) {
             primary->orphan_ms = 0;
         } else if (primary->orphan_ms == 0) {

@@ -400,6 +400,9 @@ void member_state_write(const struct member_state *state, struct buffer *out) {
     if (state->features >= FEATURES_ONE_SERVER) {
         map_databases_write(state->map, out);
     }
+    if (state->features >= FEATURES_PEERS) {
+        map_listings_write(state->map, out);
+    }
 }
 
 static void take_merge(struct fields *fields, struct member_merge *merge) {
@@ -469,6 +472,9 @@ bool member_state_read(struct member_state *state, struct span bytes) {
     if (reading.map != NULL && reading.features >= FEATURES_ONE_SERVER) {
         take_ports(&fields, reading.map);
         fields.is_bad = fields.is_bad || !map_databases_read(reading.map, &fields.rest);
+    }
+    if (reading.map != NULL && reading.features >= FEATURES_PEERS) {
+        fields.is_bad = fields.is_bad || !map_listings_read(reading.map, &fields.rest);
     }
     if (reading.map == NULL || !fields_end(&fields)) {
         member_state_free(&reading);

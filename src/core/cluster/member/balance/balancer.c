@@ -149,6 +149,8 @@ static void wait_for_shard(struct balancer *balancer, const struct map *map, uin
           map_facts_port(facts, false),
           balancer->bars[shard] == BALANCER_LACKS_USER
               ? "an ACL user that other nodes have: see tarn-cluster users"
+          : balancer->bars[shard] == BALANCER_IS_SPARE
+              ? "enough other spare nodes to form a shard (cluster-copies)"
               : "enough replicas for its write-quorum");
 }
 

@@ -41,7 +41,12 @@ void balancer_take_figures(struct balancer *balancer, const struct map *map, uin
                            struct balance_figures *figures);
 
 /* Why a shard could not serve further slots. */
-enum balancer_bar { BALANCER_NOT_BARRED, BALANCER_LACKS_USER, BALANCER_LACKS_QUORUM };
+enum balancer_bar {
+    BALANCER_NOT_BARRED,
+    BALANCER_LACKS_USER,
+    BALANCER_LACKS_QUORUM,
+    BALANCER_IS_SPARE
+};
 
 /* Tells for each shard of the map whether it is barred. A change ends the plan. */
 void balancer_bar(struct balancer *balancer, const struct map *map, const enum balancer_bar *bars);

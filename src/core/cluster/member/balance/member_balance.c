@@ -92,7 +92,8 @@ static void send_reports(struct member *member) {
     buffer_free(&bytes);
 }
 
-/* Tells the balancer which primaries lack a user, or replicas for their write quorum. */
+/* Tells the balancer which primaries are spares, or lack a user or replicas for their write
+ * quorum. */
 static void bar_shards(struct member *member) {
     const struct map *map = member->state.map;
     uint16_t living_counts[MAP_NODES_MAX] = {0};
@@ -105,6 +106,8 @@ static void bar_shards(struct member *member) {
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         if (member_node_at(member, map->shards[shard].primary)->verdict.lacks_user) {
             bars[shard] = BALANCER_LACKS_USER;
+        } else if (map->nodes[map->shards[shard].primary].listing.is_spare) {
+            bars[shard] = BALANCER_IS_SPARE;
         } else if (living_counts[shard] > 0 && living_counts[shard] < map->shards[shard].quorum) {
             bars[shard] = BALANCER_LACKS_QUORUM;
         }

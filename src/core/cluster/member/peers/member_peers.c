@@ -1,0 +1,151 @@
+#include "base/hash/hash.h"
+#include "base/memory.h"
+#include "core/cluster/map/map_peers.h"
+#include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
+
+/* ---- the list ---- */
+
+static uint8_t copies_of(const struct member *member) {
+    const struct member_peers_plan *plan = &member->plan.peers;
+    return (uint8_t)(plan->copies < plan->count ? plan->copies : plan->count);
+}
+
+void member_peers_open(struct member *member) {
+    const struct member_peers_plan *plan = &member->plan.peers;
+    struct member_peers *peers = &member->peers;
+    ASSERT(plan->count <= PEER_ADDRESSES_MAX);
+    peers->list = memory_alloc_zeroed((plan->count + 1) * sizeof(*peers->list));
+    peers->count = plan->count;
+    peers->list_hash = copies_of(member);
+    peers->opened_ms = member->now_ms;
+    for (size_t i = 0; i < plan->count; i++) {
+        struct listed_peer *peer = &peers->list[i];
+        peer->text = plan->addresses[i];
+        const char *error = peer_address_parse(span_of_string(peer->text), &peer->address);
+        ASSERT(error == NULL);
+        peers->list_hash = XXH3_64bits_withSeed(peer->address.host, strlen(peer->address.host),
+                                                peers->list_hash ^ peer->address.name);
+    }
+}
+
+/* Returns the first entry at which the node has answered, or NULL. */
+static const struct listed_peer *entry_of(const struct member *member, const struct raft_id *id) {
+    for (size_t i = 0; i < member->peers.count; i++) {
+        if (raft_id_equal(&member->peers.list[i].id, id)) {
+            return &member->peers.list[i];
+        }
+    }
+    return NULL;
+}
+
+void member_peer_found(struct member *member, uint64_t name, const struct raft_id *id) {
+    for (size_t i = 0; i < member->peers.count; i++) {
+        if (member->peers.list[i].address.name == name) {
+            member->peers.list[i].id = *id;
+        }
+    }
+}
+
+bool member_peers_dials(const struct member *member, const struct listed_peer *peer) {
+    const struct member_node *node = member_node_find(member, &peer->id);
+    return (node == NULL || (node != member_self(member) && !node->is_linked)) &&
+           member_peers_state(member) != MEMBER_PEERS_REMOVED;
+}
+
+/* ---- this node's state ---- */
+
+enum member_peers_state member_peers_state(const struct member *member) {
+    const struct map *map = member->map;
+    if (member->peers.count == 0) {
+        return MEMBER_PEERS_OFF;
+    }
+    if (map != NULL && map_marks_removal(map)) {
+        return MEMBER_PEERS_REMOVED;
+    }
+    return map == NULL || map_awaits_peers(map) ? MEMBER_PEERS_WAITING : MEMBER_PEERS_MEMBER;
+}
+
+static enum peer_condition condition_of(const struct member *member) {
+    const struct map *map = member->state.map;
+    if (member->next.phase != 0 || member->state.merge.number != 0 ||
+        !member->replication.is_loaded) {
+        return PEER_UNDECIDED;
+    }
+    if (member_me(member) == MAP_NOBODY || !map_is_vacant(map)) {
+        const struct raft_id leader = member_leader(member);
+        if (raft_id_is_none(&leader) || member_me(member) == MAP_NOBODY) {
+            return PEER_LEADERLESS;
+        }
+        return member_features(member).known_by_group < FEATURES_PEERS ? PEER_OUTDATED
+                                                                       : PEER_MEMBER;
+    }
+    if (map_marks_removal(map)) {
+        return PEER_REMOVED;
+    }
+    /* A node that leads its own group has applied its whole Raft log. */
+    if (!member->replication.is_empty || member->leads_since_ms == 0) {
+        return PEER_UNDECIDED;
+    }
+    return member->plan.peers.may_create ? PEER_EMPTY : PEER_JOIN_ONLY;
+}
+
+struct member_peering member_peers_describe(const struct member *member,
+                                            const struct raft_id *receiver) {
+    const struct member_peers *peers = &member->peers;
+    const struct listed_peer *own = entry_of(member, &member->file.id);
+    const struct listed_peer *other = entry_of(member, receiver);
+    return (struct member_peering){
+        .condition = condition_of(member),
+        .list_hash = peers->list_hash,
+        .listing = {.name = own == NULL ? 0 : own->address.name,
+                    .position = (uint8_t)(own == NULL ? peers->count : (size_t)(own - peers->list)),
+                    .peers = (uint8_t)peers->count,
+                    .copies = copies_of(member)},
+        .receiver_name = other == NULL ? 0 : other->address.name,
+    };
+}
+
+/* ---- events ---- */
+
+struct map_node member_peers_newcomer(const struct member_node *node) {
+    struct map_node newcomer = {.facts = node->facts, .listing = node->contact.status.listing};
+    memcpy(newcomer.id, node->id.bytes, MAP_ID_BYTES);
+    if (newcomer.facts.ip[0] == '\0') {
+        memcpy(newcomer.facts.ip, node->ip, MAP_IP_BYTES);
+    }
+    return newcomer;
+}
+
+void member_peers_received(struct member *member, struct member_node *node,
+                           const struct member_message *message) {
+    node->contact.status = message->peering;
+    node->contact.group = message->group;
+    node->contact.status_ms = member->now_ms;
+    /* A node cannot always reach itself by its name, for example behind NAT. */
+    if (entry_of(member, &member->file.id) == NULL) {
+        member_peer_found(member, message->peering.receiver_name, &member->file.id);
+    }
+    if (message->kind != MEMBER_PEER_QUERY) {
+        return;
+    }
+    struct member_message answer = {.kind = MEMBER_PEER_STATUS,
+                                    .peering = member_peers_describe(member, &node->id)};
+    if (member->state.map != NULL && map_find(member->state.map, node->id.bytes) != MAP_NOBODY) {
+        answer.peering.cluster = member->file.group;
+    } else if (answer.peering.condition == PEER_MEMBER &&
+               raft_id_equal(&message->peering.cluster, &member->file.group)) {
+        peers_upkeep_admit(member, node);
+    }
+    member_send_direct(member, &node->id, &answer);
+}
+
+void member_peers_beat(struct member *member) {
+    if (member_peers_state(member) == MEMBER_PEERS_WAITING) {
+        peers_waiting_beat(member);
+    }
+    if (member_me(member) != MAP_NOBODY && !map_is_vacant(member->state.map) &&
+        member->state.merge.number == 0) {
+        peers_upkeep_beat(member);
+    }
+}

@@ -1,0 +1,86 @@
+/* The part of a member that forms and repairs a cluster from cluster-peers.
+ *
+ *   member_peers.c    the list, and which node answers at each entry
+ *   peers_waiting.c   an empty node joins the cluster of its peers, creates one, or waits
+ *   peers_upkeep.c    members admit empty nodes, and the leader places them (map_peers.h)
+ *
+ *   empty node -- query, to each peer --> any node
+ *              <-- status: empty, or a member of some cluster --
+ *              -- query that names the cluster --> a member, which proposes to add the node
+ *              <-- status that names the cluster: the node is in the topology, and joins --
+ *
+ * If all peers are empty, the first one adds the others to its own one-node cluster. They accept
+ * that cluster's ID by joining it, which is durable.
+ *
+ * Invariants
+ *  1. A node joins by itself only while it has no keys and has never had a membership.
+ *  2. A new cluster gets slots only after every listed peer has joined it. None of these reports
+ *     itself as empty again, so no second cluster forms while any of them keeps its disk.
+ *  3. An empty disk means a new node ID, so a node inherits no vote and no promise.
+ */
+#ifndef TARN_PEERS_MEMBER_PEERS_H
+#define TARN_PEERS_MEMBER_PEERS_H
+
+#include "core/cluster/member/member_bus.h"
+#include "core/cluster/member/peers/peer_address.h"
+
+struct member_node;
+
+struct listed_peer {
+    const char *text; /* as configured */
+    struct peer_address address;
+    struct raft_id id; /* of the node that answered there last, or none */
+};
+
+/* The last status of another node. */
+struct peer_contact {
+    struct member_peering status;
+    struct raft_id group; /* the node's cluster at that time */
+    uint64_t status_ms;   /* when it arrived; 0: never */
+    uint64_t applied_ms;  /* when the node first asked to be admitted; 0: never */
+};
+
+struct member_peers {
+    struct listed_peer *list;
+    size_t count; /* 0: the option is not set */
+    uint64_t list_hash;
+    uint64_t opened_ms;
+    char waiting_for[MEMBER_WAITING_BYTES];
+    uint64_t logged_hash; /* of the last such text in the server log ... */
+    uint64_t logged_ms;   /* ... and its time */
+    bool is_proposed;     /* an admission, or this node's listing */
+    uint16_t known_nodes; /* the size of the cluster ... */
+    uint64_t grown_ms;    /* ... and when it last grew */
+    uint64_t noted_index; /* of the topology whose plan was logged last */
+};
+
+/* ---- member_peers.c ---- */
+
+void member_peers_open(struct member *member);
+/* Runs with each heartbeat. */
+void member_peers_beat(struct member *member);
+/* Takes a query or a status. */
+void member_peers_received(struct member *member, struct member_node *node,
+                           const struct member_message *message);
+enum member_peers_state member_peers_state(const struct member *member);
+/* Whether this node has to dial the entry, to find out which node is there. */
+bool member_peers_dials(const struct member *member, const struct listed_peer *peer);
+/* Returns what this node tells the receiver about itself. */
+struct member_peering member_peers_describe(const struct member *member,
+                                            const struct raft_id *receiver);
+/* Returns a linked node as it would appear in the topology. */
+struct map_node member_peers_newcomer(const struct member_node *node);
+
+/* ---- peers_waiting.c ---- */
+
+/* Takes the next step of a node in the state MEMBER_PEERS_WAITING. */
+void peers_waiting_beat(struct member *member);
+
+/* ---- peers_upkeep.c ---- */
+
+/* Proposes to add the empty node, unless that is not possible yet. The node asks again. */
+void peers_upkeep_admit(struct member *member, struct member_node *node);
+/* Keeps this node's listing current. The leader also carries out the next step of its plan. */
+void peers_upkeep_beat(struct member *member);
+
+#endif

@@ -1,0 +1,136 @@
+#include "core/cluster/map/map_peers.h"
+#include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
+
+/* Spares wait this long for the rest of their list, which allows a better spread over zones. */
+#define GATHER_MS 10000
+/* The smallest number of voters that survives a loss. */
+#define VOTERS_MIN 3
+
+/* Ends a proposal. A change that is still needed is planned again. */
+static void propose_done(struct member *member, uint64_t ticket, const char *error) {
+    (void)ticket;
+    (void)error;
+    member->peers.is_proposed = false;
+}
+
+/* Takes over the changes and proposes them, or first the feature level that they need. */
+static void propose(struct member *member, struct buffer *changes) {
+    if (member->state.features < FEATURES_PEERS) {
+        member_features_propose(member, FEATURES_PEERS);
+    } else if (!member->peers.is_proposed) {
+        member->peers.is_proposed = true;
+        member_propose_changes(member, changes, propose_done, 0);
+    }
+    buffer_free(changes);
+}
+
+/* Whether a member has the newcomer's name, and may yet be marked as failed. A member that stays
+ * alive has only given up that name. */
+static bool has_undecided_predecessor(struct member *member, const struct map_node *newcomer,
+                                      uint64_t applied_ms) {
+    const uint16_t place = map_peers_predecessor(member->state.map, newcomer);
+    if (place == MAP_NOBODY || member->state.map->nodes[place].has_failed) {
+        return false;
+    }
+    const struct member_node *old = member_node_at(member, place);
+    const uint64_t heard_ms = old->heard_ms > old->census_ms ? old->heard_ms : old->census_ms;
+    return heard_ms < applied_ms + member_wish_ms(member);
+}
+
+void peers_upkeep_admit(struct member *member, struct member_node *node) {
+    if (node->contact.applied_ms == 0) {
+        node->contact.applied_ms = member->now_ms;
+    }
+    const struct map_node newcomer = member_peers_newcomer(node);
+    if (node->has_current_features &&
+        !has_undecided_predecessor(member, &newcomer, node->contact.applied_ms)) {
+        struct buffer changes = BUFFER_EMPTY;
+        map_peers_admit(member->state.map, &newcomer, &changes);
+        propose(member, &changes);
+    }
+}
+
+/* Proposes this node's listing after its options have changed. A node that CLUSTER MEET has added
+ * becomes a spare if it is empty. */
+static void update_listing(struct member *member) {
+    const struct map *map = member->state.map;
+    const uint16_t me = member_me(member);
+    const struct map_listing *stored = &map->nodes[me].listing;
+    struct map_listing own = member_peers_describe(member, &member->file.id).listing;
+    if (own.name == 0 || (own.name == stored->name && own.position == stored->position &&
+                          own.peers == stored->peers && own.copies == stored->copies)) {
+        return;
+    }
+    own.is_spare = stored->is_spare || (stored->copies == 0 && member->replication.is_empty);
+    own.is_initial = stored->is_initial;
+    struct buffer changes = BUFFER_EMPTY;
+    map_peers_relist(map, me, own, &changes);
+    propose(member, &changes);
+}
+
+/* ---- the leader ---- */
+
+static enum map_presence presence_of(struct member *member, uint16_t place) {
+    const struct map *map = member->state.map;
+    const struct member_node *node = member_node_at(member, place);
+    if (map->nodes[place].has_failed) {
+        const uint64_t since_ms =
+            node->heard_ms > member->leads_since_ms ? node->heard_ms : member->leads_since_ms;
+        return member->now_ms - since_ms >= MEMBER_LOST_MS ? MAP_LOST : MAP_ABSENT;
+    }
+    const bool is_working = member_is_heard(member, node) &&
+                            node->pulse.epoch == map->shards[map->nodes[place].shard].epoch &&
+                            (node->pulse.flags & (MEMBER_PULSE_WAITS | MEMBER_PULSE_LOADING)) == 0;
+    return is_working ? MAP_PRESENT : MAP_ABSENT;
+}
+
+/* Proposes the next step of map_peers_plan(). */
+static void lead(struct member *member) {
+    const struct map *map = member->state.map;
+    enum map_presence presence[MAP_NODES_MAX];
+    bool is_incomplete = false;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct map_listing *listing = &map->nodes[i].listing;
+        presence[i] = presence_of(member, i);
+        is_incomplete |=
+            listing->is_spare && (listing->peers > map->nodes_count || presence[i] != MAP_PRESENT);
+    }
+    const struct map_peers_view view = {
+        .map = map,
+        .presence = presence,
+        .expects_more = is_incomplete && member->now_ms - member->peers.grown_ms < GATHER_MS,
+        .has_voters = map->nodes_count < VOTERS_MIN || member_votes_with(member) >= VOTERS_MIN,
+    };
+    struct buffer changes = BUFFER_EMPTY;
+    struct buffer note = BUFFER_EMPTY;
+    map_peers_plan(&view, &changes, &note);
+    if (changes.length > 0) {
+        if (member->peers.noted_index != map->index) {
+            member->peers.noted_index = map->index;
+            member_say(member, MEMBER_NOTICE, "%.*s", (int)note.length, note.bytes);
+        }
+        member_lead_changes(member, &changes);
+    }
+    buffer_free(&note);
+}
+
+void peers_upkeep_beat(struct member *member) {
+    if (member->state.map->nodes_count > member->peers.known_nodes) {
+        member->peers.grown_ms = member->now_ms;
+    }
+    member->peers.known_nodes = member->state.map->nodes_count;
+    if (member->peers.count > 0) {
+        update_listing(member);
+    }
+    if (member->state.features < FEATURES_PEERS || member->leads_since_ms == 0 ||
+        member->log == NULL) {
+        return;
+    }
+    /* An entry that is not applied yet would void the plan. */
+    struct raft_status status;
+    raft_status_read(raft_member_raft(member->log), &status);
+    if (status.applied == status.last_index && !member_is_saving(member)) {
+        lead(member);
+    }
+}

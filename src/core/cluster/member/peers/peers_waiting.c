@@ -1,0 +1,258 @@
+#include "base/hash/hash.h"
+#include "core/cluster/map/map_peers.h"
+#include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
+
+#include <stdio.h>
+
+/* Each heartbeat queries at most about this many peers. */
+#define QUERIES_MAX 32
+/* The server log gets a new reason to wait after the first time, and repeats one after the second.
+ */
+#define LOG_CHANGE_MS 1000
+#define LOG_REPEAT_MS 60000
+
+/* Records and logs what the node is waiting for. The text completes "Waiting for ...". */
+__attribute__((format(printf, 2, 3))) static void wait_for(struct member *member,
+                                                           const char *format, ...) {
+    struct member_peers *peers = &member->peers;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(peers->waiting_for, sizeof(peers->waiting_for), format, arguments);
+    va_end(arguments);
+    const uint64_t hash = XXH3_64bits(peers->waiting_for, strlen(peers->waiting_for));
+    const uint64_t since_ms = peers->logged_ms == 0 ? peers->opened_ms : peers->logged_ms;
+    if (member->now_ms - since_ms >= (hash == peers->logged_hash ? LOG_REPEAT_MS : LOG_CHANGE_MS)) {
+        peers->logged_hash = hash;
+        peers->logged_ms = member->now_ms;
+        member_say(member, MEMBER_NOTICE, "Waiting for %s.", peers->waiting_for);
+    }
+}
+
+/* ---- asking the peers ---- */
+
+/* Returns the other node at the entry if it is linked and has sent its hello, or else NULL. */
+static struct member_node *node_at(const struct member *member, const struct listed_peer *peer) {
+    struct member_node *node = member_node_find(member, &peer->id);
+    return node != NULL && node->is_linked && node->has_current_features ? node : NULL;
+}
+
+/* Returns the peer's status if that is recent, or else NULL. */
+static const struct peer_contact *contact_at(const struct member *member,
+                                             const struct listed_peer *peer) {
+    const struct member_node *node = node_at(member, peer);
+    const bool is_recent = node != NULL && node->contact.status_ms != 0 &&
+                           member->now_ms - node->contact.status_ms < member->timing.failed_ms;
+    return is_recent ? &node->contact : NULL;
+}
+
+/* Asks for the peer's status, and to be admitted to `cluster` unless that is none. */
+static void query(struct member *member, const struct listed_peer *peer, struct raft_id cluster) {
+    const struct member_node *node = node_at(member, peer);
+    if (node != NULL && node->features.known >= FEATURES_PEERS) {
+        struct member_message message = {.kind = MEMBER_PEER_QUERY,
+                                         .peering = member_peers_describe(member, &peer->id)};
+        message.peering.cluster = cluster;
+        member_send_direct(member, &peer->id, &message);
+    }
+}
+
+/* Queries the peers in turn. Forgets those without a link, because they may return elsewhere. */
+static void query_peers(struct member *member) {
+    const size_t rounds = 1 + member->peers.count / QUERIES_MAX;
+    for (size_t i = 0; i < member->peers.count; i++) {
+        struct listed_peer *peer = &member->peers.list[i];
+        if (member_peers_dials(member, peer)) {
+            peer->id = RAFT_ID_NONE;
+        } else if ((i + member->beats) % rounds == 0) {
+            query(member, peer, RAFT_ID_NONE);
+        }
+    }
+}
+
+struct survey {
+    const struct listed_peer *silent;  /* the first peer without a status */
+    const struct listed_peer *sponsor; /* a member of a cluster, preferably one that can admit */
+    const struct listed_peer *rival;   /* a member of another cluster than the sponsor's */
+    bool is_admitted;                  /* a member has this node in its topology */
+};
+
+static struct survey survey_peers(const struct member *member) {
+    struct survey survey = {.silent = NULL};
+    const struct peer_contact *sponsor = NULL;
+    for (size_t i = 0; i < member->peers.count; i++) {
+        const struct listed_peer *peer = &member->peers.list[i];
+        const struct peer_contact *contact = contact_at(member, peer);
+        if (contact == NULL && survey.silent == NULL &&
+            !raft_id_equal(&peer->id, &member->file.id)) {
+            survey.silent = peer;
+        }
+        if (contact == NULL || contact->status.condition < PEER_LEADERLESS) {
+            continue;
+        }
+        if (sponsor != NULL && !raft_id_equal(&sponsor->group, &contact->group)) {
+            survey.rival = peer;
+        } else if (sponsor == NULL || contact->status.condition > sponsor->status.condition) {
+            survey.sponsor = peer;
+            sponsor = contact;
+        }
+        survey.is_admitted |= !raft_id_is_none(&contact->status.cluster);
+    }
+    return survey;
+}
+
+static void wait_for_silent(struct member *member, const struct listed_peer *peer) {
+    const struct member_node *node = node_at(member, peer);
+    if (node != NULL && node->features.known < FEATURES_PEERS) {
+        wait_for(member, "peer %s to be upgraded: its version lacks cluster-peers", peer->text);
+    } else {
+        wait_for(member, "peer %s to answer on cluster bus port %u with the same cluster-secret",
+                 peer->text, peer->address.bus_port);
+    }
+}
+
+/* ---- joining a cluster ---- */
+
+/* Joins the sponsor's cluster, or asks to be admitted to it. */
+static void join(struct member *member, const struct survey *survey, bool is_listed) {
+    const struct member_node *node = node_at(member, survey->sponsor);
+    const char *sponsor = survey->sponsor->text;
+    const bool has_just_started =
+        member->now_ms - member->peers.opened_ms < member->timing.failed_ms;
+    if (survey->rival != NULL) {
+        wait_for(member,
+                 "an operator: peers %s and %s belong to different clusters. Correct "
+                 "cluster-peers, or stop the nodes of the wrong cluster",
+                 sponsor, survey->rival->text);
+    } else if (survey->is_admitted) {
+        member_group_join(member, &node->contact.group);
+    } else if (survey->silent != NULL && (!is_listed || has_just_started)) {
+        /* The silent entry may be this node's own, or may belong to another cluster. */
+        wait_for_silent(member, survey->silent);
+    } else if (node->contact.status.condition == PEER_LEADERLESS) {
+        wait_for(member,
+                 "the cluster of peer %s to elect a leader. If most of its nodes are lost, run: "
+                 "tarn-cluster recover --node %.*s",
+                 sponsor, (int)strcspn(sponsor, "@"), sponsor);
+    } else if (node->contact.status.condition == PEER_OUTDATED ||
+               member_features_clash(member, node)) {
+        wait_for(member, "all nodes in the cluster of peer %s to run the same version as this node",
+                 sponsor);
+    } else if (member_databases_clash(member, node)) {
+        wait_for(member, "a restart with the databases settings of peer %s", sponsor);
+    } else {
+        wait_for(member, "the cluster of peer %s to admit this node", sponsor);
+        query(member, survey->sponsor, node->contact.group);
+    }
+}
+
+/* ---- creating a cluster ---- */
+
+/* Returns why the peer at this position prevents a new cluster, or NULL. */
+static const char *objection_of(const struct member *member, size_t position) {
+    const struct listed_peer *peer = &member->peers.list[position];
+    const struct member_node *node = node_at(member, peer);
+    const struct member_peering status =
+        node == NULL ? member_peers_describe(member, &peer->id) : node->contact.status;
+    if (status.list_hash != member->peers.list_hash) {
+        return "has different cluster-peers or cluster-copies. The lists must match, in order";
+    }
+    if (status.condition == PEER_JOIN_ONLY) {
+        return "has cluster-bootstrap no, while no peer belongs to a cluster";
+    }
+    if (status.condition == PEER_REMOVED) {
+        return "was removed from a cluster. To create a new cluster, empty its data directory";
+    }
+    if (status.condition != PEER_EMPTY || status.listing.name == 0) {
+        return "is still starting, or has keys";
+    }
+    if (status.listing.position != position) {
+        return "is the same node as another entry of cluster-peers";
+    }
+    return node != NULL && member_databases_clash(member, node) ? "has too few databases" : NULL;
+}
+
+/* Adds all other peers to this node's own cluster. */
+static void add_peers(struct member *member, struct map_listing own) {
+    if (member->state.features < FEATURES_PEERS) {
+        member_features_propose(member, FEATURES_PEERS);
+        return;
+    }
+    struct buffer changes = BUFFER_EMPTY;
+    own.is_spare = true;
+    own.is_initial = true;
+    map_peers_relist(member->state.map, member_me(member), own, &changes);
+    for (size_t i = 1; i < member->peers.count; i++) {
+        const struct map_node newcomer =
+            member_peers_newcomer(node_at(member, &member->peers.list[i]));
+        map_peers_admit(member->state.map, &newcomer, &changes);
+    }
+    member_say(member, MEMBER_NOTICE, "All peers are empty. Creating a new cluster.");
+    member_lead_changes(member, &changes);
+}
+
+/* Creates a cluster if all peers agree and this node is the first. All have sent a status. */
+static void create(struct member *member, struct map_listing own) {
+    for (size_t i = 0; i < member->peers.count; i++) {
+        const char *objection = objection_of(member, i);
+        if (objection != NULL) {
+            wait_for(member, "peer %s, which %s", member->peers.list[i].text, objection);
+            return;
+        }
+    }
+    /* Members with a longer list dial this node, although they are not on its own. */
+    for (size_t i = 1; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (node->is_linked && node->is_greeted && node->group_nodes > 1) {
+            wait_for(member, "cluster-peers to include %s:%u, which belongs to a cluster", node->ip,
+                     map_facts_port(&node->facts, false));
+            return;
+        }
+    }
+    wait_for(member, "peer %s to create the cluster", member->peers.list[0].text);
+    if (own.position == 0 && !member_is_saving(member)) {
+        add_peers(member, own);
+    }
+}
+
+/* ---- a node that has accepted a cluster ---- */
+
+/* Explains why the cluster that this node has joined does not serve yet. */
+static void wait_in_cluster(struct member *member, enum peer_condition condition) {
+    if (condition == PEER_LEADERLESS) {
+        wait_for(member, "the leader of the cluster that this node has joined. If that cluster is "
+                         "gone, restart this node with an empty data directory");
+        return;
+    }
+    const struct map *map = member->state.map;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct map_facts *facts = &map->nodes[i].facts;
+        if (map->nodes[i].has_failed) {
+            wait_for(member, "node %s:%u, because a new cluster needs all of its peers",
+                     map_facts_host(facts), map_facts_port(facts, false));
+            return;
+        }
+    }
+    wait_for(member, "the replicas of the new cluster to be in sync");
+}
+
+void peers_waiting_beat(struct member *member) {
+    const struct member_peering own = member_peers_describe(member, &member->file.id);
+    if (own.condition >= PEER_LEADERLESS) {
+        wait_in_cluster(member, own.condition);
+        return;
+    }
+    if (own.condition != PEER_EMPTY && own.condition != PEER_JOIN_ONLY) {
+        wait_for(member, "startup to finish. A node with keys does not join a cluster by itself");
+        return;
+    }
+    query_peers(member);
+    const struct survey survey = survey_peers(member);
+    if (survey.sponsor != NULL) {
+        join(member, &survey, own.listing.name != 0);
+    } else if (survey.silent != NULL) {
+        wait_for_silent(member, survey.silent);
+    } else {
+        create(member, own.listing);
+    }
+}
