@@ -380,7 +380,8 @@ static bool take_reply(struct importer *importer, const struct aof_command *comm
     return is_taken;
 }
 
-/* Runs a command by the rules of the server that sent the command. */
+/* Runs a command by the rules of the server that sent the command. So MOVE, COPY and SWAPDB work
+ * in a cluster, too. */
 static bool run(struct importer *importer, const struct command *row,
                 const struct aof_command *command, struct buffer *report) {
     struct call call = {
@@ -392,6 +393,7 @@ static bool run(struct importer *importer, const struct command *row,
         .reply = &importer->reply,
         .now_ms = importer->now_ms,
         .is_of_primary = true,
+        .sees_all_databases = true,
         .dialect = importer->dialect,
     };
     row->run(&call);

@@ -66,6 +66,7 @@ void imported_script_call(struct script_run *run, const struct queued_command *c
         .now_ms = run->worker->now_ms,
         .is_of_primary = true,
         .is_in_script = true,
+        .sees_all_databases = true,
     };
     row->run(&call);
     intake_bound_import(run->worker->node);
