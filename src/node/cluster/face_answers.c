@@ -155,6 +155,17 @@ void face_answers_replication(const struct session *session, struct buffer *info
     sentinel_look_at(session, is_replica ? info_as_replica : info_as_primary, info);
 }
 
+/* Appends the address at which cluster clients reach this node. */
+static void info_node_address(const struct sentinel_view *view, void *context) {
+    const uint16_t myself = view->cluster.myself;
+    buffer_format(context, "tarn_node_address:%s:%u\r\n", sentinel_view_host(view, myself),
+                  map_facts_port(&view->cluster.map->nodes[myself].facts, view->cluster.is_tls));
+}
+
+void face_answers_node_address(const struct session *session, struct buffer *info) {
+    sentinel_look_at(session, info_node_address, info);
+}
+
 /* The section "Sentinel". */
 static void info_as_sentinel(const struct sentinel_view *view, void *context) {
     sentinel_view_info(view, context);

@@ -16,6 +16,8 @@
 void face_answers_role(struct session *session);
 /* Appends the fields of INFO's section "Replication", for a client that sees one server. */
 void face_answers_replication(const struct session *session, struct buffer *info);
+/* Appends tarn_node_address, from which a tool learns the regular port of this node. */
+void face_answers_node_address(const struct session *session, struct buffer *info);
 /* Appends the fields of INFO's section "Sentinel". */
 void face_answers_sentinel(const struct session *session, struct buffer *info);
 

@@ -23,10 +23,11 @@ static void say(struct primary_link *link, enum word word, const char *const *re
 }
 
 /* Announces the replica's port. The address follows only if the primary must not assume the source
- * address of the connection. */
+ * address of the connection. An import announces port 0, like a backup client. Otherwise, a Redis
+ * Sentinel would connect to this node and could promote its incomplete copy. */
 static void say_address(struct primary_link *link, const struct replica_identity *words) {
     char port[16];
-    snprintf(port, sizeof(port), "%u", words->announced_port);
+    snprintf(port, sizeof(port), "%u", link->replica->is_import ? 0U : words->announced_port);
     say(link, WORD_PORT, (const char *[]){"REPLCONF", "listening-port", port, NULL});
     char bound[NETWORK_ADDRESS_BYTES];
     const char *address = words->announced_address;

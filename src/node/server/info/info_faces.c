@@ -14,6 +14,7 @@ bool info_append_as_one_server(struct buffer *info, const char *section,
     if (strcmp(section, "server") == 0) {
         const struct client_port port = client_port_of(server->options, session->connection);
         info_server_as(info, server, tally, &(struct info_identity){"standalone", port.number});
+        face_answers_node_address(session, info);
         info_append_listener(info, server, port, 0);
     } else if (strcmp(section, "clients") == 0) {
         info_clients_with(info, server, tally, 0);
