@@ -176,6 +176,8 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/cluster_fit.py utils/tarn_cluster/cluster_move.py utils/tarn_cluster/comparison.py \
 	utils/tarn_cluster/copier.py utils/tarn_cluster/fence.py utils/tarn_cluster/fingerprint.py \
 	utils/tarn_cluster/follow_copier.py utils/tarn_cluster/key_copier.py utils/tarn_cluster/key_watch.py \
+	utils/tarn_cluster/replica_copier.py utils/tarn_cluster/sentinel_group.py \
+	utils/tarn_cluster/server_side.py utils/tarn_cluster/shard_move.py utils/tarn_cluster/shard_side.py \
 	utils/tarn_cluster/side.py utils/tarn_cluster/wire.py \
 	utils/tarn_cluster/rdb_batches.py utils/tarn_cluster/restore_by_batches.py \
 	utils/tarn_cluster/restore_by_server.py utils/tarn_cluster/source_types.py \

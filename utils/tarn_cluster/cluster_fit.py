@@ -14,7 +14,7 @@ from .side import Side
 def check_at_rest(side: Side) -> None:
     """Refuses a cluster that is too old, or whose slots move or may begin to move."""
     for node in side.nodes:
-        if not can_follow(node.info):
+        if not can_follow(node.info) and not side.cluster.is_single:
             raise NodeError(f"{node.address} runs {program_of(node.info)}, but live cluster migration requires 7.0 or "
                             "later. Upgrade it, or copy its keys with tarn-cluster backup and tarn-cluster restore")
         if node.is_tarn and side.server(node).option("cluster-rebalance") == "auto":
@@ -27,10 +27,14 @@ def check_at_rest(side: Side) -> None:
 
 
 def check_databases(source: Side, target: Side) -> None:
-    """Refuses keys in a database that the target does not spread over its shards."""
+    """Refuses keys in a database that the target lacks. Between two clusters, the database must also be sharded."""
     highest = max((number for found in source.each(source.primaries, source.databases) for number in found), default=0)
     for node in target.nodes if highest else []:
-        if highest >= (node.spread_databases or int(target.server(node).option("cluster-databases") or 1)):
+        if source.cluster.is_single or target.cluster.is_single:
+            if highest >= int(target.server(node).option("databases")):
+                raise NodeError(f"Database {highest} contains keys, so {node.address} must be restarted with databases "
+                                f"{highest + 1} or more")
+        elif highest >= (node.spread_databases or int(target.server(node).option("cluster-databases") or 1)):
             raise NodeError(f"Database {highest} contains keys, so {node.address} needs cluster-databases "
                             f"{highest + 1}. Tarn and Valkey 9 support this option")
 

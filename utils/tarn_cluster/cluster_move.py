@@ -29,7 +29,7 @@ from .effort import size_text, time_text
 from .fence import Stage
 from .link import NodeError
 from .node import Node, count_text
-from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS, program_of
+from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS, can_follow, program_of
 from .side import Side, Tick
 from .source_types import check_types
 
@@ -82,15 +82,15 @@ class ClusterMove:
     def check(self) -> None:
         """Refuses a move that could not end well, or that would replace newer data by older."""
         if self.source.stages & TARGET_STAGES:
-            raise NodeError(f"The cluster of {self.source.address} is the target of an unfinished migration. Run that "
+            raise NodeError(f"The {self.source.title} is the target of an unfinished migration. Run that "
                             "migration again first")
         if self._is_committed:
             is_unused = self.target.stages == {Stage.OPEN} and not any(node.keys for node in self.target.nodes)
             if is_unused or not self.target.stages <= {Stage.READY, Stage.OPEN}:
-                raise NodeError(f"The cluster of {self.source.address} has already been migrated to another cluster")
+                raise NodeError(f"The {self.source.title} has already been migrated to another {self.target.noun}")
             return
         if not self.source.primaries:
-            raise NodeError(f"The cluster of {self.source.address} serves no slots")
+            raise NodeError(f"The {self.source.title} serves no slots")
         check_at_rest(self.source)
         check_at_rest(self.target)
         check_databases(self.source, self.target)
@@ -101,23 +101,29 @@ class ClusterMove:
     def plan_text(self) -> str:
         """What the run will do."""
         if self._is_committed:
-            return (f"The cluster of {self.source.address} has already been migrated. This run copies NOTHING. It only "
-                    f"completes the switchover: the old cluster {self._end_text()}.")
-        old, new = (f"{program_of(side.nodes[0].info)} at {side.address}" for side in (self.source, self.target))
+            return (f"The {self.source.title} has already been migrated. This run copies NOTHING. It only "
+                    f"completes the switchover: the old {self.source.noun} {self._end_text()}.")
+        old, new = (("" if side.cluster.is_single else "the cluster of ")
+                    + f"{program_of(side.nodes[0].info)} at {side.address}" for side in (self.source, self.target))
         keys, doomed = (sum(node.keys for node in side.primaries) for side in (self.source, self.target))
         memory = size_text(sum(node.data_bytes() for node in self.source.primaries))
         sample = self.choices.sample
         is_whole = sample is None or all(node.keys <= sample for node in self.source.primaries)
         text = "\n  ".join([
-            f"The cluster of {new} will replace the cluster of {old}:", *self.copier.plan_lines(),
+            f"{new.replace('the ', 'The ', 1)} will replace {old}:", *self.copier.plan_lines(),
             f"The migration copies and verifies {count_text(keys, 'key')} ({memory}) while clients are still served.",
             *([] if is_whole else [f"Verification counts all keys and compares {sample:,} per shard: see --sample."]),
-            f"Writes are paused for at most {self.choices.pause_ms} ms while all shards switch over.",
-            f"Then the old cluster {self._end_text()}."])
+            f"Writes are paused for at most {self.choices.pause_ms} ms during the switchover.",
+            f"Then the old {self.source.noun} {self._end_text()}."])
         users = missing_users(self.source, self.target)
         if users:
-            text += f"\nACL users are not copied. These users are missing on nodes of the new cluster: {', '.join(users)}."
-        return text + (f"\n{count_text(doomed, 'key')} in the new cluster will be DELETED." if doomed else "")
+            text += (f"\nACL users are not copied. These users are missing on nodes of the new {self.target.noun}: "
+                     f"{', '.join(users)}.")
+        return text + (f"\n{self._deletion_text(doomed)}" if doomed else "")
+
+    def _deletion_text(self, keys: int) -> str:
+        """Warns about the keys that the target has now."""
+        return f"{count_text(keys, 'key')} in the new cluster will be DELETED."
 
     def _end_text(self) -> str:
         """What becomes of the source."""
@@ -165,7 +171,7 @@ class ClusterMove:
         began = time.monotonic()
         self.source.set_stage(Stage.OPEN)
         self.target.set_stage(Stage.COPYING)
-        self.copier.copy(self._watching(lambda: f"{count_text(sum(self.target.ask_primaries('DBSIZE')), 'key')} copied"))
+        self.copier.copy(self._watching(self.copier.progress_text))
         self.say(f"Copied in {time_text(time.monotonic() - began)}.")
         self._check_clusters()
         self._comparison.compare_serving(self._watching(lambda: f"{count_text(self._comparison.count, 'key')} compared"))
@@ -189,7 +195,7 @@ class ClusterMove:
 
     def _approach(self) -> None:
         """Catches up until little is left for the pause."""
-        tick = self._watching(lambda: "waiting for the new cluster and its replicas to catch up")
+        tick = self._watching(lambda: f"waiting for the new {self.target.noun} and its replicas to catch up")
         self._check_clusters()
         for _ in range(APPROACHES_MAX):
             began = time.monotonic()
@@ -204,7 +210,7 @@ class ClusterMove:
 
         def tick() -> None:
             if (time.monotonic() - began) * 1000 > self.choices.pause_ms * USABLE_PART:
-                raise TryAgain(f"The new cluster did not catch up within --pause {self.choices.pause_ms} ms")
+                raise TryAgain(f"The new {self.target.noun} did not catch up within --pause {self.choices.pause_ms} ms")
         self.copier.pause(self.choices.pause_ms, tick)
         self.copier.catch_up(tick)
         self._comparison.compare_paused(self.choices.pause_ms / 1000 * COMPARING_PART, tick)
@@ -250,9 +256,13 @@ class ClusterMove:
         except NodeError:
             if Stage.MOVED not in self.source.stages:
                 raise
-        self.target.set_stage(Stage.OPEN)
+        self._open_target()
         with contextlib.suppress(NodeError):
             self.source.ask_primaries("CLIENT", "UNPAUSE")
+
+    def _open_target(self) -> None:
+        """Lets clients write to the target."""
+        self.target.set_stage(Stage.OPEN)
 
     def _reopen_source(self) -> None:
         """Lets the source's clients write again, at all nodes that answer."""
@@ -264,31 +274,41 @@ class ClusterMove:
     def _give_up(self) -> None:
         """Undoes an uncommitted move as far as the nodes answer, and tells where the clients belong."""
         if self._is_committed:
-            self.say(f"The cluster of {self.target.address} now holds the current data. If one of its nodes rejects "
+            self.say(f"The {self.target.title} now holds the current data. If one of its nodes rejects "
                      "writes, run this command again to complete the switchover.")
             return
+        self.source.reconnect()
+        self.target.reconnect()
         try:
             self._reopen_source()
         except NodeError:
-            self.say("A node of the old cluster is unreachable. It may reject writes until you run this command again.")
+            self.say("A node of the source is unreachable. It may reject writes until you run this command again.")
         for step in (self.copier.end, lambda: self.target.set_stage(Stage.COPYING)):
             with contextlib.suppress(NodeError):
                 step()
-        self.say(f"Clients must keep using the source cluster ({self.source.address}). The target cluster has an "
-                 "incomplete copy and rejects writes. Run this command again to start over.")
+        self.say(f"Clients must keep using {self._source_text()}. The target {self.target.noun} has an incomplete copy "
+                 "and rejects writes. Run this command again to start over.")
+
+    def _source_text(self) -> str:
+        """Names what clients use before the switchover."""
+        return f"the source {self.source.noun} ({self.source.address})"
 
     # ---- afterwards ----
 
     def _retire(self) -> None:
         """Stores the stages, and sends the source's clients away."""
-        _store_options(self.target)
-        forgetful = _store_options(self.source)
+        store_options(self.target)
+        self._store_source()
         self.source.each(self.source.nodes, self._dismiss)
+        self.say(f"The old {self.source.noun} {self._end_text()}. Clients must use "
+                 f"{', '.join(str(node.address) for node in self.target.primaries)} now.")
+
+    def _store_source(self) -> None:
+        """Saves the source's fence in its configuration files, and warns about nodes that have none."""
+        forgetful = store_options(self.source)
         if forgetful:
             self.say("These nodes cannot rewrite their config files, so after a restart they would accept writes "
                      f"again, on stale data: {', '.join(forgetful)}")
-        self.say(f"The old cluster {self._end_text()}. Clients must use "
-                 f"{', '.join(str(node.address) for node in self.target.primaries)} now.")
 
     def _dismiss(self, node: Node) -> None:
         """Shuts a node down, or closes its clients: blocked ones and subscribers would wait there for ever."""
@@ -296,10 +316,11 @@ class ClusterMove:
         with contextlib.suppress(NodeError):        # SHUTDOWN closes the connection.
             link.ask_each([("CLIENT", "KILL", "TYPE", kind) for kind in ("normal", "pubsub")])
             if self.choices.ends_source:
-                self.say(f"cannot shut down {node.address}: {link.ask_each([('SHUTDOWN', 'NOW')])[0]}")
+                words = ["SHUTDOWN", "NOW"] if can_follow(node.info) else ["SHUTDOWN"]
+                self.say(f"cannot shut down {node.address}: {link.ask_each([words])[0]}")
 
 
-def _store_options(side: Side) -> List[str]:
+def store_options(side: Side) -> List[str]:
     """Has all nodes rewrite their configuration files. Returns the addresses of the nodes that cannot."""
     kept = side.each(side.nodes, lambda node: side.server(node).keep_role())
     return [str(node.address) for node, is_kept in zip(side.nodes, kept) if not is_kept]

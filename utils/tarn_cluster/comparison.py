@@ -13,6 +13,7 @@ from .copier import Copier, TryAgain
 from .fingerprint import Fingerprint, read_fingerprints
 from .link import NodeError
 from .node import count_text, info_lines, printable
+from .server_move import can_follow
 from .side import BATCH_KEYS, Batch, Side, Tick
 
 ROUNDS = 3
@@ -108,10 +109,11 @@ class Comparison:
         """Reads keys in both clusters."""
         differences: Differences = {}
         for batch in batches:
+            depth = reads_large, can_follow(batch.node.info)
             for part in self._target.route(batch):
                 tick()
-                old = read_fingerprints(self._source.wire(batch.node, batch.database), part.keys, reads_large)
-                new = read_fingerprints(self._target.wire(part.node, part.database), part.keys, reads_large)
+                old = read_fingerprints(self._source.wire(batch.node, batch.database), part.keys, *depth)
+                new = read_fingerprints(self._target.wire(part.node, part.database), part.keys, *depth)
                 differences.update({Place(batch.node.id, batch.database, key): (one, other)
                                     for key, one, other in zip(part.keys, old, new) if one != other})
         return differences

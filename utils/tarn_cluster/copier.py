@@ -1,10 +1,12 @@
-"""What cluster_move.py needs of a way to carry the data: follow_copier.py to Tarn, key_copier.py back."""
+"""What cluster_move.py needs of a way to carry the data: follow_copier.py to Tarn, key_copier.py back to Redis
+Cluster, and replica_copier.py back to a single Redis."""
 
 from __future__ import annotations
 
 import abc
 from typing import List
 
+from .node import count_text
 from .side import Side, Tick
 
 
@@ -29,6 +31,11 @@ class Copier(abc.ABC):
     @abc.abstractmethod
     def copy(self, tick: Tick) -> None:
         """Replaces the target's data. The target is fenced."""
+
+    def progress_text(self) -> str:
+        """Reports the progress of copy()."""
+        keys = sum(sum(found.values()) for found in self.target.each(self.target.primaries, self.target.databases))
+        return f"{count_text(keys, 'key')} copied"
 
     @abc.abstractmethod
     def catch_up(self, tick: Tick) -> None:

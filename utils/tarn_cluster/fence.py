@@ -13,7 +13,7 @@ import re
 import time
 from typing import Any, Callable, Dict, List, NamedTuple, Sequence
 
-from .link import ANSWER_SECONDS_MAX, Link, NodeError, Refusal, Word
+from .link import ANSWER_SECONDS_MAX, Link, NodeError, Refusal, RefusedError, Word
 from .wire import Command, Wire
 
 COUNT_OPTION = "min-replicas-to-write"
@@ -60,15 +60,21 @@ class Fence(NamedTuple):
         return Fence(Stage.OPEN, count, lag)
 
     def write(self, link: Link, stage: Stage) -> None:
-        """Puts the node into a stage, with one command."""
+        """Puts the node into a stage atomically."""
         count, lag = self.replicas, self.lag_seconds
         if stage != Stage.OPEN:
             count += stage * STAGE_UNIT + lag * LAG_UNIT
             lag = FENCE_LAG
-        link.ask("CONFIG", "SET", COUNT_OPTION, count, LAG_OPTION, lag)
+        try:
+            link.ask("CONFIG", "SET", COUNT_OPTION, count, LAG_OPTION, lag)
+        except RefusedError as error:
+            if "wrong number of arguments" not in str(error):
+                raise
+            # Redis 6.2 sets one option per command.
+            link.ask_together([("CONFIG", "SET", COUNT_OPTION, count), ("CONFIG", "SET", LAG_OPTION, lag)])
 
 
-def _clients(link: Link, *filters: Word) -> List[Dict[str, str]]:
+def read_clients(link: Link, *filters: Word) -> List[Dict[str, str]]:
     """Returns the rows of CLIENT LIST."""
     return [dict(field.partition("=")[::2] for field in line.split())
             for line in link.text("CLIENT", "LIST", *filters).splitlines()]
@@ -76,7 +82,7 @@ def _clients(link: Link, *filters: Word) -> List[Dict[str, str]]:
 
 def close_blocked_clients(link: Link) -> None:
     """A BLPOP that began before the fence would take elements out of the keys that write_through() writes."""
-    link.ask_in_turn([("CLIENT", "KILL", "ID", row["id"]) for row in _clients(link) if "b" in row["flags"]])
+    link.ask_in_turn([("CLIENT", "KILL", "ID", row["id"]) for row in read_clients(link) if "b" in row["flags"]])
 
 
 def write_through(wire: Wire, link: Link, commands: Sequence[Command]) -> List[Any]:
@@ -134,7 +140,7 @@ def _wait_for_client(link: Link, client: int, condition: Callable[[Dict[str, str
     """Polls a row of CLIENT LIST until it meets the condition. Returns False if the client goes, or time runs out."""
     until = time.monotonic() + ANSWER_SECONDS_MAX
     while True:
-        rows = _clients(link, "ID", client)
+        rows = read_clients(link, "ID", client)
         if rows and condition(rows[0]):
             return True
         if not rows or time.monotonic() > until:

@@ -31,11 +31,13 @@ class Fingerprint(NamedTuple):
         return self.length > (PAGE_BYTES if self.kind == b"string" else PAGE_ELEMENTS)
 
 
-def read_fingerprints(wire: Wire, keys: Sequence[bytes], reads_large: bool) -> List[Fingerprint]:
-    """Reads keys in three round trips, and then each large one. A key that changes meanwhile gets any fingerprint."""
-    heads = wire.ask_all([(name, key) for key in keys for name in (b"TYPE", b"PEXPIRETIME")])
+def read_fingerprints(wire: Wire, keys: Sequence[bytes], reads_large: bool,
+                      reads_expiry: bool = True) -> List[Fingerprint]:
+    """Reads keys in three round trips, and then each large one. A key that changes meanwhile gets any fingerprint.
+    Without `reads_expiry`, the fingerprint shows only whether the key has a TTL: Redis 6.2 lacks PEXPIRETIME."""
+    heads = wire.ask_all([(name, key) for key in keys for name in (b"TYPE", b"PEXPIRETIME" if reads_expiry else b"PTTL")])
     lengths = _ask(wire, [(LENGTH_COMMANDS.get(kind, "EXISTS"), key) for key, kind in zip(keys, heads[::2])])
-    found = [Fingerprint(TARN_KINDS.get(kind, kind), expiry, length or 0, None)
+    found = [Fingerprint(TARN_KINDS.get(kind, kind), expiry if reads_expiry else min(expiry, 0), length or 0, None)
              for kind, expiry, length in zip(heads[::2], heads[1::2], lengths)]
     small = [at for at, head in enumerate(found) if head.kind in LENGTH_COMMANDS and not head.is_large]
     for at, reply in zip(small, _ask(wire, [_whole_command(keys[at], found[at].kind) for at in small])):

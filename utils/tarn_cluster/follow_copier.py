@@ -42,7 +42,7 @@ class FollowCopier(Copier):
         for node in self.target.nodes:
             known = self.target.link(node).ask_each([("COMMAND", "INFO", "cluster|follow")])[0]
             if not isinstance(known, Refusal) and not known[0]:
-                raise NodeError(f"{node.address} runs a Tarn version that cannot replicate from Redis Cluster: upgrade it")
+                raise NodeError(f"{node.address} runs a Tarn version that cannot import into a cluster: upgrade it")
         for node in self._followers:
             source = self._pairs[node.id]
             if is_local(source.address) and not is_local(node.address):
@@ -55,8 +55,8 @@ class FollowCopier(Copier):
         for node in self._followers:
             source = self._pairs[node.id]
             gained = len(set(source.slots) - set(node.slots))
-            lines.append(f"{node.address} replicates from {source.address}: {count_text(len(source.slots), 'slot')}, "
-                         + count_text(source.keys, "key")
+            scope = "all databases" if self.source.cluster.is_single else count_text(len(source.slots), "slot")
+            lines.append(f"{node.address} replicates from {source.address}: {scope}, {count_text(source.keys, 'key')}"
                          + (f". {gained:,} of these slots are reassigned to it first." if gained else "."))
         return lines
 

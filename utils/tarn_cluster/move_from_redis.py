@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import signal
+import time
 from typing import Optional, Sequence, Union
 
 from . import tls
@@ -11,38 +12,49 @@ from .cluster_move import PAUSE_MS, SAMPLE_KEYS, Choices, ClusterMove
 from .command_line import Parser, add_plan_options, agreed, checked, find_access, load_tls, run
 from .follow_copier import FollowCopier
 from .key_copier import KeyCopier
-from .link import Address, Link, NodeError
-from .node import check_port
+from .link import Address, Link, LoadingError, NodeError
+from .sentinel_group import SentinelGroup
 from .sentinel_move import Sentinel, SentinelMove
-from .server_move import END_SIGNALS, Server, ServerMove, program_of
+from .server_move import END_SIGNALS, POLL_SECONDS, Server, ServerMove, program_of
+from .server_side import ServerSide
+from .shard_move import Parties, ShardMove
+from .shard_side import ShardSide, node_address
 from .side import Side
 
 PAUSE_MS_MAX = 60_000
+LOADING_SECONDS_MAX = 3.0
 
 
 def new_parser() -> Parser:
     """The command line of move-from-redis."""
     parser = Parser(prog="move-from-redis",
                     description="Migrate from a running redis-server to Tarn without losing writes: copy the data, "
-                                "pause writes briefly, and switch over. If both addresses are cluster nodes, the "
-                                "entire cluster is migrated.",
+                                "pause writes briefly, and switch over. A single redis-server, with or without "
+                                "Sentinels, migrates to a Tarn server or to a running Tarn cluster with one shard. If "
+                                "both addresses are cluster nodes, the entire cluster is migrated.",
                     epilog="Passwords are read from REDISCLI_AUTH (redis-server), TARN_AUTH (Tarn) and SENTINEL_AUTH "
                            "(Sentinel), or prompted for.")
     parser.add_argument("host", metavar="HOST", help="host of the redis-server or Sentinel")
     parser.add_argument("port", type=checked(_port), metavar="PORT", help="port of the redis-server or Sentinel")
     parser.add_argument("--tarn", type=checked(Address.parse_loosely), metavar="HOST:PORT", default="127.0.0.1:6379",
-                        help="address of the Tarn server, whose existing data is replaced (default: 127.0.0.1:6379)")
-    way = parser.add_mutually_exclusive_group()
-    way.add_argument("--back", action="store_true", help="migrate from Tarn back to the redis-server")
-    way.add_argument("--sentinel", metavar="NAME",
-                     help="treat HOST PORT as a Sentinel, and make Tarn the primary of its group NAME; Sentinel "
-                          "clients switch automatically")
+                        help="address of the Tarn server, or of any cluster node or its standalone port; existing data "
+                             "is replaced, but a cluster must be empty to receive a single redis-server (default: "
+                             "127.0.0.1:6379)")
+    parser.add_argument("--back", action="store_true", help="migrate from Tarn back to the redis-server")
+    parser.add_argument("--sentinel", metavar="NAME",
+                        help="treat HOST PORT as a Sentinel, and make Tarn the primary of its group NAME (with --back "
+                             "from a cluster, the redis-server); Sentinel clients switch automatically")
+    parser.add_argument("--redis", type=checked(Address.parse_loosely), metavar="HOST:PORT",
+                        help="address of the redis-server, if the Sentinels already direct clients to a Tarn cluster "
+                             "(default: the redis-server that replicates from the cluster)")
     parser.add_argument("--end", action="store_true",
                         help="shut down the old server or cluster (default: leave it running read-only)")
     parser.add_argument("--pause", type=checked(_pause_ms), metavar="MS",
-                        help=f"maximum time to pause writes during the switchover; clusters only (default: {PAUSE_MS})")
+                        help="maximum time to pause writes during the switchover, if Tarn is a cluster "
+                             f"(default: {PAUSE_MS})")
     parser.add_argument("--sample", type=checked(_sample), default=SAMPLE_KEYS, metavar="KEYS",
-                        help=f"number of keys to verify per shard, or 'all'; clusters only (default: {SAMPLE_KEYS})")
+                        help="number of keys to verify per shard, or 'all', if Tarn is a cluster "
+                             f"(default: {SAMPLE_KEYS})")
     for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
         parser.add_argument(option, default="", metavar="NAME", help=f"authenticate to {name} as this ACL user")
     parser.add_version()
@@ -77,8 +89,16 @@ def _pause_ms(text: str) -> int:
 
 
 def _server(address: Address, user: str, encryption: Optional[tls.Tls], variable: str) -> Server:
-    access = find_access(address, user, encryption, variable)
-    return Server(Link(address, access), access)
+    """Logs in to a server. Waits briefly while it loads data, as the old redis-server does after a migration."""
+    until = time.monotonic() + LOADING_SECONDS_MAX
+    while True:
+        try:
+            access = find_access(address, user, encryption, variable)
+            return Server(Link(address, access), access)
+        except LoadingError:
+            if time.monotonic() > until:
+                raise
+        time.sleep(POLL_SECONDS)
 
 
 def _check_programs(redis: Server, tarn: Server) -> None:
@@ -97,32 +117,49 @@ def _say(text: str) -> None:
     print(text, flush=True)
 
 
-def _new_cluster_move(args: argparse.Namespace, redis: Server, tarn: Server) -> ClusterMove:
+def _new_cluster_move(args: argparse.Namespace, redis: Server, new: Side) -> ClusterMove:
     """Connects to all nodes of both clusters."""
-    old, new = Side(redis.address, redis.access), Side(tarn.address, tarn.access)
+    old = Side(redis.address, redis.access)
     return ClusterMove(KeyCopier(new, old) if args.back else FollowCopier(old, new),
                        Choices(args.end, args.pause or PAUSE_MS, args.sample), _say)
 
 
-def _new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
-    """Connects to the servers. With --sentinel, the Sentinel tells which redis-server is meant."""
+def _new_shard_move(args: argparse.Namespace, redis: Server, shard: ShardSide,
+                    sentinels: Optional[SentinelGroup]) -> ShardMove:
+    """Connects to the replicas of a single redis-server, for a migration to or from a cluster."""
+    single = ServerSide(redis.address, redis.access, needs_replicas=sentinels is not None)
+    choices = Choices(args.end, args.pause or PAUSE_MS, args.sample)
+    return ShardMove(Parties(single, shard, sentinels), args.back, choices, _say)
+
+
+def new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
+    """Connects to the servers, and chooses the kind of migration. With --sentinel, the Sentinel names the redis-server."""
     encryption = load_tls(args) if tls.is_wanted(args) else None
     redis_encryption = None if args.plain == "redis" else encryption
     address = Address(args.host, args.port)
-    sentinel = None
+    tarn = _server(args.tarn, args.tarn_user, None if args.plain == "tarn" else encryption, "TARN_AUTH")
+    node = node_address(tarn)
+    sentinel = sentinels = None
     if args.sentinel is not None:
         sentinel = Sentinel(_server(address, args.sentinel_user, redis_encryption, "SENTINEL_AUTH").link, args.sentinel)
         sentinel.check()
-        address = sentinel.named()
+        if node is not None:
+            sentinels = SentinelGroup(sentinel)
+            address = args.redis or sentinels.find_redis(ShardSide(node, tarn.access))
+        elif args.back or args.redis:
+            new_parser().error("--sentinel can be combined with --back or --redis only if Tarn is a cluster. To leave a "
+                               "single Tarn server, use SENTINEL FAILOVER")
+        else:
+            address = sentinel.named()
     redis = _server(address, args.user, redis_encryption, "REDISCLI_AUTH")
-    tarn = _server(args.tarn, args.tarn_user, None if args.plain == "tarn" else encryption, "TARN_AUTH")
     _check_programs(redis, tarn)
-    if redis.info().get("cluster_enabled") == "1":
-        check_port(tarn.link)
-        if tarn.info().get("cluster_enabled") == "1":
-            return _new_cluster_move(args, redis, tarn)
-    elif args.pause is not None or args.sample != SAMPLE_KEYS:
-        raise NodeError(f"--pause and --sample apply only to clusters, but {redis.address} is a standalone server")
+    is_redis_cluster = redis.info().get("cluster_enabled") == "1"
+    if node is not None and is_redis_cluster:
+        return _new_cluster_move(args, redis, Side(node, tarn.access))
+    if node is not None:
+        return _new_shard_move(args, redis, ShardSide(node, tarn.access), sentinels)
+    if not is_redis_cluster and (args.pause is not None or args.sample != SAMPLE_KEYS):
+        raise NodeError(f"--pause and --sample apply only to clusters, but {tarn.address} is a standalone server")
     if sentinel is not None:
         return SentinelMove(sentinel, redis, tarn, args.end, _say)
     return ServerMove(*(tarn, redis) if args.back else (redis, tarn), args.end, _say)
@@ -130,7 +167,7 @@ def _new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
 
 def move(args: argparse.Namespace) -> int:
     """Shows the plan, and carries it out."""
-    work = _new_move(args)
+    work = new_move(args)
     work.check()
     print(work.plan_text())
     if agreed(args):
@@ -141,6 +178,8 @@ def move(args: argparse.Namespace) -> int:
 def main(words: Optional[Sequence[str]] = None) -> int:
     """Answers the exit code."""
     args = new_parser().parse_args(words)
+    if args.redis and args.sentinel is None:
+        new_parser().error("--redis requires --sentinel")
     for number in END_SIGNALS:
         # A closed terminal is to undo what has begun, as Ctrl-C does.
         signal.signal(number, signal.default_int_handler)

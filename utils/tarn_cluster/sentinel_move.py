@@ -57,6 +57,11 @@ class Sentinel:
         """What the Sentinel knows of each replica."""
         return [_record(fields) for fields in self.link.ask("SENTINEL", "REPLICAS", self.name)]
 
+    def peers(self) -> List[Record]:
+        """The other Sentinels of the group. Port 0 marks an entry without a valid address."""
+        rows = (_record(fields) for fields in self.link.ask("SENTINEL", "SENTINELS", self.name))
+        return [row for row in rows if row["port"] != "0"]
+
 
 class SentinelMove(ServerMove):
     """One move of a group. The source is the group's primary."""

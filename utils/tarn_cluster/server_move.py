@@ -133,8 +133,8 @@ class ServerMove:
             raise NodeError(f"{self.source.address} and {self.target.address} are the same server")
         for server, info in ((self.source, source), (self.target, target)):
             if info.get("cluster_enabled") == "1":
-                raise NodeError(f"{server.address} is a cluster node, but the other server is not. Specify nodes of "
-                                "two clusters, or copy the keys with tarn-cluster backup and tarn-cluster restore")
+                raise NodeError(f"{server.address} is a cluster node, but the other server is not. Redis Cluster "
+                                "migrates only to and from a Tarn cluster: create one with tarn-cluster create")
         if source["role"] != "master":
             raise NodeError(f"{self.source.address} is a replica of {source['master_host']}:{source['master_port']}: "
                             "migrate that primary instead")

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 from typing import Any, Callable, Dict, Iterable, Iterator, List, NamedTuple, Optional, Set, Tuple, TypeVar
 
-from .cluster import READERS, read_cluster
+from .cluster import READERS, Cluster, read_cluster
 from .fence import Fence, Stage
 from .link import Access, Address, Link, NodeError, Word
 from .node import Node, database_keys, parse_info, parse_nodes
@@ -41,9 +41,11 @@ def wait_for(condition: Callable[[], bool], tick: Tick) -> None:
 class Side:
     """A cluster whose nodes all answer. Its roles and slots must stay as they were read."""
 
-    def __init__(self, address: Address, access: Access) -> None:
+    noun = "cluster"        # for messages
+
+    def __init__(self, address: Address, access: Access, cluster: Optional[Cluster] = None) -> None:
         self.address = address
-        self.cluster = read_cluster(address, access, counts_slots=False)
+        self.cluster = cluster or read_cluster(address, access, counts_slots=False)
         for node in self.nodes:
             if node.failed:
                 raise NodeError(f"{node.problem or f'{node.address} has failed'}. All nodes must be up for the "
@@ -53,6 +55,11 @@ class Side:
         self._threads = ThreadPoolExecutor(READERS)
         self._fences = {node.id: Fence.read(self.link(node)) for node in self.nodes}
         self._owners = self.cluster.owners
+
+    @property
+    def title(self) -> str:
+        """Names this side in a message, after "the"."""
+        return f"cluster of {self.address}"
 
     @property
     def nodes(self) -> List[Node]:
@@ -67,6 +74,11 @@ class Side:
     def link(self, node: Node) -> Link:
         """The connection for single commands."""
         return self._links[node.id]
+
+    def reconnect(self) -> None:
+        """Makes the next commands use new connections, because a failover or restart may have closed the old ones."""
+        for link in self._links.values():
+            link.close()
 
     def wire(self, node: Node, database: int = 0) -> Wire:
         """The connection for keys."""
@@ -101,12 +113,18 @@ class Side:
         """The stages that the nodes have last confirmed."""
         return {fence.stage for fence in self._fences.values()}
 
+    def stage(self, node: Node) -> Stage:
+        """The stage that one node has last confirmed."""
+        return self._fences[node.id].stage
+
     def set_stage(self, stage: Stage) -> None:
         """Puts all nodes into the stage."""
-        def write(node: Node) -> None:
-            self._fences[node.id].write(self.link(node), stage)
-            self._fences[node.id] = self._fences[node.id]._replace(stage=stage)
-        self.each(self.nodes, write)
+        self.each(self.nodes, lambda node: self.set_node_stage(node, stage))
+
+    def set_node_stage(self, node: Node, stage: Stage) -> None:
+        """Puts one node into the stage."""
+        self._fences[node.id].write(self.link(node), stage)
+        self._fences[node.id] = self._fences[node.id]._replace(stage=stage)
 
     def open_aside(self) -> None:
         """Lifts the fence over new connections, so another thread may be using the links. `stages` does not change."""
