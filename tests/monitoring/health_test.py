@@ -129,6 +129,32 @@ class Health(unittest.TestCase):
                 node.process.send_signal(signal.SIGSTOP)
         heir.expect(503, 503, "without a lease")
 
+    def test_a_node_is_stoppable_only_while_the_cluster_can_do_without_it(self) -> None:
+        def expect(node: Node, status: int, reason: str) -> None:
+            wait_until(reason, lambda: (answer := node.get("/health/stoppable"))[0] == status and reason in answer[1])
+
+        first, second, third = nodes = self.start_nodes(3, in_cluster=True)
+        for node in (first, *self.start_nodes(1)):
+            expect(node, 200, "can be stopped")
+        self.form_shard(nodes)
+        expect(first, 200, "can be stopped")
+        third.process.kill()
+        third.process.wait()
+        expect(first, 503, "majority")
+        third.start()
+        for quorum in (3, 2):
+            for node in nodes:
+                order(node.port, "CONFIG", "SET", "write-quorum", quorum)
+            field = b"tarn_cluster_quorum:%d" % quorum
+            wait_until("the quorum applies", lambda field=field: field in ask(first.port, "INFO"))
+            for node in nodes:
+                expect(node, 200, "can be stopped")
+        third.process.kill()
+        for node in (first, second):
+            expect(node, 503, "write quorum")
+        second.process.kill()
+        expect(first, 503, "last available copy")
+
     def test_a_linked_replica_is_not_ready_until_it_is_in_the_in_sync_set(self) -> None:
         primary, replica, *voters = nodes = self.start_nodes(5, in_cluster=True)
         order(primary.port, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)

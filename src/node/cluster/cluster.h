@@ -167,6 +167,7 @@ struct cluster_seat {
     atomic_bool lacks_owner;        /* likewise */
     atomic_bool is_held_up;         /* likewise */
     atomic_int standing;            /* enum cluster_standing, for threads that no stop holds */
+    atomic_int stop_risk;           /* enum stop_risk, likewise */
     struct cluster_member *member;
     struct cluster_role *role;
     struct cluster_publication publication;

@@ -6,6 +6,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "core/cluster/member/member_stop.h"
 #include "core/cluster/member/weakness.h"
 #include "node/cluster/cluster_balance.h"
 #include "node/cluster/cluster_connectivity.h"
@@ -535,6 +536,7 @@ void cluster_member_step(struct cluster_member *part) {
         cluster_profile_tell(&part->seat->profile, part->seat->server, part->member);
         peers_show(part);
         figures_show(part);
+        atomic_store(&part->seat->stop_risk, (int)member_stop_risk(part->member));
         part->has_features = true;
     }
     features_step(part);

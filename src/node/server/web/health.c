@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"
 #include "base/protocol/http.h"
+#include "core/cluster/member/member_stop.h"
 #include "node/cluster/cluster.h"
 #include "node/forwarding/connectivity.h"
 #include "node/server/web/web.h"
@@ -147,4 +148,22 @@ void health_serve_ready(struct web_request *request) {
 void health_serve_primary(struct web_request *request) {
     const enum condition condition = condition_of(request->server);
     answer(request, condition == PRIMARY, condition);
+}
+
+/* A server without cluster mode is always stoppable, because no other node would take over. */
+void health_serve_stoppable(struct web_request *request) {
+    static const char *const reasons[] = {
+        [STOP_RISK_UNKNOWN] = "The node is starting, or cannot reach the leader of the cluster.",
+        [STOP_RISK_NONE] = "The node can be stopped.",
+        [STOP_RISK_LAST_COPY] = "The node has the last available copy of its shard.",
+        [STOP_RISK_QUORUM] = "The shard needs this node for its write quorum.",
+        [STOP_RISK_MAJORITY] = "The cluster needs this node for a majority of its voters.",
+    };
+    const struct server *server = request->server;
+    int risk = STOP_RISK_UNKNOWN;
+    if (web_phase(server->web) != WEB_STARTING) {
+        risk = server->seat == NULL ? STOP_RISK_NONE : atomic_load(&server->seat->stop_risk);
+    }
+    web_answer_sentence(request, risk == STOP_RISK_NONE ? HTTP_OK : HTTP_UNAVAILABLE,
+                        reasons[risk]);
 }

@@ -4,6 +4,7 @@
  *   /health/alive     the process runs
  *   /health/ready     the data is loaded, and the node serves or is in sync
  *   /health/primary   the node is a primary that serves keys
+ *   /health/stoppable the cluster can do without the node
  *
  *  1. The routes wait for no survey and no worker. The role is that of this moment.
  *  2. Another shard counts only if other nodes reach it and this one does not. Otherwise one lost
@@ -25,5 +26,6 @@ void health_cron(struct server *server);
 void health_serve_alive(struct web_request *request);
 void health_serve_ready(struct web_request *request);
 void health_serve_primary(struct web_request *request);
+void health_serve_stoppable(struct web_request *request);
 
 #endif

@@ -33,6 +33,7 @@ static const struct web_route routes[] = {
     {.path = "/health/alive", .is_public = true, .serve = health_serve_alive},
     {.path = "/health/ready", .is_public = true, .serve = health_serve_ready},
     {.path = "/health/primary", .is_public = true, .serve = health_serve_primary},
+    {.path = "/health/stoppable", .is_public = true, .serve = health_serve_stoppable},
     {.path = NULL, .serve = page_serve_file},
 };
 

@@ -1,0 +1,23 @@
+/* Decides whether the cluster can do without this node, as /health/stoppable reports it.
+ *
+ * The result reserves nothing: two nodes can both be stoppable although one of them must stay.
+ *
+ * Thread: the member's.
+ */
+#ifndef TARN_MEMBER_STOP_H
+#define TARN_MEMBER_STOP_H
+
+struct member;
+
+enum stop_risk {
+    STOP_RISK_UNKNOWN, /* there is no leader, so the topology may be out of date */
+    STOP_RISK_NONE,
+    STOP_RISK_LAST_COPY, /* no other reachable node of the shard is in sync */
+    STOP_RISK_QUORUM,    /* the shard would fall below its write quorum */
+    STOP_RISK_MAJORITY,  /* the remaining voters would not be a majority */
+};
+
+/* Returns the worst consequence of stopping this node now. */
+enum stop_risk member_stop_risk(const struct member *member);
+
+#endif
