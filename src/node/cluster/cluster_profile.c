@@ -51,6 +51,7 @@ static void changed_run(void *owner, void *argument) {
 }
 
 void cluster_profile_changed(struct server *server) {
+    atomic_store(&server->web_users_are_stale, true);
     if (server->seat != NULL) {
         struct cluster_profile source = cluster_profile_read(server);
         inbox_send(&server->seat->inbox, changed_run, &source, sizeof(source));

@@ -20,8 +20,8 @@ struct cluster_profile {
     bool is_told; /* to the member, with the users as they were then */
 };
 
-/* Renews the profile after a change of options or users. Under a stop. Does nothing without a
- * cluster. */
+/* Call after a change of options or users, under a stop. Notifies the web UI, and renews the
+ * profile if the node is in a cluster. */
 void cluster_profile_changed(struct server *server);
 
 /* Reads the options. Under a stop. */

@@ -135,6 +135,13 @@ void config_on_change(struct config *config, const char *name, config_change fun
     entry->change_context = context;
 }
 
+void config_observe(struct config *config, config_observer observer, void *context) {
+    for (size_t i = 0; i < config->count; i++) {
+        config->entries[i].observer = observer;
+        config->entries[i].observer_context = context;
+    }
+}
+
 /* CONFIG GET */
 
 static bool is_plain(struct span pattern) {
@@ -286,6 +293,25 @@ static size_t assignments_apply(const struct assignment *assignments, size_t cou
     return count;
 }
 
+/* Reports a completed assignment to the observer, if the value has changed. */
+static void assignment_report(const struct assignment *assignment) {
+    const struct config_entry *entry = assignment->entry;
+    if (entry->observer == NULL || !assignment->changes || !assignment_differs(assignment)) {
+        return;
+    }
+    struct buffer before = BUFFER_EMPTY;
+    struct buffer after = BUFFER_EMPTY;
+    if ((entry->row->flags & OPTION_SENSITIVE) == 0) {
+        option_format(entry->row, assignment->other, &before);
+        option_format(entry->row, entry->place, &after);
+    }
+    entry->observer(entry->observer_context, &(struct option_report){.name = entry->row->name,
+                                                                     .before = buffer_span(&before),
+                                                                     .after = buffer_span(&after)});
+    buffer_free(&before);
+    buffer_free(&after);
+}
+
 /* Answers count, or the index of the assignment that failed: then nothing has changed. */
 static size_t assignments_run(struct assignment *assignments, size_t count, struct buffer *reason) {
     for (size_t i = 0; i < count; i++) {
@@ -296,6 +322,9 @@ static size_t assignments_run(struct assignment *assignments, size_t count, stru
     assignments_exchange(assignments, count);
     size_t applied = assignments_apply(assignments, count, reason);
     if (applied == count) {
+        for (size_t i = 0; i < count; i++) {
+            assignment_report(&assignments[i]);
+        }
         return count;
     }
     assignments_exchange_back(assignments, count);

@@ -80,6 +80,17 @@ typedef bool (*config_change)(void *context, struct buffer *error);
 void config_on_change(struct config *config, const char *name, config_change function,
                       void *context);
 
+/* A change of an option at run time. Both values are empty if the option is sensitive. */
+struct option_report {
+    const char *name;
+    struct span before;
+    struct span after;
+};
+
+/* Sets the function that is called for each changed option, after the change has succeeded. */
+typedef void (*config_observer)(void *context, const struct option_report *option);
+void config_observe(struct config *config, config_observer observer, void *context);
+
 /* Sets all or nothing. `pairs` holds 2 * count spans: name, value, name, value ... `local`: the
  * client is on this machine, which enable-protected-configs may ask for. False: `error` has the
  * reply. */

@@ -22,6 +22,8 @@ struct config_entry {
     bool is_set; /* at run time, when the file was written last: included files do not count */
     config_change change;
     void *change_context;
+    config_observer observer;
+    void *observer_context;
 };
 
 struct config {

@@ -71,9 +71,11 @@ struct server {
     struct migrate *migrate;
     struct undo *undo;
     struct web *web;
-    struct cluster_seat *seat;    /* NULL: the node is in no cluster */
-    uint64_t loaded_keys;         /* from the snapshot's images, or a file of Redis */
-    uint64_t loaded_keys_expired; /* that such a file held, left out */
+    atomic_uint web_changes_queued;  /* flushes and option changes in the HTTP thread's inbox */
+    atomic_bool web_users_are_stale; /* users may have changed since the web UI compared them */
+    struct cluster_seat *seat;       /* NULL: the node is in no cluster */
+    uint64_t loaded_keys;            /* from the snapshot's images, or a file of Redis */
+    uint64_t loaded_keys_expired;    /* that such a file held, left out */
     /* SHUTDOWN: see shutdown.h. */
     struct shutdown_watchdog *watchdog; /* borrowed; set before server_start() */
     atomic_bool is_shutting_down;

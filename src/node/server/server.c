@@ -137,6 +137,7 @@ static void node_init(struct server *server) {
     node->describe_shortage = saving_describe_shortage;
     node->log_grew = log_grew;
     node->take_scrape = web_take_scrape;
+    node->report_flush = page_take_flush;
     node->read_identity = replica_lend_identity;
     node->script_texts = &eval_script_texts;
     remote_setup(node);
@@ -201,6 +202,7 @@ struct server *server_new(struct config *config, struct options *options,
     server->undo = undo_new();
     mutex_init(&server->users_mutex, MUTEX_USERS);
     server->web = web_new(server);
+    config_observe(config, page_take_option, server);
     option_changes_register(server);
     replication_configure(server);
     replica_configure(server->replica);

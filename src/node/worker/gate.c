@@ -102,7 +102,8 @@ void gate_configure(struct worker *worker) {
     struct call_observer *observer = &worker->executor.environment.observer;
     observer->context = worker;
     choose_recorder(worker);
-    observer->databases = node_state(worker->node)->log == NULL ? NULL : notes_count_databases;
+    observer->databases =
+        node_state(worker->node)->log == NULL ? notes_report_flush : notes_count_databases;
     observer->large_deletion = node_state(worker->node)->log == NULL ? NULL : notes_mark_command;
     if (!node_is_led(worker->node)) {
         replica_expiry_forget(worker);

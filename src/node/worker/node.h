@@ -43,6 +43,7 @@ struct cluster;
 struct cold_space;
 struct scripts;
 struct cutting;
+struct flush_report;
 struct loading;
 struct applying;
 struct digesting;
@@ -247,6 +248,8 @@ struct node {
     /* A client's input begins with a request for the metrics. True: the server layer has taken the
      * transport. Called on the connection's home; NULL: every client speaks RESP. */
     bool (*take_scrape)(struct node *node, struct transport *transport, struct span input);
+    /* Reports FLUSHALL or FLUSHDB to the web UI. May be NULL. */
+    void (*report_flush)(struct node *node, const struct flush_report *flush);
     /* Lends the options with which this node logs in at others, until the next stop. Returns
      * whether links between nodes are to use TLS. */
     bool (*read_identity)(const struct node *node, struct replica_identity *identity);

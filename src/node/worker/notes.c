@@ -66,10 +66,21 @@ static const char *name_of(enum databases_change change) {
                                            : "SWAPDB";
 }
 
+void notes_report_flush(void *context, const struct call *call, enum databases_change change,
+                        uint64_t keys) {
+    struct node *node = ((struct worker *)context)->node;
+    if (change != DATABASES_SWAPPED && node->report_flush != NULL) {
+        node->report_flush(node, &(struct flush_report){.is_all = change == DATABASES_ALL_FLUSHED,
+                                                        .database = call->database,
+                                                        .keys = keys});
+    }
+}
+
 /* The gravest change of a group names its note. The keys of a flush are the removed ones. */
 void notes_count_databases(void *context, const struct call *call, enum databases_change change,
                            uint64_t keys) {
     struct worker *worker = context;
+    notes_report_flush(worker, call, change, keys);
     notes_watch_group(worker);
     if (worker->databases_change == DATABASES_SWAPPED && change != DATABASES_SWAPPED) {
         worker->databases_keys = 0;

@@ -52,7 +52,17 @@ static inline void notes_count_key(struct worker *worker, const struct call *cal
     }
 }
 
-/* The observer of FLUSHALL, FLUSHDB and SWAPDB. The context is the worker. */
+struct flush_report {
+    bool is_all;
+    uint32_t database; /* unless is_all */
+    uint64_t keys;
+};
+
+/* The observer of FLUSHALL, FLUSHDB and SWAPDB on a node without a WAL. Passes flushes to
+ * node.report_flush. The context is the worker. */
+void notes_report_flush(void *context, const struct call *call, enum databases_change change,
+                        uint64_t keys);
+/* The observer on a node with a WAL. It also prepares the note of the running group. */
 void notes_count_databases(void *context, const struct call *call, enum databases_change change,
                            uint64_t keys);
 

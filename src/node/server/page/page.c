@@ -30,6 +30,7 @@ struct page {
     const struct survey *survey; /* NULL: none has ended yet */
     struct page_history *history;
     struct page_events events;
+    struct page_changes changes;
     struct page_letters letters;
     uint32_t offers_left;   /* of the letters */
     uint32_t offers_tried;  /* chooses the next node for an offer */
@@ -151,7 +152,8 @@ static bool read_query(struct span query, const struct map *map, uint32_t *sampl
 
 void page_serve_data(struct web_request *request) {
     struct page *page = web_page(request->server->web);
-    const struct page_viewer viewer = {page->server, page->survey, request->user, &page->events};
+    const struct page_viewer viewer = {page->server, page->survey, request->user, &page->events,
+                                       &page->changes};
     uint32_t samples = 0;
     if (page->survey == NULL) {
         web_answer_sentence(request, HTTP_UNAVAILABLE,
@@ -197,8 +199,8 @@ static void answer_question(const struct page *page, const struct raft_id *sourc
         web_note_failed_login(page->server->web, question->user, map_id_format(id, source->bytes));
     }
     const struct page_viewer viewer = {page->server, page->survey, fits ? user : NULL,
-                                       page->survey->myself < PAGE_WITNESSES ? &page->events
-                                                                             : NULL};
+                                       page->survey->myself < PAGE_WITNESSES ? &page->events : NULL,
+                                       &page->changes};
     struct buffer report = BUFFER_EMPTY;
     page_report_node(&viewer, page->history, question->samples, &report);
     send_message(page, source,
@@ -275,6 +277,39 @@ void page_receive(struct server *server, const struct raft_id *source, struct sp
     memory_free(arrival);
 }
 
+/* ---- flushes and configuration changes ---- */
+
+static void send_change_run(void *owner, void *argument) {
+    struct server *server = owner;
+    atomic_fetch_sub(&server->web_changes_queued, 1);
+    page_changes_add(&web_page(server->web)->changes, argument, (uint64_t)clock_wall_ms());
+}
+
+/* Passes a change to the listener's thread, if there is one. */
+static void send_change(struct server *server, struct page_change change) {
+    if (atomic_fetch_add(&server->web_changes_queued, 1) >= PAGE_QUEUED_CHANGES_MAX ||
+        !web_send(server->web, send_change_run, &change, sizeof(change))) {
+        atomic_fetch_sub(&server->web_changes_queued, 1);
+    }
+}
+
+void page_take_flush(struct node *node, const struct flush_report *flush) {
+    send_change(node->server, page_change_of_flush(flush));
+}
+
+void page_take_option(void *context, const struct option_report *option) {
+    send_change(context, page_change_of_option(option));
+}
+
+/* Compares the users with their last reading. */
+static void follow_users(struct page *page) {
+    struct server *server = page->server;
+    mutex_lock(&server->users_mutex);
+    page_changes_follow_users(&page->changes, &node_state(&server->node)->users,
+                              (uint64_t)clock_wall_ms());
+    mutex_unlock(&server->users_mutex);
+}
+
 /* ---- lifecycle ---- */
 
 /* Renews letters and events. A node that starts has the map of its last run until it hears a
@@ -297,6 +332,9 @@ void page_take_survey(struct page *page, const struct survey *survey) {
     const int64_t now_ms = clock_wall_ms();
     page->survey = survey;
     page_history_add(page->history, survey, now_ms);
+    if (atomic_exchange(&page->server->web_users_are_stale, false)) {
+        follow_users(page);
+    }
     if (survey->map != NULL) {
         follow_cluster(page, (uint64_t)now_ms);
     } else if (span_is(survey_field(survey, "loading"), "0")) {
@@ -310,6 +348,7 @@ struct page *page_new(struct server *server, struct loop *loop) {
     page->loop = loop;
     page->history = page_history_new(server);
     list_init(&page->gatherings);
+    follow_users(page);
     return page;
 }
 
@@ -318,6 +357,7 @@ void page_free(struct page *page) {
         gathering_end(LIST_ENTRY(link, struct gathering, link));
     }
     page_events_free(&page->events);
+    page_changes_free(&page->changes);
     page_history_free(page->history);
     memory_free(page);
 }

@@ -10,7 +10,7 @@
  *  3. A request waits at most PAGE_PATIENCE_MS for other nodes. It does not wait for a node that
  *     has left the last question unanswered, such as a node of an earlier version.
  *
- * Lifecycle: with the listener. Thread: the listener's, but for page_receive().
+ * Lifecycle: with the listener. Thread: the listener's, but for the last three functions.
  */
 #ifndef TARN_SERVER_PAGE_H
 #define TARN_SERVER_PAGE_H
@@ -28,6 +28,12 @@
 #define PAGE_RESPONSE_SAMPLES_MAX 30000
 /* Messages of other nodes that wait for the listener's thread. More are dropped. */
 #define PAGE_INBOX_BYTES_MAX ((size_t)32 * 1024 * 1024)
+/* Flushes and option changes that wait for the listener's thread. More are dropped. */
+#define PAGE_QUEUED_CHANGES_MAX 4096
+
+struct flush_report;
+struct node;
+struct option_report;
 
 struct page *page_new(struct server *server, struct loop *loop);
 /* Answers the requests that still wait. */
@@ -42,5 +48,8 @@ void page_serve_data(struct web_request *request);
 
 /* For cluster_seat.receive_page, on the cluster's thread. */
 void page_receive(struct server *server, const struct raft_id *source, struct span body);
+/* For node.report_flush and config_observe(), on any thread. The context is the server. */
+void page_take_flush(struct node *node, const struct flush_report *flush);
+void page_take_option(void *context, const struct option_report *option);
 
 #endif

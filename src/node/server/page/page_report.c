@@ -142,6 +142,18 @@ static void write_forwarding(const struct survey *survey, struct buffer *out) {
     json_close(out, ']');
 }
 
+/* Writes the changes of the period that the samples cover. A browser asks for many samples at
+ * first, and then gets the older changes too. */
+static void write_changes(const struct page_viewer *viewer, uint32_t samples, struct buffer *out) {
+    const struct page_changes_query query = {
+        .since_ms = (uint64_t)clock_wall_ms() - (uint64_t)samples * PAGE_PERIOD_MS,
+        .count_min = samples,
+        .shows_text = {[PAGE_CHANGE_OPTION] = page_viewer_may(viewer, "config|get"),
+                       [PAGE_CHANGE_USER] = page_viewer_may(viewer, "acl|users")},
+    };
+    page_changes_write(viewer->changes, &query, out);
+}
+
 static void write_slow_command(void *context, const struct slow_command *command) {
     struct buffer *out = context;
     json_open(out, NULL, '{');
@@ -179,6 +191,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         write_replicas(viewer->server->replication, out);
         write_hot_keys(viewer, out);
         write_forwarding(survey, out);
+        write_changes(viewer, samples, out);
     }
     if (survey->map != NULL && page_viewer_may(viewer, "cluster|slot-stats")) {
         page_history_write_slots(history, out);

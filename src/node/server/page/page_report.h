@@ -5,6 +5,9 @@
  *
  *   figures, replicas, weaknesses   INFO
  *   names of hot keys               INFO, and the right to read the key
+ *   flushes, configuration changes  INFO
+ *   values of changed options       CONFIG GET
+ *   names of changed users          ACL USERS
  *   slow commands                   SLOWLOG GET
  *   nodes, owners of slots, events  CLUSTER NODES
  *   load of slots                   CLUSTER SLOT-STATS
@@ -15,6 +18,7 @@
 #ifndef TARN_SERVER_PAGE_REPORT_H
 #define TARN_SERVER_PAGE_REPORT_H
 
+#include "node/server/page/page_changes.h"
 #include "node/server/page/page_events.h"
 #include "node/server/page/page_history.h"
 
@@ -27,6 +31,7 @@ struct page_viewer {
     const struct survey *survey;
     const struct user *user;          /* NULL: this node does not know the user, or the password */
     const struct page_events *events; /* NULL: the report is to have none */
+    const struct page_changes *changes;
 };
 
 /* Tells whether the viewer may run the command with this full name, such as "slowlog|get". A

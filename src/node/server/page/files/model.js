@@ -2,7 +2,8 @@
 
 import { address } from "./format.js";
 
-// As in page_history.h and info/tally.h.
+// As in page_changes.h, page_history.h and info/tally.h.
+const CHANGES_MAX = 20;
 export const PERIOD_MS = 2000;
 export const SAMPLES_MAX = 300;
 export const GROUP_SLOTS = 64;
@@ -17,6 +18,25 @@ export const sum = (values) => values.reduce((total, value) => total + value, 0)
 
 /** @param {SlotRange[]} ranges */
 export const slotCount = (ranges) => sum(ranges.map(([first, last]) => last - first + 1));
+
+/**
+ * Returns what to add to a node's times to get those of the serving node. A difference below one period may be network
+ * delay, and is ignored.
+ * @param {number} nodeNowMs
+ * @param {number} nowMs
+ */
+export const clockOffsetMs = (nodeNowMs, nowMs) => Math.trunc((nowMs - nodeNowMs) / PERIOD_MS) * PERIOD_MS;
+
+/**
+ * Returns the newest changes of each kind, newest first.
+ * @template {NodeChange} Change
+ * @param {Change[]} changes
+ */
+export function newestChanges(changes) {
+    const counts = { flush: 0, option: 0, user: 0 };
+    return [...changes].sort((one, other) => other.time_ms - one.time_ms || other.serial - one.serial)
+        .filter(({ kind }) => ++counts[kind] <= CHANGES_MAX);
+}
 
 /**
  * @param {Member} member
@@ -51,7 +71,7 @@ function shardsOf(members, cluster) {
 }
 
 export class Memory {
-    /** @type {Map<string, {report: NodeReport, misses: number, history: Map<number, Sample>}>} */
+    /** @type {Map<string, {report: NodeReport, misses: number, history: Map<number, Sample>, changes: NodeChange[], offsetMs: number}>} */
     nodes = new Map();
     /** When the last answer came, by the clock of the browser. */
     answeredMs = 0;
@@ -71,7 +91,8 @@ export class Memory {
     keep(report, nowMs) {
         const before = this.nodes.get(report.id);
         const history = before?.history ?? new Map();
-        const shift = Math.trunc((nowMs - report.now_ms) / PERIOD_MS);
+        const offsetMs = clockOffsetMs(report.now_ms, nowMs);
+        const shift = offsetMs / PERIOD_MS;
         for (const row of report.samples ?? []) {
             const sample = Object.fromEntries(row.map((value, i) => [report.columns?.[i], value]));
             history.set(sample.period + shift, sample);
@@ -82,7 +103,10 @@ export class Memory {
             }
         }
         this.lacksSamples ||= before === undefined || before.misses > MISSES_MAX + 1;
-        this.nodes.set(report.id, { report, misses: 0, history });
+        // Reports overlap. A serial number alone is not unique, because it starts again after a restart.
+        const changes = new Map([...(before?.changes ?? []), ...(report.changes ?? [])]
+            .map((change) => [`${change.time_ms} ${change.serial}`, change]));
+        this.nodes.set(report.id, { report, misses: 0, history, changes: newestChanges([...changes.values()]), offsetMs });
     }
 
     /**
@@ -93,7 +117,8 @@ export class Memory {
     member(id, name) {
         const known = this.nodes.get(id);
         const report = known !== undefined && known.misses <= MISSES_MAX ? known.report : undefined;
-        return { id, address: name, report, history: known?.history ?? new Map() };
+        const changes = known?.changes.map((change) => ({ ...change, time_ms: change.time_ms + known.offsetMs })) ?? [];
+        return { id, address: name, report, history: known?.history ?? new Map(), changes };
     }
 
     /**

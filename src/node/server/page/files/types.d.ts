@@ -28,6 +28,8 @@ interface NodeReport {
     snapshot_ms?: number;
     /** Only a few nodes of a cluster send their events. The newest comes first. */
     events?: { since_ms: number; list: NodeEvent[] };
+    /** Older changes are omitted when few samples were requested. */
+    changes?: NodeChange[];
 }
 
 /** The file system of `dir`. */
@@ -42,6 +44,24 @@ interface NodeEvent {
     /** Of a move, whose text lacks the subject. */
     slots: number;
     text: string;
+}
+
+/** A flush or configuration change on one node. */
+interface NodeChange {
+    serial: number;
+    time_ms: number;
+    kind: "flush" | "option" | "user";
+    /** Deleted by a flush. */
+    keys: number;
+    text: string;
+}
+
+/** A line of the event list. Its time is by the clock of the serving node. */
+interface EventRow {
+    time_ms: number;
+    kind: NodeEvent["kind"] | NodeChange["kind"];
+    text: string;
+    detail: string;
 }
 
 /** A node to which requests were forwarded. The figures count from the start. */
@@ -143,6 +163,8 @@ interface Member {
     report?: NodeReport;
     /** By the number of the period. */
     history: Map<number, Sample>;
+    /** Kept while the node is down. Times are by the clock of the serving node. */
+    changes: NodeChange[];
 }
 
 interface Shard {
