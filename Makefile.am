@@ -179,6 +179,8 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/replica_copier.py utils/tarn_cluster/sentinel_group.py \
 	utils/tarn_cluster/server_side.py utils/tarn_cluster/shard_move.py utils/tarn_cluster/shard_side.py \
 	utils/tarn_cluster/side.py utils/tarn_cluster/wire.py \
+	utils/tarn_cluster/backup_config.py utils/tarn_cluster/backup_verbs.py \
+	utils/tarn_cluster/restore_config.py utils/tarn_cluster/restore_probe.py \
 	utils/tarn_cluster/rdb_batches.py utils/tarn_cluster/restore_by_batches.py \
 	utils/tarn_cluster/restore_by_server.py utils/tarn_cluster/source_types.py \
 	utils/tarn_cluster/revocation.py utils/tarn_cluster/sentinel_move.py \

@@ -9,6 +9,7 @@
 #include "core/store/libraries.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/slot.h"
+#include "tools/rdb_check.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -40,6 +41,7 @@ struct batches {
     bool replaces;
     bool only_counts;
     bool sets_strings;
+    struct rdb_check *check; /* NULL without --check */
     int64_t now_ms;
     uint64_t keys_count;
     uint32_t database; /* of all unprinted keys */
@@ -195,6 +197,7 @@ static bool is_empty_collection(struct span payload) {
     return payload.length == 2 && payload.bytes[0] != RDB_TYPE_STRING && payload.bytes[1] == 0;
 }
 
+/* Counts a key, and checks it or adds it to a batch. Returns false if the check fails. */
 static bool take_key(void *context, const struct rdb_key *key) {
     struct batches *batches = context;
     if ((key->expiry_ms != ENTRY_NO_EXPIRY && key->expiry_ms < batches->now_ms) ||
@@ -203,7 +206,7 @@ static bool take_key(void *context, const struct rdb_key *key) {
     }
     batches->keys_count++;
     if (batches->only_counts) {
-        return true;
+        return batches->check == NULL || rdb_check_key(batches->check, key, &batches->report);
     }
     if (key->database != batches->database) {
         print_groups(batches);
@@ -273,6 +276,9 @@ static int convert(struct batches *batches, const char *path) {
     }
     if (batches->only_counts) {
         printf("%" PRIu64 "\n", batches->keys_count);
+        if (batches->check != NULL) {
+            rdb_check_print(batches->check);
+        }
     } else {
         print_groups(batches);
         print_functions(&batches->functions);
@@ -297,7 +303,8 @@ static bool has_flag(int argc, char **argv, const char *flag) {
 int rdb_batches_run(int argc, char **argv) {
     const bool replaces = has_flag(argc, argv, "--replace");
     const bool sets_strings = has_flag(argc, argv, "--set");
-    const bool only_counts = has_flag(argc, argv, "--count");
+    const bool checks = has_flag(argc, argv, "--check");
+    const bool only_counts = checks || has_flag(argc, argv, "--count");
     if (argc != 3 + replaces + sets_strings + only_counts) {
         return EX_USAGE;
     }
@@ -306,6 +313,7 @@ int rdb_batches_run(int argc, char **argv) {
     batches->sets_strings = sets_strings;
     batches->only_counts = only_counts;
     batches->now_ms = clock_wall_ms();
+    batches->check = checks ? rdb_check_new(batches->now_ms) : NULL;
     const int code = only_counts || read_groups(batches) ? convert(batches, argv[2]) : EX_DATAERR;
     if (code != EX_OK) {
         fprintf(stderr, "tarn-snapshot: %.*s\n", (int)batches->report.length,
@@ -313,6 +321,9 @@ int rdb_batches_run(int argc, char **argv) {
     }
     for (size_t group = 0; group < batches->groups_count; group++) {
         buffer_free(&batches->groups[group].bytes);
+    }
+    if (checks) {
+        rdb_check_free(batches->check);
     }
     buffer_free(&batches->functions.bytes);
     buffer_free(&batches->run.arguments);

@@ -13,8 +13,9 @@
 #ifndef TARN_TOOLS_RDB_BATCHES_H
 #define TARN_TOOLS_RDB_BATCHES_H
 
-/* Runs `tarn-snapshot batches FILE [--replace] [--set] [--count]`. With --count the tool only
- * checks the file, and prints the number of its keys. Returns the exit code. */
+/* Runs `tarn-snapshot batches FILE [--replace] [--set] [--count | --check]`. With --count the tool
+ * only checks the file's structure, and prints the number of its keys. With --check it also decodes
+ * each value, and then prints the results of rdb_check.h. Returns the exit code. */
 int rdb_batches_run(int argc, char **argv);
 
 #endif

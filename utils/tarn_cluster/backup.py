@@ -13,8 +13,10 @@ import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict
 from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple
 
+from .backup_config import SavedConfig, read_config
 from .cluster import Cluster, read_again
 from .effort import Amount
 from .link import NodeError
@@ -72,9 +74,18 @@ class Backup:
         self.done = Amount()
         self.stop = threading.Event()
         self.notes: List[str] = []
+        self._config: Optional[SavedConfig] = None
         self._partial = self.folder + ".partial"
         if os.path.lexists(self.folder) and not (os.path.isdir(self.folder) and not os.listdir(self.folder)):
             raise NodeError(f"{folder} already exists: specify a new or empty directory")
+
+    def include_config(self) -> None:
+        """Reads the users and overrides for the description. The notes say what is included and what is not."""
+        self._config = read_config(self.cluster)
+        if self._config.summary:
+            self.notes.append(f"Included the current configuration: {self._config.summary}. Keep {DESCRIPTION} private, "
+                              "because it can contain password hashes.")
+        self.notes += self._config.omissions
 
     def run(self) -> None:
         """Leaves a whole backup, or none."""
@@ -108,6 +119,7 @@ class Backup:
                 os.remove(os.path.join(self._partial, name))
 
     def _write(self) -> None:
+        """Writes the RDB files and then the description, which is private if it has users or overrides."""
         started = _now()
         with ThreadPoolExecutor(LANES) as lanes:
             jobs = [lanes.submit(self._fetch, number) for number in range(len(self.sources))]
@@ -120,15 +132,17 @@ class Backup:
         text = json.dumps({"format": FORMAT, "started": started, "ended": _now(), **self._conclude(),
                            "spread_databases": self.cluster.spread_databases,
                            "used_databases": self.cluster.used_databases,
-                           "nodes": len(self.cluster.nodes), "shards": shards}, indent=2)
-        with open(os.path.join(self._partial, DESCRIPTION), "w", encoding="utf-8") as file:
+                           "nodes": len(self.cluster.nodes), "shards": shards,
+                           **({"config": asdict(self._config)} if self._config else {})}, indent=2)
+        with open(os.path.join(self._partial, DESCRIPTION), "x", encoding="utf-8",
+                  opener=lambda path, flags: os.open(path, flags, 0o600 if self._config else 0o666)) as file:
             file.write(text + "\n")
             file.flush()
             os.fsync(file.fileno())
 
     def _conclude(self) -> Dict[str, Any]:
         """Checks that the files fit together. Answers what the description says about their moments."""
-        if _parts(sources(read_again(self.cluster))) != _parts(self.sources):
+        if not self.cluster.is_single and _parts(sources(read_again(self.cluster))) != _parts(self.sources):
             raise NodeError("slots were migrated during the backup, so keys may be missing: run the backup again")
         return {"note": NOTE}
 
@@ -230,6 +244,21 @@ def read_backup(folder: str) -> Tuple[str, List[Shard]]:
         raise NodeError(f"cannot read {error.filename}: {error.strerror}") from None
     except (ValueError, KeyError, TypeError, AttributeError):
         raise NodeError(f"{os.path.join(folder, DESCRIPTION)} is damaged") from None
+
+
+def read_saved_config(folder: str) -> SavedConfig:
+    """Returns the users and overrides of a backup. An RDB file and a backup of an earlier version have none."""
+    if os.path.isfile(folder):
+        return SavedConfig()
+    path = os.path.join(folder, DESCRIPTION)
+    try:
+        with open(path, encoding="utf-8") as file:
+            facts = json.load(file)
+        return SavedConfig.parse(facts["config"]) if "config" in facts else SavedConfig()
+    except OSError as error:
+        raise NodeError(f"cannot read {path}: {error.strerror}") from None
+    except (ValueError, KeyError, TypeError, AttributeError):
+        raise NodeError(f"{path} is damaged") from None
 
 
 def verify(shard: Shard) -> None:

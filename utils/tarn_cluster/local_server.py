@@ -12,7 +12,8 @@ from typing import Optional
 from .link import Access, Address, DatabaseLink, Link, NodeError
 
 PROGRAMS = ("tarn-server", "redis-server")
-BUILT = "../../build/server"    # where utils/run puts tarn-server
+# Build directories in a source tree: that of utils/run, and the customary one for `../configure`.
+BUILD_FOLDERS = ("build/server", "build")
 USUAL_DATABASES = 16
 LOG_LINES = 3
 # After a failed load, redis-server prints a check of the file, which would hide the cause.
@@ -21,11 +22,12 @@ POLL_SECONDS = 0.05
 
 
 def _program_folders() -> str:
-    """Where programs are looked for, in the form of PATH."""
-    here = os.path.dirname(os.path.realpath(__file__))
-    # Of `make install`, the parts of tarn-cluster are in share/tarn/tarn_cluster.
-    return os.pathsep.join([os.environ.get("PATH", os.defpath), os.path.join(here, BUILT),
-                            os.path.join(here, "../../../bin")])
+    """Returns the directories to search for programs, in the form of PATH. A tree that was built in place comes first,
+    because installed programs may be older."""
+    # `make install` puts this module in PREFIX/share/tarn/tarn_cluster, so `top` is then PREFIX/share.
+    top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
+    return os.pathsep.join([top, os.environ.get("PATH", os.defpath), *(os.path.join(top, name) for name in BUILD_FOLDERS),
+                            os.path.join(top, "../bin")])
 
 
 def find_snapshot_tool() -> Optional[str]:

@@ -7,6 +7,7 @@ import sys
 from typing import Optional, Sequence, Tuple
 
 from . import settings_options, sizing, tls, undo_options
+from .backup_verbs import BackupRun
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .link import Address
 from .node import parse_slots
@@ -131,14 +132,18 @@ def new_parser() -> Parser:
                            metavar="NODE=W", help="set a node's relative share; may be repeated (default weight: 1)")
     rebalance.add_argument("--threshold", type=checked(_percent), default=2.0, metavar="PERCENT",
                            help="allowed deviation from a node's target share, in percent (default: 2)")
-    backup = verb("backup", "save an RDB file of each shard to a new directory", common)
+    backup = verb("backup", "save the data, users and overrides of a cluster or single server to a new directory", common)
     backup.add_argument("folder", metavar="DIR")
+    backup.add_argument("--data-only", action="store_true",
+                        help="leave out ACL users, with their password hashes, and overrides")
     undo_options.add_backup_options(backup)
 
-    restore = verb("restore", "restore a backup into a cluster with any number of shards")
+    restore = verb("restore", "restore a backup into a single server or a cluster with any number of shards")
     restore.add_argument("folder", metavar="DIR", help="a directory created by `backup`, or a single RDB file")
     restore.add_argument("--replace", action="store_true",
                          help="overwrite existing keys (default: keep them)")
+    restore.add_argument("--with-config", action="store_true",
+                         help="also apply the backup's ACL users and overrides, after the keys")
     restore.add_argument("--list-kept", action="store_true",
                          help="list all existing keys that were kept, instead of a sample")
     restore.add_argument("--server", metavar="PROGRAM",
@@ -178,6 +183,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
         access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None)
         if is_about_settings:
             return int(getattr(SettingsRun(args, new_console(), access), args.verb)())
+        if args.verb in ("backup", "restore") and not args.at:
+            return int(getattr(BackupRun(args, new_console(), access), args.verb)())
         kind = UndoRun if args.verb in ("history", "diff", "undo") or args.at else Run
         return int(getattr(kind(args, new_console(), access), args.verb)())
     return run("tarn-cluster", work)

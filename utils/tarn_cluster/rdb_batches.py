@@ -47,13 +47,33 @@ def commands_of(pipeline: bytes) -> List[List[Command]]:
     return commands
 
 
-def count_keys(program: str, path: str) -> int:
-    """Reads the whole file, and returns the number of its keys. Raises NodeError if Tarn cannot read the file."""
-    done = subprocess.run([program, "batches", path, "--count"], stdin=subprocess.DEVNULL, capture_output=True,
+class Sample(NamedTuple):
+    """A key and its value in the format of DUMP."""
+
+    key: bytes
+    payload: bytes
+
+
+class Content(NamedTuple):
+    """A summary of a valid file."""
+
+    keys: int
+    payload_bytes_max: int
+    samples: List[Sample]       # the smallest value of each format
+
+
+def check_file(program: str, path: str) -> Content:
+    """Decodes every value in the file. Raises NodeError if Tarn cannot decode one."""
+    done = subprocess.run([program, "batches", path, "--check"], stdin=subprocess.DEVNULL, capture_output=True,
                           check=False)
     if done.returncode:
         raise _failure(program, done.returncode, done.stderr)
-    return int(done.stdout)
+    stream = io.BytesIO(done.stdout)
+    content = Content(int(stream.readline()), int(stream.readline()), [])
+    while line := stream.readline():
+        key_bytes, payload_bytes = map(int, line.split())
+        content.samples.append(Sample(stream.read(key_bytes), stream.read(payload_bytes)))
+    return content
 
 
 def _failure(program: str, exit_code: int, said: bytes) -> NodeError:

@@ -50,14 +50,19 @@ class Restore:
         self._shards = shards
         self._program = program
         self._wishes = wishes
+        self._cluster = cluster
         self._access = cluster.access
         self._addresses = {node.id: node.address for node in cluster.nodes.values() if not node.failed}
         self._owners = cluster.owners
         self._spread_databases = cluster.spread_databases
-        self._used_databases = cluster.used_databases
         self._has_functions = False
         self._is_tarn = all(node.is_tarn and node.dialect for node in cluster.nodes.values() if not node.failed)
         self._lock = threading.RLock()
+
+    def check(self, probes_target: bool) -> None:
+        """Raises NodeError if a value cannot be decoded, here or by the target. Writes no key. A dry run must not
+        probe the target, because a cluster that has accepted a new format no longer admits older nodes."""
+        raise NotImplementedError
 
     def run(self) -> None:
         """Returns when all keys have been sent, or after `stop`."""
@@ -172,7 +177,10 @@ def loss_warnings(before: Cluster) -> List[str]:
 
 
 def check_target(cluster: Cluster) -> None:
-    """A cluster takes keys only if all of its slots are served."""
+    """Raises NodeError unless the target is a cluster that serves all slots, or a single server that is a primary."""
+    info = next(iter(cluster.nodes.values())).info
+    if cluster.is_single and "master_host" in info:
+        raise NodeError(f"{cluster.asked} is a replica: specify its primary, {info['master_host']}:{info['master_port']}")
     lost = [node for node in cluster.nodes.values() if node.slots and node.failed]
     if "" in cluster.owners or lost:
         raise NodeError(f"the cluster does not serve all slots: see {cluster.suggest('check')}")

@@ -10,12 +10,14 @@ from contextlib import closing
 from functools import partial
 from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
-from .backup import Shard, verify
+from .backup import Shard
+from .cluster import Cluster
 from .link import Address, NodeError, Refusal
 from .node import count_text, printable
 from .plan import ANCHOR, SLOTS
-from .rdb_batches import Batch, BatchReader, Command, commands_of
-from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, slot_of
+from .rdb_batches import Batch, BatchReader, Command, Content, commands_of
+from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, Wishes, slot_of
+from .restore_probe import Probe
 from .wire import READ_BYTES, Wire
 
 FILES_MAX = 4                   # that are read at once
@@ -66,9 +68,20 @@ class Source(NamedTuple):
 class BatchRestore(Restore):
     """The program is tarn-snapshot."""
 
+    def __init__(self, cluster: Cluster, contents: Dict[Shard, Content], program: str, wishes: Wishes) -> None:
+        super().__init__(cluster, list(contents), program, wishes)
+        self._contents = contents
+
+    def check(self, probes_target: bool) -> None:
+        """tarn-snapshot has decoded all values already, so the target only needs to support their formats."""
+        with closing(Probe(self._cluster)) as probe:
+            for shard, content in self._contents.items():
+                probe.check_size(shard.path, content.payload_bytes_max)
+                if probes_target:
+                    probe.check_values(shard.path, content.samples)
+
     def run(self) -> None:
         """Returns when all keys have been sent, or after `stop`."""
-        self._run_all([partial(verify, shard) for shard in self._shards], FILES_MAX)
         sets_strings = self._patiently(lambda: all(self._suits_set(self._addresses[owner])
                                                    for owner in set(self._owners)))
         flags = ["--replace"] * self._wishes.replaces + ["--set"] * sets_strings

@@ -12,17 +12,28 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import closing
 from typing import Collection, Dict, Iterable, List, Mapping, Optional, Sequence, Set, Tuple
 
-from .backup import Shard, verify
+from .backup import Shard
 from .link import Address, Link, NodeError, Refusal, Word
 from .local_server import LocalServer
 from .node import count_text, database_keys, parse_info
 from .plan import ANCHOR, SLOTS
+from .rdb_batches import Sample
 from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, slot_of
+from .restore_probe import Probe
 
 LANES = 4                       # batches that are sent at once
 LISTED_KEYS = 1000              # in one batch
 MIGRATED_KEYS = 100             # in one command
 MIGRATE_TIMEOUT_MS = 60000
+# One step of SCAN. Returns the cursor and the keys to probe. Small strings all have one format, so most are skipped.
+PROBED_KEYS_SCRIPT = """
+local step, keys = redis.call('SCAN', ARGV[1], 'COUNT', ARGV[2]), {}
+for i, key in ipairs(step[2]) do
+    if i == 1 or redis.call('TYPE', key).ok ~= 'string' or redis.call('STRLEN', key) > 1000000 then
+        keys[#keys + 1] = key
+    end
+end
+return {step[1], keys}"""
 
 
 class ServerRestore(Restore):
@@ -32,14 +43,38 @@ class ServerRestore(Restore):
     _key_bytes = 0.0                # of the file under way ...
     _carries_expiries = False       # ... and whether its keys with an expiry must do without MIGRATE
 
+    def check(self, probes_target: bool) -> None:
+        """Loads each file once. The local server may accept values that the target rejects, so these are probed."""
+        for shard in self._shards:
+            with self._load(shard) as server:
+                while not server.is_ready():
+                    pass
+                if probes_target:
+                    self._probe_file(server, shard)
+
+    def _probe_file(self, server: LocalServer, shard: Shard) -> None:
+        """Has the target decode the values of the loaded file, in the databases that the target has."""
+        with closing(server.link()) as link:
+            databases = database_keys(parse_info(link.text("INFO", "keyspace")))
+        for database in (number for number in databases if not self._why_no_database(number)):
+            with closing(Probe(self._cluster)) as probe, closing(server.link(PATIENCE_SECONDS, database)) as link:
+                cursor = b""
+                while cursor != b"0":
+                    cursor, keys = link.ask("EVAL", PROBED_KEYS_SCRIPT, 0, cursor or b"0", MIGRATED_KEYS)
+                    payloads = link.ask_each([("DUMP", key) for key in keys])
+                    probe.check_values(shard.path, [Sample(key, payload) for key, payload in zip(keys, payloads)
+                                                    if isinstance(payload, bytes)])
+
+    def _load(self, shard: Shard) -> LocalServer:
+        """Starts a local server that loads the file."""
+        return LocalServer(self._program, shard.path, max(shard.used_databases, self._cluster.used_databases))
+
     def run(self) -> None:
         """Returns when all keys have been sent, or after `stop`."""
         for shard in self._shards:
-            verify(shard)
-        for shard in self._shards:
             if self.stop.is_set():
                 return
-            with LocalServer(self._program, shard.path, max(shard.used_databases, self._used_databases)) as server:
+            with self._load(shard) as server:
                 while not server.is_ready():
                     if self.stop.is_set():
                         return

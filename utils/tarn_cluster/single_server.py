@@ -11,13 +11,27 @@ from .node import Node, check_port, parse_info
 from .plan import SLOTS
 
 
-def read_servers(address: Address, access: Access, counts_slots: bool = True) -> Cluster:
-    """Returns the cluster of a node, or the shard of a server that is in no cluster."""
+def read_servers(address: Address, access: Access, counts_slots: bool = True, follows_replication: bool = True) -> Cluster:
+    """Returns the cluster of a node, or the shard of a server that is in no cluster. Without
+    `follows_replication`, that shard consists of the named server alone, even if it is a replica."""
     with closing(Link(address, access)) as link:
         is_in_cluster = parse_info(link.text("INFO", "cluster")).get("cluster_enabled") == "1"
         if not is_in_cluster:
             check_port(link)
-    return read_cluster(address, access, counts_slots) if is_in_cluster else _read_shard(address, access)
+    if is_in_cluster:
+        return read_cluster(address, access, counts_slots)
+    return _read_shard(address, access) if follows_replication else _read_alone(address, access)
+
+
+def _read_alone(address: Address, access: Access) -> Cluster:
+    """Reads one server as the owner of all slots."""
+    node = _read_server(address, access)
+    if node.problem:
+        raise NodeError(node.problem)
+    node.slots = tuple(range(SLOTS))
+    cluster = Cluster({node.id: node}, access, asked=address, is_single=True)
+    cluster.keys[0] = node.keys
+    return cluster
 
 
 def _read_shard(address: Address, access: Access) -> Cluster:

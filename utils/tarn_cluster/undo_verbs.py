@@ -161,17 +161,20 @@ class UndoRun:
         return 0 if self._apply_functions(functions) else NOT_FINISHED
 
     def backup(self) -> int:
-        """Fetches RDB files of one moment."""
+        """Fetches RDB files of one point in time, and the current users and overrides."""
         goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
         job = MomentBackup(self.jobs, self.shards, goal, self.args.folder)
         self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources),
                  *self._warnings)
         total = Amount(bytes=sum(source.nodes[0].data_bytes("used_memory_dataset") for source in job.sources))
+        if not self.args.data_only:
+            job.include_config()
         try:
             seconds = watch(self.console, job, total, "Canceling the backup.")
         except Stopped:
             raise Declined("interrupted: no backup was created") from None
-        self.say(f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
+        self.say(*job.notes,
+                 f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
                  f"{self.args.folder} in {seconds:.1f} s. The backup contains the data as of "
                  f"{moment_text(goal.time_ms)}.",
                  *transaction_lines(job.transactions))

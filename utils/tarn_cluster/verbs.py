@@ -12,23 +12,17 @@ from rich.console import Console
 
 from . import heal, plan, quorums
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
-from .backup import Backup, Shard, Stopped, read_backup
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
-from .command_line import NOT_FINISHED, Declined, agreed
-from .effort import Amount, amount_of, measure_echo, plan_text, size_text
+from .command_line import NOT_FINISHED, agreed
+from .effort import amount_of, measure_echo, plan_text
 from .findings import findings, of_settings
 from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
 from .layout import Place, shards_of
 from .link import Access, Address, NodeError
 from .members import create, forget, is_begun, new_nodes, replicate, settle, shard_for, wait_for_copies
-from .local_server import find_program, find_snapshot_tool
 from .move import Mover
-from .node import Node, count_text, printable, slot_ranges
-from .rdb_batches import count_keys
-from .restore import Restore, Wishes, check_target, loss_warnings
-from .restore_by_batches import BatchRestore
-from .restore_by_server import ServerRestore
+from .node import Node, count_text, slot_ranges
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .single_server import read_servers
@@ -39,7 +33,6 @@ NOT_WELL = 1                    # the exit code of `check` with findings
 REFRESH_SECONDS = 2
 GLANCE_SECONDS = 1             # for the load that `status` shows
 LOAD_SECONDS = 10              # for that which `rebalance` evens out
-LISTED_KEYS_MAX = 20
 
 
 class Run:
@@ -339,71 +332,6 @@ class Run:
         if steps:
             settle(cluster)
         return self._carry_out(cluster, [])
-
-    # ---- copies elsewhere ----
-
-    def backup(self) -> int:
-        """Fetches an RDB file of each shard."""
-        cluster = self.read()
-        job = Backup(cluster, self.args.folder)
-        for source in job.sources:
-            self.say(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}")
-        total = Amount(bytes=sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources))
-        self.say(f"About {size_text(total.bytes)} in memory; the files may be smaller.")
-        try:
-            seconds = watch(self.console, job, total, "Canceling the backup.")
-        except Stopped as stopped:
-            raise Declined(f"{stopped}") from None
-        for note in job.notes:
-            self.say(note)
-        self.say(f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
-                 f"{self.args.folder} in {seconds:.1f} s. Each file is a consistent snapshot of one shard, taken at a "
-                 "different time.")
-        return 0
-
-    def restore(self) -> int:
-        """Brings the keys of a backup into the cluster."""
-        when, shards = read_backup(self.args.folder)
-        cluster = self.read()
-        check_target(cluster)
-        wishes = Wishes(self.args.replace, None if self.args.list_kept else LISTED_KEYS_MAX)
-        job, shards = self._prepare_restore(cluster, shards, wishes)
-        total = Amount(0, sum(shard.keys for shard in shards), sum(shard.size_bytes for shard in shards))
-        echo_seconds = _echo_seconds(cluster, cluster.owners[0])
-        self.say(f"{count_text(len(shards), 'file')} from {when}: "
-                 + plan_text(total, echo_seconds, is_atomic=isinstance(job, BatchRestore)))
-        self.say(f"The cluster has {count_text(sum(cluster.keys), 'key')}. Keys that are also in the backup "
-                 + ("are overwritten." if self.args.replace else "keep their current values; use --replace to "
-                    "overwrite them."))
-        if not agreed(self.args):
-            return 0
-        seconds = watch(self.console, job, total, "Stopping after the current batch of keys.")
-        self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.")
-        for note in (*job.notes, *loss_warnings(cluster)):
-            self.say(note)
-        if job.kept_count:
-            self.say(f"Kept {count_text(job.kept_count, 'key')} that already existed in the cluster:")
-            shown = sorted(job.kept)[:wishes.kept_names_max]
-            for database, key in shown:
-                self.say("    " + printable(key) + (f" (db {database})" if database else ""))
-            if len(shown) < job.kept_count:
-                self.say(f"    and {job.kept_count - len(shown):,} more; use --list-kept to list all")
-        return NOT_FINISHED if job.stop.is_set() else 0
-
-    def _prepare_restore(self, cluster: Cluster, shards: List[Shard], wishes: Wishes) -> Tuple[Restore, List[Shard]]:
-        """Chooses the way of a restore. A file that is no part of a backup of Tarn is read once beforehand, so
-        that damage or an unknown type is found before any key is sent. Returns the files with their counts, too."""
-        tool = find_snapshot_tool()
-        if not self.args.server and all(node.is_tarn for node in cluster.nodes.values() if node.slots):
-            try:
-                if not tool:
-                    raise NodeError("tarn-snapshot is not installed on this machine")
-                shards = [shard if shard.version.startswith("Tarn") else
-                          shard._replace(keys=count_keys(tool, shard.path)) for shard in shards]
-                return BatchRestore(cluster, shards, tool, wishes), shards
-            except NodeError as error:
-                self.say(f"{error}. A local server will try to load the files, which is slower.")
-        return ServerRestore(cluster, shards, self.args.server or find_program(shards[0].version), wishes), shards
 
     # ---- what the verbs share ----
 

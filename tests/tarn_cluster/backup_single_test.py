@@ -1,0 +1,99 @@
+"""Backups of single servers and of released versions, and the checks that `restore` makes before it writes."""
+
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+from compat.cluster import wait_until
+from compat.server import REDIS_SERVER
+from restore_test import LIBRARY, MANY, REFUSED, rdb_file, rdb_string
+from undo_test import DATA, TARN_SERVER, TOP, Node, Tools
+
+EXPIRY_MS = 4_000_000_000_123
+# An integer set whose members are out of order. Its lengths are right, and redis-server loads it.
+UNSORTED_SET = b"\x0b\x03bad" + rdb_string(b"\x02\0\0\0\x02\0\0\0\x09\0\x01\0")
+
+
+class SingleServers(Tools):
+    """The tool uses the server that was started last."""
+
+    def use(self, *options: str, program: str = TARN_SERVER) -> Node:
+        self.nodes.clear()
+        return self.start("--repl-diskless-sync-delay", "0", *options, program=program)
+
+    def released_backup(self, *files: bytes) -> str:
+        """Writes a backup with only the fields that all released versions write."""
+        rows = []
+        for number, content in enumerate(files, 1):
+            Path(self.folder, f"shard-{number}.rdb").write_bytes(content)
+            rows.append({"file": f"shard-{number}.rdb", "bytes": len(content), "slots": "0-16383", "keys_about": 1,
+                         "sha256": hashlib.sha256(content).hexdigest(), "version": "Tarn 0.1.0"})
+        Path(self.folder, "cluster.json").write_text(json.dumps({"format": 1, "started": "then", "shards": rows}), "ascii")
+        return self.folder
+
+    def json_record(self) -> bytes:
+        """Returns the RDB record of a JSON key."""
+        node = self.use()
+        node.ask("JSON.SET", "doc", "$", "[1]")
+        payload: bytes = node.ask("DUMP", "doc")
+        return payload[:1] + b"\x03doc" + payload[1:-10]
+
+    def test_data_goes_from_redis_to_tarn_to_redis_to_a_cluster(self) -> None:
+        self.use(program=REDIS_SERVER).ask_in_turn([
+            *(("SET", *pair) for pair in DATA.items()), ("FUNCTION", "LOAD", LIBRARY), ("SELECT", 9),
+            ("HSET", "hash", "a", 1), ("PEXPIREAT", "hash", EXPIRY_MS), ("ACL", "SETUSER", "app", "on", ">secret")])
+        for number, program in enumerate((TARN_SERVER, REDIS_SERVER)):
+            backup = Path(self.folder, str(number))
+            self.assertIn(f" from {self.nodes[0]} to ", self.tool("backup", backup))
+            node = self.use(program=program)
+            self.assertIn("201 keys restored", self.tool("restore", backup, "--yes", "--with-config"))
+            self.assertEqual(node.data(), DATA)
+            self.assertEqual(node.ask_each([("FCALL", "f", 0), ("SELECT", 9), ("PEXPIRETIME", "hash"),
+                                            ("AUTH", "app", "secret")]), [7, b"OK", EXPIRY_MS, b"OK"])
+        self.tool("backup", Path(self.folder, "last"))
+        self.nodes.clear()
+        self.create(2)
+        self.flush()
+        self.assertIn("201 keys restored", self.tool("restore", Path(self.folder, "last"), "--yes"))
+        self.assertEqual(self.data(), DATA)
+
+    def test_a_replica_can_be_backed_up_but_not_restored_into(self) -> None:
+        primary = self.use()
+        primary.ask("SET", "a", 1)
+        replica = self.use("--replicaof", "127.0.0.1", str(primary.address.port))
+        wait_until("the replica is in sync", lambda: replica.info("master_link_status") == "up")
+        backup = Path(self.folder, "backup")
+        self.tool("backup", backup)
+        self.assertIn(f"specify its primary, {primary}", self.tool("restore", backup, "--yes", status=REFUSED))
+        self.assertIn("existed in the server:\n    a\n", self.tool("restore", backup, "--yes", "--node", primary))
+
+    def test_nothing_is_written_if_the_last_record_cannot_be_decoded(self) -> None:
+        document = self.json_record()
+        tarn, redis = self.use("--proto-max-bulk-len", "1mb"), self.use(program=REDIS_SERVER)
+        large = b"\x00\x05large" + rdb_string(os.urandom(2 << 20))
+        for node, record, words, reason in (
+                (tarn, UNSORTED_SET, [], "key bad in database 0: the value is corrupt"),
+                (tarn, UNSORTED_SET, ["--server", REDIS_SERVER], "cannot decode the key bad"),
+                (tarn, document, ["--server", REDIS_SERVER], "cannot load"),
+                (tarn, document, ["--server", REDIS_SERVER, "--dry-run"], "cannot load"),
+                (tarn, large, [], "raise proto-max-bulk-len"),
+                (redis, document, [], "cannot decode the key doc")):
+            backup = self.released_backup(rdb_file(DATA), rdb_file(MANY, record))
+            self.assertRegex(self.tool("restore", backup, "--yes", "--node", node, *words, status=REFUSED),
+                             f"(?s){reason}.*Nothing was restored")
+            self.assertEqual(node.ask("DBSIZE"), 0)
+
+    def test_a_tree_that_was_built_in_place_restores_a_released_backup(self) -> None:
+        backup = self.released_backup(rdb_file(DATA), rdb_file({}, self.json_record()))
+        node, tree = self.use(), Path(self.folder, "tree")
+        self.assertIn("has no users or overrides", self.tool("restore", backup, "--with-config", "--yes", status=REFUSED))
+        shutil.copytree(Path(TOP, "utils/tarn_cluster"), tree / "utils/tarn_cluster")
+        shutil.copy(Path(TOP, "utils/tarn-cluster"), tree / "utils")
+        (tree / "tarn-snapshot").symlink_to(Path(TARN_SERVER).resolve().with_name("tarn-snapshot"))
+        said = subprocess.check_output([tree / "utils/tarn-cluster", "restore", backup, "--yes", "--node", str(node)],
+                                       env={"PATH": self.folder}, text=True)
+        self.assertIn("201 keys restored", said)
+        self.assertEqual((node.ask("DBSIZE"), node.ask("JSON.GET", "doc")), (201, b"[1]"))
