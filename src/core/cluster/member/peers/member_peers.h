@@ -46,12 +46,12 @@ struct member_peers {
     uint64_t list_hash;
     uint64_t opened_ms;
     char waiting_for[MEMBER_WAITING_BYTES];
-    uint64_t logged_hash; /* of the last such text in the server log ... */
-    uint64_t logged_ms;   /* ... and its time */
-    bool is_proposed;     /* an admission, or this node's listing */
-    uint16_t known_nodes; /* the size of the cluster ... */
-    uint64_t grown_ms;    /* ... and when it last grew */
-    uint64_t noted_index; /* of the topology whose plan was logged last */
+    uint64_t waiting_hash; /* of that text */
+    uint64_t log_ms;       /* when it is logged next */
+    bool is_proposed;      /* an admission, or this node's listing */
+    uint16_t known_nodes;  /* the size of the cluster ... */
+    uint64_t grown_ms;     /* ... and when it last grew */
+    uint64_t noted_index;  /* of the topology whose plan was logged last */
 };
 
 /* ---- member_peers.c ---- */

@@ -7,9 +7,8 @@
 
 /* Each heartbeat queries at most about this many peers. */
 #define QUERIES_MAX 32
-/* The server log gets a new reason to wait after the first time, and repeats one after the second.
- */
-#define LOG_CHANGE_MS 1000
+/* A reason to wait is logged once it has lasted this long, and is then repeated. */
+#define LOG_DELAY_MS 1000
 #define LOG_REPEAT_MS 60000
 
 /* Records and logs what the node is waiting for. The text completes "Waiting for ...". */
@@ -21,10 +20,11 @@ __attribute__((format(printf, 2, 3))) static void wait_for(struct member *member
     vsnprintf(peers->waiting_for, sizeof(peers->waiting_for), format, arguments);
     va_end(arguments);
     const uint64_t hash = XXH3_64bits(peers->waiting_for, strlen(peers->waiting_for));
-    const uint64_t since_ms = peers->logged_ms == 0 ? peers->opened_ms : peers->logged_ms;
-    if (member->now_ms - since_ms >= (hash == peers->logged_hash ? LOG_REPEAT_MS : LOG_CHANGE_MS)) {
-        peers->logged_hash = hash;
-        peers->logged_ms = member->now_ms;
+    if (hash != peers->waiting_hash) {
+        peers->waiting_hash = hash;
+        peers->log_ms = member->now_ms + LOG_DELAY_MS;
+    } else if (member->now_ms >= peers->log_ms) {
+        peers->log_ms = member->now_ms + LOG_REPEAT_MS;
         member_say(member, MEMBER_NOTICE, "Waiting for %s.", peers->waiting_for);
     }
 }
