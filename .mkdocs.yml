@@ -29,6 +29,7 @@ nav:
       - Persistence: persistence.md
       - Replication: replication.md
       - Write quorums: quorums.md
+      - Automatic formation and repair: peers.md
       - Cluster: cluster.md
       - Slot migration: moves.md
       - Tiered storage: cold.md

@@ -211,6 +211,7 @@ dist_doc_DATA = README.md NEWS COPYING
 # At the paths by which these pages name each other.
 nobase_dist_doc_DATA = \
 	docs/index.md docs/tutorial.md docs/comparison.md docs/glossary.md docs/site.css docs/images/web-ui.png \
+	docs/peers.md \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/health.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
 	docs/access.md docs/cold.md docs/containers.md docs/notifications.md docs/tracking.md \

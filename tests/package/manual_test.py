@@ -6,8 +6,11 @@ import subprocess
 import tempfile
 import textwrap
 import unittest
+from contextlib import closing
+from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
-from typing import Dict, Iterator, List, Tuple
+from typing import Dict, Iterator, List, Sequence, Tuple
 
 import redis
 
@@ -30,6 +33,13 @@ def configs(page: Path) -> List[str]:
     return [text for language, text in blocks(page) if language == "conf"]
 
 
+def is_ready(metrics_port: int) -> bool:
+    """Whether the node passes its readiness check."""
+    with closing(HTTPConnection("127.0.0.1", metrics_port)) as http:
+        http.request("GET", "/health/ready")
+        return http.getresponse().status == 200
+
+
 class ManualTest(unittest.TestCase):
     """Each test is named after what it proves."""
 
@@ -39,11 +49,14 @@ class ManualTest(unittest.TestCase):
         self.folder = Path(folder.name)
         subprocess.run([TOP / "utils/certificates", self.folder], check=True, capture_output=True)
 
-    def start(self, config: str) -> Dict[str, int]:
+    def start(self, config: str, peers: Sequence[int] = (), index: int = 0) -> Dict[str, int]:
         """Starts a server on loopback, with free ports and temporary folders in the place of the
-        manual's. Returns the free port for each port number of the manual."""
+        manual's. Returns the free port for each port number of the manual. The server has the port
+        `peers[index]`, and these ports replace the list in cluster-peers."""
         home = Path(tempfile.mkdtemp(dir=self.folder))
-        ports: Dict[str, int] = {}
+        peers = peers or [port_pick()]
+        ports = {"6379": peers[index]}
+        config = re.sub(r"(?m)(?<=^cluster-peers ).*", " ".join(f"127.0.0.1:{port}" for port in peers), config)
         config = re.sub(r"(?m)(?<=port )[1-9]\d*$", lambda number: str(ports.setdefault(number[0], port_pick())),
                         "port 6379\nlogfile /var/log/tarn/tarn-server.log\n" + config)
         config = re.sub(r"/var/(lib|log)/tarn", str(home), config).replace("/etc/tarn", str(self.folder))
@@ -80,15 +93,13 @@ class ManualTest(unittest.TestCase):
         """The file for sessions is tried with the lines for TLS."""
         cache, sessions, queues, tls = configs(TOP / "docs/production.md")
         authority = str(self.folder / "ca.crt")
-        for config, count, replicas in (cache, 4, 1), (sessions + tls, 3, 2), (queues, 3, 2):
+        for config in cache, sessions + tls, queues:
             with self.subTest(config=config):
-                nodes = [self.start(config.replace("ZONE", f"zone-{index}")) for index in range(count)]
-                done = subprocess.run([TOP / "utils/tarn-cluster", "create", "--yes", f"--replicas={replicas}",
-                                       *(f"127.0.0.1:{node['6379']}" for node in nodes),
-                                       *(["--tls", "--cacert", authority] if tls in config else [])],
-                                      env={**os.environ, "REDISCLI_AUTH": "ADMIN-PASSWORD"},
-                                      capture_output=True, text=True, check=False)
-                self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+                peers = [port_pick() for _ in re.findall(r"tarn-\d+:6379", config)]
+                nodes = [self.start(config.replace("ZONE", f"zone-{index}"), peers, index)
+                         for index in range(len(peers))]
+                for node in nodes:
+                    wait_until("the node is ready", partial(is_ready, node["9121"]))
                 first, *_, last = (redis.Redis("127.0.0.1", node["6380"], db=1, username="app", password="APP-PASSWORD",
                                                ssl=tls in config, ssl_ca_certs=authority) for node in nodes)
                 with first, last:
