@@ -201,7 +201,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The cluster is down, as this node sees it."
+          summary: "The cluster is down, as this node sees it. Run tarn-cluster check or, if nodes are permanently lost, tarn-cluster recover."
           description: "On {{ $labels.instance }}. See TarnClusterDown in docs/operations.md."
       - alert: TarnClusterWeakness
         expr: "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0 unless on (job, instance) (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
@@ -209,7 +209,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The cluster reports the health warning {{ $labels.kind }}."
+          summary: "The cluster reports the health warning {{ $labels.kind }}. Run tarn-cluster check for the remedy."
           description: "On {{ $labels.instance }}. See TarnClusterWeakness in docs/operations.md."
       - alert: TarnConfigDiffers
         expr: "tarn_cluster_config_differs == 1"

@@ -84,8 +84,8 @@ void member_failover_explain(struct member *member) {
     member->explained_epoch = shard->epoch;
     member_say(member, MEMBER_WARNING,
                "The primary has failed, and this replica does not take its place because it was "
-               "not yet in sync and may be missing acknowledged writes. To promote it and accept "
-               "losing those writes, run CLUSTER FAILOVER TAKEOVER on it.");
+               "not yet in sync and may be missing acknowledged writes. If the primary is "
+               "permanently lost, run tarn-cluster recover.");
 }
 
 /* ---- the leader ---- */

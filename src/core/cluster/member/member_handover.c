@@ -7,6 +7,9 @@
 /* CLUSTER FAILOVER waits this long for a replication link: twice the longest reconnect delay. */
 #define RECONNECT_MS 4000
 #define NO_LINK "ERR The replica has no replication link to its primary"
+#define NO_MAJORITY                                                                                \
+    "ERR A failover needs a majority of the voters, and they are unreachable. Restart them or, "   \
+    "if they are permanently lost, run tarn-cluster recover"
 /* Shorter troubles of a disk pass: room that is set aside is given up, or a snapshot lets the log
  * go. */
 #define RELIEF_MS 2000
@@ -251,7 +254,9 @@ static bool fail_over_settle(struct member *member) {
         return true;
     }
     if (member->now_ms >= member->fail_over.deadline_ms) {
-        member_answer(member, &member->fail_over, "ERR The failover timed out");
+        const struct raft_id leader = member_leader(member);
+        member_answer(member, &member->fail_over,
+                      raft_id_is_none(&leader) ? NO_MAJORITY : "ERR The failover timed out");
         return true;
     }
     if (member->fail_over_how != MEMBER_HAND_OVER) {

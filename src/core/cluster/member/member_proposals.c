@@ -4,7 +4,7 @@
 #define STANDS_STILL_WAIT_MS 50
 #define UNKNOWN_OUTCOME                                                                            \
     "CLUSTERDOWN Timed out waiting for a majority of voters. The topology change may or may not "  \
-    "take effect"
+    "take effect. Run tarn-cluster check"
 
 static uint64_t deadline(const struct member *member, uint64_t timeout_ms) {
     return timeout_ms == UINT64_MAX ? UINT64_MAX : member->now_ms + timeout_ms;

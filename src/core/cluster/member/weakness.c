@@ -26,22 +26,23 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
     [WEAKNESS_TWO_CLUSTERS] =
         {"two_clusters",
          "The cluster was re-created by CLUSTER OVERRIDE, but the old cluster is still running",
-         "both may accept writes for the same slots. To merge them, run CLUSTER MEET with a node "
-         "of the other cluster. The new cluster's data is kept, and writes that only the old "
+         "both may accept writes for the same slots. To merge them, run tarn-cluster recover "
+         "with a node of each cluster. The new cluster's data is kept, and writes that only the "
+         "old "
          "cluster accepted are saved in divergence/"},
     [WEAKNESS_NO_MAJORITY] =
         {"no_majority", "No majority of the voters is reachable",
          "failover and cluster topology changes are not possible. If the voters' addresses have "
-         "changed, run CLUSTER MEET on one node with each new address"},
+         "changed, run CLUSTER MEET on one node with each new address. If the voters are "
+         "permanently lost, run tarn-cluster recover"},
     [WEAKNESS_SHARD_DOWN] = {"shard_down",
                              "A primary has failed, and no replica can be promoted without risking "
                              "the loss of acknowledged writes",
-                             "its slots are unavailable until it returns or you run CLUSTER "
-                             "FAILOVER TAKEOVER on a replica"},
-    [WEAKNESS_NO_QUORUM] =
-        {"no_quorum", "The write quorum cannot be reached",
-         "clients of this shard get NOQUORUM errors. Start the missing replicas, or lower "
-         "write-quorum"},
+                             "its slots are unavailable until it returns. If it is permanently "
+                             "lost, run tarn-cluster recover"},
+    [WEAKNESS_NO_QUORUM] = {"no_quorum", "The write quorum cannot be reached",
+                            "clients of this shard get NOQUORUM errors. Start the missing "
+                            "replicas. If they are permanently lost, run tarn-cluster recover"},
     [WEAKNESS_DISK_FULL] = {"disk_full",
                             "The disk is full, or the append-only log has reached log-size-max",
                             "an affected primary rejects writes, and an affected replica falls "
@@ -57,15 +58,16 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
         {"half_moved", "Slots are half moved",
          "a slot migration is unfinished, so clients get ASK and TRYAGAIN errors. If no tool is "
          "still migrating the slots, run tarn-cluster heal"},
-    [WEAKNESS_FEW_VOTERS] = {"few_voters", "Fewer than three voters",
-                             "automatic failover is not possible if the voting node fails"},
+    [WEAKNESS_FEW_VOTERS] =
+        {"few_voters", "Fewer than three voters",
+         "automatic failover is not possible if the voting node fails. Run at least three nodes"},
     [WEAKNESS_VOTERS_TOGETHER] =
         {"voters_together", "Most of the voters are in one zone or on one host",
          "automatic failover is not possible if that zone or host fails. Add nodes in a third zone "
          "or on a third host, or lower cluster-voters"},
     [WEAKNESS_SINGLE_COPY] = {"single_copy", "The data has a single copy",
                               "no replica is in sync, so losing the primary would lose its data. "
-                              "Start its replica, or run tarn-cluster heal"},
+                              "Start or add a replica"},
     [WEAKNESS_ONE_ZONE] = {"one_zone", "The loss of one zone would stop a shard",
                            "too many of the shard's nodes are in the same zone. Run tarn-cluster "
                            "heal, or add nodes in another zone"},

@@ -353,6 +353,7 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_bool(info, "tarn_cluster_is_voter", cluster.is_voter);
     info_unsigned(info, "tarn_cluster_voters", cluster.voters);
     info_unsigned(info, "tarn_cluster_quorum", cluster.quorum);
+    info_unsigned(info, "tarn_cluster_topology_index", cluster.map_index);
     info_unsigned(info, "tarn_cluster_links", cluster.links);
     info_unsigned(info, "tarn_cluster_messages_unknown", cluster.unknown_messages);
     info_unsigned(info, "tarn_cluster_databases", cluster.spread_databases);

@@ -543,7 +543,8 @@ const struct metric metric_table[] = {
     {GAUGE("redis_cluster_state", "1 if cluster_state is ok on this node."),
      .field = "cluster_state",
      .alert = {"TarnClusterDown", "redis_cluster_state == 0" UNLESS_SPARE, "1m", CRITICAL,
-               "The cluster is down, as this node sees it."}},
+               "The cluster is down, as this node sees it. Run tarn-cluster check or, if nodes are "
+               "permanently lost, tarn-cluster recover."}},
     {GAUGE("redis_cluster_slots_assigned", "Slots that have an owner."),
      .field = "cluster_slots_assigned"},
     {GAUGE("redis_cluster_slots_ok", "Slots whose primary is reachable."),
@@ -571,7 +572,8 @@ const struct metric metric_table[] = {
      .labels = {{"kind", NULL}}, .write = source_weaknesses,
      .alert = {"TarnClusterWeakness",
                "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0" UNLESS_SPARE, "10m", WARNING,
-               "The cluster reports the health warning {{ $labels.kind }}."},
+               "The cluster reports the health warning {{ $labels.kind }}. Run tarn-cluster check "
+               "for the remedy."},
      .panel = {"Health warnings", "short", "tarn_cluster_weaknesses{} > 0"}},
     {GAUGE("tarn_cluster_config_differs",
            "1 if this node's ACL users or critical options differ from those of most nodes."),
