@@ -27,7 +27,7 @@ class Forwarding(undo_test.Tools):
 
     def troubles(self, access: Access = Access()) -> List[str]:
         """The texts of the findings about forwarding."""
-        return [text for text, _ in troubles(read_cluster(self.nodes[0].address, access, counts_slots=False))]
+        return [found.text for found in troubles(read_cluster(self.nodes[0].address, access, counts_slots=False))]
 
     def test_create_tells_how_other_clients_get_in(self) -> None:
         self.assertIn(NO_PORTS, self.tool("create", self.start(*undo_test.IN_CLUSTER), "--replicas", 0, "--yes"))

@@ -52,6 +52,31 @@ class Cluster:
         return sorted(found, key=lambda shard: min(node.address for node in shard))
 
     @property
+    def outsider(self) -> Optional[Node]:
+        """The asked node, if it has no cluster: it is new, was removed, has lost its data, or waits for its peers."""
+        if any(node.slots or node.is_loading for node in self.nodes.values()):
+            return None
+        return next((node for node in self.nodes.values()
+                     if "myself" in node.flags and (len(self.nodes) == 1 or node.peers_state == "waiting")), None)
+
+    @property
+    def is_tarn(self) -> bool:
+        """The nodes form a Tarn cluster."""
+        return not self.is_single and any(node.is_tarn for node in self.nodes.values())
+
+    @property
+    def lacks_majority(self) -> bool:
+        """No reachable node knows a leader, and this is more than a brief election."""
+        nodes = self.nodes.values()
+        return (not any(node.info.get("tarn_cluster_leader") for node in nodes)
+                and any(node.warns("no_majority") or node.problem and not node.is_loading for node in nodes) and self.is_tarn)
+
+    @property
+    def spares(self) -> List[Node]:
+        """Nodes with cluster-peers that wait for more nodes to form a shard. They must not receive slots yet."""
+        return [node for node in self.nodes.values() if node.number("cluster_peers_spare") and not node.slots]
+
+    @property
     def running_jobs(self) -> List[Job]:
         """The atomic moves under way, as the side that has started each one tells."""
         return [job for node in self.nodes.values() for job in node.jobs
@@ -74,11 +99,14 @@ class Cluster:
         """The primary that has the anchor, if its whole databases have keys."""
         return next((node for node in self.nodes.values() if node.whole_keys and ANCHOR in node.slots), None)
 
-    def find(self, name: str) -> Node:
-        """A node by its address, its port, or the beginning of its ID, if only one fits."""
+    def find(self, name: str, prefers_lost: bool = False) -> Node:
+        """A node by its address, its port, or the beginning of its ID, if only one fits. An emptied node that has
+        joined again shares its address with its lost predecessor."""
         found = [node for node in self.nodes.values()
                  if name in (str(node.address), str(node.address.port))
                  or len(name) >= 4 and node.id.startswith(name)]
+        if prefers_lost and len(found) > 1:
+            found = [node for node in found if node.successor_id] or found
         if len(found) != 1:
             raise NodeError(f"'{name}' matches {'more than one' if found else 'no'} node in this cluster. The nodes are: "
                             + ", ".join(sorted(str(node.address) for node in self.nodes.values())))
@@ -89,7 +117,8 @@ class Cluster:
         return Link(node.address, self.access, answer_seconds_max)
 
     def holders(self, shares: Mapping[str, float]) -> Dict[str, Holder]:
-        """The primaries that can have slots, for a plan; shares by ID, 1 for the others."""
+        """The primaries that can have slots, for a plan; shares by ID, 0 for other spares, and 1 for the rest."""
+        shares = {**{node.id: 0.0 for node in self.spares}, **shares}
         anchored = self.anchored
         return {shard[0].id: Holder(shard[0].slots, shares.get(shard[0].id, 1.0), shard[0].zone,
                                     (ANCHOR,) if shard[0] is anchored else ())
@@ -166,12 +195,16 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
     try:
         read_info(node, link)
         view = read_nodes(link)
-        node.owners = owners_of(view)
-        for row in view:
-            if "myself" in row.flags:
-                node.migrating, node.importing = row.migrating, row.importing
-                if row.id != node.id:
-                    raise NodeError(f"{node.address} now has a different node ID: the node was reset or replaced")
+        own = next(row for row in view if "myself" in row.flags)
+        if own.id != node.id:
+            # Only an empty node, or one that has joined this cluster since, can take the old node's place.
+            if any(row.id == node.id for row in view) or len(view) == 1 and not own.slots and not node.keys:
+                node.successor_id = own.id
+            node.info = {}
+            raise NodeError(f"{node.address} now has a different node ID: the node was reset or replaced")
+        node.owners, node.migrating, node.importing = owners_of(view), own.migrating, own.importing
+        state = link.ask_each([("CLUSTER", "INFO")])[0]
+        node.info.update(parse_info(state.decode(errors="replace")) if isinstance(state, bytes) else {})
         node.dialect, node.jobs = find_dialect(link)
         if not counts_slots:
             return {}

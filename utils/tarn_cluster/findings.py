@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Dict, Iterator, List, NamedTuple
+from typing import Dict, Iterator, List
 
 from .cluster import Cluster, living_shards
 from .effort import size_text
-from .fence import COUNT_OPTION, Stage, stage_of
+from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
+from .findings_membership import of_membership
 from .forwarding import troubles
 from .heal import spare_replicas
 from .jobs import Job
@@ -17,6 +18,7 @@ from .node import Node, count_text, named, slot_ranges
 from .plan import ANCHOR
 from .settings import USER, Setting, differences, is_secret
 from .suggestion import suggest
+from .trouble import Finding, Trouble, either
 
 CLOCK_SECONDS_MAX = 0.5
 MEMORY_PART_MAX = 0.9
@@ -25,70 +27,123 @@ FOUND_HERE = ("The data has a single copy", "The loss of one zone", "The loss of
               "The disk is full", "The disk fails", "Slots are half moved", "Most of the voters are in")
 # Likewise of_settings(), if our user may read the settings of all nodes.
 FOUND_IN_SETTINGS = "Some nodes have other"
+# Health warnings that `status` quotes, and for which `check` has findings of its own.
+ADVISED_HERE = ("The node is joining a cluster", "The cluster was re-created", "No majority of the voters",
+                "A primary has failed", "The write quorum cannot", "The disk is nearly full", "Fewer than three voters",
+                FOUND_IN_SETTINGS)
 LINK_SECONDS_MAX = 10           # a replica that is new, or moves to another primary, needs a moment
-
-
-class Finding(NamedTuple):
-    """Something that needs a person, and the command that mends it."""
-
-    text: str
-    command: str
+CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
 
 
 def findings(cluster: Cluster) -> List[Finding]:
-    """All that is wrong, the worst first."""
-    if cluster.moved_to:
-        return [Finding("the nodes have new addresses and cannot reach each other: the cluster topology lists a "
-                        f"different address for the node at {cluster.moved_to}",
-                        "for each of the other nodes, run: "
-                        + suggest(cluster.moved_to, cluster.access, "redis-cli", "CLUSTER", "MEET", "NEW-IP", "PORT"))]
+    """Returns all problems, the worst first."""
     if cluster.is_single:
-        return [*_of_nodes(cluster), *of_settings(cluster), *_of_differences(cluster)]
-    found = [*_of_slots(cluster), *_of_fences(cluster), *_of_databases(cluster), *_of_nodes(cluster),
-             *_of_copies(cluster), *_of_voters(cluster), *_of_differences(cluster),
-             *map(Finding._make, troubles(cluster)), *of_settings(cluster)]
-    return list(dict.fromkeys(found))
+        return [*_of_nodes(cluster), *of_settings(cluster), *_of_clocks(cluster)]
+    return of_membership(cluster) or list(dict.fromkeys([
+        *_of_shards(cluster), *_of_slots(cluster), *_of_fences(cluster), *_of_databases(cluster), *_of_nodes(cluster),
+        *_of_copies(cluster), *_of_voters(cluster), *_of_warnings(cluster), *_of_clocks(cluster), *troubles(cluster),
+        *of_settings(cluster)]))
+
+
+def growth_notes(cluster: Cluster) -> List[str]:
+    """Describes the nodes that cluster-peers has added but that hold no data yet. They are not a problem."""
+    spares = [node.address for node in cluster.spares]
+    idle = [node.address for node, *_ in cluster.shards if node.peers_state == "member" and not node.slots
+            and not node.failed and node.address not in spares]
+    notes = [f"Note: spare nodes wait until cluster-copies of them can form a shard: {named(spares)}"] if spares else []
+    if idle and any(cluster.owners):
+        notes.append(f"Note: the shard of {named(idle)} owns no slots. To use it: {cluster.suggest('rebalance')}")
+    return notes
+
+
+def _is_down(shard: List[Node]) -> bool:
+    """The primary has failed, or it has restarted and cannot be elected without its missing replicas."""
+    primary = shard[0]
+    awaits_replicas = primary.is_tarn and primary.info.get("role") == "slave" and any(node.problem for node in shard[1:])
+    return bool(primary.slots) and ("fail" in primary.flags or awaits_replicas)
+
+
+def _lacks_quorum(shard: List[Node]) -> bool:
+    return bool(shard[0].slots) and not shard[0].failed and sum(not node.failed for node in shard) < shard[0].quorum
+
+
+def _needs_recovery(cluster: Cluster) -> bool:
+    """Whether a shard is out of service. Removing or replacing single nodes could then promote a stale replica."""
+    return cluster.is_tarn and any(_is_down(shard) or _lacks_quorum(shard) or shard[0].slots and shard[0].problem
+                                   for shard in cluster.shards)
+
+
+def _add_replica(cluster: Cluster) -> str:
+    """Returns the command that adds a node to the smallest shard. A new shard of one node would have no replica."""
+    smallest = min(living_shards(cluster) or cluster.shards, key=len)
+    return cluster.suggest("add", "HOST:PORT", "--as-replica-of", smallest[0].address)
+
+
+def _of_shards(cluster: Cluster) -> Iterator[Finding]:
+    """Shards that do not serve their slots."""
+    for shard in cluster.shards:
+        primary = shard[0]
+        if _is_down(shard):
+            yield Finding(Trouble.SHARD_DOWN,
+                          f"{count_text(len(primary.slots), 'slot')} down with {primary.address}, the failed primary",
+                          _way_out(cluster, shard))
+    for text in _warnings(cluster, "The write quorum cannot"):
+        yield Finding(Trouble.NO_QUORUM, text,
+                      either("restart the missing replicas, or let them finish synchronizing",
+                             "if they are permanently lost: " + cluster.suggest("recover")))
 
 
 def _of_slots(cluster: Cluster) -> Iterator[Finding]:
+    """Slots without one agreed owner."""
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
     if free:
-        yield Finding(f"{count_text(len(free), 'slot')} without an owner: {slot_ranges(free)}", cluster.suggest("heal"))
-    for node in cluster.nodes.values():
-        if node.slots and "fail" in node.flags:
-            yield Finding(f"{count_text(len(node.slots), 'slot')} down with {node.address}, the failed primary",
-                          _way_out(cluster, node))
+        yield Finding(Trouble.UNOWNED_SLOTS, f"{count_text(len(free), 'slot')} without an owner: {slot_ranges(free)}",
+                      cluster.suggest("heal"))
     opened = sorted({slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)})
     if opened:
-        yield Finding(f"{count_text(len(opened), 'slot')} moved only in part: {slot_ranges(opened)} (unfinished slot "
-                      "migration)",
-                      cluster.suggest("heal"))
+        yield Finding(Trouble.MIGRATION_UNFINISHED, f"{count_text(len(opened), 'slot')} moved only in part: "
+                      f"{slot_ranges(opened)} (unfinished slot migration)", cluster.suggest("heal"))
     for job in cluster.running_jobs:
         if job.error:
-            yield Finding(f"{job_text(cluster, job)} is being tried again: {job.error}",
+            yield Finding(Trouble.MIGRATION_RETRIED, f"{job_text(cluster, job)} is being tried again: {job.error}",
                           "check the server logs of both nodes")
     if len({node.owners for node in cluster.nodes.values() if node.owners}) > 1:
-        yield Finding("the nodes disagree about slot ownership",
-                      "if this persists for a minute: " + cluster.suggest("heal"))
+        # heal acts on the view of the node that it asks.
+        unaware = [node.address for node in cluster.nodes.values() if "" in node.owners and not node.is_tarn]
+        yield Finding(Trouble.OWNERS_DIFFER, "the nodes disagree about slot ownership", "if this persists for a minute: "
+                      + (suggest(unaware[0], cluster.access, "tarn-cluster", "heal") if unaware else
+                         "check the server logs, and that each cluster bus port is reachable"))
 
 
 def _of_fences(cluster: Cluster) -> Iterator[Finding]:
-    """Nodes that move-from-redis has closed."""
-    stages = {node.address: stage_of(int((node.options or {}).get(COUNT_OPTION, 0))) for node in cluster.nodes.values()}
-    closed = sorted(address for address, stage in stages.items() if stage != Stage.OPEN)
-    if closed:
-        yield Finding(f"move-from-redis has disabled writes on {named(closed)}",
-                      "use the cluster that the data was migrated to" if Stage.MOVED in stages.values() else
-                      "let the migration finish, or run it again; docs/redis.md explains how to enable writes manually")
+    """Nodes that move-from-redis has closed. Reopening is only safe if all nodes show that no cutover happened."""
+    counts = {node.address: int((node.options or {}).get(COUNT_OPTION, 0)) for node in cluster.nodes.values()}
+    stages = set(map(stage_of, counts.values()))
+    closed = sorted(address for address, count in counts.items() if stage_of(count) != Stage.OPEN)
+    if not closed:
+        return
+    advice = "use the cluster that the data was migrated to" if Stage.MOVED in stages else \
+        "let the migration finish, or run it again"
+    if stages == {Stage.CLOSED}:
+        lag, replicas = divmod(counts[closed[0]] % STAGE_UNIT, LAG_UNIT)
+        advice = either(advice, "if move-from-redis has exited and you want to stay on this cluster: "
+                        + cluster.suggest("config", "set", COUNT_OPTION, replicas, LAG_OPTION, lag))
+    yield Finding(Trouble.WRITES_DISABLED, f"move-from-redis has disabled writes on {named(closed)}", advice)
 
 
 def _of_databases(cluster: Cluster) -> Iterator[Finding]:
-    """Keys of whole databases that no client can reach."""
+    """Keys of unsharded databases that no client can reach."""
     for node in cluster.nodes.values():
         if node.whole_keys and not node.primary_id and ANCHOR not in node.slots:
-            yield Finding(f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in unsharded "
+            steps = [suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"),
+                     cluster.suggest("restore", "FILE"),
+                     *(suggest(node.address, cluster.access, "redis-cli", "-n", number, "FLUSHDB")
+                       for number in node.whole_keys)]
+            yield Finding(Trouble.STRANDED_KEYS,
+                          f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in unsharded "
                           f"databases but does not own slot {ANCHOR}, so clients cannot access them",
-                          "to save these keys: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"))
+                          "stop the clients, then move these keys: " + " && ".join(steps)
+                          if cluster.owners[ANCHOR] else cluster.suggest("heal"))
 
 
 def job_text(cluster: Cluster, job: Job) -> str:
@@ -97,61 +152,92 @@ def job_text(cluster: Cluster, job: Job) -> str:
             f"{cluster.nodes[job.target].address}")
 
 
-def _way_out(cluster: Cluster, lost: Node) -> str:
-    """What brings the slots of a failed primary back."""
-    if lost.is_loading:
+def _way_out(cluster: Cluster, shard: List[Node]) -> str:
+    """Returns the advice for a shard that is down."""
+    primary = shard[0]
+    if any(node.is_loading for node in shard):
         return "wait until it has loaded its data"
-    copies = [node.address for node in cluster.nodes.values()
-              if node.primary_id == lost.id and not node.failed]
-    if copies:
-        return ("if no replica takes over within a minute: "
-                + suggest(copies[0], cluster.access, "redis-cli", "CLUSTER", "FAILOVER", "TAKEOVER"))
-    return f"restart {lost.address}, or: " + cluster.suggest("replace", lost.address, "HOST:PORT")
+    if not any(node.problem for node in shard):
+        return CHECK_BUS
+    stopped = [node.address for node in shard if node.problem and not node.successor_id]
+    copies = [node.address for node in shard[1:] if not node.failed]
+    if cluster.is_tarn:
+        command = cluster.suggest("recover")
+    elif copies:
+        command = suggest(copies[0], cluster.access, "redis-cli", "CLUSTER", "FAILOVER", "TAKEOVER")
+    else:
+        command = cluster.suggest("replace", primary.address, "HOST:PORT")
+    return either(f"restart {named(stopped)}", f"if permanently lost: {command}") if stopped else command
+
+
+def _of_absence(cluster: Cluster, node: Node, needs_recovery: bool) -> Iterator[Finding]:
+    """Why a node does not take part in its cluster."""
+    if node.successor_id:
+        yield Finding(Trouble.NODE_EMPTIED, f"{node.address} has lost its data, and now has a different node ID",
+                      cluster.suggest("recover") if needs_recovery else
+                      cluster.suggest("replace", node.address, node.address))
+    elif node.problem and "fail" not in node.flags:
+        yield Finding(Trouble.NODE_UNREACHABLE, node.problem, "restart the node, or check the network connection to it")
+    elif node.failed and node.info or node.warns("no_majority") and not node.info.get("tarn_cluster_leader"):
+        yield Finding(Trouble.NODE_ISOLATED, f"{node.address} runs, but the other nodes do not hear from it", CHECK_BUS)
+    elif node.failed and not node.slots:
+        yield Finding(Trouble.NODE_FAILED, f"{node.address} has failed",
+                      either("restart the node", "if it is permanently lost: "
+                             + (cluster.suggest("recover") if needs_recovery else cluster.suggest("remove", node.address))))
 
 
 def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
     """Nodes that do not serve, or will not for long."""
+    needs_recovery = _needs_recovery(cluster)
     for node in cluster.nodes.values():
         if node.is_loading:
             percent = node.info.get("loading_loaded_perc", "0").partition(".")[0]
-            yield Finding(f"{node.address} is loading its data: {percent} % so far",
+            yield Finding(Trouble.LOADING, f"{node.address} is loading its data: {percent} % so far",
                           "wait for loading to finish; a restart would start it over")
             continue
-        if node.problem and "fail" not in node.flags:
-            yield Finding(node.problem, "restart the node, or check the network connection to it")
-        elif node.failed and node.info:
-            yield Finding(f"{node.address} runs, but the other nodes do not hear from it",
-                          "check the server logs, and that its cluster bus port is reachable")
-        elif node.failed and not node.slots:
-            yield Finding(f"{node.address} has failed", "restart the node, or: " + cluster.suggest("remove", node.address))
+        yield from _of_absence(cluster, node, needs_recovery)
         # -1: it has never had a connection.
         down_seconds = node.number("master_link_down_since_seconds")
         if down_seconds > LINK_SECONDS_MAX or down_seconds < 0 and not node.number("master_sync_in_progress"):
-            yield Finding(f"{node.address} has no connection to its primary", "check its server log")
+            yield Finding(Trouble.REPLICA_DISCONNECTED, f"{node.address} has no connection to its primary",
+                          "check its server log")
         for name, what in (("aof_last_write_status", "append-only log"), ("rdb_last_bgsave_status", "last snapshot")):
             if node.info.get(name, "ok") != "ok":
-                yield Finding(f"{node.address} could not write its {what}", "check its server log and its disk")
+                retry = ", then run: " + suggest(node.address, cluster.access, "redis-cli", "BGSAVE")
+                yield Finding(Trouble.DISK_FAILS, f"{node.address} could not write its {what}",
+                              "check its server log and its disk" + (retry if name.startswith("rdb") else ""))
         if node.info.get("tarn_log_is_at_max", "0") != "0":
-            yield Finding(f"{node.address} is rejecting writes: its disk is full", "free up disk space on the node")
+            yield Finding(Trouble.DISK_FULL, f"{node.address} is rejecting writes: its disk is full",
+                          either("free up disk space on the node", "if the append-only log has reached log-size-max: "
+                                 + cluster.suggest("config", "set", "log-size-max", "SIZE")))
         yield from _of_room(cluster, node)
     yield from _of_cold_copies(cluster)
 
 
+def _more_capacity(cluster: Cluster, option: str) -> str:
+    """Returns the advice to raise a limit, or to add a shard with as many replicas as the others have."""
+    higher = "raise the limit: " + cluster.suggest("config", "set", option, "SIZE")
+    if cluster.is_single:
+        return higher
+    replicas = min((len(shard) - 1 for shard in cluster.shards if shard[0].slots), default=0)
+    return either(higher, "or add a shard: " + cluster.suggest("add", "HOST:PORT", *["--with-replica", "HOST:PORT"] * replicas))
+
+
 def _of_room(cluster: Cluster, node: Node) -> Iterator[Finding]:
     """A node that is nearly full. While values can go to disk, the memory is meant to be full."""
-    def more(option: str) -> str:
-        return cluster.suggest(*(("config", "set", option, "SIZE") if cluster.is_single else ("add", "HOST:PORT")))
     status, limit = node.info.get("tarn_cold_status"), node.number("maxmemory")
     cold, share = node.number("tarn_cold_bytes"), node.number("tarn_cold_share_bytes")
     if status == "write_error":
-        yield Finding(f"{node.address} cannot write values to its cold-dir", "check its server log and its disk")
+        yield Finding(Trouble.COLD_FAILS, f"{node.address} cannot write values to its cold-dir",
+                      "check its server log and its disk")
     elif status in ("share_full", "disk_full") or status == "ok" and cold > share * MEMORY_PART_MAX:
-        yield Finding(f"{node.address} has little room left for values on disk: {size_text(max(share - cold, 0))} of "
-                      "tiered storage is free",
-                      "free up disk space on the node, or: " + more("cold-size-max"))
+        yield Finding(Trouble.COLD_LOW, f"{node.address} has little room left for values on disk: "
+                      f"{size_text(max(share - cold, 0))} of tiered storage is free",
+                      either("free up disk space on the node", "or " + _more_capacity(cluster, "cold-size-max")))
     elif status != "ok" and limit and node.number("used_memory") > limit * MEMORY_PART_MAX:
-        yield Finding(f"{node.address} uses {100 * node.number('used_memory') // limit} % of its maxmemory",
-                      more("maxmemory"))
+        yield Finding(Trouble.MEMORY_LOW,
+                      f"{node.address} uses {100 * node.number('used_memory') // limit} % of its maxmemory",
+                      _more_capacity(cluster, "maxmemory"))
 
 
 def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
@@ -159,7 +245,8 @@ def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
     for primary, *replicas in cluster.shards:
         for node in replicas if primary.number("tarn_cold_bytes") else []:
             if not node.number("tarn_cold_enabled") and 0 < node.number("maxmemory") < primary.data_bytes():
-                yield Finding(f"{node.address} has no cold-size-max (tiered storage is off), and its maxmemory is too "
+                yield Finding(Trouble.COLD_MISSING,
+                              f"{node.address} has no cold-size-max (tiered storage is off), and its maxmemory is too "
                               "low for its primary's data",
                               cluster.suggest("config", "set", "cold-size-max", "SIZE"))
 
@@ -175,15 +262,17 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
         if not primary.slots or primary.failed:
             continue
         if not copies:
-            yield Finding(f"{primary.address} has no replica", cluster.suggest("heal") if primary.id in has_spare else
+            yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica",
+                          cluster.suggest("heal") if primary.id in has_spare else
                           cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
             continue
         where = _only_place(cluster, primary, copies)
         if where:
             can_heal = any(node.place in moved for node in (primary, *copies))
-            yield Finding(f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
-                          cluster.suggest("heal") if can_heal else
-                          cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
+            yield Finding(Trouble.COPIES_TOGETHER,
+                          f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
+                          cluster.suggest("heal") if can_heal else f"start a node outside {where}, then run: "
+                          + cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
 
 
 def _only_place(cluster: Cluster, primary: Node, copies: List[Node]) -> str:
@@ -215,9 +304,10 @@ def _of_voters(cluster: Cluster) -> Iterator[Finding]:
         return f"in zone {node.zone}" if has_zones and node.zone else f"on host {node.address.host}"
     for name, there in Counter(map(place, voters)).items():
         if VOTERS_LEAST <= count < 2 * there and any(place(node) != name for node in nodes):
-            yield Finding(f"{there} of {count} voters are {name}: losing them would prevent automatic failover",
+            yield Finding(Trouble.VOTERS_TOGETHER,
+                          f"{there} of {count} voters are {name}: losing them would prevent automatic failover",
                           f"start nodes {'in a third zone' if has_zones else 'on a third host'}, then run: "
-                          + cluster.suggest("add", "HOST:PORT"))
+                          + _add_replica(cluster))
 
 
 def of_settings(cluster: Cluster) -> Iterator[Finding]:
@@ -227,7 +317,8 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
             others = named(node.address for variant in setting.variants[1:] for node in variant.nodes)
             usual, *odd = map(setting.text_of, setting.variants)
             values = "" if setting.kind == USER else f" ({named(odd)} instead of {usual})"
-            yield Finding(f"the {setting.title} is different or missing on some nodes: {others}{values}",
+            yield Finding(Trouble.SETTING_DIFFERS,
+                          f"the {setting.title} is different or missing on some nodes: {others}{values}",
                           remedy_of(cluster, setting))
 
 
@@ -246,25 +337,50 @@ def remedy_of(cluster: Cluster, setting: Setting) -> str:
     return cluster.suggest("config", "set", setting.name, value)
 
 
-def _of_differences(cluster: Cluster) -> Iterator[Finding]:
+def _warnings(cluster: Cluster, title: str) -> List[str]:
+    return [text for text in weaknesses(cluster) if text.startswith(title)]
+
+
+def _of_warnings(cluster: Cluster) -> Iterator[Finding]:
+    """Health warnings that only the nodes can detect."""
+    for text in _warnings(cluster, "The disk is nearly full"):
+        yield Finding(Trouble.DISK_LOW, text, "free up disk space on the node")
+    for text in _warnings(cluster, "Fewer than three voters"):
+        is_limited = any(0 < int((node.options or {}).get("cluster-voters", 0)) < VOTERS_LEAST
+                         for node in cluster.nodes.values())
+        yield Finding(Trouble.FEW_VOTERS, text,
+                      _add_replica(cluster) if len(cluster.nodes) < VOTERS_LEAST else
+                      cluster.suggest("config", "set", "cluster-voters", 0) if is_limited else
+                      "bring back or replace any failed nodes; the cluster then chooses more voters")
+    for text in _warnings(cluster, FOUND_IN_SETTINGS):
+        admin = cluster.access._replace(user="ADMIN")
+        yield Finding(Trouble.UNREADABLE_SETTING_DIFFERS, text, "repeat as a user who may run ACL LIST and CONFIG GET: "
+                      + suggest(cluster.asked or cluster.shards[0][0].address, admin, "tarn-cluster", "check"))
+    for text in weaknesses(cluster):
+        if not text.startswith(ADVISED_HERE):
+            nodes = [node.address for node in cluster.nodes.values() if text in node.info.get("tarn_cluster_weakness", "")]
+            yield Finding(Trouble.OTHER_WARNING, text,
+                          f"check the disk and the server log of {named(nodes)}, and see docs/failures.md")
+
+
+def _of_clocks(cluster: Cluster) -> Iterator[Finding]:
+    """The two clocks that are furthest apart."""
     alive = [node for node in cluster.nodes.values() if node.info]
-    for weakness in weaknesses(cluster):
-        yield Finding(weakness, "see docs/failures.md")
     if alive:
         first = max(alive, key=lambda node: node.clock_ahead_seconds[0])
         last = min(alive, key=lambda node: node.clock_ahead_seconds[1])
         apart = first.clock_ahead_seconds[0] - last.clock_ahead_seconds[1]
         if apart > CLOCK_SECONDS_MAX:
-            yield Finding(f"the clock of {first.address} is {apart:.1f} s ahead of the clock of "
-                          f"{last.address}", "synchronize "
-                          "the clocks with NTP")
+            yield Finding(Trouble.CLOCKS_DIFFER,
+                          f"the clock of {first.address} is {apart:.1f} s ahead of the clock of {last.address}",
+                          "synchronize the clocks with NTP")
 
 
 def weaknesses(cluster: Cluster) -> List[str]:
     """What nodes of Tarn say that the cluster could not survive, without what is found here anyway."""
     told = {text for node in cluster.nodes.values()
             for text in node.info.get("tarn_cluster_weakness", "").split(" | ")}
-    knows_settings = all(node.users and node.options for node in cluster.nodes.values())
+    knows_settings = all(node.users and node.options for node in cluster.nodes.values() if not node.problem)
     found = (*FOUND_HERE, FOUND_IN_SETTINGS) if knows_settings else FOUND_HERE
     return sorted(text for text in told if text and not text.startswith(found))
 

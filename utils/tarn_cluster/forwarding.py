@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Dict, Iterator, List, NamedTuple, Tuple
+from typing import Dict, Iterator, List, NamedTuple
 
 from .cluster import Cluster
 from .effort import size_text
 from .node import SENTINEL, STANDALONE, Node, count_text, named
+from .trouble import Finding, Trouble, either
 
 CLIENTS = {STANDALONE: "Addresses for standalone clients", SENTINEL: "Addresses for Sentinel clients"}
 LINKS_MAX = 12                  # lines of `status`
@@ -77,24 +78,28 @@ def traffic_lines(cluster: Cluster) -> List[str]:
     return lines
 
 
-def troubles(cluster: Cluster) -> Iterator[Tuple[str, str]]:
+def troubles(cluster: Cluster) -> Iterator[Finding]:
     """What keeps the cluster from looking like one server, each with its remedy."""
     nodes = _living(cluster)
     for options in CLIENTS:
         lacking = [str(node.address) for node in nodes if not node.ports.keys() & options]
         if 0 < len(lacking) < len(nodes):
-            yield (f"other nodes have a {options[0]}, but it is not set on {named(lacking)}",
-                   f"restart each of these nodes with {options[0]}")
+            yield Finding(Trouble.PORT_MISSING, f"other nodes have a {options[0]}, but it is not set on {named(lacking)}",
+                          f"restart each of these nodes with {options[0]}")
     refused: Dict[str, List[str]] = {}
     for peer in peers(cluster):
         if peer.state == "refused" and peer.is_needed:
             refused.setdefault(f"{peer.to}: {peer.trouble}", []).append(peer.front)
     for reason, fronts in refused.items():
-        yield (f"{named(fronts)} cannot forward requests to {reason}",
-               "see \"Security\" in docs/one-server.md; the connection is retried with the next request for that node")
+        yield Finding(Trouble.FORWARDING_REFUSED, f"{named(fronts)} cannot forward requests to {reason}",
+                      "upgrade that node" if "earlier version" in reason else
+                      "give all nodes the same secret; the next request then reconnects: "
+                      + cluster.suggest("config", "set", "cluster-secret", "-"))
     for node in nodes:
         age_ms = node.number("tarn_forward_prepared_age_ms")
         if age_ms > STUCK_TRANSACTION_MS:
-            yield (f"a transaction over shards has pinned slots of {node.address} for {age_ms // 1000:,.0f} s: the "
-                   "slots stay locked until this cross-shard transaction is resolved",
-                   "run CLUSTER TRANSACTIONS on that node, and bring the shard that it lists back online")
+            yield Finding(Trouble.TRANSACTION_STUCK,
+                          f"a transaction over shards has pinned slots of {node.address} for {age_ms // 1000:,.0f} s: the "
+                          "slots stay locked until this cross-shard transaction is resolved",
+                          either("restart the shard that CLUSTER TRANSACTIONS lists on that node",
+                                 "if it is permanently lost: " + cluster.suggest("recover")))

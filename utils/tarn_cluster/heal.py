@@ -61,12 +61,12 @@ def _keeper(cluster: Cluster, slot: int, owner: str) -> str:
     """Another primary that has keys of the slot, or nothing."""
     for shard in cluster.shards:
         if shard[0].id != owner and not shard[0].failed \
-                and _count_keys(cluster, shard[0], [slot])[0]:
+                and count_keys(cluster, shard[0], [slot])[0]:
             return shard[0].id
     return ""
 
 
-def _count_keys(cluster: Cluster, node: Node, slots: Sequence[int]) -> List[int]:
+def count_keys(cluster: Cluster, node: Node, slots: Sequence[int]) -> List[int]:
     """The node's keys in each of the slots, over all spread databases."""
     counts = [0] * len(slots)
     with closing(cluster.link(node)) as link:
@@ -83,7 +83,7 @@ def _count_keys(cluster: Cluster, node: Node, slots: Sequence[int]) -> List[int]
 
 def steps(cluster: Cluster, stale: Slots) -> List[Step]:
     """All that can be mended without moving slots."""
-    given = _free_slots(cluster)
+    given = free_slots(cluster)
     placed = _new_replicas(cluster, set(given)) or _replicas_apart(cluster)
     return [
         *(Step(f"{cluster.nodes[name].address} clears the stale migration state of slots {slot_ranges(slots)}",
@@ -96,7 +96,7 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
     ]
 
 
-def _free_slots(cluster: Cluster) -> Slots:
+def free_slots(cluster: Cluster) -> Slots:
     """Who becomes the owner of slots without one: the primary with most keys of it. Others are dealt in runs,
     to the primaries with fewest."""
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
@@ -104,7 +104,7 @@ def _free_slots(cluster: Cluster) -> Slots:
     given: Slots = {}
     if not free or not holders:
         return given
-    keys = {name: _count_keys(cluster, cluster.nodes[name], free) for name in holders}
+    keys = {name: count_keys(cluster, cluster.nodes[name], free) for name in holders}
     if plan.ANCHOR in free:
         for name, counts in keys.items():
             counts[-1] += sum(cluster.nodes[name].whole_keys.values())

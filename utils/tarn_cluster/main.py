@@ -11,6 +11,7 @@ from .backup_verbs import BackupRun
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .link import Address
 from .node import parse_slots
+from .recovery import RecoveryRun
 from .screen import new_console
 from .settings_verbs import SettingsRun
 from .undo_verbs import UndoRun
@@ -156,6 +157,10 @@ def new_parser() -> Parser:
     undo_options.add_choice_options(verb("undo", "restore all or selected keys to a point in time"))
     verb("heal", "finish interrupted slot migrations, assign unowned slots, and redistribute replicas across shards, "
                  "hosts and zones")
+    recover = verb("recover", "restore service after nodes are permanently lost: regain the majority, promote the best "
+                              "copy of each shard, and restore the write quorum")
+    recover.add_argument("address", nargs="*", type=checked(Address.parse), metavar="HOST:PORT",
+                         help="a surviving node that --node does not know, or an empty node to add as a replacement")
     sizing.add_options(verb("plan", "estimate the memory and disk space for a dataset, without connecting to a server",
                             Parser(add_help=False)))
     return parser
@@ -181,6 +186,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
 
     def work() -> int:
         access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None)
+        if args.verb == "recover":
+            return RecoveryRun(args, new_console(), access).recover()
         if is_about_settings:
             return int(getattr(SettingsRun(args, new_console(), access), args.verb)())
         if args.verb in ("backup", "restore") and not args.at:

@@ -40,7 +40,13 @@ class Newcomer:
             raise NodeError(f"{address} has keys: a new node must be empty")
         zone = self.link.ask_each([("CONFIG", "GET", "availability-zone")])[0]
         self.row.zone = zone[1].decode(errors="replace") if isinstance(zone, list) and zone else ""
-        self.row.info = parse_info(self.link.text("INFO", "server"))
+        self.row.info = parse_info(self.link.text("INFO", "server") + self.link.text("CLUSTER", "INFO"))
+        if self.row.peers_state == "waiting":
+            raise NodeError(f"{address} has cluster-peers, so it forms or joins its cluster without a command. It is "
+                            f"waiting: {self.row.waiting_for}")
+        if self.row.peers_state and company:
+            raise NodeError(f"{address} has cluster-peers, so a new cluster would compete with theirs: see "
+                            + suggest(address, access, "tarn-cluster", "check"))
         self.row.dialect = find_dialect(self.link)[0]
         self.place = self.row.place
 
@@ -90,7 +96,7 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
         # Two nodes of redis-server with one epoch would first have to find that out.
         node.link.ask_each([("CLUSTER", "SET-CONFIG-EPOCH", epoch)])
     _meet(nodes[0].link, nodes[1:])
-    _wait("all nodes know each other", lambda: all(
+    wait_until("all nodes know each other", lambda: all(
         len(read_nodes(node.link)) == len(nodes) for node in nodes))
     for i, shard in enumerate(shards):
         if not shard[0].row.slots:
@@ -100,7 +106,7 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
     for shard in shards:
         for node in shard[1:]:
             _replicate(node.link, node.row.id, shard[0].row.id, links)
-    _wait("the cluster state is ok", lambda: all(_state(node.link) == "ok" for node in nodes))
+    wait_until("the cluster state is ok", lambda: all(_state(node.link) == "ok" for node in nodes))
     wait_for_copies(links)
     if all(node.row.is_tarn for node in nodes):
         _wait_for_group(links, has_replicas=all(len(shard) > 1 for shard in shards))
@@ -108,15 +114,15 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
 
 def wait_for_copies(links: Sequence[Link]) -> None:
     """Waits until the replicas among these nodes follow their primaries."""
-    _wait("all replicas have synchronized with their primaries. Check the replicas' server logs: if a password is set, "
-          "they need masterauth or cluster-secret",
-          lambda: all("master_link_status:down" not in link.text("INFO", "replication") for link in links))
+    wait_until("all replicas have synchronized with their primaries. Check the replicas' server logs: if a password is set, "
+               "they need masterauth or cluster-secret",
+               lambda: all("master_link_status:down" not in link.text("INFO", "replication") for link in links))
 
 
 def _wait_for_group(links: Sequence[Link], has_replicas: bool) -> None:
     """Waits until nodes of Tarn have their in-sync sets and voters, and no longer report the weaknesses of their
     beginning."""
-    _wait("all replicas are in sync", lambda: all(are_all_online(link.ask("CLUSTER", "SHARDS")) for link in links))
+    wait_until("all replicas are in sync", lambda: all(are_all_online(link.ask("CLUSTER", "SHARDS")) for link in links))
     options = [link.ask_each([("CONFIG", "GET", "cluster-voters")])[0] for link in links]
     wants_voters = len(links) >= VOTERS_LEAST and all(
         isinstance(option, list) and not 0 < int(option[1]) < VOTERS_LEAST for option in options)
@@ -127,7 +133,7 @@ def _wait_for_group(links: Sequence[Link], has_replicas: bool) -> None:
         counts = dict(pair.partition("=")[::2] for pair in info.get("tarn_cluster_weaknesses", "").split(","))
         return (all(counts.get(kind, "0") == "0" for kind in passing)
                 and (not wants_voters or int(info["tarn_cluster_voters"]) >= VOTERS_LEAST))
-    _wait("the nodes have chosen their voters", lambda: all(map(is_whole, links)))
+    wait_until("the nodes have chosen their voters", lambda: all(map(is_whole, links)))
 
 
 def join(cluster: Cluster, node: Newcomer) -> Cluster:
@@ -141,12 +147,12 @@ def join(cluster: Cluster, node: Newcomer) -> Cluster:
         node.link.ask("FUNCTION", "RESTORE", library, "REPLACE")
     _meet(link, [node])
     links = [cluster.link(other) for other in cluster.nodes.values() if not other.failed] + [node.link]
-    _wait(f"all nodes know {node.place.address}", lambda: all(
+    wait_until(f"all nodes know {node.place.address}", lambda: all(
         node.row.id in other.text("CLUSTER", "NODES") and first.id in other.text("CLUSTER", "NODES")
         for other in links))
     # A node of redis-server refuses keys until it trusts what it has heard.
-    _wait(f"{node.place.address} reports the same cluster state as the other nodes",
-          lambda: _state(node.link) == _state(link))
+    wait_until(f"{node.place.address} reports the same cluster state as the other nodes",
+               lambda: _state(node.link) == _state(link))
     return read_cluster(first.address, cluster.access, counts_slots=False)
 
 
@@ -163,8 +169,8 @@ def _replicate(link: Link, node_id: str, primary_id: str, others: Sequence[Link]
         if isinstance(answer, Refusal) and "Unknown node" not in str(answer):
             raise NodeError(f"{link.address} cannot become a replica: {answer}")
         return not isinstance(answer, Refusal)
-    _wait(f"{link.address} becomes a replica", tried)
-    _wait(f"all nodes know that {link.address} is a replica", lambda: all(
+    wait_until(f"{link.address} becomes a replica", tried)
+    wait_until(f"all nodes know that {link.address} is a replica", lambda: all(
         node.primary_id == primary_id for other in others
         for node in read_nodes(other) if node.id == node_id))
 
@@ -177,7 +183,7 @@ def settle(cluster: Cluster) -> None:
         views = {owners_of(read_nodes(link)) for link in alive.values()}
         return len(views) == 1 and (not set(views.pop()) <= set(alive) or all(
             _state(link) == "ok" for link in alive.values()))
-    _wait("all nodes agree on slot ownership", settled)
+    wait_until("all nodes agree on slot ownership", settled)
     for link in alive.values():
         link.close()
 
@@ -228,10 +234,10 @@ def _meet(link: Link, nodes: Sequence[Newcomer]) -> None:
                 address = node.place.address
                 link.ask("CLUSTER", "MEET", ip_address(address), address.port, node.row.bus_port)
         return all(node.row.id in known for node in nodes)
-    _wait(f"{link.address} is connected to the new nodes", have_met)
+    wait_until(f"{link.address} is connected to the new nodes", have_met)
 
 
-def _wait(what: str, happened: Callable[[], bool]) -> None:
+def wait_until(what: str, happened: Callable[[], bool]) -> None:
     """Asks until something has happened. A new replica refuses questions while it loads its copy."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while True:

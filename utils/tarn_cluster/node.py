@@ -39,6 +39,23 @@ class Node:  # pylint: disable=too-many-instance-attributes
     # Each user's rules, and all options, if read_settings() could read them. They contain secrets.
     users: Optional[Dict[str, str]] = field(default=None, repr=False)
     options: Optional[Dict[str, str]] = field(default=None, repr=False)
+    is_connected: bool = True       # to the node that reported this row, on the cluster bus
+    successor_id: str = ""          # of another node that now answers at this address
+
+    def warns(self, kind: str) -> bool:
+        """Whether the node reports a health warning of this kind, such as no_majority."""
+        counts = dict(pair.partition("=")[::2] for pair in self.info.get("tarn_cluster_weaknesses", "").split(","))
+        return counts.get(kind, "0") != "0"
+
+    @property
+    def peers_state(self) -> str:
+        """waiting, member or removed; empty without cluster-peers."""
+        return self.info.get("cluster_peers_state", "")
+
+    @property
+    def waiting_for(self) -> str:
+        """Why a node with cluster-peers has not joined yet."""
+        return self.info.get("cluster_peers_waiting_for", "")
 
     def number(self, name: str) -> int:
         """A field of INFO; 0 if it is missing."""
@@ -141,7 +158,7 @@ def parse_nodes(text: str, asked: Address) -> List[Node]:
                 slots.extend(range(int(first), int(last or first) + 1))
         nodes.append(Node(node_id, Address(host or asked.host, int(port)), int(bus_port),
                           frozenset(flags.split(",")), primary_id if primary_id != "-" else "",
-                          tuple(slots), migrating, importing))
+                          tuple(slots), migrating, importing, is_connected=rest[3] == "connected"))
     return nodes
 
 
@@ -189,6 +206,12 @@ def parse_zones(shards: Any) -> Dict[str, str]:
 def are_all_online(shards: Any) -> bool:
     """Whether CLUSTER SHARDS calls each node online. In Tarn these are the members of the in-sync sets."""
     return all(_named(member)["health"] == b"online" for shard in shards for member in _named(shard)["nodes"])
+
+
+def online_ids(shards: Any) -> Set[str]:
+    """Returns the nodes that CLUSTER SHARDS calls online."""
+    members = (_named(member) for shard in shards for member in _named(shard)["nodes"])
+    return {member["id"].decode() for member in members if member["health"] == b"online"}
 
 
 def read_libraries(link: Link) -> Dict[bytes, bytes]:

@@ -15,7 +15,8 @@ from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
 from .effort import amount_of, measure_echo, plan_text
-from .findings import findings, of_settings
+from .findings import findings, growth_notes, of_settings
+from .findings_membership import outsider_finding
 from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
 from .layout import Place, shards_of
@@ -95,7 +96,7 @@ class Run:
     def check(self) -> int:
         """Lists the problems that need attention. Notes do not affect the exit code."""
         cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
-        for note in version_notes(cluster):
+        for note in (*version_notes(cluster), *growth_notes(cluster)):
             self.say(note)
         found = findings(cluster)
         for finding in found:
@@ -204,7 +205,21 @@ class Run:
         if len({joiner.node.id for joiner in joiners}) < len(joiners):
             raise NodeError("two of these addresses belong to the same node")
         cluster.nodes.update({joiner.node.id: joiner.node for joiner in joiners})
+        if not self.args.as_replica_of and any(joiner.node.peers_state and (joiner.is_new or joiner.node in cluster.spares)
+                                               for joiner in joiners):
+            return self._add_peers(joiners)
         return self._add_replica(cluster, joiners[0]) if self.args.as_replica_of else self._add_shard(cluster, *joiners)
+
+    def _add_peers(self, joiners: Sequence[Joiner]) -> int:
+        """Admits nodes with cluster-peers. The cluster chooses their shards, so no slots are migrated."""
+        for joiner in joiners:
+            self.say(f"{joiner.node.address} {'joins' if joiner.is_new else 'is in'} the cluster.")
+        self.say("With cluster-peers, the cluster places new nodes: they fill shards that lack copies, and then form new "
+                 "shards. To give a new shard its slots: " + self.read_nodes().suggest("rebalance"))
+        if agreed(self.args):
+            for joiner in joiners:
+                joiner.admit(self.read_nodes())
+        return 0
 
     def _add_replica(self, cluster: Cluster, replica: Joiner) -> int:
         primary = self._primary(cluster, self.args.as_replica_of)
@@ -222,7 +237,7 @@ class Run:
             self.say(f"{member.address} joins the cluster.")
         for replica in replicas:
             self._plan_replica(cluster, replica.node, member)
-        moves = plan.fill(cluster.holders({}), member.id, cluster.keys)
+        moves = plan.fill(cluster.holders({member.id: 1}), member.id, cluster.keys)
         if not moves and not primary.is_new:
             self.say(f"{member.address} already has its share of the slots.")
             if not self.args.copy_config and not replicas:
@@ -249,12 +264,12 @@ class Run:
     def remove(self) -> int:
         """Drains a node and takes it out of the cluster."""
         cluster = self._read_to_move()
-        node = cluster.find(self.args.name)
+        node = cluster.find(self.args.name, prefers_lost=True)
         if node.is_loading:
             raise NodeError(f"{node.address} is loading its data: wait for it, or stop it")
         if node.failed and node.slots:
             raise NodeError(f"{node.address} has failed and owns slots. If it is permanently lost, run: "
-                            + cluster.suggest("replace", node.address, "HOST:PORT"))
+                            + cluster.suggest(*(["recover"] if cluster.is_tarn else ["replace", node.address, "HOST:PORT"])))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
         for line in quorums.removal_warnings(cluster, node):
@@ -276,22 +291,23 @@ class Run:
     def replace(self) -> int:
         """Puts a new node in the place of one that is gone for good."""
         cluster = self._read_to_move()
-        old = cluster.find(self.args.name)
+        old = cluster.find(self.args.name, prefers_lost=True)
         if old.is_loading:
             raise NodeError(f"cannot replace {old.address}: it is loading its data")
         if not old.problem:
             raise NodeError(f"{old.address} is still running: add the new node, then remove this one")
-        if not old.flags & {"fail", "fail?"}:
+        if not old.flags & {"fail", "fail?"} and not old.successor_id:
             raise NodeError(f"{old.problem.rstrip('.')}. However, the other nodes can still reach it. If it is "
                             "permanently lost, wait until they mark it as failed")
         copies = [str(node.address) for node in cluster.nodes.values()
                   if node.primary_id == old.id and not node.failed]
         if old.slots and copies:
             raise NodeError(f"{old.address} has replicas: {', '.join(copies)}. One of them should take over; if none "
-                            "does, send CLUSTER FAILOVER TAKEOVER to one")
+                            "does, " + ("run: " + cluster.suggest("recover", self.args.address) if cluster.is_tarn else
+                                        "send CLUSTER FAILOVER TAKEOVER to one"))
         joiner = self._joiner(cluster, self.args.address)
         member = joiner.node
-        if member.slots or member.primary_id:
+        if member.slots or member.primary_id not in ("", old.primary_id):
             raise NodeError(f"{member.address} is already a primary or replica in this cluster")
         primary_id = "" if old.slots else old.primary_id or shard_for(cluster, member.place)
         # A slot that was on its way from the lost node has keys where it went.
@@ -317,8 +333,12 @@ class Run:
         return 0
 
     def heal(self) -> int:
-        """Mends what an interrupted run or a lost node left."""
+        """Fixes what an interrupted run or a lost node left behind. Never turns a lone node into a cluster."""
         cluster = self._read_to_move()
+        if cluster.outsider:
+            finding = outsider_finding(cluster, cluster.outsider)
+            raise NodeError(f"{finding.text.rstrip('.')}. Assigning slots to it could create a second cluster.\n"
+                            f"    {finding.command}")
         steps = heal.steps(cluster, self._stale)
         for step in steps:
             self.say(f"{step.text}.")
@@ -336,8 +356,11 @@ class Run:
     # ---- what the verbs share ----
 
     def _read_to_move(self) -> Cluster:
-        """The cluster as it is once the slots that are on their way have arrived."""
+        """The cluster as it is once the slots that are on their way have arrived. Fails if it has lost its majority."""
         cluster = self.read()
+        if cluster.lacks_majority and any(node.warns("no_majority") for node in cluster.nodes.values()):
+            raise NodeError("no majority of the voters is reachable, so the cluster topology cannot change. Restart the "
+                            "missing nodes or, if they are permanently lost, run: " + cluster.suggest("recover"))
         self._running = running_moves(cluster)
         self._half_moved, self._stale = heal.unfinished(cluster)
         for move in self._begun:

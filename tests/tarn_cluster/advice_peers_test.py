@@ -1,0 +1,115 @@
+"""The advice of `check`, and the subcommands that change membership, with cluster-peers."""
+
+import re
+from typing import List
+
+import advice
+from advice import Machine, covers, eventually
+from compat.server import port_pick
+from tarn_cluster.trouble import Trouble
+
+
+class Peers(advice.Scenarios):
+    """All nodes have the same configuration file."""
+
+    def list_peers(self, count: int, copies: int = 3) -> List[int]:
+        """Extends the list of peers for nodes that start from now on, and returns the new ports."""
+        ports = [port_pick() for _ in range(count)]
+        peers = [*map(str, self.machines), *(f"127.0.0.1:{port}" for port in ports)]
+        self.config = (f"cluster-peers {' '.join(peers)}", f"cluster-copies {copies}", "write-quorum 2")
+        return ports
+
+    def form(self, count: int, copies: int = 3) -> List[Machine]:
+        for port in self.list_peers(count, copies):
+            self.start(port=port)
+        self.verify()
+        eventually(lambda: all(int(node.info("tarn_cluster_voters")) >= count - 1 + count % 2 for node in self.running))
+        return self.fill()
+
+    def wipe(self, *nodes: Machine) -> None:
+        self.lose(*nodes)
+        for node in nodes:
+            node.wipe()
+
+    @covers(Trouble.WAITING_FOR_PEERS, nodes=2)
+    def a_peer_has_not_started(self) -> None:
+        *ports, last = self.list_peers(3)
+        nodes = [self.start(port=port) for port in ports]
+        for words, reason in ((("create", *nodes), "without a command"), (("heal",), "second cluster"),
+                              (("recover",), "no surviving node")):
+            self.assertIn(reason, self.tool(*words, "--node", self.asked, "--yes", status=69))
+        self.follow("start all nodes", lambda: self.start(port=last))
+
+    @covers(Trouble.WAITING_FOR_PEERS, nodes=2)
+    def two_of_three_peers_are_emptied(self) -> None:
+        self.wipe(*self.form(3)[:2])
+        self.assertNotIn("Lower", self.follow("permanently lost"))
+
+    @covers(Trouble.NO_MAJORITY, nodes=1)
+    def both_replicas_are_emptied(self) -> None:
+        self.wipe(*self.form(3)[1:])
+        self.follow("permanently lost")
+
+    @covers(Trouble.NO_MAJORITY, nodes=1)
+    def lost_peers_return_after_the_recovery(self) -> None:
+        *lost, left = self.form(3)
+        self.lose(*lost)
+        said = self.follow("permanently lost")
+        left.start()
+        eventually(lambda: self.write("alone") or True)
+        for node in lost:
+            node.wipe()
+        self.verify()
+        self.regrow(said)
+        self.assertEqual([node.ask("CONFIG", "GET", "write-quorum")[1] for node in self.running], [b"2"] * 3)
+
+    @covers(Trouble.SHARD_DOWN, nodes=6)
+    def a_whole_shard_is_emptied(self) -> None:
+        nodes = self.form(6, copies=2)
+        self.tool("backup", f"{self.folder}/backup", "--node", nodes[0])
+        self.wipe(*nodes[:2])
+        eventually(lambda: all(node.row().primary_id for node in nodes[:2]))
+        said = self.follow(" recover ")
+        self.assertIn("ALL KEYS", said)
+        self.run_line(re.findall("To restore.*", said)[0], {"DIR": f"{self.folder}/backup"})
+
+    @covers(Trouble.NO_CLUSTER, nodes=1)
+    def a_removed_peer_is_brought_back(self) -> None:
+        primary, _, removed = self.form(3)
+        for words in (("add", removed), ("add", removed, "--as-replica-of", primary), ()):
+            self.verify()
+            self.tool("remove", removed, "--node", primary, "--yes")
+            self.advice("to rejoin", at=removed)
+            self.assertIn("would compete", self.tool("create", removed, "--yes", status=69))
+            self.assertIn("nothing to recover", self.tool("recover", "--node", removed, "--yes"))
+            if words:
+                self.tool(*words, "--node", primary, "--yes")
+        self.follow("to rejoin", at=removed)
+
+    @covers(Trouble.SETTING_DIFFERS)
+    def a_peer_was_changed_locally(self) -> None:
+        node = self.form(3)[1]
+        for _ in range(2):      # The second time, the cluster already has these overrides.
+            node.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+            node.ask("ACL", "SETUSER", "old", "on", ">sesame")
+            self.follow("noeviction")
+            self.follow("was deleted")
+
+    def test_a_spare_gets_no_slots_until_it_is_part_of_a_shard(self) -> None:
+        primary, _, lost = self.form(3)
+        first, *others = self.list_peers(4)
+        spare = self.start(port=first)
+        eventually(lambda: "Note: spare nodes" in self.tool("check", "--node", spare))
+        for words, outcome in ((("rebalance",), "No slots"), (("recover",), "nothing to recover"),
+                               (("add", spare), "the cluster places")):
+            self.assertIn(outcome, self.tool(*words, "--node", spare, "--yes"))
+        lost.kill()
+        self.advice("", Trouble.NODE_FAILED)
+        self.tool("replace", lost, spare, "--node", primary, "--yes")
+        shard = [self.start(port=port) for port in others]
+        note = eventually(lambda: re.findall("Note: the shard.*", self.tool("check", "--node", primary)))[0]
+        self.verify()
+        self.assertIn("nothing to recover", self.tool("recover", "--node", shard[0], "--yes"))
+        self.run_line(note, {})
+        self.verify()
+        self.assertEqual(sum(len(node.row().slots) for node in shard), 8192)

@@ -1,0 +1,123 @@
+"""`tarn-cluster recover`: its choice of copies, its refusals, and interruptions. advice_*_test.py has the disasters."""
+
+import unittest
+from typing import Any, Dict, List, Sequence
+from unittest import mock
+
+import advice
+from advice import eventually
+from compat.server import port_pick
+from tarn_cluster.cluster import Cluster
+from tarn_cluster.link import Access, Address, Link, NodeError, Word
+from tarn_cluster.node import Node
+from tarn_cluster.recovery_plan import loss_lines, make_plan
+from tarn_cluster.survivors import Survivors, View
+
+
+def survivors(*copies: Dict[str, Any]) -> Survivors:
+    """Returns a shard of five voters whose primary is lost. The replicas get the IDs 0, 1 and so on."""
+    nodes = {"lost": Node("lost", Address("host", 9), 0, frozenset(), "", tuple(range(16384)), {}, {}, problem="gone",
+                          is_connected=False)}
+    in_sync = {str(i) for i, copy in enumerate(copies) if copy.get("in_sync")}
+    views = []
+    for i, copy in enumerate(copies):
+        nodes[str(i)] = Node(str(i), Address("host", i + 1), 0, frozenset(), "lost", (), {}, {}, info={
+            "slave_repl_offset": str(copy.get("offset", 50)), "tarn_log_history": copy.get("history", "2:a"),
+            "tarn_cluster_is_voter": "1", "tarn_cluster_voters": "5"})
+        views.append(View(nodes[str(i)], nodes, in_sync, (1, 1)))
+    return Survivors(Cluster(nodes, Access()), views[0], views, [], set(),
+                     shard_keys={str(i): copy.get("keys", 5) for i, copy in enumerate(copies)})
+
+
+class Plans(unittest.TestCase):
+    """Each test is named after what it proves."""
+
+    def test_the_best_copy_is_promoted(self) -> None:
+        for better, worse in (({"offset": 51}, {}),
+                              ({"offset": 51}, {"in_sync": True}),
+                              ({"history": "3:b"}, {"offset": 99}),
+                              ({"in_sync": True}, {"history": "7:b", "offset": 99}),
+                              ({}, {"offset": -1, "keys": 99, "history": "3:b"}),
+                              ({"offset": -1}, {"keys": 0, "history": "7:b"}),
+                              ({"in_sync": True, "keys": 0}, {"offset": 49}),
+                              ({}, {"in_sync": True, "keys": 0, "offset": 0, "history": ""})):
+            for copies in ((better, worse), (worse, better)):
+                self.assertEqual(make_plan(survivors(*copies)).shards[0].members[0].id, str(copies.index(better)), copies)
+
+    def test_the_loss_depends_on_the_copy(self) -> None:
+        for copy, loss in (({"offset": -1}, "INCOMPLETE"), ({"keys": 0}, "ALL KEYS"), ({}, "NOT in sync")):
+            found = survivors(copy)
+            self.assertIn(loss, next(loss_lines(make_plan(found), found)))
+
+    def test_a_running_majority_is_not_overridden(self) -> None:
+        with self.assertRaisesRegex(NodeError, "most voters are running"):
+            make_plan(survivors({}, {}, {}))
+
+    def test_a_node_that_a_survivor_hears_is_not_lost(self) -> None:
+        found = survivors({})
+        found.cluster.nodes["lost"].is_connected = True
+        with self.assertRaisesRegex(NodeError, "still connected"):
+            make_plan(found)
+
+
+class Runs(advice.Scenarios):
+    """Each test is named after what it proves."""
+
+    def test_nothing_changes_without_need_and_consent(self) -> None:
+        *lost, left = self.create(3, "write-quorum 2")
+        self.assertIn("nothing to recover", self.tool("recover", *lost, "--node", left, "--yes"))
+        stranger = self.start()
+        stranger.ask("CLUSTER", "ADDSLOTS", 1)
+        self.assertIn("different cluster", self.tool("recover", stranger, "--node", left, "--yes", status=69))
+        self.lose(stranger, *lost)
+        self.assertIn("does not answer", self.tool("recover", stranger, "--node", left, "--yes", status=69))
+        eventually(lambda: "What will be lost" in self.tool("recover", "--node", left, "--dry-run"))
+        self.assertIn("Nothing was changed", self.tool("recover", "--node", left, status=1, typed="n\n"))
+
+        def answer_late(_prompt: str) -> str:
+            for node in lost:
+                node.start()
+            self.verify()
+            return "y"
+        with mock.patch("builtins.input", answer_late):
+            self.assertIn("has changed since", self.tool("recover", "--node", left, status=69))
+        self.assertEqual([left.info(f"cmdstat_cluster|{name}") for name in ("override", "failover", "forget")], [""] * 3)
+
+    def test_a_run_can_be_interrupted_after_each_change(self) -> None:
+        gone, emptied, left = self.create(3, "write-quorum 3")
+        self.lose(gone, emptied)
+        emptied.wipe()
+        changes: List[Word] = []
+        ask_each = Link.ask_each
+
+        def interrupt(link: Link, commands: Sequence[Sequence[Word]]) -> List[Any]:
+            answers = ask_each(link, commands)
+            if answers == [b"OK"] and commands[0][0] in ("CLUSTER", "CONFIG", b"CONFIG"):
+                changes.append(commands[0][1])
+                if commands[0][1] not in (b"SET", b"REWRITE") or changes.count(commands[0][1]) == 1:
+                    raise KeyboardInterrupt
+            return answers
+        with mock.patch.object(Link, "ask_each", interrupt):
+            eventually(lambda: self.tool("recover", "--node", left, "--yes"))
+        self.assertEqual([changes.count(name) for name in ("OVERRIDE", "MEET", "REPLICATE", "FORGET")], [1, 1, 1, 2])
+        self.tool("recover", self.start("write-quorum 2"), "--node", emptied, "--yes")
+        self.verify()
+
+    def test_survivors_at_new_addresses_are_reconnected_without_an_override(self) -> None:
+        self.lose(*self.create(3))
+        for node in self.machines:
+            node.address = node.address._replace(port=port_pick())
+            node.start()
+        self.assertIn("may have moved too", self.tool("recover", "--node", self.asked, "--yes", status=69))
+        self.assertIn("nothing to recover", self.tool("recover", *self.running, "--node", self.asked, "--yes"))
+        self.verify()
+
+    def test_restarted_survivors_know_the_last_slot_migration(self) -> None:
+        nodes = self.create(6, shards=2)
+        self.tool("reshard", "--from", nodes[0], "--to", nodes[3], "--slot", "0-3000", "--node", nodes[0], "--yes")
+        self.verify()
+        self.lose(*nodes)
+        for node in nodes[2::3]:
+            node.start()
+        self.tool("recover", self.start(), self.start(), "--node", nodes[2], "--yes")
+        self.verify()

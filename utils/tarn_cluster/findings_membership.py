@@ -1,0 +1,70 @@
+"""Findings about a node outside its cluster, and about a cluster that cannot change its topology. Pure functions.
+
+A node without a cluster may have lost its disk while its cluster keeps running. Therefore, no advice here assigns slots.
+"""
+
+from __future__ import annotations
+
+from typing import Iterator, List
+
+from .cluster import Cluster
+from .node import Node, named
+from .suggestion import suggest
+from .trouble import Finding, Trouble, either
+
+
+def of_membership(cluster: Cluster) -> List[Finding]:
+    """Returns the finding that must be fixed first, if any. Other advice would fail or do harm until then."""
+    return list(_find(cluster))[:1]
+
+
+def _find(cluster: Cluster) -> Iterator[Finding]:
+    nodes = list(cluster.nodes.values())
+    recover = cluster.suggest("recover")
+    if cluster.moved_to:
+        yield Finding(Trouble.NEW_ADDRESSES,
+                      "the nodes have new addresses and cannot reach each other: the cluster topology lists a "
+                      f"different address for the node at {cluster.moved_to}",
+                      "for each of the other nodes, run: "
+                      + suggest(cluster.moved_to, cluster.access, "redis-cli", "CLUSTER", "MEET", "NEW-IP", "PORT"))
+    if cluster.outsider:
+        yield outsider_finding(cluster, cluster.outsider)
+    if any(node.warns("two_clusters") for node in nodes):
+        sees_both = sum(node.number("tarn_cluster_is_leader") for node in nodes) > 1
+        yield Finding(Trouble.TWO_CLUSTERS,
+                      "the old cluster is still running beside the recovered one, and both may accept writes",
+                      "stop the old cluster's clients, then run: "
+                      + (recover if sees_both else cluster.suggest("recover", "OLD-NODE")))
+    for node in nodes:
+        if node.warns("no_map") and "myself" in node.flags:
+            yield Finding(Trouble.NO_TOPOLOGY, f"{node.address} has not received the cluster topology",
+                          either("check that its cluster bus port is reachable",
+                                 "if the node was removed as lost: " + _rejoin(cluster, node, must_empty=True)))
+    if cluster.lacks_majority:
+        missing = named(sorted(node.address for node in nodes if node.problem))
+        yield Finding(Trouble.NO_MAJORITY, "No majority of the voters is reachable, so failover is not possible"
+                      + (f". Missing nodes: {missing}" if missing else ""),
+                      either("restart the missing nodes with their data", "if they are permanently lost: " + recover)
+                      if missing else "check the server logs, and that each cluster bus port is reachable")
+
+
+def outsider_finding(cluster: Cluster, node: Node) -> Finding:
+    """Describes a node that has no cluster."""
+    if node.peers_state == "waiting":
+        return Finding(Trouble.WAITING_FOR_PEERS, f"{node.address} is waiting for its cluster-peers: {node.waiting_for}",
+                       either("start all nodes in cluster-peers, with the same list and cluster-secret",
+                              "if their cluster has permanently lost most of its nodes: " + cluster.suggest("recover")))
+    is_new = not node.keys and not node.peers_state
+    return Finding(Trouble.NO_CLUSTER, f"{node.address} belongs to no cluster: "
+                   + ("it lost its data, was removed, or is new (`create` sets up a new cluster)" if is_new else
+                      "it was removed, or has given up its slots"),
+                   _rejoin(cluster, node, must_empty=node.keys > 0))
+
+
+def _rejoin(cluster: Cluster, node: Node, must_empty: bool) -> str:
+    """Returns how a node gets back into its cluster. Only a node with cluster-peers knows where that cluster is."""
+    restart = f"restart {node.address} with an empty data directory, and keep the old one as a backup"
+    if node.peers_state:
+        return restart if must_empty else "to rejoin its cluster: " + cluster.suggest("recover", node.address)
+    return ((f"{restart}; then, " if must_empty else "") + "to join the cluster of the node MEMBER: "
+            + cluster.suggest("recover", node.address, "MEMBER"))

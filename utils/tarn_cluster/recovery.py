@@ -1,0 +1,262 @@
+"""The subcommand `recover`: shows a recovery plan, asks, and carries it out.
+
+The tool keeps no state. The order of the steps lets a second run derive the remaining ones from the cluster. In
+particular, lost nodes are removed only after their shards have new members: until then, they show where an emptied
+node belongs, and they keep a stale replica from being elected.
+"""
+
+from __future__ import annotations
+
+import argparse
+import time
+from contextlib import closing, suppress
+from typing import Dict, FrozenSet, List, Optional, Tuple
+
+from . import heal
+from .cluster import Cluster, read_cluster
+from .command_line import agreed
+from .link import Link, LoadingError, NodeError, RefusedError, Word, ip_address
+from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
+from .node import Node, named, online_ids, parse_info, read_nodes
+from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
+from .settings_verbs import SettingsRun
+from .survivors import Survivors, View, is_serving, survey
+from .verbs import Run
+
+# An election, or the detection of a failure, may still be under way. A refusal is final only after this time.
+SETTLE_SECONDS = 5
+POLL_SECONDS = 0.3
+
+
+class RecoveryRun(Run):
+    """One call of `recover`."""
+
+    _merged: FrozenSet[str] = frozenset()
+
+    def recover(self) -> int:
+        """Brings a cluster back into service with the nodes that are left."""
+        found = self._survey()
+        if _separated(found):
+            if not self._reconnect(found):
+                return 0
+            found = self._survey()
+        found, plan = self._plan(found)
+        steps = list(step_lines(plan))
+        if not steps:
+            self.say("There is nothing to recover. To list other problems: " + found.cluster.suggest("check"))
+            return 0
+        self._show(found, plan)
+        if not agreed(self.args):
+            return 0
+        if not self.args.yes:
+            found, plan = self._plan(self._survey())
+            if list(step_lines(plan)) != steps:
+                raise NodeError("the cluster has changed since the plan was made, so the plan was not carried out. Run "
+                                "the command again")
+        try:
+            self._apply(found, plan)
+        except NodeError as error:
+            raise NodeError(f"{str(error).rstrip('.')}. Recovery is not finished: run the command again") from None
+        self._show_next_steps(found.cluster, plan)
+        return 0
+
+    def _survey(self) -> Survivors:
+        found = survey(self.args.node, self.args.address, self.access)
+        found.merged.update(self._merged)
+        return found
+
+    def _plan(self, found: Survivors) -> Tuple[Survivors, RecoveryPlan]:
+        deadline = time.monotonic() + SETTLE_SECONDS
+        while time.monotonic() < deadline:
+            with suppress(NodeError):
+                return found, make_plan(found)
+            time.sleep(POLL_SECONDS)
+            found = self._survey()
+        return found, make_plan(found)
+
+    def _show(self, found: Survivors, plan: RecoveryPlan) -> None:
+        self.say(f"Surviving nodes: {named(sorted(view.node.address for view in found.views))}")
+        for title, lines in (("Lost nodes", [node.problem for node in plan.lost]),
+                             ("Plan", [f"{i}. {line}" for i, line in enumerate(step_lines(plan), 1)]),
+                             ("What will be lost", list(loss_lines(plan, found)) or ["No data."])):
+            if lines:
+                self.say("\n    ".join([f"{title}:", *lines]))
+        if any(not node.successor_id for node in plan.lost):
+            self.say("If a lost node can be restarted with its data, do that instead. Otherwise, make sure that the lost "
+                     "nodes stay stopped" + (", or they can form a second cluster." if plan.seed else "."))
+
+    def _show_next_steps(self, cluster: Cluster, plan: RecoveryPlan) -> None:
+        self.say("The cluster is recovered.")
+        if any(shard.starts_empty for shard in plan.shards):
+            self.say("To restore the lost keys from a backup: " + cluster.suggest("restore", "DIR"))
+        for option, (old, _) in plan.options.items():
+            self.say(f"After adding nodes, raise {option} again: " + cluster.suggest("config", "set", option, old))
+        self.say("To check its redundancy: " + cluster.suggest("check"))
+
+    # ---- survivors that are separated from each other ----
+
+    def _reconnect(self, found: Survivors) -> bool:
+        """Introduces the survivors to each other, after which they may need no recovery. False: this is a dry run."""
+        others = [view.node for view in _separated(found)]
+        is_split = found.newest.leads
+        self.say(f"The clusters of {found.newest.node.address} and {named(node.address for node in others)} will be merged. "
+                 "The recovered cluster's data is kept. Writes that only the old cluster accepted are saved in "
+                 "divergence files." if is_split else
+                 f"These nodes have new addresses, and will be reconnected: {named(node.address for node in others)}")
+        if not agreed(self.args):
+            return False
+        for node in others:
+            self._meet(found.newest.node, node)
+        if is_split:
+            self._merged = frozenset(view.node.id for view in found.views)
+
+        def is_connected() -> bool:
+            now = self._survey()
+            return not _separated(now) and not any(view.node.warns("two_clusters") for view in now.views)
+        wait_until("the surviving nodes are connected", is_connected)
+        return True
+
+    # ---- the steps ----
+
+    def _apply(self, found: Survivors, plan: RecoveryPlan) -> None:
+        guide = plan.seed or found.newest.node      # stays a member, and receives the cluster-wide commands
+        if plan.seed:
+            self._ask(guide, "CLUSTER", "OVERRIDE")
+        for node in found.cluster.nodes.values():
+            if not node.problem:
+                self._wait_for_leader(node)
+        for shard in plan.shards:
+            if shard.nodes and shard.copy:
+                self._promote(shard.nodes[0], shard)
+        for shard in plan.shards:
+            for node in shard.added:
+                self._add(guide, node, shard)
+        for node in sorted(plan.lost, key=lambda node: not node.primary_id):    # replicas first
+            self._remove(guide, node)
+        if plan.options:
+            words = [word for option, (_, new) in plan.options.items() for word in (option, str(new))]
+            args = {**vars(self.args), "node": guide.address, "action": "set", "words": words, "yes": True}
+            # A node that cannot store the change says so, and serves all the same.
+            SettingsRun(argparse.Namespace(**args), self.console, self.access).config()
+        self._wait_for_replicas(guide, [node for shard in plan.shards for node in shard.members])
+        if plan.unowned:
+            cluster = read_cluster(guide.address, self.access, counts_slots=False)
+            for name, slots in heal.free_slots(cluster).items():
+                self._ask(cluster.nodes[name], "CLUSTER", "ADDSLOTS", *slots)
+        wait_until("all shards serve their slots", lambda: _serves(read_cluster(guide.address, self.access, False)))
+        self._copy_functions(read_cluster(guide.address, self.access, counts_slots=False), plan)
+
+    def _wait_for_leader(self, node: Node) -> None:
+        with closing(Link(node.address, self.access)) as link:
+            wait_until(f"{node.address} has found the leader. Check that its cluster bus port is reachable",
+                       lambda: bool(parse_info(link.text("INFO", "cluster")).get("tarn_cluster_leader")))
+
+    def _promote(self, node: Node, shard: ShardPlan) -> None:
+        """Forces a failover, unless the cluster elects a primary first. That primary may have accepted writes already."""
+        def is_done() -> bool:
+            owner = self._owner(node, shard)
+            return owner.id == node.id or owner.id != shard.primary.id
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while not is_done():
+            try:
+                self._ask(node, "CLUSTER", "FAILOVER", "TAKEOVER")
+            except RefusedError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(POLL_SECONDS)
+        owner = self._owner(node, shard)
+        if owner.id != node.id:
+            self.say(f"The cluster has elected {owner.address} instead of {node.address}, which saves any additional "
+                     "writes in divergence files.")
+
+    def _add(self, guide: Node, node: Node, shard: ShardPlan) -> None:
+        """Makes a node a member of the shard, and its primary if the shard has no survivor."""
+        if node.peers_state != "waiting" and node.id not in self._rows(guide):
+            self._meet(guide, node)
+
+        def has_joined() -> bool:
+            owner = self._rows(node).get(self._owner(guide, shard).id)
+            return bool(owner and owner.slots)
+        wait_until(f"{node.address} has joined the cluster", has_joined)
+        primary_id = self._owner(node, shard).id
+        if self._rows(node)[node.id].primary_id != primary_id:
+            self._ask(node, "CLUSTER", "REPLICATE", primary_id)
+        if node is shard.members[0]:
+            self._promote(node, shard)
+            wait_until(f"{guide.address} knows the new primary", lambda: self._owner(guide, shard).id != shard.primary.id)
+
+    def _remove(self, guide: Node, lost: Node) -> None:
+        """Removes a lost node, unless a cluster with cluster-peers has done so already."""
+        def is_removable() -> bool:
+            rows = self._rows(guide)
+            row = rows.get(lost.id)
+            return not row or not row.slots or "fail" in row.flags and all(
+                other.primary_id != lost.id for other in rows.values())
+        wait_until(f"{lost.address} is marked as failed", is_removable)
+        rows = self._rows(guide)
+        # A replica refuses to remove its own primary, even one without slots.
+        asked = guide if rows[guide.id].primary_id != lost.id else next(
+            row for row in rows.values() if row.slots and "fail" not in row.flags)
+        try:
+            self._ask(asked, "CLUSTER", "FORGET", lost.id)
+        except RefusedError as error:
+            if "Unknown node" not in str(error):
+                raise
+
+    def _wait_for_replicas(self, guide: Node, nodes: List[Node]) -> None:
+        """Waits until the nodes are in sync. A full sync may take any time, so only time without one counts."""
+        self.say("Waiting for the replicas to synchronize.")
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        with closing(Link(guide.address, self.access)) as link:
+            while nodes:
+                with suppress(LoadingError):
+                    online = online_ids(link.ask("CLUSTER", "SHARDS"))
+                    nodes = [node for node in nodes if node.id not in online]
+                if any(b"master_sync_in_progress:1" in self._ask(node, "INFO", "replication") for node in nodes):
+                    deadline = time.monotonic() + PATIENCE_SECONDS
+                if time.monotonic() > deadline:
+                    raise NodeError(f"{named(node.address for node in nodes)} did not synchronize: check the server logs")
+                time.sleep(POLL_SECONDS if nodes else 0)
+
+    def _copy_functions(self, cluster: Cluster, plan: RecoveryPlan) -> None:
+        """Gives shards that start empty the function libraries of a surviving shard."""
+        owners = cluster.owners
+        primaries = [(cluster.nodes[owners[shard.primary.slots[0]]], shard) for shard in plan.shards if shard.members]
+        source: Optional[Node] = next((node for node, shard in primaries if not shard.starts_empty), None)
+        for node, shard in primaries:
+            if source and shard.starts_empty and len(dump := self._ask(source, "FUNCTION", "DUMP")) > NO_FUNCTIONS_BYTES:
+                self._ask(node, "FUNCTION", "RESTORE", dump, "REPLACE")
+
+    # ---- single commands ----
+
+    def _ask(self, node: Node, *words: Word) -> bytes:
+        with closing(Link(node.address, self.access, PATIENCE_SECONDS)) as link:
+            return bytes(link.ask(*words))
+
+    def _meet(self, member: Node, node: Node) -> None:
+        self._ask(member, "CLUSTER", "MEET", ip_address(node.address), node.address.port, node.bus_port)
+
+    def _rows(self, node: Node) -> Dict[str, Node]:
+        with closing(Link(node.address, self.access)) as link:
+            return {row.id: row for row in read_nodes(link)}
+
+    def _owner(self, asked: Node, shard: ShardPlan) -> Node:
+        """Returns the shard's current primary, as one node sees it."""
+        return next((row for row in self._rows(asked).values() if shard.primary.slots[0] in row.slots), shard.primary)
+
+
+def _separated(found: Survivors) -> List[View]:
+    """Returns the leaders of other clusters after a split, or else the survivors that are unreachable at new addresses."""
+    newest = found.newest
+    others = [view for view in found.views if view is not newest]
+    if newest.leads:
+        return [view for view in others if view.leads and view.node.warns("two_clusters")]
+    return [view for view in others if (row := newest.rows.get(view.node.id))
+            and row.address != view.node.address and not row.is_connected]
+
+
+def _serves(cluster: Cluster) -> bool:
+    """Whether all nodes serve, and their health warnings about the outage have ended."""
+    return all(node.info.get("cluster_state") == "ok" and (is_serving(node) or not node.slots)
+               and not any(map(node.warns, ("no_majority", "shard_down", "no_quorum", "two_clusters")))
+               for node in cluster.nodes.values())

@@ -1,0 +1,213 @@
+"""Decides how to recover a cluster from its survivors, and describes what is lost. Pure functions."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Dict, Iterator, List, NamedTuple, Optional, Sequence, Tuple
+
+from .fence import COUNT_OPTION, Stage, stage_of
+from .layout import neediest_shard
+from .link import NodeError
+from .node import Node, count_text, named, slot_ranges
+from .plan import ANCHOR
+from .survivors import Survivors, is_serving
+
+# Options that require several nodes per shard, each with the number of nodes that its value does not count.
+QUORUM_OPTIONS = {"write-quorum": 0, COUNT_OPTION: 1}
+
+
+class Copy(NamedTuple):
+    """A node's copy of its shard. A greater tuple is a better copy."""
+
+    has_data: bool
+    is_complete: bool           # no full sync is unfinished
+    is_in_sync: bool
+    history_epoch: int
+    offset: int
+
+
+@dataclass
+class ShardPlan:
+    """The future of one shard that owns slots."""
+
+    primary: Node               # before the recovery
+    nodes: List[Node]           # the members that stay, with the next primary first
+    added: List[Node] = field(default_factory=list)
+    copy: Optional[Copy] = None     # of the next primary, if the shard is down and has a survivor
+
+    @property
+    def members(self) -> List[Node]:
+        """All nodes after the recovery, with the primary first."""
+        return self.nodes + self.added
+
+    @property
+    def starts_empty(self) -> bool:
+        """No survivor has any of the shard's data."""
+        return not self.copy.has_data if self.copy else not self.nodes
+
+
+class RecoveryPlan(NamedTuple):
+    """All changes, in the order in which they are made."""
+
+    seed: Optional[Node]        # receives CLUSTER OVERRIDE
+    shards: List[ShardPlan]
+    lost: List[Node]
+    unowned: List[int]          # slots that go to the remaining primaries
+    options: Dict[str, Tuple[int, int]]     # the old and the new value
+
+
+def make_plan(found: Survivors) -> RecoveryPlan:
+    """Raises NodeError if recovery could split the cluster or abandon a running node."""
+    if sum(view.leads for view in found.views) > 1 or any(view.node.warns("two_clusters") for view in found.views):
+        raise NodeError("the nodes form two separate clusters. Add the address of a node of each, and check that their "
+                        "cluster bus ports are reachable")
+    for node in found.lost:
+        witnesses = [view.node.address for view in found.views if view.hears(node.id)]
+        if witnesses:
+            raise NodeError(f"{node.problem}. However, {witnesses[0]} is still connected to that node. Stop the node, or "
+                            "run this command on a machine that can reach it")
+    shards = [_plan_shard(found, shard) for shard in found.cluster.shards if shard[0].slots]
+    if not shards:
+        raise NodeError("no node of this cluster owns slots, so there is nothing to recover. See: "
+                        + found.cluster.suggest("check"))
+    seed = None if found.newest.leads else _choose_seed(found, shards)
+    _place_newcomers(found, shards)
+    _fill_quorums(found, shards)
+    if not any(shard.members for shard in shards):
+        raise NodeError("no surviving node can take the slots: add the address of an empty node")
+    unowned = [slot for slot, owner in enumerate(found.cluster.owners) if not owner]
+    unowned += [slot for shard in shards if not shard.members for slot in shard.primary.slots]
+    return RecoveryPlan(seed, shards, found.lost, unowned, _lower_options(shards))
+
+
+def _choose_seed(found: Survivors, shards: Sequence[ShardPlan]) -> Node:
+    """Returns a node with the newest topology. A future primary is preferred: it is then present at the first election."""
+    newest = found.newest
+    voters = sum(view.node.number("tarn_cluster_is_voter") for view in found.views)
+    # A survivor with an old topology may wrongly count itself as a voter.
+    is_stuck = all(view.node.warns("no_majority") and newest.hears(view.node.id) for view in found.views)
+    if not found.lost or 2 * voters > newest.node.number("tarn_cluster_voters") and not is_stuck:
+        raise NodeError("most voters are running, but they have no leader. Check their server logs, and that each "
+                        "cluster bus port is reachable")
+    if not found.listed and newest.has_moved:
+        raise NodeError(f"{newest.node.address} has a new address, so the other nodes may have moved too. List the "
+                        "addresses of all surviving nodes, including this one")
+    primaries = {shard.nodes[0].id for shard in shards if shard.nodes}
+    return max((view.node for view in found.views if view.version == newest.version),
+               key=lambda node: (node.id in primaries, node.address))
+
+
+def _copy_of(found: Survivors, node: Node) -> Copy:
+    offset = node.number("slave_repl_offset" if "slave_repl_offset" in node.info else "master_repl_offset")
+    is_in_sync = node.id in found.newest.in_sync or not node.primary_id
+    return Copy(found.shard_keys[node.id] > 0 or is_in_sync and offset > 0, offset >= 0, is_in_sync,
+                int(_history(node).partition(":")[0] or 0), offset)
+
+
+def _history(node: Node) -> str:
+    return node.info.get("tarn_log_history", "")
+
+
+def _plan_shard(found: Survivors, shard: Sequence[Node]) -> ShardPlan:
+    """Chooses the primary. A shard that has lost no node elects its primary by itself."""
+    nodes = [node for node in shard if not node.problem]
+    if is_serving(shard[0]) or len(nodes) in (0, len(shard)):
+        return ShardPlan(shard[0], nodes)
+    copies = {node.id: _copy_of(found, node) for node in nodes}
+    nodes.sort(key=lambda node: copies[node.id], reverse=True)
+    # Within one history, a longer WAL contains a shorter one, whatever the in-sync set says.
+    best = max((node for node in nodes if node is nodes[0] or _history(node) == _history(nodes[0]) != ""
+                and copies[nodes[0].id].is_complete), key=lambda node: copies[node.id].offset)
+    return ShardPlan(shard[0], [best, *(node for node in nodes if node is not best)], copy=copies[best.id])
+
+
+def _spares(found: Survivors) -> List[Node]:
+    """Returns the empty members of shards without slots. Replicas come first, because a primary takes its own along."""
+    return [node for shard in sorted(found.cluster.shards, key=len) if not shard[0].slots
+            for node in reversed(shard) if not node.problem and not node.keys]
+
+
+def _place_newcomers(found: Survivors, shards: Sequence[ShardPlan]) -> None:
+    """Returns emptied nodes to their old shards, and gives new nodes to the smallest shards. Nodes that joined in an
+    interrupted run count as newcomers too."""
+    by_primary = {shard.primary.id: shard for shard in shards}
+    old_shards = {node.successor_id: by_primary.get(node.primary_id or node.id) for node in found.lost}
+    unassigned = {shard[0].id for shard in found.cluster.shards if len(shard) == 1} | found.merged
+    for node in sorted([*found.empty, *(node for node in _spares(found) if node.id in unassigned)],
+                       key=lambda node: not old_shards.get(node.id)):
+        if shard := old_shards.get(node.id):
+            shard.added.append(node)
+        elif node.id in found.listed | found.merged or node.id in old_shards and not node.peers_state:
+            places = {shard.primary.id: [member.place for member in shard.members] for shard in shards}
+            by_primary[neediest_shard(node.place, places)].added.append(node)
+
+
+def _values(nodes: Sequence[Node], option: str) -> List[int]:
+    """Returns the nodes' values of a quorum option, except those with which move-from-redis disables writes."""
+    values = [int((node.options or {}).get(option, 0 if option == COUNT_OPTION else node.quorum)) for node in nodes]
+    return [value for value in values if stage_of(value) == Stage.OPEN]
+
+
+def _fill_quorums(found: Survivors, shards: Sequence[ShardPlan]) -> None:
+    """Fills shards that are too small to accept writes: with spare nodes, then with surplus replicas of other shards."""
+    nodes = [node for shard in shards for node in shard.members]
+    needed = max([1, *(value + extra for option, extra in QUORUM_OPTIONS.items() for value in _values(nodes, option))])
+    placed = {node.id for node in nodes}
+    spares = [node for node in (*found.empty, *_spares(found)) if node.id not in placed]
+    for size in range(needed):
+        for shard in (shard for shard in shards if len(shard.members) == size):
+            donors = [other for other in shards if is_serving(other.primary) and len(other.nodes) > max(needed, 2)]
+            if spares:
+                shard.added.append(spares.pop(0))
+            elif donors and size:
+                shard.added.append(max(donors, key=lambda other: len(other.nodes)).nodes.pop())
+
+
+def _lower_options(shards: Sequence[ShardPlan]) -> Dict[str, Tuple[int, int]]:
+    """Returns the options that the smallest shard cannot satisfy. All nodes need the same value."""
+    smallest = min(len(shard.members) for shard in shards if shard.members)
+    lowered = {}
+    for option, extra in QUORUM_OPTIONS.items():
+        values = _values([node for shard in shards for node in shard.members], option)
+        limit = smallest - extra
+        if max(values, default=0) > limit:
+            lowered[option] = max(values), max((value for value in values if value <= limit), default=limit)
+    return lowered
+
+
+def step_lines(plan: RecoveryPlan) -> Iterator[str]:
+    """Describes the changes. A healthy cluster has none."""
+    if plan.seed:
+        yield f"Restore the majority from {plan.seed.address}, which has the newest cluster topology."
+    for shard in plan.shards:
+        slots = slot_ranges(shard.primary.slots)
+        if shard.members and (shard.copy or shard.starts_empty):
+            yield f"Promote {shard.members[0].address} to primary of slots {slots}."
+        for node in shard.added if shard.nodes else shard.added[1:]:
+            yield f"Make {node.address} a replica of {shard.members[0].address}."
+    if plan.lost:
+        yield f"Remove {count_text(len(plan.lost), 'lost node')} from the cluster: {named(node.address for node in plan.lost)}."
+    if plan.unowned:
+        yield f"Assign slots {slot_ranges(plan.unowned)} to the remaining primaries."
+    for option, (old, new) in plan.options.items():
+        yield f"Lower {option} from {old} to {new} on all nodes, because a shard has too few nodes."
+
+
+def loss_lines(plan: RecoveryPlan, found: Survivors) -> Iterator[str]:
+    """Describes the data and the guarantees that the plan gives up."""
+    for shard in plan.shards:
+        slots = f"Slots {slot_ranges(shard.primary.slots)}"
+        if shard.starts_empty:
+            yield (f"{slots}: ALL KEYS" + (", and all unsharded databases" if ANCHOR in shard.primary.slots else "")
+                   + ". No surviving node has a copy.")
+        elif shard.copy:
+            state = ("is INCOMPLETE: a full sync was interrupted, so keys may be missing or outdated"
+                     if not shard.copy.is_complete else
+                     "was in sync, so only the latest writes can be missing" if shard.copy.is_in_sync else
+                     "was NOT in sync, so it may be far behind")
+            yield (f"{slots}: writes that did not reach {shard.nodes[0].address}, even if they were acknowledged. Its copy "
+                   f"has {count_text(found.shard_keys[shard.nodes[0].id], 'key')} and {state}.")
+    if plan.seed:
+        yield "Any writes and topology changes that the lost nodes accepted while cut off from the survivors."
+    for option, (_, new) in plan.options.items():
+        yield f"Redundancy: {option} will require only {count_text(new + QUORUM_OPTIONS[option], 'node')} for a write."
