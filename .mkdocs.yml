@@ -22,6 +22,7 @@ nav:
       - Comparison: comparison.md
       - Installation and upgrades: install.md
       - Containers and Kubernetes: containers.md
+      - Helm chart: helm.md
       - Migrating from Redis: redis.md
   - Concepts:
       - Architecture: architecture.md

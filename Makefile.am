@@ -215,7 +215,7 @@ nobase_dist_doc_DATA = \
 	docs/index.md docs/tutorial.md docs/comparison.md docs/glossary.md docs/site.css docs/images/web-ui.png \
 	docs/peers.md \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
-	docs/health.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
+	docs/health.md docs/helm.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
 	docs/access.md docs/cold.md docs/containers.md docs/notifications.md docs/tracking.md \
 	docs/one-server.md docs/sentinel.md docs/databases.md docs/differences.md \
 	docs/commands.md docs/options.md docs/info.md docs/undo-command.md \
@@ -242,7 +242,7 @@ nobase_dist_doc_DATA = \
 	src/node/server/README.md src/node/snapshot/README.md src/node/undo/README.md \
 	src/node/worker/README.md src/node/worker/access/README.md src/node/worker/cold/README.md \
 	src/node/worker/tracking/README.md src/tools/README.md \
-	utils/container/kubernetes.yaml
+	utils/container/compose.yaml utils/container/kubernetes.yaml
 
 # A release holds what git tracks; made without git, what stands in the folders that it tracks.
 dist-hook:

@@ -66,6 +66,11 @@ class KubernetesTest(unittest.TestCase):
         self.assertTrue(found[f"Service/{pods['serviceName']}"]["spec"]["publishNotReadyAddresses"])
         self.assertEqual(pods["template"]["spec"]["containers"][0]["livenessProbe"]["httpGet"]["path"], "/health/alive")
 
+    def test_sentinel_clients_get_only_ready_pods(self) -> None:
+        service = objects(self.text)["Service/tarn-sentinel"]["spec"]
+        self.assertEqual([port["port"] for port in service["ports"]], [26379])
+        self.assertNotIn("publishNotReadyAddresses", service)
+
     def test_mistakes_do_not_fit(self) -> None:
         for right, wrong in (("mountPath", "mountpath"), ('"yes"', "yes"), ("  serviceName: tarn\n", "")):
             with self.assertRaises(ValueError):

@@ -10,13 +10,14 @@ import base64
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
-from typing import Any, Callable, Dict, List, Sequence
+from typing import Any, Callable, Dict, List, Sequence, Tuple
 
 import yaml
 
@@ -61,17 +62,27 @@ class Engine:
         shell("""ip netns add $1; ip link add $1 type veth peer eth0 netns $1; ip link set $1 master bridge0 up
             ip -n $1 address add $2/24 dev eth0; ip -n $1 link set eth0 up; ip -n $1 link set lo up""",
               network, address)
-        self.names[name] = f"{address} {name}.tarn.shop.svc.cluster.local {name}.tarn\n"
-        # In place, and never shorter: the file is mounted, and others read it.
-        with open(self.work / "hosts", "r+", encoding="utf-8") as hosts:
-            hosts.write("127.0.0.1 localhost\n" + "".join(self.names.values()))
+        self.register(name, address)
         return network
+
+    def register(self, name: str, address: str) -> None:
+        """Publishes the address of a new container."""
+        self.names[name] = f"{address} {name}.tarn.shop.svc.cluster.local {name}.tarn {name}\n"
+        self.write_hosts("".join(self.names.values()))
+
+    def write_hosts(self, lines: str) -> None:
+        """Replaces all names. The file is mounted and in use, so it changes in place and never shrinks."""
+        with open(self.work / "hosts", "r+", encoding="utf-8") as hosts:
+            hosts.write(f"127.0.0.1 localhost\n{lines}".ljust(os.fstat(hosts.fileno()).st_size, "\n"))
 
 
 class Container:
-    """One run of the image. Its volume is the one that the last container of that name had."""
+    """One run of the image. Its volume is the one that the last container of that name had.
 
-    def __init__(self, engine: Engine, name: str, args: Sequence[str], env: Dict[str, str], user: int) -> None:
+    `command` replaces the entrypoint, and `mounts` are pairs of a directory and its path in the container."""
+
+    def __init__(self, engine: Engine, name: str, args: Sequence[str], env: Dict[str, str], user: int,
+                 command: Sequence[str] = (), mounts: Sequence[Tuple[Path, str]] = ()) -> None:
         volume = engine.work / name
         volume.mkdir(exist_ok=True)
         if user:
@@ -82,12 +93,16 @@ class Container:
         if user:
             self.as_user += ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups",
                              "--no-new-privs", "--bounding-set=-all"]
-        script = 'mount --bind "$2" "$1/data"; mount -t proc proc "$1/proc"; root=$1; shift 2; exec chroot "$root" "$@"'
+        script = "".join(shlex.join(["mount", "--bind", str(source), engine.root + target]) + "; "
+                         for source, target in [(volume, "/data"), *mounts])
+        script += 'mount -t proc proc "$1/proc"; root=$1; shift; exec chroot "$root" "$@"'
+        words = [*command, *args] if command else [*engine.config["Entrypoint"], *(args or engine.config["Cmd"])]
         with open(self.log, "ab") as log:
+            os.chown(self.log, user, user)  # so that hooks can reopen it, as under runc
             self.outer = subprocess.Popen(  # pylint: disable=consider-using-with
                 ["nsenter", f"--net=/run/netns/{engine.network(name)}", "unshare", "--mount", "--pid", "--fork",
-                 "sh", "-ec", script, "-", engine.root, volume, "env", "-C", engine.config["WorkingDir"],
-                 *self.as_user, *engine.config["Entrypoint"], *(args or engine.config["Cmd"])],
+                 "sh", "-ec", script, "-", engine.root, "env", "-C", engine.config["WorkingDir"],
+                 *self.as_user, *words],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def first_process(self) -> str:
@@ -120,6 +135,7 @@ def try_alone(engine: Engine) -> None:
     server = Container(engine, "alone", ["redis-server", "--appendonly", "yes"],
                        {"TARN_PASSWORD_FILE": "/secret/password"}, 0)
     wait("the server has its data", lambda: server.ask("get", "key") == "value")
+    assert server.run("tarn-scale", "--help").returncode == 0
     assert "NOAUTH" in server.run("redis-cli", "ping").stdout
     assert server.stop() == 0
 
@@ -180,6 +196,7 @@ def try_example(engine: Engine) -> None:
 
     print("  an update replaces one pod after the other")
     for i in reversed(range(count)):
+        assert pods[i].run(*spec["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]).returncode == 0
         assert pods[i].stop() == 0
         pods[i] = start(i)
         wait_for(pods[i])

@@ -26,7 +26,7 @@ PACKAGES = {
     "cluster": "servers cluster tls",
     "monitoring": "servers cluster monitoring tls",
     "page": "page",
-    "package": "release cli cluster kubernetes manual tls",
+    "package": "release cli cluster kubernetes manual monitoring servers tls",
 }
 PACKAGES_DEFAULT = "servers clients cluster release tls"
 # This estimate only makes builds start before the short checks.

@@ -30,6 +30,17 @@ spec:
   ports:
     - {name: standalone, port: 6379, targetPort: standalone}
 ---
+# The address for Sentinel clients. Unlike the headless Service, it leads only to ready pods.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tarn-sentinel
+  labels: {app: tarn}
+spec:
+  selector: {app: tarn}
+  ports:
+    - {name: sentinel, port: 26379, targetPort: sentinel}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -47,8 +58,8 @@ spec:
     metadata:
       labels: {app: tarn}
     spec:
-      # Allow time for a planned failover and the final snapshot.
-      terminationGracePeriodSeconds: 120
+      # The longest time that the preStop hook can wait. A healthy cluster needs a few seconds.
+      terminationGracePeriodSeconds: 86400
       automountServiceAccountToken: false
       # Prevent Kubernetes from injecting Service variables such as TARN_PORT.
       enableServiceLinks: false
@@ -98,6 +109,11 @@ spec:
             - {name: sentinel, containerPort: 26379}
             - {name: bus, containerPort: 16379}
             - {name: metrics, containerPort: 9121}
+          # With Parallel, a rolling update deletes a pod even if one with a lower number is down.
+          # This hook keeps the server running until the cluster can do without it.
+          lifecycle:
+            preStop:
+              exec: {command: [tarn-prestop, tarn]}
           # A replica is ready once it is in sync. Node drains and rolling updates wait for this.
           readinessProbe:
             httpGet: {path: /health/ready, port: metrics}
@@ -110,6 +126,7 @@ spec:
             timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 120
           resources:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {memory: 1Gi}

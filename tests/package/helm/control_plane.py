@@ -1,0 +1,90 @@
+"""A real etcd, API server and controller manager on loopback, and the clients for them."""
+
+import http.client
+import json
+import os
+import secrets
+import ssl
+import subprocess
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+from typing import Any
+
+from pods import wait
+
+TOP = Path(__file__).parents[3]
+CHART = TOP / "utils/helm/tarn"
+TOOLS = Path(os.environ["KUBERNETES_TOOLS"])
+PORT = 6443
+# The test's own address in the network of the pods.
+BRIDGE_ADDRESS = "10.99.0.254"
+CONTROLLERS = "statefulset,job,endpointslice,garbagecollector,serviceaccount,pvc-protection,disruption"
+
+
+class Refused(AssertionError):
+    """A client failed. The text is its output."""
+
+
+class Clients:
+    """Runs helm and kubectl without the user's environment or kubeconfig."""
+
+    def __init__(self, work: Path, port: int = 0) -> None:
+        self.work, self.token, self.namespace = work, secrets.token_hex(), "shop"
+        self.kubeconfig = work / "kubeconfig"
+        self.kubeconfig.touch(0o600)
+        self.kubeconfig.write_text(json.dumps({
+            "apiVersion": "v1", "kind": "Config", "current-context": "test",
+            "clusters": [{"name": "test", "cluster": {"server": f"https://127.0.0.1:{port}",
+                                                      "certificate-authority": str(work / "ca.crt")}}],
+            "users": [{"name": "test", "user": {"token": self.token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}))
+
+    def run(self, program: str, *words: object, stdin: str = "") -> str:
+        done = subprocess.run([TOOLS / program, "--kubeconfig", self.kubeconfig, "-n", self.namespace, *map(str, words)],
+                              env={"HOME": str(self.work)}, input=stdin, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise Refused(done.stdout + done.stderr)
+        return done.stdout
+
+
+class ControlPlane(Clients):
+    """Uses fixed ports, so it must run in a network namespace of its own."""
+
+    def __init__(self, work: Path, cleanup: ExitStack) -> None:
+        super().__init__(work, PORT)
+        subprocess.run([TOP / "utils/certificates", work], check=True)
+        self.tls = ssl.create_default_context(cafile=work / "ca.crt")
+        (work / "tokens").write_text(f"{self.token},test,test,system:masters\n")
+
+        def start(program: str, options: str) -> subprocess.Popen[bytes]:
+            with open(work / f"{program}.out", "wb") as log:
+                # pylint: disable=consider-using-with
+                process = cleanup.enter_context(
+                    subprocess.Popen([TOOLS / program, *options.split()], cwd=work, env={}, stdout=log, stderr=log))
+            cleanup.callback(process.kill)
+            return process
+
+        def is_ready() -> bool:
+            assert server.poll() is None, (work / "kube-apiserver.out").read_text()
+            with suppress(OSError):
+                return self.request("GET", "/api/v1/namespaces/default")["kind"] == "Namespace"
+            return False
+
+        start("etcd", "--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 "
+                      "--listen-peer-urls http://127.0.0.1:2380")
+        server = start("kube-apiserver", f"""--etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --secure-port {PORT}
+            --advertise-address {BRIDGE_ADDRESS} --service-cluster-ip-range 10.98.0.0/24 --token-auth-file tokens
+            --tls-cert-file server.crt --tls-private-key-file server.key --service-account-issuer test
+            --service-account-key-file client.crt --service-account-signing-key-file client.key""")
+        wait("the API server is ready", is_ready)
+        start("kube-controller-manager",
+              f"--kubeconfig kubeconfig --secure-port 0 --leader-elect=false --controllers {CONTROLLERS}")
+
+    def request(self, method: str, path: str, body: Any = None) -> Any:
+        """Returns an object, or a Status. A relative path is in the current namespace."""
+        path = path if path.startswith("/") else f"/api/v1/namespaces/{self.namespace}/{path}"
+        headers = {"Authorization": f"Bearer {self.token}",
+                   "Content-Type": "application/merge-patch+json" if method == "PATCH" else "application/json"}
+        with closing(http.client.HTTPSConnection("127.0.0.1", PORT, timeout=60, context=self.tls)) as connection:
+            connection.request(method, path, body and json.dumps(body), headers)
+            return json.load(connection.getresponse())

@@ -1,0 +1,110 @@
+"""The chart passes helm lint, and renders valid objects."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+from typing import Any
+
+import yaml
+from control_plane import CHART, TOP, Clients, Refused
+from kubernetes_test import check
+
+EVERYTHING = Path(__file__).with_name("everything.yaml")
+
+
+class Templates(unittest.TestCase):
+
+    def setUp(self) -> None:
+        self.work = Path(self.enterContext(tempfile.TemporaryDirectory()))  # pylint: disable=consider-using-with
+        self.clients = Clients(self.work)
+
+    def render(self, *options: object, release: str = "tarn", chart: Path = CHART) -> dict[str, Any]:
+        """Returns the objects by "kind/name". Those of Kubernetes itself are checked against its schema."""
+        found = {}
+        for item in yaml.load_all(self.clients.run("helm", "template", release, chart, *options), yaml.CSafeLoader):
+            name = f"{item['kind']}/{item['metadata']['name']}"
+            self.assertNotIn(name, found)
+            if "coreos" not in item["apiVersion"]:
+                check(item, f"V1{item['kind']}", name)
+            found[name] = item
+        return found
+
+    def test_lint(self) -> None:
+        for options in ([], ["-f", EVERYTHING], ["--set", "architecture=standalone,auth.enabled=false"]):
+            self.assertIn("0 chart(s) failed", self.clients.run("helm", "lint", "--strict", CHART, *options))
+
+    def test_the_version_and_the_alerts_are_current(self) -> None:
+        version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
+        self.assertIn(f"AC_INIT([tarn], [{version}]", (TOP / "configure.ac").read_text())
+        self.assertEqual((CHART / "files/alerts.yml").read_text(), (TOP / "utils/monitoring/alerts.yml").read_text(),
+                         "run utils/monitoring/generate")
+
+    def test_the_default_is_three_copies_behind_one_port(self) -> None:
+        found = self.render()
+        self.assertEqual(found["StatefulSet/tarn"]["spec"]["replicas"], 3)
+        self.assertEqual(found["Service/tarn"]["spec"]["ports"],
+                         [{"name": "tcp-redis", "port": 6379, "targetPort": "standalone"}])
+        config = found["ConfigMap/tarn"]["data"]["tarn.conf"].replace("dir /data", "")
+        effective = subprocess.check_output([os.environ["TARN_SERVER"], "--print-config", "-"], input=config, text=True)
+        self.assertLessEqual({"write-quorum 2", "cluster-copies 3"}, set(effective.splitlines()))
+        self.assertEqual(found["StatefulSet/tarn"], self.render()["StatefulSet/tarn"], "each upgrade would restart pods")
+
+    def test_bad_values_are_refused_by_name(self) -> None:
+        for values, cause in {
+                "shards=0": "shards", "persistance.size=1Gi": "persistance", "persistence.size=8GB": "size",
+                "replica.replicaCount=1": "three pods", "writeQuorum=4": "writeQuorum", "tls.enabled=true": "tls.existingSecret",
+                "architecture=standalone,shards=2": "architecture=replication",
+                "auth.acl.users[0].username=app": "needs a password", "auth.acl.users[0].username=a b": "username"}.items():
+            with self.assertRaisesRegex(Refused, cause):
+                self.render("--set", values)
+
+    def test_unusual_release_names_give_valid_and_distinct_names(self) -> None:
+        names = [name for release in ("a" * 53, "a" * 52 + "b", "1.5")
+                 for name in self.render("-f", EVERYTHING, "--set", "shards=2", release=release)]
+        self.assertEqual(len(names), len(set(names)))
+        for kind, name in (name.split("/") for name in names):
+            self.assertRegex(name, "^[a-z][-a-z0-9]*$")
+            self.assertLessEqual(len(name), 52 if kind in ("StatefulSet", "CronJob") else 63)
+
+    def test_an_existing_secret_can_have_the_name_of_the_release(self) -> None:
+        self.assertNotIn("Secret/tarn", self.render("--set", "auth.existingSecret=tarn"))
+
+    def test_a_parent_can_embed_the_chart_several_times(self) -> None:
+        parent = self.work / "parent"
+        shutil.copytree(CHART, parent / "charts/tarn")
+        (parent / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "app", "version": "1.0.0", "dependencies": [
+            {"name": "tarn", "version": "*", "alias": alias, "condition": f"{alias}.enabled"}
+            for alias in ("redis", "jobQueue", "unused")]}))
+        (parent / "values.yaml").write_text(json.dumps({
+            "global": {"imageRegistry": "mirror.example", "defaultStorageClass": "fast", "unrelated": 1},
+            "redis": {"enabled": True, "image": {"repository": "tarn", "tag": 20260101}}, "unused": {"enabled": False}}))
+        found = self.render(release="app", chart=parent)
+        self.assertNotIn("StatefulSet/app-unused", found)
+        cache, queue = (found[f"StatefulSet/app-{name}"]["spec"] for name in ("redis", "jobqueue"))
+        self.assertNotEqual(cache["selector"], queue["selector"])
+        self.assertNotEqual(found["Secret/app-redis"]["data"], found["Secret/app-jobqueue"]["data"])
+        self.assertEqual(cache["template"]["spec"]["containers"][0]["image"], "mirror.example/tarn:20260101")
+        self.assertEqual(cache["volumeClaimTemplates"][0]["spec"]["storageClassName"], "fast")
+
+    def test_monitoring_covers_each_pod_of_this_release_once(self) -> None:
+        found = self.render("-f", EVERYTHING)
+        selector = found["ServiceMonitor/tarn"]["spec"]["selector"]["matchLabels"]
+        self.assertEqual([name for name, item in found.items() if selector.items() <= item["metadata"]["labels"].items()],
+                         ["Service/tarn-headless"])
+        rules = found["PrometheusRule/tarn"]["spec"]
+        (self.work / "rules.yml").write_text(json.dumps(rules))
+        subprocess.run(["promtool", "check", "rules", self.work / "rules.yml"], check=True, stdout=subprocess.DEVNULL)
+        for rule in rules["groups"][0]["rules"]:
+            self.assertIn('{namespace="shop",service="tarn-headless"', rule["expr"])
+
+    def test_the_network_policy_opens_every_client_port_but_not_the_bus(self) -> None:
+        found = self.render("-f", EVERYTHING)
+        ports = re.findall(r"port ([1-9]\d+)", found["ConfigMap/tarn"]["data"]["tarn.conf"])
+        _, clients, metrics = found["NetworkPolicy/tarn"]["spec"]["ingress"]
+        self.assertCountEqual([str(row["port"]) for row in clients["ports"] + metrics["ports"]], ports)
+        self.assertEqual(clients["from"], [{"podSelector": {"matchLabels": {"tarn-client": "true"}}}])

@@ -1,0 +1,51 @@
+{{/* The files in /secret, each with the Secret's name and key that it comes from. */}}
+{{- define "tarn.secretFiles" -}}
+{{- $auth := .Values.auth }}
+{{- $own := include "tarn.secretName" . }}
+{{- $existing := tpl $auth.existingSecret . }}
+{{- $files := dict }}
+{{- if $auth.enabled }}
+  {{- $key := and $existing $auth.existingSecretPasswordKey | default "redis-password" }}
+  {{- $_ := set $files "password" (dict "name" ($existing | default $own) "key" $key) }}
+{{- end }}
+{{- if include "tarn.isCluster" . }}
+  {{- $key := $auth.existingSecretClusterKey }}
+  {{- $_ := set $files "cluster-secret" (dict "name" (and $key $existing | default $own) "key" ($key | default "cluster-secret")) }}
+{{- end }}
+{{- range ternary $auth.acl.users list $auth.acl.enabled }}
+  {{- $file := print "user-" .username }}
+  {{- $_ := set $files $file (dict "name" $own "key" $file) }}
+  {{- if not .password }}
+    {{- $_ := set $files $file (dict "name" (tpl $auth.acl.userSecret $) "key" .username) }}
+  {{- end }}
+{{- end }}
+{{- toYaml $files }}
+{{- end }}
+
+{{/* The name of the chart's own Secret, which must not be that of a Secret that the user supplies. */}}
+{{- define "tarn.secretName" -}}
+{{- $name := include "tarn.fullname" . }}
+{{- $taken := list (tpl .Values.auth.existingSecret .) (tpl .Values.auth.acl.userSecret .) (tpl .Values.tls.existingSecret .) }}
+{{- $name }}{{ if has $name $taken }}-generated{{ end }}
+{{- end }}
+
+{{- define "tarn.tlsSecretName" -}}
+{{ tpl .Values.tls.existingSecret . | default (print (include "tarn.fullname" .) "-tls") }}
+{{- end }}
+
+{{/* The installed value of a key of the chart's Secret, or a random one that all templates share.
+     Takes a list: the root context and the key. */}}
+{{- define "tarn.generated" -}}
+{{- $root := first . }}
+{{- $cache := print "tarn.generated." (last .) }}
+{{- if not (hasKey $root $cache) }}
+  {{- $installed := lookup "v1" "Secret" $root.Release.Namespace (include "tarn.secretName" $root) }}
+  {{- $_ := set $root $cache (dig "data" (last .) "" $installed | b64dec | default (randAlphaNum 32)) }}
+{{- end }}
+{{- get $root $cache }}
+{{- end }}
+
+{{/* The TLS options of tarn-cluster and redis-cli, each after a space. */}}
+{{- define "tarn.tlsFlags" -}}
+{{ if .Values.tls.enabled }} --tls --cacert /tls/ca.crt --cert /tls/tls.crt --key /tls/tls.key{{ end }}
+{{- end }}
