@@ -162,6 +162,7 @@ static struct member_plan plan_of(struct node *node) {
                      .balance = world->balance},
         .features = node->features,
         .peers = node->peers,
+        .shares_config = world->shares_config,
         .outlet = {.context = node,
                    .send = outlet_send,
                    .map = outlet_map,

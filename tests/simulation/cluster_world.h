@@ -82,6 +82,7 @@ struct world {
     bool migrates_replicas;
     struct balance_settings balance; /* of all nodes, but for the weight */
     size_t hosts;                    /* that nodes stand on in turn; 0: each has one of its own */
+    bool shares_config;
     bool names_no_zones;
     bool hides_addresses; /* nodes are told no address of their own */
     bool is_overridden;   /* there may be two clusters */

@@ -15,6 +15,9 @@ LOCAL_HOST = "127.0.0.1"
 USUAL_PORT = 6379
 # How a server without a password answers AUTH: since Redis 6, and before.
 NO_PASSWORD_TEXTS = ("without any password configured", "but no password is set")
+# How a node answers AUTH, and commands other than inspection, while it waits for its cluster-peers.
+LOGIN_DEFERRED_TEXT = "LOADING Logins allow only inspection"
+WAITING_TEXT = "LOADING This node is waiting to join"
 # tarn-cluster takes the password from the first of these variables that is set.
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "TARN_PASSWORD", "TARN_AUTH")
 
@@ -88,6 +91,12 @@ class _Parser(redis.connection.DefaultParser):  # type: ignore[misc,valid-type]
 
     EXCEPTION_CLASSES = {"ERR": {"max number of clients reached": redis.ConnectionError},
                          "LOADING": redis.BusyLoadingError, "NOAUTH": redis.AuthenticationError}
+
+    def parse_error(self, response: str) -> Any:    # pylint: disable=arguments-differ
+        """Keeps the connection to a waiting node open, so that the node can be inspected."""
+        if response.startswith(LOGIN_DEFERRED_TEXT):
+            return b"OK"
+        return Refusal(response) if response.startswith(WAITING_TEXT) else super().parse_error(response)
 
 
 class _TlsConnection(redis.Connection):  # type: ignore[misc]

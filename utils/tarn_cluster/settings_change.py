@@ -9,10 +9,9 @@ from typing import Callable, Dict, List, Optional, Sequence
 
 from .cluster import Cluster
 from .link import Access, Address, Link, NodeError, PasswordError, Refusal, RefusedError
-from .node import Node
+from .node import Node, parse_info
 from .settings import OPTION, USER, differences_of, is_secret, read_node_settings, read_settings, rule_text, shown
-
-Command = Sequence[str]
+from .settings_overrides import Command, Overrides
 
 
 def user_command(name: str, rules: Optional[str]) -> Command:
@@ -50,6 +49,21 @@ def store(link: Link, node: Node, kinds: Sequence[str]) -> None:
         raise NodeError(f"{str(error).rstrip('.')}. The change is active on that node, but only until a restart") from None
 
 
+def change_everywhere(cluster: Cluster, command: Command) -> None:
+    """Runs ACL SETUSER, ACL DELUSER or CONFIG SET for the whole cluster: as an override where possible, and
+    otherwise on each reachable node and in its files. Raises NodeError at the first failure."""
+    overrides = Overrides(read_settings(cluster))
+    shared, local = overrides.split([command])
+    if shared:
+        with closing(cluster.link(overrides.writers[0])) as link:
+            send(link, shared[0])
+    for node in cluster.nodes.values():
+        if local and not node.problem:
+            with closing(cluster.link(node)) as link:
+                send(link, local[0])
+                store(link, node, (USER if command[0] == "ACL" else OPTION,))
+
+
 def find_newcomer_access(address: Address, access: Access) -> Access:
     """Returns a login that works at a node which may still lack the cluster's users: our own, none, or our password
     as the default user."""
@@ -69,13 +83,20 @@ class Alignment:
         read_node_settings(node, link)
         self._is_known = bool(node.users and node.options and any(other.users and other.options for other in others))
         # Primaries without slots may be as new as this node.
-        self.settings = differences_of(node, [other for other in others if other.slots or other.primary_id] or others)
+        self._differences = differences_of(node, [other for other in others if other.slots or other.primary_id] or others)
+        answer = link.ask_each([("CLUSTER", "INFO")])[0]
+        self._is_waiting = isinstance(answer, bytes) and parse_info(answer.decode()).get("cluster_peers_state") == "waiting"
+        # Overrides reach the node when it joins. Only the tool's own user is needed before that.
+        overrides = Overrides(cluster)
+        own_user = (USER, cluster.access.user or "default")
+        self.settings = [setting for setting in self._differences
+                         if setting.name not in overrides.names(setting.kind) or setting[:2] == own_user]
         self._kinds = sorted({setting.kind for setting in self.settings})
 
     @property
     def usual_options(self) -> Dict[str, str]:
         """The cluster's values of the options that differ."""
-        return {setting.name: setting.variants[0].value or "" for setting in self.settings if setting.kind == OPTION}
+        return {setting.name: setting.variants[0].value or "" for setting in self._differences if setting.kind == OPTION}
 
     def plan_lines(self, copies: bool) -> List[str]:
         """Returns what differs, and what this run does about it."""
@@ -84,7 +105,10 @@ class Alignment:
         for setting in self.settings:
             usual, own = map(setting.text_of, setting.variants)
             lines.append(f"    {setting.title}: {own}; the cluster: {usual}")
-        if not self._is_known:
+        if self._is_waiting:
+            lines.append(f"{address} receives the cluster's overrides when it joins. Its other users and options come "
+                         "from its config file.")
+        elif not self._is_known:
             lines.append(f"Cannot compare all users and options of {address}: this requires permission to run ACL LIST "
                          "and CONFIG GET.")
             if copies:
@@ -101,6 +125,8 @@ class Alignment:
     def copy(self, say: Callable[[str], None]) -> None:
         """Changes the node, and stores the changes. Raises NodeError if the node refuses a vital setting.
         Afterwards the link has the cluster's login."""
+        if self._is_waiting:
+            return
         # A node that refuses an option gets no secrets. The link's own user may lose its rights, so it comes last.
         own_user = self._link.access.user or "default"
         for setting in sorted(self.settings, key=lambda setting: (

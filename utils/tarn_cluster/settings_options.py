@@ -27,6 +27,7 @@ ACTIONS: Dict[str, Dict[str, Action]] = {
         "get": Action("PATTERN...", lambda count: count > 0, "show matching options on all nodes"),
         "set": Action("NAME VALUE...", lambda count: count > 0 and count % 2 == 0,
                       "set and save options on all nodes; use - as VALUE to be prompted"),
+        "reset": Action("NAME...", lambda count: count > 0, "remove cluster overrides, so that the config files apply"),
     },
     "users": {
         "get": Action("PATTERN...", lambda count: count > 0, "show matching ACL users on all nodes"),
@@ -34,6 +35,7 @@ ACTIONS: Dict[str, Dict[str, Action]] = {
                       "apply and save ACL rules on all nodes; use - as RULE to enter a password"),
         "delete": Action("NAME...", lambda count: count > 0, "delete ACL users on all nodes"),
         "copy": Action("NODE NAME...", lambda count: count > 1, "copy ACL users from NODE to all nodes"),
+        "reset": Action("NAME...", lambda count: count > 0, "remove cluster overrides, so that the config files apply"),
     },
 }
 

@@ -18,7 +18,8 @@ from .node import Node, count_text, named
 from .quorums import option_warnings
 from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_settings, rule_text,
                        setting_of, shown, values_of)
-from .settings_change import Command, can_store, send, store, user_command
+from .settings_change import can_store, send, store, user_command
+from .settings_overrides import Command, Overrides
 from .single_server import read_servers
 
 DIFFERENT = 1                   # the exit code if nodes differ, or could not be compared
@@ -32,13 +33,16 @@ class SettingsRun:
         self.console = console
         self.cluster = read_settings(read_servers(args.node, access, counts_slots=False))
         self.nodes = sorted(self.cluster.nodes.values(), key=lambda node: node.address)
+        self.overrides = Overrides(self.cluster)
 
     def say(self, text: str) -> None:
         """A line for the user."""
         self.console.print(text, soft_wrap=True)
 
     def config(self) -> int:
-        """Shows or sets options."""
+        """Shows, sets or resets options."""
+        if self.args.action == "reset":
+            return self._reset(OPTION, [name.lower() for name in self.args.words])
         if self.args.action != "set":
             return self._show(OPTION)
         pairs = [(name.lower(), _ask(f"Value of {shown(name)}") if value == "-" else value)
@@ -50,11 +54,16 @@ class SettingsRun:
             self.say(f"{shown(name)} will be set to {option_text(name, value) if is_known else 'the given value'}.")
         for line in option_warnings(self.cluster, dict(pairs).get("write-quorum", "")):
             self.say(line)
+        if "requirepass" in dict(pairs) and "default" in self.overrides.names(USER):
+            self.say("Warning: the cluster's override of the user default hides requirepass after a restart. Use: "
+                     + self.cluster.suggest("users", "set", "default", "resetpass", "-"))
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
 
     def users(self) -> int:
-        """Shows or changes users."""
+        """Shows, changes or resets users."""
+        if self.args.action == "reset":
+            return self._reset(USER, self.args.words)
         plans: Dict[str, Callable[..., List[Command]]] = {
             "set": self._plan_rules, "delete": self._plan_deletion, "copy": self._plan_copy}
         if self.args.action not in plans:
@@ -76,25 +85,46 @@ class SettingsRun:
                 self.say(f"    To make them equal: {remedy_of(self.cluster, setting)}")
         if not settings:
             self.say(f"The {kind}s are the same on {count_text(len(self.nodes) - len(silent), 'node')}.")
+        if not self.args.action:
+            self._show_overrides(kind, [setting.name for setting in settings])
         for node in silent:
             self.say(f"Not compared: {node.problem or f'{node.address} {refusal}'}")
         return DIFFERENT if silent or settings and not self.args.action else 0
 
+    def _show_overrides(self, kind: str, shown_names: Sequence[str]) -> None:
+        """Lists the overrides that have not been shown yet."""
+        names = self.overrides.names(kind)
+        for name in names:
+            if name not in shown_names:
+                self.say("\n".join([f"{kind} {shown(name)}", *self.overrides.lines(kind, name)]))
+        if names:
+            self.say(f"To use the config files again, run `{'users' if kind == USER else 'config'} reset NAME`.")
+        if kind == OPTION and self.overrides.names(USER):
+            self.say(f"The cluster also overrides these users: {', '.join(map(shown, self.overrides.names(USER)))}")
+        if self.overrides.ignoring:
+            self.say("Warning: these nodes ignore the overrides until they restart without cluster-ignore-overrides: "
+                     + named(node.address for node in self.overrides.ignoring))
+
     def _matching(self, kind: str) -> List[Setting]:
+        """Returns the settings that match the given patterns, including users that the cluster has deleted."""
         names: List[str] = []
         for pattern in self.args.words:
-            found = fnmatch.filter(names_of(self.nodes, kind), pattern if kind == USER else pattern.lower())
+            found = fnmatch.filter(names_of(self.nodes, kind) + self.overrides.names(kind),
+                                   pattern if kind == USER else pattern.lower())
             if not found:
                 raise NodeError(f"no node has the {kind} {shown(pattern)}")
             names += found
         return [setting_of(self.nodes, kind, name) for name in dict.fromkeys(names)]
 
     def _show_setting(self, setting: Setting) -> None:
+        """Prints the value on each node, and the override if there is one."""
         if setting.variants:
             self.say(setting.title)
         for variant in setting.variants:
             where = "all nodes" if len(variant.nodes) == len(self.nodes) else named(node.address for node in variant.nodes)
             self.say(f"    {where}: {setting.text_of(variant)}")
+        for line in self.overrides.lines(setting.kind, setting.name):
+            self.say(line)
 
     # ---- changing users: each function shows its plan, and returns the commands ----
 
@@ -105,7 +135,10 @@ class SettingsRun:
         setting = setting_of(self.nodes, USER, name)
         self._show_setting(setting)
         self.say(f"{shown(name)} will be updated with these ACL rules: {' '.join(map(rule_text, rules))}")
-        if len(setting.variants) > 1 and "reset" not in rules:
+        if len(setting.variants) > 1 and "reset" not in rules and self.overrides.writers:
+            self.say(f"These rules are added to those on {self.overrides.writers[0].address}, and all nodes get the "
+                     "result. Start with the rule `reset` to replace all rules.")
+        elif len(setting.variants) > 1 and "reset" not in rules:
             self.say("Each node adds these rules to the user's existing rules, so the user may still differ between "
                      "nodes. Start with the rule `reset` to replace all rules.")
         return [("ACL", "SETUSER", name, *rules)]
@@ -135,8 +168,47 @@ class SettingsRun:
 
     # ---- changing all nodes ----
 
+    def _reset(self, kind: str, names: Sequence[str]) -> int:
+        """Asks, then removes overrides. A name without an override is no error, so the command can be repeated."""
+        found = [name for name in names if name in self.overrides.names(kind)]
+        if all(values_of(node, kind) is None for node in self.nodes):
+            raise NodeError(self.nodes[0].problem or f"cannot read the {kind}s: specify another user with --user")
+        for name in names:
+            if name not in found:
+                self.say(f"The cluster has no override for the {kind} {shown(name)}.")
+                continue
+            self._show_setting(setting_of(self.nodes, kind, name))
+            self.say(f"The override of {shown(name)} will be removed, and each node will use its own configuration."
+                     + (" Nodes that do not define this user will delete it." if kind == USER else ""))
+        if found and agreed(self.args):
+            self._commit(self.overrides.nodes[0], [("ACL" if kind == USER else "CONFIG", "OVERRIDE", "RESET", *found)])
+        return 0
+
+    def _commit(self, node: Node, commands: Sequence[Command]) -> None:
+        """Changes the cluster's overrides through one node."""
+        with closing(self.cluster.link(node)) as link:
+            for command in commands:
+                send(link, command)
+        self.say("Stored in the cluster. The change survives restarts, and reaches nodes that are down or join later.")
+
     def _change(self, commands: Sequence[Command], kinds: Sequence[str]) -> int:
-        """Asks, then runs the commands on each node that answers, and stores these kinds of settings."""
+        """Asks, then commits the changes that the cluster can store. The others run on each node that answers, which
+        then saves these kinds of settings to its files."""
+        shared, local = self.overrides.split(commands)
+        if local and self.overrides.writers:
+            self.say(f"Not shared by the cluster, and set on each node: {', '.join(map(shown, local[0][2::2]))}")
+        elif local and any(self.overrides.names(kind) for kind in kinds):
+            self.say("Warning: cluster-shared-config is off, so existing overrides stay, and apply again after a restart.")
+        nodes = self._plan_each(kinds) if local else []
+        if not agreed(self.args):
+            return 0
+        if shared:
+            self._commit(self.overrides.writers[0], shared)
+        is_done = not local or self._change_each(nodes, local, kinds) and len(nodes) == len(self.nodes)
+        return 0 if is_done else NOT_FINISHED
+
+    def _plan_each(self, kinds: Sequence[str]) -> List[Node]:
+        """Returns the nodes that answer. Names those that will miss the change, or cannot save it."""
         nodes = [node for node in self.nodes if not node.problem]
         if not nodes:
             raise NodeError(self.nodes[0].problem)
@@ -146,9 +218,7 @@ class SettingsRun:
         fleeting = [node.address for node in nodes if not can_store(node, kinds)]
         if fleeting:
             self.say(f"These nodes have no config file, so the change lasts only until a restart: {named(fleeting)}")
-        if not agreed(self.args):
-            return 0
-        return 0 if self._change_each(nodes, commands, kinds) and len(nodes) == len(self.nodes) else NOT_FINISHED
+        return nodes
 
     def _change_each(self, nodes: Sequence[Node], commands: Sequence[Command], kinds: Sequence[str]) -> bool:
         """Returns whether all has worked. A refusal of the first node ends the run, since the value may be wrong."""
@@ -167,7 +237,17 @@ class SettingsRun:
                 failed += 1
                 self.say(f"{error}.")
         self.say(f"Changed on {changed} of {count_text(len(self.nodes), 'node')}, and stored on {stored}.")
+        if stored < len(self.nodes):
+            self._warn_unsaved(len(self.nodes) - stored)
         return not failed
+
+    def _warn_unsaved(self, count: int) -> None:
+        """Explains what a restart does to a change that some nodes have not saved."""
+        effect = "lets a deleted user log in again" if self.args.action == "delete" else "undoes it"
+        self.say(f"Warning: the change is not saved on {count_text(count, 'node')}, where a restart {effect}. `check` "
+                 "only compares nodes, and reports nothing once all have restarted. Edit the nodes' configuration too.")
+        if not self.overrides.writers and any(node.is_tarn and node.number("cluster_enabled") for node in self.nodes):
+            self.say("With `cluster-shared-config yes`, the cluster stores users and shared options without a file.")
 
 
 def _ask(what: str) -> str:

@@ -67,6 +67,7 @@ enum command_rule {
     RULE_SENTINEL_ONLY = 1 << 18,   /* SENTINEL: its entries are off but at the Sentinel port */
     RULE_RESTORES = 1 << 19,        /* RESTORE: a large payload takes several runs: restoring.h */
     RULE_READS_IN_STEPS = 1 << 20,  /* MGET: needs one store at a time; call_reach() */
+    RULE_CHANGES_CONFIG = 1 << 21,  /* may commit overrides to the cluster before it runs */
 };
 
 /* ACL categories beyond those that follow from flags and group. */

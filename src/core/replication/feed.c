@@ -97,7 +97,7 @@ __attribute__((format(printf, 2, 3))) static bool fail(struct feed *feed, const 
 
 static bool can_read(const struct feed *feed, struct span bytes,
                      unsigned (*features)(struct span bytes)) {
-    return feed->plan.features >= FEATURES_KNOWN || feed->plan.features >= features(bytes);
+    return feed->plan.features >= FEATURES_DATA || feed->plan.features >= features(bytes);
 }
 
 static bool refuse_version(struct feed *feed, struct buffer *out) {

@@ -15,6 +15,7 @@
  *   6      0.2.0  databases in a cluster; standalone and Sentinel ports in the map; forwarding;
  *                 records of transactions over shards, as effects and in images
  *   7      0.2.0  JSON documents and Bloom filters, with their effects and events
+ *   8      0.2.0  overrides of users and options in the Raft log, and their bus message
  *   9      0.3.0  cluster-peers: listings in the map, their changes and messages
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
@@ -33,8 +34,10 @@ enum {
     FEATURES_LINKS = 5,
     FEATURES_ONE_SERVER = 6,
     FEATURES_DOCUMENTS = 7,
+    FEATURES_OVERRIDES = 8,
     FEATURES_PEERS = 9,
-    FEATURES_KNOWN = FEATURES_PEERS, /* by this version */
+    FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level that a command or value needs */
+    FEATURES_KNOWN = FEATURES_PEERS,    /* by this version */
 };
 
 #endif

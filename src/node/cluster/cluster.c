@@ -542,6 +542,7 @@ static void publication_run(void *context) {
     memcpy(id, publication->id, MAP_ID_BYTES);
     mutex_unlock(&seat->mutex);
     show(seat, map, id);
+    cluster_overrides_show(seat);
     map_return(map);
     mutex_lock(&seat->mutex);
     publication->shown = number;
@@ -874,6 +875,7 @@ void cluster_close(struct server *server) {
     connectivity_free(seat->face.connectivity);
     cluster_questions_free(seat);
     cluster_answers_free(seat);
+    cluster_overrides_free(&seat->overrides);
     map_return(seat->sentinel_told.map);
     map_return(seat->face.map);
     loop_free(seat->loop);

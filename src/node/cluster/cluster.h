@@ -32,6 +32,7 @@
 #include "core/cluster/member/member.h"
 #include "node/cluster/cluster_claims.h"
 #include "node/cluster/cluster_links.h"
+#include "node/cluster/cluster_overrides.h"
 #include "node/cluster/cluster_profile.h"
 #include "node/config/cluster_options.h"
 #include "node/config/data_folder.h"
@@ -174,6 +175,7 @@ struct cluster_seat {
     struct cluster_publication publication;
     struct cluster_traffic traffic;
     struct cluster_profile profile;
+    struct cluster_overrides overrides;
     struct cluster_publications *publications;
     struct slot_set counted; /* slots of this shard, in which the load is counted */
     struct slot_set owned;   /* when it was looked at last: cluster_keep_leftovers() */
@@ -291,6 +293,7 @@ struct cluster_plan {
     enum cluster_reply_form form;
     int64_t count;            /* the reply, in that form */
     bool is_refused_for_keys; /* the error tells that this node has keys: it shows data */
+    bool is_local;            /* the client is on this machine; set only for overrides */
 };
 /* What a command wants. Under a stop of all workers. */
 typedef void (*cluster_planner)(struct cluster_plan *plan, const struct span *args,
@@ -308,6 +311,20 @@ void cluster_published(struct cluster_seat *seat);
 struct blocked *cluster_plan_queue(struct worker *worker, struct connection *connection);
 /* Returns the planner of a queued command, or NULL if it changes nothing (cluster_commands.c). */
 cluster_planner cluster_planner_of(const struct queued_command *queued);
+
+/* Commands whose planners append changes of the overrides to the entry. */
+struct cluster_batch {
+    const struct connection *connection;
+    const struct queued_command *commands;
+    uint32_t count;
+    /* Returns NULL for a command that changes no override. */
+    cluster_planner (*planner_of)(const struct connection *connection,
+                                  const struct queued_command *command);
+};
+/* Commits the batch as one entry. Returns the wait for its outcome, for connection.plan. */
+struct blocked *cluster_plan_overrides(struct worker *worker, const struct cluster_batch *batch);
+/* Writes the reply of the next planned command. Returns false if that is an error. */
+bool cluster_plan_reply(struct blocked *plan, struct reply *reply);
 
 /* Ended by a row without name. */
 extern const struct command cluster_commands[]; /* CLUSTER, READONLY, READWRITE, ASKING */

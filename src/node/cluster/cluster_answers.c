@@ -98,6 +98,7 @@ void cluster_answers_append_info(struct cluster_seat *seat, struct buffer *text)
         append_peers(seat, text);
     }
     mutex_unlock(&seat->mutex);
+    cluster_overrides_append_info(seat, text);
     cluster_traffic_append(&seat->traffic, text);
     buffer_format(text, "cluster_slot_migration_active_tasks:%u\r\n", moves);
 }

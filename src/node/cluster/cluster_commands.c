@@ -406,7 +406,7 @@ static const struct command cluster_subcommands[] = {
               "Replaces this shard's data with that of a Redis server and replicates its writes."),
      .flags =
          COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_SCRIPT | COMMAND_NO_MULTI | COMMAND_ALL_WORKERS,
-     .features = FEATURES_KNOWN, .complexity = "O(1)"},
+     .features = FEATURES_DATA, .complexity = "O(1)"},
     {CHANGE("forget", 3, "node-id", "3.0.0", "Removes a node from the cluster."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
     {QUESTION("getkeysinslot", 4, getkeysinslot_command, "slot count", "3.0.0",

@@ -180,6 +180,7 @@ static struct member_plan plan_of(struct cluster_member *part,
                   .count = options->peers.count,
                   .copies = (size_t)options->copies,
                   .may_create = options->bootstrap},
+        .shares_config = part->seat->server->options->cluster.shared_config,
         .outlet =
             {
                 .context = part,
@@ -393,6 +394,7 @@ static void settle(struct cluster_member *part) {
     for (int i = 0; part->has_news && i < REPORTS_MAX; i++) {
         report(part);
     }
+    part->has_map |= cluster_overrides_offer(part->seat, part->member);
     if (part->has_map) {
         publish(part);
     }
@@ -582,6 +584,17 @@ void cluster_member_propose(struct cluster_member *part, struct span entry, uint
     settle(part);
 }
 
+void cluster_member_change_overrides(struct cluster_member *part, struct span changes,
+                                     uint64_t ticket) {
+    member_overrides_change(part->member, ticket, changes, now_ms(part));
+    settle(part);
+}
+
+void cluster_member_overrides_applied(struct cluster_member *part, uint64_t version) {
+    member_overrides_applied(part->member, version, now_ms(part));
+    settle(part);
+}
+
 void cluster_member_refresh(struct cluster_member *part, uint64_t ticket) {
     member_refresh(part->member, ticket, now_ms(part));
     settle(part);
@@ -749,6 +762,7 @@ int cluster_member_open(struct cluster_seat *seat) {
     seat->member = part;
     cluster_member_listen(part, &seat->sockets);
     seat->profile = cluster_profile_read(seat->server);
+    (void)cluster_overrides_offer(seat, part->member);
     publish(part);
     return 0;
 }

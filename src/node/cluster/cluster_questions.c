@@ -9,6 +9,9 @@
 #include "node/worker/gate.h"
 #include "node/worker/session/transactions.h"
 
+/* How often a change of overrides is planned again after losing to a concurrent one. */
+#define CONFLICTS_MAX 100
+
 /* One command of a question. */
 struct step {
     cluster_planner planner;
@@ -40,6 +43,9 @@ struct cluster_question {
     uint64_t published; /* ... and it is told once the workers see this map */
     struct cluster_wish wish;
     struct buffer entry;
+    bool changes_overrides; /* the entry changes them, and not the topology */
+    bool is_local;          /* as in struct cluster_plan */
+    uint32_t conflicts;
     uint32_t told; /* steps whose outcome EXEC has told */
     uint32_t count;
     struct step steps[];
@@ -60,6 +66,10 @@ static void planned(void *owner, void *argument) {
     (void)argument;
     if (question->refresh == REFRESH_RUNNING) {
         cluster_member_refresh(seat->member, ticket);
+        return;
+    }
+    if (question->changes_overrides) {
+        cluster_member_change_overrides(seat->member, buffer_span(&question->entry), ticket);
         return;
     }
     switch (question->wish.kind) {
@@ -117,6 +127,7 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
             .entry = &question->entry,
             .error = &step->error,
             .status = &step->status,
+            .is_local = question->is_local,
         };
         size_t from = question->entry.length;
         step->planner(&plan, step->args, step->args_count);
@@ -136,7 +147,8 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
         }
         if (step->error.length > 0) {
             question->entry.length = from;
-        } else if (question->entry.length > from && question->count > 1) {
+        } else if (question->entry.length > from && question->count > 1 &&
+                   !question->changes_overrides) {
             step_apply(step, &map, &question->entry, from);
         }
     }
@@ -179,7 +191,7 @@ static void planning_run(void *context) {
     struct cluster_question *question = seat->current;
     /* Planners may write to the server log, so a plan that is still valid is kept. Proposed changes
      * are always planned again, because they also depend on keys and slot locks. */
-    if (question->refresh == REFRESH_NOT_STARTED ||
+    if (question->refresh == REFRESH_NOT_STARTED || question->changes_overrides ||
         question->planned_index != seat->face.map->index || question->entry.length > 0) {
         question_plan(seat, question);
     }
@@ -356,6 +368,29 @@ struct blocked *cluster_plan_queue(struct worker *worker, struct connection *con
     return &question->blocked;
 }
 
+struct blocked *cluster_plan_overrides(struct worker *worker, const struct cluster_batch *batch) {
+    struct cluster_question *question = question_new(worker, batch->count);
+    question->changes_overrides = true;
+    question->is_local = (batch->connection->flags & (CONNECTION_LOCAL | CONNECTION_UNIX)) != 0;
+    for (uint32_t i = 0; i < batch->count; i++) {
+        const struct queued_command *command = &batch->commands[i];
+        cluster_planner planner = batch->planner_of(batch->connection, command);
+        if (planner != NULL) {
+            question_add(question, planner, command->args, command->args_count);
+        }
+    }
+    question_ask(worker->node->server->seat, question);
+    return &question->blocked;
+}
+
+bool cluster_plan_reply(struct blocked *plan, struct reply *reply) {
+    struct cluster_question *question = question_of(plan);
+    ASSERT(question->told < question->count);
+    const bool is_done = question->steps[question->told].error.length == 0;
+    reply_next(question, reply);
+    return is_done;
+}
+
 /* ---- the thread ---- */
 
 /* Removes an answered question from the queue, and wakes its client's worker. The caller holds the
@@ -401,8 +436,15 @@ void cluster_published(struct cluster_seat *seat) {
     begin(seat, next);
 }
 
+/* Records the member's answer. A conflict has brought the overrides up to date, as a refresh does,
+ * so the question is planned again. */
 static void outcome_set(struct cluster_question *question, const char *error) {
     question->has_outcome = true;
+    if (error != NULL && strcmp(error, OVERRIDES_CONFLICT) == 0 &&
+        ++question->conflicts < CONFLICTS_MAX) {
+        question->refresh = REFRESH_RUNNING;
+        return;
+    }
     for (uint32_t i = 0; error != NULL && i < question->count; i++) {
         struct step *step = &question->steps[i];
         if (step->error.length == 0) {

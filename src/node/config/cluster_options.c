@@ -190,6 +190,15 @@ static const struct option rows[] = {
         "update all nodes together (within a tenth of the old timeout), for example with "
         "tarn-cluster config. "
         "Otherwise, nodes that still use a much higher value can be marked as failed."),
+    BOOL("cluster-shared-config", shared_config, OPTION_IMMUTABLE, "no",
+         "Stores changes to users and shared options in the cluster when they are made at the "
+         "standalone port or with tarn-cluster. These overrides take precedence over the "
+         "configuration file, survive restarts, and reach nodes that were down or join later. The "
+         "default is yes if cluster-peers is set."),
+    BOOL("cluster-ignore-overrides", ignore_overrides, OPTION_IMMUTABLE, "no",
+         "Starts this node with only its own users and options, without the cluster's overrides. "
+         "Pass it on the command line if an override has locked out the administrator. CONFIG "
+         "REWRITE does not save it."),
     {ROW("cluster-voters", voters, 0, "0",
          "Number of nodes that vote on failovers and other changes to the cluster topology: 3, 5 "
          "or 7. With 0, the cluster uses the largest of these numbers for which it has enough "

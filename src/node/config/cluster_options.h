@@ -14,6 +14,8 @@ struct cluster_options {
     struct option_list peers;
     int64_t copies;
     bool bootstrap;
+    bool shared_config;
+    bool ignore_overrides;
     int64_t node_timeout_ms;
     int64_t voters;
     int64_t databases; /* that are spread. Once the node runs, the number in its map */

@@ -103,6 +103,13 @@ struct config_entry *config_find(const struct config *config, struct span name) 
     return NULL;
 }
 
+void config_imply_defaults(struct config *config) {
+    struct cluster_options *cluster = &config->options->cluster;
+    if (!config_find(config, span_of_string("cluster-shared-config"))->is_given) {
+        cluster->shared_config = cluster->peers.count > 0;
+    }
+}
+
 bool config_entry_is(const struct config_entry *entry, struct span text) {
     struct buffer now = BUFFER_EMPTY;
     option_format(entry->row, entry->place, &now);
@@ -402,8 +409,23 @@ static void log_meaningless(const struct assignment *assignments, size_t count) 
     }
 }
 
-bool config_set(struct config *config, const struct span *pairs, size_t count, bool local,
-                struct buffer *error) {
+/* Like assignments_run(), but calls only the trial's check, and then restores the old values. */
+static size_t assignments_try(struct assignment *assignments, size_t count,
+                              const struct config_trial *trial, struct buffer *reason) {
+    for (size_t i = 0; i < count; i++) {
+        if (!assignment_read(&assignments[i], reason)) {
+            return i;
+        }
+    }
+    assignments_exchange(assignments, count);
+    const bool is_valid = trial->check(trial->context, reason);
+    assignments_exchange_back(assignments, count);
+    return is_valid ? count : 0;
+}
+
+/* Implements config_try(), or config_set() if the trial has no check. */
+static bool set_or_try(struct config *config, const struct span *pairs, size_t count,
+                       const struct config_trial *trial, struct buffer *error) {
     ASSERT(count != 0);
     struct assignment *assignments = memory_alloc_zeroed(count * sizeof(*assignments));
     struct buffer reason = BUFFER_EMPTY;
@@ -420,13 +442,14 @@ bool config_set(struct config *config, const struct span *pairs, size_t count, b
             buffer_append_byte(error, '\'');
             goto out;
         }
-        const char *refusal = set_refusal(config, assignments, i, local);
+        const char *refusal = set_refusal(config, assignments, i, trial->is_local);
         if (refusal != NULL) {
             set_failed(pairs[2 * i], span_of_string(refusal), error);
             goto out;
         }
     }
-    size_t failed = assignments_run(assignments, count, &reason);
+    size_t failed = trial->check == NULL ? assignments_run(assignments, count, &reason)
+                                         : assignments_try(assignments, count, trial, &reason);
     done = failed == count;
     if (done) {
         log_meaningless(assignments, count);
@@ -437,6 +460,17 @@ out:
     buffer_free(&reason);
     assignments_free(assignments, count);
     return done;
+}
+
+bool config_set(struct config *config, const struct span *pairs, size_t count, bool local,
+                struct buffer *error) {
+    return set_or_try(config, pairs, count, &(struct config_trial){.is_local = local}, error);
+}
+
+bool config_try(struct config *config, const struct span *pairs, size_t count,
+                const struct config_trial *trial, struct buffer *error) {
+    ASSERT(trial->check != NULL);
+    return set_or_try(config, pairs, count, trial, error);
 }
 
 /* Reloading: a second configuration is loaded from the same sources, and what they say anew is set.
@@ -510,11 +544,17 @@ static size_t news_find(const struct config *config, const struct config *fresh,
     return count;
 }
 
-/* Takes those away that only a start can set. */
+/* Reports each changed option, and drops those that need a restart or have an override. */
 static size_t news_settle(struct assignment *news, size_t count, struct buffer *notes) {
     size_t left = 0;
     for (size_t i = 0; i < count; i++) {
         const struct option *row = news[i].entry->row;
+        if (news[i].entry->is_overridden) {
+            buffer_format(notes,
+                          "The option '%s' has a new value, which the cluster's override hides\n",
+                          row->name);
+            continue;
+        }
         bool has_meaning = (row->flags & OPTION_NO_MEANING) == 0;
         bool needs_restart = has_meaning && (row->flags & OPTION_IMMUTABLE) != 0;
         if (has_meaning) {

@@ -97,6 +97,15 @@ void config_observe(struct config *config, config_observer observer, void *conte
 bool config_set(struct config *config, const struct span *pairs, size_t count, bool local,
                 struct buffer *error);
 
+struct config_trial {
+    bool is_local;       /* as `local` above */
+    config_change check; /* sees the new values in the options, and puts nothing into effect */
+    void *context;
+};
+/* Validates the arguments of config_set(), and leaves the options unchanged. Under a stop. */
+bool config_try(struct config *config, const struct span *pairs, size_t count,
+                const struct config_trial *trial, struct buffer *error);
+
 /* Whether the option, which must exist, has its default value. */
 bool config_is_default(const struct config *config, const char *name);
 

@@ -19,7 +19,9 @@ struct config_entry {
     bool noted;      /* that it has no meaning here */
     /* The value by files and command line, when they were last read: CONFIG SET leaves it alone. */
     struct buffer source_text;
-    bool is_set; /* at run time, when the file was written last: included files do not count */
+    bool is_set;   /* at run time, when the file was written last: included files do not count */
+    bool is_given; /* a file or the command line has set it */
+    bool is_overridden; /* by the cluster: config_overrides.h */
     config_change change;
     void *change_context;
     config_observer observer;
@@ -49,6 +51,9 @@ extern const struct option_table *const config_tables[CONFIG_TABLE_COUNT];
 
 /* NULL: no option has this name. */
 struct config_entry *config_find(const struct config *config, struct span name);
+
+/* Sets the defaults that depend on other options. Call it after all sources are loaded. */
+void config_imply_defaults(struct config *config);
 
 /* The option has this value, as CONFIG GET shows it. */
 bool config_entry_is(const struct config_entry *entry, struct span text);

@@ -86,6 +86,7 @@ static bool sources_load(struct loading *loading, size_t first, bool reads_stand
         return false;
     }
     loading->config->options->cluster.enabled |= loading->config->options->cluster.peers.count > 0;
+    config_imply_defaults(config);
     for (size_t i = 0; i < config->count; i++) {
         struct config_entry *entry = &config->entries[i];
         buffer_clear(&entry->source_text);

@@ -183,8 +183,15 @@ static struct config *text_load(const struct config *config, struct span text,
         config_free(loaded);
         loaded = config_new_as(config, options);
     }
+    config_imply_defaults(loaded);
     buffer_free(&ignored);
     return loaded;
+}
+
+/* Whether the option's current value must not be written. Saving cluster-ignore-overrides would
+ * silently make a repair mode permanent. */
+static bool is_left_out(const struct config *config, const struct config_entry *entry) {
+    return entry->is_overridden || entry->place == &config->options->cluster.ignore_overrides;
 }
 
 /* Marks the options that were changed while the server ran. acl-pubsub-default changes what the old
@@ -192,7 +199,9 @@ static struct config *text_load(const struct config *config, struct span text,
 static void changes_mark(const struct config *config) {
     for (size_t i = 0; i < config->count; i++) {
         struct config_entry *entry = &config->entries[i];
-        entry->is_set = entry->is_set || !config_entry_is(entry, buffer_span(&entry->source_text));
+        entry->is_set =
+            entry->is_set || (!is_left_out(config, entry) &&
+                              !config_entry_is(entry, buffer_span(&entry->source_text)));
     }
     config_find(config, span_of_string("user"))->is_set |=
         config_find(config, span_of_string("acl-pubsub-default"))->is_set;
@@ -205,7 +214,9 @@ static void lines_begin(struct rewriting *rewriting) {
     for (size_t i = 0; i < rewriting->config->count; i++) {
         const struct config_entry *entry = &rewriting->config->entries[i];
         rewriting->lines[i].is_needed = (entry->row->flags & OPTION_REWRITE_ALWAYS) != 0;
-        rewriting->lines[i].is_kept = (entry->row->flags & OPTION_ADDITIVE) != 0 && !entry->is_set;
+        rewriting->lines[i].is_kept =
+            is_left_out(rewriting->config, entry) ||
+            ((entry->row->flags & OPTION_ADDITIVE) != 0 && !entry->is_set);
     }
 }
 
@@ -223,7 +234,7 @@ static bool differences_mark(struct rewriting *rewriting) {
         struct option_lines *lines = &rewriting->lines[i];
         struct buffer value = BUFFER_EMPTY;
         option_format(entry->row, entry->place, &value);
-        if (!config_entry_is(now, buffer_span(&value))) {
+        if (!is_left_out(config, now) && !config_entry_is(now, buffer_span(&value))) {
             bool stays = !now->is_set && entry->seen;
             is_found |= !stays || !lines->is_kept;
             lines->is_kept = stays;

@@ -53,9 +53,8 @@ struct users_file {
     bool has_default; /* a line has named the default user */
 };
 
-/* Makes a user of the rules in TEXT. NULL: REASON says why not. */
-static struct user *read_user(const struct rule_setting *setting, struct span name,
-                              struct span text, struct buffer *reason) {
+struct user *config_users_read(const struct rule_setting *setting, struct span name,
+                               struct span text, struct buffer *reason) {
     struct span *rules = memory_alloc((text.length / 2 + 1) * sizeof(*rules));
     size_t count = 0;
     while (text.length != 0) {
@@ -94,7 +93,7 @@ static void read_line(struct users_file *file, struct span line, struct buffer *
         return;
     }
     file->has_default |= old != NULL;
-    struct user *user = read_user(file->setting, name, line, reason);
+    struct user *user = config_users_read(file->setting, name, line, reason);
     if (user != NULL) {
         users_put(file->users, user);
     }

@@ -18,6 +18,10 @@
 
 struct rule_setting config_rule_setting(const struct config *config);
 
+/* Returns a new user with the rules in TEXT, or NULL with the cause in REASON. */
+struct user *config_users_read(const struct rule_setting *setting, struct span name,
+                               struct span text, struct buffer *reason);
+
 /* Adds the users in TEXT, which is the content of the ACL file NAME. False: ERROR says why, in one
  * line without passwords. */
 bool config_users_parse(struct users *users, const struct rule_setting *setting, const char *name,

@@ -133,6 +133,7 @@ static bool entry_load(struct loading *loading, struct config_entry *entry,
         return false;
     }
     entry->seen = true;
+    entry->is_given = true;
     note(loading, entry, first);
     return true;
 }

@@ -54,6 +54,8 @@ struct server {
     char *pid_file;     /* likewise */
     char *followed_requirepass; /* the options as node_state.users has them: server_users.h */
     char *followed_user_lines;
+    struct users hidden_users;  /* node/server/overrides/user_overrides.h; has no default_user */
+    bool is_applying_overrides; /* the running config_set() comes from the cluster */
     /* Held while node_state.users changes. No stop holds the HTTP and cluster threads still. */
     struct mutex users_mutex;
     struct figures_samples *samples;

@@ -16,16 +16,15 @@ static const char *const shared_options[] = {
     "maxclients", "timeout", "tcp-keepalive", "proto-max-bulk-len", "client-*-buffer-limit",
     "tracking-table-max-keys", "notify-keyspace-events", "busy-reply-threshold", "lua-time-limit",
     "cluster-forward-timeout", "cluster-copy-limit", "cluster-relaxed", "json-path-work-limit",
-    /* Logins. Without cluster-secret, the nodes need the new password for each other, too. */
-    "requirepass", "masterauth", "masteruser", "primaryauth", "primaryuser", "acl-pubsub-default",
-    "acllog-max-len",
+    /* Access control. */
+    "acl-pubsub-default", "acllog-max-len",
     /* Durability. */
     "appendonly", "appendfsync", "save", "stop-writes-on-bgsave-error", "auto-aof-rewrite-*",
     "rdbcompression", "undo-window*", "write-quorum*", "min-replicas-*", "min-slaves-*",
     /* Slow commands are noted where they run. */
     "slowlog-*", "slow-wait-threshold", "commandlog-*", "latency-*"};
 
-bool command_reach_shares_option(struct span name) {
+bool command_reach_overrides_option(struct span name) {
     for (size_t i = 0; i < COUNT_OF(shared_options); i++) {
         if (glob_match_nocase(span_of_string(shared_options[i]), name)) {
             return true;
@@ -34,14 +33,55 @@ bool command_reach_shares_option(struct span name) {
     return false;
 }
 
-/* Whether CONFIG SET names an option that all nodes share. */
-static bool sets_shared_option(const struct queued_command *command) {
+/* Whether the option is a credential. These are sent to each node, and never enter the Raft log.
+ * Without cluster-secret, the nodes need a new password for each other, too. */
+static bool is_credential(struct span name) {
+    return span_is(name, "requirepass") || span_is(name, "masterauth") ||
+           span_is(name, "masteruser") || span_is(name, "primaryauth") ||
+           span_is(name, "primaryuser");
+}
+
+bool command_reach_shares_option(struct span name) {
+    return is_credential(name) || command_reach_overrides_option(name);
+}
+
+/* Whether CONFIG SET names an option that passes the test. */
+static bool sets_option(const struct queued_command *command, bool (*test)(struct span name)) {
     for (uint32_t i = 2; i + 1 < command->args_count; i += 2) {
-        if (command_reach_shares_option(command->args[i])) {
+        if (test(command->args[i])) {
             return true;
         }
     }
     return false;
+}
+
+/* Whether CONFIG SET names an option that all nodes share. */
+static bool sets_shared_option(const struct queued_command *command) {
+    return sets_option(command, command_reach_shares_option);
+}
+
+/* Whether the option is one that a standalone port refuses to change. */
+static bool is_port(struct span name) {
+    return span_is(name, "port") || span_is(name, "tls-port");
+}
+
+/* Whether the command is CONFIG SET. */
+static bool is_config_set(const struct queued_command *command) {
+    return strcmp(command->command->full_name, "config|set") == 0;
+}
+
+bool command_reach_commits(const struct queued_command *command) {
+    if ((command->command->command->rules & RULE_CHANGES_CONFIG) == 0) {
+        return false;
+    }
+    return !is_config_set(command) ||
+           (command->args_count % 2 == 0 && !sets_option(command, is_port) &&
+            sets_option(command, command_reach_overrides_option));
+}
+
+bool command_reach_only_commits(const struct queued_command *command) {
+    return command_reach_commits(command) &&
+           !(is_config_set(command) && sets_option(command, is_credential));
 }
 
 /* Whether INFO is going to have the section "keyspace". */

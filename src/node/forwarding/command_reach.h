@@ -38,5 +38,11 @@ const struct command_reach *command_reach_of(const struct queued_command *comman
 
 /* Whether CONFIG SET sets the option with this name on all nodes. */
 bool command_reach_shares_option(struct span name);
+/* Whether the cluster can store this option as an override. That excludes credentials. */
+bool command_reach_overrides_option(struct span name);
+/* Whether the command commits overrides at the standalone port, given cluster-shared-config. */
+bool command_reach_commits(const struct queued_command *command);
+/* Whether such a command needs only the entry node, because it sets no credentials as well. */
+bool command_reach_only_commits(const struct queued_command *command);
 
 #endif

@@ -9,6 +9,8 @@
 
 #define SPANS_NODES                                                                                \
     "ERR A command in this transaction must run on several nodes. Send it outside of MULTI"
+#define MIXES_OVERRIDES                                                                            \
+    "ERR A transaction cannot change the cluster's users or options and also access or watch keys"
 #define SPANS_SHARDS                                                                               \
     "CROSSSLOT This command cannot run across shards. Use it in an unsharded database, or send "   \
     "it to the main port of each primary"
@@ -144,6 +146,9 @@ static const char *error_of_reach(enum reach reach) {
  * run on a primary, also if it has named no slot. */
 static bool add_any(struct search *search, uint32_t database, const struct queued_command *command,
                     bool is_queued) {
+    if (search->cluster->shares_config && command_reach_only_commits(command)) {
+        return false;
+    }
     const struct command_reach *row = command_reach_of(command);
     if (row->reach == REACH_OWN) {
         const bool needs_shard = route_is_about_data(command->command->command);
@@ -193,13 +198,20 @@ static bool add_transaction(struct search *search) {
         return false;
     }
     bool needs_shard = false;
+    bool commits = false;
     uint32_t database = connection->database;
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
         needs_shard |= add_any(search, database, queued, true);
+        commits |= search->cluster->shares_config && command_reach_commits(queued);
         database = databases_behind(connection, queued, database);
     }
     add_watched(search);
+    /* Overrides are committed before EXEC runs, and could not be undone if it then failed. */
+    if (commits && search->found.error == NULL &&
+        (needs_shard || search->found.kind != DESTINATION_FRONT)) {
+        search->found = (struct destination){.kind = DESTINATION_SHARDS, .error = MIXES_OVERRIDES};
+    }
     return needs_shard;
 }
 

@@ -33,7 +33,10 @@ static bool may_come(const struct fanout *fanout, const struct question *questio
 
 /* Takes one step of a round. True: no question is waited for any longer. */
 static bool run_round(struct fanout *fanout, const struct queued_command *command) {
-    const unsigned mode = fanout->questions[0].is_for_shard ? TUNNEL_ANY_PRIMARY : TUNNEL_ANY_NODE;
+    unsigned mode = fanout->questions[0].is_for_shard ? TUNNEL_ANY_PRIMARY : TUNNEL_ANY_NODE;
+    if (fanout->kind == &fanout_config_set && (fanout->stage & STAGE_SECOND) == 0) {
+        mode |= TUNNEL_COMMITS;
+    }
     if ((fanout->stage & STAGE_ASKED) == 0 && fanout_ask(fanout, command, mode)) {
         fanout->stage |= STAGE_ASKED;
         return false;
@@ -146,8 +149,10 @@ static void nodes_step(struct fanout *fanout) {
     }
 }
 
-/* The other nodes get only the options that all nodes share. */
+/* The other nodes get only the options that all nodes share, and that the entry node has not
+ * committed as overrides. */
 static void config_set_step(struct fanout *fanout) {
+    const bool commits = fanout->connection->home->node->cluster->shares_config;
     const struct queued_command all = fanout_command(fanout);
     struct queued_command shared = {
         .command = all.command,
@@ -155,7 +160,8 @@ static void config_set_step(struct fanout *fanout) {
         .args_count = 2,
     };
     for (uint32_t i = 2; i + 1 < all.args_count; i += 2) {
-        if (command_reach_shares_option(all.args[i])) {
+        if (command_reach_shares_option(all.args[i]) &&
+            !(commits && command_reach_overrides_option(all.args[i]))) {
             shared.args[shared.args_count++] = all.args[i];
             shared.args[shared.args_count++] = all.args[i + 1];
         }

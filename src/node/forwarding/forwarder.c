@@ -9,6 +9,7 @@
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/overdue.h"
 #include "node/forwarding/standing.h"
+#include "node/worker/access/startup_logins.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
@@ -138,6 +139,15 @@ static enum remote_outcome keep(struct connection *connection, struct request *r
     return REMOTE_RUNS_HERE;
 }
 
+/* Whether a request that may not be forwarded runs here all the same: it is committing overrides,
+ * or it inspects a node that has not joined its cluster. */
+static bool is_bound_to_entry_node(const struct connection *connection,
+                                   const struct request *request) {
+    return connection->has_override_plan ||
+           (startup_logins_are_provisional(connection->home->node) && request->command != NULL &&
+            startup_logins_allow(connection, request->command));
+}
+
 enum remote_outcome forwarder_take(struct worker *worker, struct connection *connection,
                                    struct request *request) {
     if (UNLIKELY(connection->is_diverted) && connection->home == worker &&
@@ -146,6 +156,9 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         return REMOTE_TAKEN;
     }
     if (!admission_lets_leave(worker, connection, request)) {
+        if (is_bound_to_entry_node(connection, request)) {
+            return keep(connection, request);
+        }
         request->is_for_node = false;
         return REMOTE_RUNS_HERE; /* Admission refuses the request, or suspends it. */
     }

@@ -98,6 +98,8 @@ enum tunnel_mode {
     /* The request is this shard's share of a relaxed bulk write, and leaves a note in the WAL even
      * if it is small. Version 0.2.0 ignores the bit. */
     TUNNEL_BULK = 1 << 15,
+    /* CONFIG SET commits overrides. An entry node sends this bit only to itself. */
+    TUNNEL_COMMITS = 1 << 14,
 };
 
 #endif

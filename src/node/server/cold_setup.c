@@ -133,12 +133,18 @@ static bool open_space(struct server *server, struct buffer *error) {
     return true;
 }
 
+bool cold_setup_validate(const struct server *server, struct buffer *error) {
+    const struct node *node = &server->node;
+    return (node->store_options->cold_size_max == 0 ||
+            check_size(server->options, node->worker_count, error)) &&
+           (node_cold(node) == NULL || drills(node) || check_in_use(server, error));
+}
+
 bool cold_setup_apply(struct server *server, struct buffer *error) {
     struct node *node = &server->node;
     ASSERT(node_is_stopped(node));
     int64_t size_max = node->store_options->cold_size_max;
-    if ((size_max != 0 && !check_size(server->options, node->worker_count, error)) ||
-        (node_cold(node) != NULL && !drills(node) && !check_in_use(server, error))) {
+    if (!cold_setup_validate(server, error)) {
         return false;
     }
     server->options->server.save_is_suspended =

@@ -34,6 +34,8 @@ void cold_setup_check(const struct options *options, struct buffer *notes, struc
 
 /* At the start, in `dir`: removes old cold files, and calls cold_setup_apply(). */
 bool cold_setup_begin(struct server *server, struct buffer *error);
+/* Checks the options without applying them. Under a stop. False: `error` says why not. */
+bool cold_setup_validate(const struct server *server, struct buffer *error);
 /* Puts the options into effect. Under a stop. False: `error` says why not. */
 bool cold_setup_apply(struct server *server, struct buffer *error);
 /* After the workers' end: ends the threads, and empties and unlocks cold-dir. So the next server

@@ -85,11 +85,15 @@ static bool change_cold(void *context, struct buffer *error) {
     return cold_setup_apply(context, error);
 }
 
-/* The log is switched behind the reply, as redis-server does, which rewrites first. */
+/* The log is switched behind the reply, as redis-server does, which rewrites first. An override
+ * may arrive during startup. The saving rules then switch the log once the data is loaded. */
 static bool change_appendonly(void *context, struct buffer *error) {
     const struct server *server = context;
     struct saving *saving = atomic_load(&server->saving);
     if (saving == NULL || node_has_flag(&server->node, NODE_IS_LOADING)) {
+        if (server->is_applying_overrides) {
+            return change_cold(context, error);
+        }
         buffer_append_string(error, "The data set is being loaded.");
         return false;
     }
@@ -260,6 +264,10 @@ static bool change_shutdown(void *context, struct buffer *error) {
 /* Save rules affect both tiered storage and the final snapshot. */
 static bool change_save(void *context, struct buffer *error) {
     return change_shutdown(context, error) && change_cold(context, error);
+}
+
+bool option_changes_check(void *server, struct buffer *error) {
+    return cold_setup_validate(server, error) && change_maxclients(server, error);
 }
 
 void option_changes_register(struct server *server) {

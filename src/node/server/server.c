@@ -25,6 +25,7 @@
 #include "node/server/info/latency.h"
 #include "node/server/memory_limit.h"
 #include "node/server/option_changes.h"
+#include "node/server/overrides/server_overrides.h"
 #include "node/server/page/page.h"
 #include "node/server/persistence.h"
 #include "node/server/remote_setup.h"
@@ -226,6 +227,7 @@ void server_free(struct server *server) {
     hot_keys_free(server->node.hot_keys);
     denial_log_free(&server->node.denials);
     users_free(&node_state_writable(&server->node)->users);
+    users_free(&server->hidden_users);
     memory_free(server->followed_requirepass);
     memory_free(server->followed_user_lines);
     stop_destroy(&server->node.stop);
@@ -488,6 +490,10 @@ static int open_replicator_and_cluster(struct server *server) {
         if (code != 0) {
             return code;
         }
+        if (server->seat != NULL) {
+            server->seat->receive_page = page_receive;
+            server_overrides_start(server);
+        }
         error = replicator_start(server->replicator);
         if (error == 0) {
             return 0;
@@ -573,9 +579,6 @@ static int open_all(struct server *server) {
     }
     server->pid_file = process_write_pid_file(options);
     code = open_replicator_and_cluster(server);
-    if (server->seat != NULL) {
-        server->seat->receive_page = page_receive;
-    }
     return code != 0 || web_configure(server->web) ? code : EX_UNAVAILABLE;
 }
 

@@ -1,8 +1,10 @@
 #include "node/server/server_users.h"
 
+#include "base/logger.h"
 #include "base/memory.h"
 #include "node/cluster/cluster_profile.h"
 #include "node/config/config_users.h"
+#include "node/server/overrides/user_overrides.h"
 #include "node/worker/access/login.h"
 
 /* Sets *KEPT to a copy of TEXT. True if that is a change. */
@@ -25,6 +27,7 @@ bool server_users_load(struct server *server, struct connection *running, struct
     users_init(&fresh);
     bool is_done = config_users_load(server->config, &fresh, error);
     if (is_done) {
+        user_overrides_overlay(server, &fresh);
         mutex_lock(&server->users_mutex);
         users_replace(&node_state_writable(&server->node)->users, &fresh);
         mutex_unlock(&server->users_mutex);
@@ -36,11 +39,23 @@ bool server_users_load(struct server *server, struct connection *running, struct
     return is_done;
 }
 
+/* Returns the node's own default user, for a change of requirepass. Warns if an override hides it. */
+static struct user *own_default_user(const struct server *server) {
+    struct user *own = user_overrides_own(server, span_of_string(USER_DEFAULT_NAME));
+    if (own != node_state(&server->node)->users.default_user) {
+        log_warning("The cluster's override of the user 'default' hides requirepass at startup and "
+                    "on reload. Change the password with tarn-cluster users set.");
+    }
+    return own;
+}
+
 void server_users_follow_set(struct server *server) {
     ASSERT(node_is_stopped(&server->node));
     const char *password = server->options->server.requirepass;
     if (remember(&server->followed_requirepass, password)) {
+        struct user *own = own_default_user(server);
         mutex_lock(&server->users_mutex);
+        user_set_password(own, span_of_string(password));
         user_set_password(node_state_writable(&server->node)->users.default_user,
                           span_of_string(password));
         mutex_unlock(&server->users_mutex);
@@ -52,9 +67,9 @@ static void reload_passwords(struct server *server, struct buffer *error) {
     struct users fresh;
     users_init(&fresh);
     if (config_users_load(server->config, &fresh, error)) {
+        struct user *own = own_default_user(server);
         mutex_lock(&server->users_mutex);
-        user_copy_passwords(node_state_writable(&server->node)->users.default_user,
-                            fresh.default_user);
+        user_copy_passwords(own, fresh.default_user);
         mutex_unlock(&server->users_mutex);
         remember_options(server);
     }
@@ -73,6 +88,35 @@ void server_users_follow_reload(struct server *server, struct buffer *error) {
 
 void server_users_update_options(struct server *server) {
     ASSERT(node_is_stopped(&server->node));
-    config_users_adopt(server->config, &node_state(&server->node)->users);
+    struct users own;
+    user_overrides_copy_own(server, &own);
+    config_users_adopt(server->config, &own);
+    users_free(&own);
     remember_options(server);
+}
+
+int server_users_save(const struct server *server) {
+    struct users own;
+    user_overrides_copy_own(server, &own);
+    const int error = config_users_save(server->config, &own);
+    users_free(&own);
+    return error;
+}
+
+void server_users_describe_error(const struct rule_error *error, const struct span *rules,
+                                 struct buffer *text) {
+    struct span first = rules[error->first];
+    if (error->reason == NULL) {
+        buffer_format(text, "ERR Unmatched parenthesis in acl selector starting at '%.*s'.",
+                      (int)first.length, first.bytes);
+        return;
+    }
+    struct buffer rule = BUFFER_EMPTY;
+    for (size_t i = 0; i < error->count; i++) {
+        buffer_append_string(&rule, i == 0 ? "" : " ");
+        buffer_append_span(&rule, rules[error->first + i]);
+    }
+    buffer_format(text, "ERR Error in ACL SETUSER modifier '%.*s': %s", (int)rule.length,
+                  rule.bytes, error->reason);
+    buffer_free(&rule);
 }

@@ -22,5 +22,11 @@ void server_users_follow_reload(struct server *server, struct buffer *error);
 
 /* Before CONFIG REWRITE: the options take over what ACL commands have changed. */
 void server_users_update_options(struct server *server);
+/* ACL SAVE: writes the users without the cluster's overrides. Returns 0 or an errno. */
+int server_users_save(const struct server *server);
+
+/* Appends the error reply of ACL SETUSER for invalid RULES. */
+void server_users_describe_error(const struct rule_error *error, const struct span *rules,
+                                 struct buffer *text);
 
 #endif

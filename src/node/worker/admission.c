@@ -7,6 +7,7 @@
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/access/sentinel_face.h"
+#include "node/worker/access/startup_logins.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/feature_admission.h"
@@ -243,6 +244,11 @@ static bool authorise(struct worker *worker, struct connection *connection,
 
 bool admission_check_user(struct worker *worker, struct connection *connection,
                           const struct queued_command *command) {
+    /* The change was authorized before it was committed, and may have restricted its own user. */
+    if (connection->has_override_plan &&
+        (command->command->command->rules & RULE_CHANGES_CONFIG) != 0) {
+        return true;
+    }
     size_t reply_at = connection->reply.buffer.length;
     bool is_in_script = (connection->flags & CONNECTION_IN_SCRIPT) != 0;
     if (!permission_check(worker, connection, command,
@@ -647,7 +653,8 @@ bool admission_is_fresh(const struct worker *worker) {
 bool admission_lets_leave(const struct worker *worker, const struct connection *connection,
                           const struct request *request) {
     const struct command_entry *entry = request->command;
-    if (entry == NULL || !command_arity_fits(entry->command, request->args_count)) {
+    if (entry == NULL || !command_arity_fits(entry->command, request->args_count) ||
+        UNLIKELY(connection->has_override_plan || startup_logins_are_provisional(worker->node))) {
         return false;
     }
     if (LIKELY(admission_has_plain_client(connection) && !worker->is_paused)) {
@@ -763,15 +770,29 @@ static bool runs_at_sentinel(const struct worker *worker, const struct request *
            (request->command->command->flags & (COMMAND_ALL_WORKERS | COMMAND_WAITS)) == 0;
 }
 
+/* Holds or refuses a request until the node has the cluster's users: startup_logins.h. */
+static enum admission without_users(struct worker *worker, struct connection *connection,
+                                    const struct command_entry *entry) {
+    if (node_has_flag(worker->node, NODE_AWAITS_USERS)) {
+        return held_for(worker, WAIT_FOR_CLUSTER);
+    }
+    admission_reject(worker, connection, entry, STARTUP_LOGINS_ERROR);
+    return ADMISSION_REFUSED;
+}
+
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request) {
     const struct command_entry *entry = request->command;
-    if (UNLIKELY(has_run_elsewhere(connection))) {
+    if (UNLIKELY(has_run_elsewhere(connection) || connection->has_override_plan)) {
         return node_state(worker->node)->busy_error == NULL ? ADMISSION_GRANTED
                                                             : held_for(worker, WAIT_FOR_STORE);
     }
     if (UNLIKELY(request->is_step) && !remote_step_of(connection).needs_admission) {
         return for_later_step(worker, connection, request);
+    }
+    if (UNLIKELY(startup_logins_are_provisional(worker->node)) && entry != NULL &&
+        !startup_logins_allow(connection, entry)) {
+        return without_users(worker, connection, entry);
     }
     if (UNLIKELY(!request->is_trusted && !authorise(worker, connection, request))) {
         return ADMISSION_REFUSED;

@@ -265,6 +265,14 @@ static void end_overdue(struct worker *worker) {
     }
 }
 
+void blocking_drop_plan(struct connection *connection) {
+    if (connection->plan != NULL) {
+        connection->plan->kind->release(connection->plan);
+        connection->plan = NULL;
+        connection->has_override_plan = false;
+    }
+}
+
 void blocking_step(struct worker *worker) {
     if (UNLIKELY(!list_is_empty(&worker->lookers))) {
         look(worker);

@@ -91,6 +91,8 @@ void blocking_finish(struct connection *connection);
 void blocking_abandon(struct connection *connection);
 /* The connection goes: it waits no more. */
 void blocking_forget(struct connection *connection);
+/* Releases connection.plan, if there is one. */
+void blocking_drop_plan(struct connection *connection);
 
 /* With each tick: ends the waits whose time is over, or for which something came. */
 void blocking_step(struct worker *worker);

@@ -27,6 +27,7 @@ struct cluster {
     uint32_t quorum; /* of the cluster's promise: replies wait for so many members at least */
     uint32_t spread_databases; /* cluster-databases. Each other database lies whole on one shard */
     bool serves_whole;         /* whole databases are served like plain slots */
+    bool shares_config;        /* cluster-shared-config */
     struct anchor anchor;
     struct slot_set plain;  /* slots that it serves to anybody while state.is_ok: see
                               cluster_serves() */

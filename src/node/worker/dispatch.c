@@ -684,6 +684,26 @@ static bool plan_queue(struct worker *worker, struct connection *connection) {
     return connection->plan->kind->is_there(connection, connection->plan);
 }
 
+/* Commits the overrides that a command or EXEC changes, before it runs. Returns false until the
+ * cluster has answered. */
+static bool plan_overrides(struct worker *worker, struct connection *connection,
+                           const struct request *request) {
+    const struct node *node = worker->node;
+    if (connection->plan == NULL && node->plan_overrides != NULL) {
+        const struct queued_command command = command_of(connection, request);
+        const struct transaction *queue = connection->transaction;
+        if (!connection_in_multi(connection)) {
+            connection->plan = node->plan_overrides(worker, connection, &command, 1);
+        } else if (node->cluster->shares_config && !queue->is_aborted && !queue->has_lost_watch) {
+            connection->plan =
+                node->plan_overrides(worker, connection, queue->commands, queue->commands_count);
+        }
+        connection->has_override_plan = connection->plan != NULL;
+    }
+    return connection->plan == NULL ||
+           connection->plan->kind->is_there(connection, connection->plan);
+}
+
 /* Evicts or spills to free memory for the request. Returns false if the request must not run now;
  * *outcome then says why. */
 __attribute__((always_inline)) static inline bool
@@ -717,8 +737,9 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
         queue(worker, connection, request);
         return DISPATCH_DONE;
     }
-    if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0) &&
-        !plan_queue(worker, connection)) {
+    if (UNLIKELY((request->command->command->rules & (RULE_RUNS_QUEUE | RULE_CHANGES_CONFIG)) !=
+                 0) &&
+        !(plan_overrides(worker, connection, request) && plan_queue(worker, connection))) {
         return hold_for(worker, WAIT_FOR_CLUSTER);
     }
     enum dispatch_outcome outcome;

@@ -43,7 +43,7 @@ static bool scripts_await_level(struct worker *worker, const struct connection *
                                 const struct request *request) {
     struct node *node = worker->node;
     const unsigned allowed = atomic_load_explicit(&node->features.allowed, memory_order_relaxed);
-    if (node->cluster == NULL || allowed >= FEATURES_KNOWN || node->cluster->state.lacks_leader ||
+    if (node->cluster == NULL || allowed >= FEATURES_DATA || node->cluster->state.lacks_leader ||
         request_is_queued(connection, request) ||
         !transaction_runs_script(connection, request->command->command)) {
         return false;

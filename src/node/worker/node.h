@@ -156,6 +156,8 @@ enum node_flag {
     NODE_LACKS_BASE = 1 << 3,       /* a promoted node's copy is not on disk yet: replica_copy.h */
     NODE_IS_CUT_OFF = 1 << 4,       /* a replica whose link is down: perhaps MASTERDOWN */
     NODE_IS_INCOMPLETE = 1 << 5,    /* a replica that waits for images: LOADING */
+    NODE_LACKS_USERS = 1 << 6,      /* it has not joined its cluster: startup_logins.h */
+    NODE_AWAITS_USERS = 1 << 7,     /* no leader has confirmed its users yet: likewise */
 };
 /* These flags refuse nothing alone, only together with NODE_REFUSES_WRITES or on a replica. */
 #define NODE_FLAGS_OF_DETAIL                                                                       \
@@ -228,6 +230,10 @@ struct node {
     /* With a cluster: asks for all that the queue's commands with RULE_CHANGES_MAP want, and
      * answers what EXEC waits for before it runs. The worker is woken when that is there. */
     struct blocked *(*plan_queue)(struct worker *worker, struct connection *connection);
+    /* With a cluster: commits the overrides that the commands change. Returns what the request must
+     * wait for before it runs, or NULL if there is nothing to commit. */
+    struct blocked *(*plan_overrides)(struct worker *worker, struct connection *connection,
+                                      const struct queued_command *commands, uint32_t count);
     /* Called after FLUSHALL. Returns the wait for a snapshot if the reply needs one, else NULL.
      * The function pointer may be NULL, too. */
     struct blocked *(*save_after_flush)(struct connection *connection);

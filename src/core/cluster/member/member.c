@@ -193,6 +193,7 @@ void member_settle(struct member *member) {
             member_voters_lead(member);
         }
         member_features_settle(member);
+        member_overrides_settle(member);
         is_moving |= member_proposals_settle(member);
         is_moving |= member_join_settle(member);
         map_settle(member);
@@ -333,6 +334,7 @@ void member_close(struct member *member) {
     }
     member_meets_free(member);
     member_balance_free(member);
+    member_overrides_free(member);
     member_state_free(&member->state);
     map_return(member->map);
     member_file_free(&member->file);
@@ -463,6 +465,9 @@ static void own_received(struct member *member, struct member_node *node,
         break;
     case MEMBER_PROFILE:
         member_profile_received(member, node, message->bytes);
+        break;
+    case MEMBER_OVERRIDES:
+        member_overrides_received(member, node, message->bytes);
         break;
     case MEMBER_WHERE:
     case MEMBER_ADDRESSES:

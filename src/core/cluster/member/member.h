@@ -32,6 +32,7 @@
  *   peers/             forming and repairing a cluster from cluster-peers
  *   balance/           figures of slots, and moves that the leader begins by itself
  *   member_profiles    which nodes have other users or options than the rest
+ *   member_overrides   users and options that the cluster stores
  *   member_weakness    tells what the cluster could not survive
  *
  * Invariants
@@ -192,6 +193,7 @@ struct member_plan {
     uint32_t databases; /* that this node has; 0: it does not tell */
     uint32_t spread_databases; /* cluster-databases, for a group of its own; 0 counts as 1 */
     struct member_peers_plan peers;
+    bool shares_config; /* cluster-shared-config */
     struct member_outlet outlet;
 };
 

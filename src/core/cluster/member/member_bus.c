@@ -103,6 +103,7 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_BALANCE:
     case MEMBER_FIGURES:
     case MEMBER_PROFILE:
+    case MEMBER_OVERRIDES:
         fields_put_span(out, message->bytes);
         break;
     case MEMBER_WELCOME:
@@ -276,6 +277,7 @@ static void take_content(struct fields *fields, unsigned version, struct member_
     case MEMBER_BALANCE:
     case MEMBER_FIGURES:
     case MEMBER_PROFILE:
+    case MEMBER_OVERRIDES:
         message->bytes = fields_take_span(fields);
         break;
     case MEMBER_WELCOME:
@@ -346,7 +348,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_PEER_STATUS);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_OVERRIDES);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

@@ -45,6 +45,7 @@
  *   28    peer query     struct member_peering: condition 1, list hash 8, listing (map_listing.h),
  *                        receiver's name 8, cluster 20. Only for nodes that know FEATURES_PEERS
  *   29    peer status    the same, in answer to a query
+ *   30    overrides      length 4, bytes of member_overrides.h
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
  * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
@@ -95,6 +96,7 @@ enum member_message_kind {
     MEMBER_PROFILE = 27,
     MEMBER_PEER_QUERY = 28,
     MEMBER_PEER_STATUS = 29,
+    MEMBER_OVERRIDES = 30,
 };
 
 struct member_hello {

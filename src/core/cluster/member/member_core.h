@@ -11,6 +11,7 @@
 #include "core/cluster/member/member.h"
 #include "core/cluster/member/member_bus.h"
 #include "core/cluster/member/member_file.h"
+#include "core/cluster/member/member_overrides.h"
 #include "core/cluster/member/peers/member_peers.h"
 #include "core/cluster/member/weakness.h"
 #include "core/cluster/raft/raft_member.h"
@@ -85,6 +86,8 @@ struct member_node {
     uint64_t census_ms;
     struct profile *profile;        /* owned; NULL: the node has sent none */
     struct profile_verdict verdict; /* of the leader */
+    uint64_t overrides_applied;     /* the version that the node has reported */
+    uint64_t overrides_awaited; /* it waits for this node to apply that version; 0: it does not */
     struct peer_contact contact;
     /* As a member of the own shard, while this node is its primary. */
     uint64_t granted_until_ms;
@@ -174,6 +177,20 @@ struct member_step_down {
     uint64_t asked_ms; /* when the primary was asked last; 0: not yet */
 };
 
+/* member_overrides.c */
+struct member_overrides {
+    struct overrides_view view;
+    struct raft_id view_group;      /* the last confirmed group whose overrides the view took */
+    struct raft_id confirmed_group; /* the group in which a Raft read last completed */
+    uint64_t joined_ms;             /* when the wait for the first such read began */
+    uint64_t read_due_ms;
+    struct member_wish wish; /* the active change; is_done once it is committed */
+    struct buffer changes;   /* its batch, until it is proposed */
+    bool is_proposed;
+    uint64_t committed; /* the version that the nodes must apply */
+    uint64_t ask_due_ms;
+};
+
 /* member_yield.c */
 struct member_yield {
     uint64_t lacks_ms; /* this primary has too few replication links since then; 0: it has enough */
@@ -259,6 +276,7 @@ struct member {
     uint64_t unmarked_index;       /* ... and index has no migrating or importing slot */
     struct member_balance balance;
     struct member_profiles profiles;
+    struct member_overrides overrides;
     struct member_peers peers;
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
     unsigned char bereft[MAP_REMOVED_MAX][MAP_ID_BYTES];
@@ -639,6 +657,22 @@ void member_profiles_beat(struct member *member);
 /* Sends this node's profile to the leader. */
 void member_profile_send(struct member *member);
 void member_profile_received(struct member *member, struct member_node *node, struct span bytes);
+
+/* ---- member_overrides.c ---- */
+
+/* The id of the Raft read that confirms a node's overrides. */
+#define MEMBER_READ_OVERRIDES (UINT64_C(1) << 62)
+
+/* Notes that this read has succeeded. */
+void member_overrides_confirmed(struct member *member);
+/* Takes a MEMBER_OVERRIDES message. */
+void member_overrides_received(struct member *member, struct member_node *node, struct span bytes);
+/* Updates the view, and advances the active change. */
+void member_overrides_settle(struct member *member);
+/* Copies the overrides in use into the state of a new group of one, so that leaving a cluster does
+ * not bring deleted users back. */
+void member_overrides_keep(const struct member *member, struct member_state *state);
+void member_overrides_free(struct member *member);
 
 /* ---- member_weakness.c ---- */
 

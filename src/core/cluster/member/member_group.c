@@ -78,10 +78,12 @@ static void machine_flush(void *context) {
     }
 }
 
-/* Passes the result of a Raft read to the refresh or the lease that requested it. */
+/* Passes the result of a Raft read to the part that requested it. */
 static void machine_read(void *context, uint64_t id, bool is_confirmed) {
     if ((id & MEMBER_READ_REFRESH) != 0) {
         member_refresh_read_done(context, id);
+    } else if (is_confirmed && id == MEMBER_READ_OVERRIDES) {
+        member_overrides_confirmed(context);
     } else if (is_confirmed) {
         member_lease_confirmed(context, id);
     }
@@ -270,6 +272,7 @@ void member_group_found_alone(struct member *member, bool is_new_id) {
         state.map->used_databases = member->plan.spread_databases;
         state.features = FEATURES_ONE_SERVER;
     }
+    member_overrides_keep(member, &state);
     member_state_write(&state, &bytes);
     member_state_free(&state);
     member_group_found(member, &id, &bytes);

@@ -322,10 +322,12 @@ static void adopt_received(struct member *member, const struct member_node *node
         return;
     }
     ask->forwarded_ms = member->now_ms;
-    /* Nodes that know none could not read them in the entry. */
+    /* Nodes that know none could not read them in the entry. With shared configuration, the level
+     * may rise before the entry is applied. */
     struct member_features own = member_features(member);
     struct buffer rest = BUFFER_EMPTY;
-    bool has_features = own.known_by_group != 0 && (own.used != 0 || node->features.used != 0);
+    bool has_features = own.known_by_group != 0 &&
+                        (own.used != 0 || node->features.used != 0 || member->plan.shares_config);
     struct member_entry entry = {.kind = MEMBER_ENTRY_ADOPT,
                                  .group = adopt->group,
                                  .merge = adopt->merge,

@@ -11,6 +11,7 @@ void member_state_free(struct member_state *state) {
     map_return(state->map);
     memory_free(state->tickets);
     memory_free(state->absorbed);
+    overrides_free(&state->overrides);
     *state = MEMBER_STATE_EMPTY;
 }
 
@@ -47,6 +48,7 @@ void member_entry_write(const struct member_entry *entry, struct buffer *out) {
     fields_put_u64(out, entry->number);
     switch (entry->kind) {
     case MEMBER_ENTRY_CHANGES:
+    case MEMBER_ENTRY_OVERRIDES:
         buffer_append_span(out, entry->changes);
         break;
     case MEMBER_ENTRY_MERGE_BEGIN:
@@ -80,6 +82,7 @@ bool member_entry_read(struct span bytes, struct member_entry *entry) {
     entry->number = fields_take_u64(&fields);
     switch (entry->kind) {
     case MEMBER_ENTRY_CHANGES:
+    case MEMBER_ENTRY_OVERRIDES:
         entry->changes = fields.rest;
         return !fields.is_bad;
     case MEMBER_ENTRY_MERGE_BEGIN:
@@ -291,6 +294,51 @@ static bool features_fit(const struct member_state *state, const struct member_s
     return true;
 }
 
+/* Applies a batch of changes to the overrides. */
+static bool apply_overrides(struct member_state *state, const struct member_entry *entry,
+                            struct buffer *report) {
+    const char *error = state->features < FEATURES_OVERRIDES
+                            ? "TRYAGAIN The cluster has not yet enabled support for overrides"
+                            : overrides_apply(&state->overrides, entry->changes);
+    return error == NULL || refuse(report, error);
+}
+
+/* Computes the overrides of two merging groups, which the caller frees. A group without slots adds
+ * none to a group with slots, so a new or returning node cannot change a cluster's users. Neither
+ * can the group that CLUSTER OVERRIDE replaced. Returns false if the result is too large. */
+static bool combine_overrides(const struct member_state *state, const struct member_state *other,
+                              const struct raft_id *other_group, struct overrides *combined) {
+    const bool has_slots = state->map->slots_owned > 0;
+    const bool other_has_slots = other->map->slots_owned > 0;
+    const bool keeps_own =
+        member_state_overrides(state, other_group) || (has_slots && !other_has_slots);
+    const bool takes_other = !keeps_own && !has_slots && other_has_slots;
+    *combined = overrides_copy(takes_other ? &other->overrides : &state->overrides);
+    combined->version = state->overrides.version;
+    if (other->overrides.version != 0 || (takes_other && combined->version != 0)) {
+        combined->version =
+            1 + (other->overrides.version > combined->version ? other->overrides.version
+                                                              : combined->version);
+    }
+    return keeps_own || takes_other || overrides_merge(combined, &other->overrides);
+}
+
+/* Merges the topology and the overrides of another group into the state, or neither of them. */
+static bool merge_state(struct member_state *state, const struct member_state *other,
+                        const struct member_entry *entry, uint64_t index, struct buffer *report) {
+    struct overrides combined;
+    const bool is_merged =
+        combine_overrides(state, other, &entry->group, &combined)
+            ? map_set(state, map_merge(state->map, index, other->map, report))
+            : refuse(report, "ERR The overrides of both clusters together exceed the size limit");
+    overrides_free(is_merged ? &state->overrides : &combined);
+    if (is_merged) {
+        state->overrides = combined;
+    }
+    return is_merged;
+}
+
+/* Absorbs the group whose state the entry carries. */
 static bool apply_adopt(struct member_state *state, uint64_t index,
                         const struct member_entry *entry, struct buffer *report) {
     const struct member_absorbed *absorbed = member_state_absorbed(state, &entry->group);
@@ -305,7 +353,7 @@ static bool apply_adopt(struct member_state *state, uint64_t index,
         member_state_free(&other);
         return false;
     }
-    bool is_merged = map_set(state, map_merge(state->map, index, other.map, report));
+    bool is_merged = merge_state(state, &other, entry, index, report);
     if (is_merged && other.features > state->features) {
         state->features = other.features;
     }
@@ -341,6 +389,8 @@ static bool apply_known(struct member_state *state, uint64_t index,
         return apply_merge_begin(state, index, entry, report);
     case MEMBER_ENTRY_FEATURES:
         return apply_features(state, entry, report);
+    case MEMBER_ENTRY_OVERRIDES:
+        return apply_overrides(state, entry, report);
     case MEMBER_ENTRY_ADOPT:
     default:
         return apply_adopt(state, index, entry, report);
@@ -399,6 +449,9 @@ void member_state_write(const struct member_state *state, struct buffer *out) {
     }
     if (state->features >= FEATURES_ONE_SERVER) {
         map_databases_write(state->map, out);
+    }
+    if (state->features >= FEATURES_OVERRIDES) {
+        overrides_write(&state->overrides, out);
     }
     if (state->features >= FEATURES_PEERS) {
         map_listings_write(state->map, out);
@@ -472,6 +525,9 @@ bool member_state_read(struct member_state *state, struct span bytes) {
     if (reading.map != NULL && reading.features >= FEATURES_ONE_SERVER) {
         take_ports(&fields, reading.map);
         fields.is_bad = fields.is_bad || !map_databases_read(reading.map, &fields.rest);
+    }
+    if (reading.features >= FEATURES_OVERRIDES) {
+        overrides_take(&fields, &reading.overrides);
     }
     if (reading.map != NULL && reading.features >= FEATURES_PEERS) {
         fields.is_bad = fields.is_bad || !map_listings_read(reading.map, &fields.rest);

@@ -20,6 +20,7 @@
  *                              of whom know it
  *                 adopt_known  level 2 that all nodes of the group know, nodes 8 likewise of the
  *                              adopting one; then as adopt
+ *                 overrides    a batch of changes (overrides.h)
  * Who asks numbers upwards, so an entry that comes twice, or behind a later one of the same node,
  * changes nothing.
  *
@@ -28,13 +29,14 @@
  * 20, session 8, number 8, error), absorbed groups (count 2; each: group 20, number 8); in
  * MEMBER_STATE_FORMAT_FEATURES the level 2 of what the group writes, else that is 0; from
  * FEATURES_MOVES on the moves (moves_codec.h); from FEATURES_ONE_SERVER on the ports of each node,
- * in the order of the map (map_ports_write()), and the databases (map_databases_write()). So a
- * group has no bytes that one of its nodes cannot read.
+ * in the order of the map (map_ports_write()), and the databases (map_databases_write()); from
+ * FEATURES_OVERRIDES on the overrides. So a group has no bytes that one of its nodes cannot read.
  */
 #ifndef TARN_MEMBER_MEMBER_STATE_H
 #define TARN_MEMBER_MEMBER_STATE_H
 
 #include "core/cluster/map/map.h"
+#include "core/cluster/member/overrides.h"
 #include "core/cluster/raft/fields.h"
 #include "core/cluster/raft/raft_log.h"
 
@@ -65,6 +67,7 @@ enum member_entry_kind {
     MEMBER_ENTRY_ADOPT = 4,
     MEMBER_ENTRY_FEATURES = 5,
     MEMBER_ENTRY_ADOPT_KNOWN = 6, /* in bytes; else it is ADOPT, with features */
+    MEMBER_ENTRY_OVERRIDES = 7,
 };
 
 struct member_contact {
@@ -104,6 +107,7 @@ struct member_state {
     struct member_absorbed *absorbed; /* oldest first */
     size_t absorbed_count;
     uint16_t features; /* what the group may write; every node of the map knows it */
+    struct overrides overrides;
 };
 
 #define MEMBER_STATE_EMPTY ((struct member_state){.map = NULL})
@@ -115,7 +119,7 @@ struct member_entry {
     struct raft_id asker;
     uint64_t session;
     uint64_t number;
-    struct span changes;              /* CHANGES */
+    struct span changes;              /* CHANGES, OVERRIDES */
     struct raft_id group;             /* MERGE_BEGIN, ADOPT */
     struct member_contact contact;    /* MERGE_BEGIN */
     uint64_t merge;                   /* MERGE_END, ADOPT */

@@ -7,6 +7,7 @@
 #include "node/cluster/cluster_profile.h"
 #include "node/config/config_users.h"
 #include "node/server/commands/server_commands.h"
+#include "node/server/overrides/override_commands.h"
 #include "node/server/server_users.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
@@ -34,26 +35,22 @@ static void reply_text(struct reply *reply, struct buffer *text) {
 
 /* ---- changing users ---- */
 
+/* Replies that one of the rules is invalid. */
 static void reply_rule_error(struct reply *reply, const struct rule_error *error,
                              const struct span *rules) {
-    struct span first = rules[error->first];
-    if (error->reason == NULL) {
-        reply_error_format(reply, "ERR Unmatched parenthesis in acl selector starting at '%.*s'.",
-                           (int)first.length, first.bytes);
-        return;
-    }
-    struct buffer rule = BUFFER_EMPTY;
-    for (size_t i = 0; i < error->count; i++) {
-        buffer_append_string(&rule, i == 0 ? "" : " ");
-        buffer_append_span(&rule, rules[error->first + i]);
-    }
-    reply_error_format(reply, "ERR Error in ACL SETUSER modifier '%.*s': %s", (int)rule.length,
-                       rule.bytes, error->reason);
-    buffer_free(&rule);
+    struct buffer text = BUFFER_EMPTY;
+    server_users_describe_error(error, rules, &text);
+    reply_error_format(reply, "%.*s", (int)text.length, text.bytes);
+    buffer_free(&text);
 }
 
+/* Runs ACL SETUSER on this node, or reports the outcome of its override. */
 static void setuser_command(struct session *session) {
     redact_arguments(session);
+    if (override_commands_is_shared(session)) {
+        override_commands_reply(session);
+        return;
+    }
     struct span name = session->args[2];
     if (!rule_is_word(name)) {
         reply_error(session->reply, "ERR " USER_NAME_ERROR);
@@ -85,8 +82,13 @@ static void setuser_command(struct session *session) {
     reply_ok(session->reply);
 }
 
+/* Runs ACL DELUSER on this node, or reports the outcome of its override. */
 static void deluser_command(struct session *session) {
     redact_arguments(session);
+    if (override_commands_is_shared(session)) {
+        override_commands_reply(session);
+        return;
+    }
     struct users *users = &node_state_writable(session_node(session))->users;
     for (uint32_t i = 2; i < session->args_count; i++) {
         if (users_find(users, session->args[i]) == users->default_user) {
@@ -143,7 +145,7 @@ static void save_command(struct session *session) {
         return;
     }
     const struct server *server = session_server(session);
-    int error = config_users_save(server->config, users_of(session));
+    int error = server_users_save(server);
     if (error == 0) {
         reply_ok(session->reply);
         return;
@@ -373,6 +375,7 @@ static const struct command acl_subcommands[] = {
         .name = "deluser",
         .arity = -3,
         .flags = CHANGE_FLAGS,
+        .rules = RULE_CHANGES_CONFIG,
         .session = deluser_command,
         SINCE_6,
         .complexity = "O(N+M) where N is the number of names and M is the number of connections",
@@ -447,6 +450,30 @@ static const struct command acl_subcommands[] = {
         .syntax = "[operation=count(integer)|RESET]",
     },
     {
+        .name = "override",
+        .arity = -4,
+        .flags = CHANGE_FLAGS | COMMAND_NO_MULTI,
+        .rules = RULE_CHANGES_CONFIG,
+        .session = override_command,
+        .group = "server",
+        .since = "7.2.4",
+        .complexity = "O(N) where N is the size of all overrides",
+        .summary = "Changes or deletes users for the whole cluster, or removes their overrides.",
+        .syntax = "<action=SET|DELETE|RESET> username [arg [arg ...]]",
+    },
+    {
+        .name = "overrides",
+        .arity = 2,
+        .flags = ADMIN_FLAGS,
+        .session = acl_overrides_command,
+        .group = "server",
+        .since = "7.2.4",
+        .complexity = "O(N) where N is the size of all overrides",
+        .summary =
+            "Lists the users that the cluster overrides, and the definitions that they hide.",
+        .syntax = "",
+    },
+    {
         .name = "save",
         .arity = 2,
         .flags = CHANGE_FLAGS,
@@ -461,6 +488,7 @@ static const struct command acl_subcommands[] = {
         .name = "setuser",
         .arity = -3,
         .flags = CHANGE_FLAGS,
+        .rules = RULE_CHANGES_CONFIG,
         .session = setuser_command,
         SINCE_6,
         .complexity =

@@ -8,7 +8,10 @@
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
 #include "node/server/info/info.h"
+#include "node/server/overrides/override_commands.h"
+#include "node/server/overrides/server_overrides.h"
 #include "node/server/server_users.h"
+#include "node/worker/access/startup_logins.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/slots/slot_load.h"
 
@@ -45,10 +48,14 @@ static void reply_as_one_server(const struct session *session, struct span name,
     }
 }
 
-/* Adds an option to the reply of CONFIG GET. */
+/* Adds an option to the reply of CONFIG GET. A provisional login gets no secrets. */
 static void option_found(void *context, struct span name, struct span value) {
     struct listing *listing = context;
     const struct session *session = listing->session;
+    if (startup_logins_are_provisional(session_node(session)) &&
+        config_is_sensitive(session_server(session)->config, name)) {
+        return;
+    }
     reply_bulk(session->reply, name);
     if (connection_sees_one_server(session->connection)) {
         reply_as_one_server(session, name, value);
@@ -90,6 +97,43 @@ static bool refuse_port_change(struct session *session) {
     return false;
 }
 
+/* Sets COUNT options on this node, and replies. NOTE is appended to an error. */
+static void set_locally(struct session *session, const struct span *pairs, size_t count,
+                        const char *note) {
+    struct buffer error = BUFFER_EMPTY;
+    ASSERT(node_is_stopped(session_node(session)));
+    if (config_set(session_server(session)->config, pairs, count, is_local(session), &error)) {
+        server_users_follow_set(session_server(session));
+        cluster_profile_changed(session_server(session));
+        reply_ok(session->reply);
+    } else {
+        buffer_append_string(&error, note);
+        buffer_append_byte(&error, '\0');
+        reply_error(session->reply, error.bytes);
+    }
+    buffer_free(&error);
+}
+
+/* Reports the outcome of a CONFIG SET with overrides, and sets its other options on this node. */
+static void finish_shared_set(struct session *session) {
+    const struct reply_mark mark = reply_mark_here(session->reply);
+    if (!override_commands_reply(session)) {
+        return;
+    }
+    struct span *pairs = memory_alloc(session->args_count * sizeof(*pairs));
+    size_t count = 0;
+    for (uint32_t i = 2; i < session->args_count; i += 2) {
+        if (server_overrides_option(session_server(session), session->args[i]) == NULL) {
+            memcpy(pairs + 2 * count++, session->args + i, 2 * sizeof(*pairs));
+        }
+    }
+    if (count != 0) {
+        reply_rewind(session->reply, mark);
+        set_locally(session, pairs, count, " (the shared options were changed)");
+    }
+    memory_free(pairs);
+}
+
 /* CONFIG SET name value [name value ...]. */
 static void set_command(struct session *session) {
     if (session->args_count % 2 != 0) {
@@ -100,18 +144,11 @@ static void set_command(struct session *session) {
     if (refuse_port_change(session)) {
         return;
     }
-    struct buffer error = BUFFER_EMPTY;
-    ASSERT(node_is_stopped(session_node(session)));
-    if (config_set(session_server(session)->config, session->args + 2,
-                   (session->args_count - 2) / 2, is_local(session), &error)) {
-        server_users_follow_set(session_server(session));
-        cluster_profile_changed(session_server(session));
-        reply_ok(session->reply);
+    if (override_commands_is_shared(session)) {
+        finish_shared_set(session);
     } else {
-        buffer_append_byte(&error, '\0');
-        reply_error(session->reply, error.bytes);
+        set_locally(session, session->args + 2, (session->args_count - 2) / 2, "");
     }
-    buffer_free(&error);
 }
 
 static void rewrite_command(struct session *session) {
@@ -198,6 +235,29 @@ static const struct command config_subcommands[] = {
         .since = "5.0.0",
     },
     {
+        .name = "override",
+        .arity = -4,
+        .flags = CONFIG_FLAGS | COMMAND_NO_MULTI,
+        .rules = RULE_CHANGES_CONFIG,
+        .session = override_command,
+        .group = "server",
+        .since = "7.2.4",
+        .complexity = "O(N) where N is the size of all overrides",
+        .summary = "Sets shared options for the whole cluster, or removes their overrides.",
+        .syntax = "<action=SET|RESET> parameter [arg [arg ...]]",
+    },
+    {
+        .name = "overrides",
+        .arity = -2,
+        .flags = CONFIG_FLAGS & ~COMMAND_ALL_WORKERS,
+        .session = config_overrides_command,
+        .group = "server",
+        .since = "7.2.4",
+        .complexity = "O(N) where N is the size of all overrides",
+        .summary = "Lists the options that the cluster overrides, and the values that they hide.",
+        .syntax = "[ALL]",
+    },
+    {
         .name = "resetstat",
         .arity = 2,
         .flags = CONFIG_FLAGS,
@@ -225,6 +285,7 @@ static const struct command config_subcommands[] = {
         .name = "set",
         .arity = -4,
         .flags = CONFIG_FLAGS,
+        .rules = RULE_CHANGES_CONFIG,
         .session = set_command,
         .group = "server",
         .since = "2.0.0",

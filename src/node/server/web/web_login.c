@@ -4,6 +4,7 @@
 #include "base/io/tls/tls_transport.h"
 #include "core/access/permit.h"
 #include "node/server/web/web.h"
+#include "node/worker/access/startup_logins.h"
 
 #include <limits.h>
 #include <unistd.h>
@@ -175,7 +176,15 @@ enum http_status web_login(struct web_login *login, const struct web_policy *pol
     if (request->error != NULL) {
         return HTTP_FORBIDDEN;
     }
-    if (!find_user(login, policy, transport, request->authorization)) {
+    /* Read before the user is copied, because the cluster's users may arrive in between. */
+    const bool is_provisional = startup_logins_are_provisional(&policy->server->node);
+    const bool is_found = find_user(login, policy, transport, request->authorization);
+    if (is_provisional && !(node_has_flag(&policy->server->node, NODE_LACKS_USERS) &&
+                            (!is_found || strcmp(login->user->name, USER_DEFAULT_NAME) == 0))) {
+        request->error = "This node does not have the cluster's users yet. Try again later.";
+        return HTTP_UNAVAILABLE;
+    }
+    if (!is_found) {
         request->error = "Log in with the name and password of a user (HTTP Basic). For "
                          "requirepass the name is \"default\".";
         return HTTP_UNAUTHORIZED;

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "node/worker/access/sentinel_face.h"
+#include "node/worker/access/startup_logins.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
 
@@ -37,11 +38,26 @@ bool login_by_name(struct connection *connection, struct span name) {
     return true;
 }
 
+/* Answers a login at a node that cannot know yet whether the user exists, or which passwords it has.
+ * If the node's file accepts the login, USER is not NULL, and may inspect the node. utils/tarn_cluster/link.py matches the error. */
+static void defer_login(struct session *session, const struct user *user) {
+    if (user != NULL && sentinel_face_takes(session->connection, user)) {
+        login_as(session->connection, user);
+    }
+    reply_error(session->reply,
+                "LOADING Logins allow only inspection until this node has joined its cluster");
+}
+
 bool login_with_password(struct session *session, struct span name, struct span password) {
     const struct user *user =
         users_authenticate(&node_state(session_node(session))->users, name, password);
     if (sentinel_face_log_in(session->connection, name, password) && user == NULL) {
         return true;
+    }
+    if (node_has_flag(session_node(session), NODE_LACKS_USERS) &&
+        user != node_state(session_node(session))->users.default_user) {
+        defer_login(session, user);
+        return false;
     }
     if (user == NULL || !sentinel_face_takes(session->connection, user)) {
         denial_log_add(session->worker, session->connection,
@@ -65,8 +81,9 @@ static bool is_channel_denied(const void *user, enum pubsub_kind kind, struct sp
  * reply. */
 static bool deletes_own_user(const struct connection *connection) {
     const struct remote_operation *operation = connection->remote.operation;
-    return operation != NULL && operation->kind->deletes_user != NULL &&
-           operation->kind->deletes_user(connection);
+    return connection->has_override_plan ||
+           (operation != NULL && operation->kind->deletes_user != NULL &&
+            operation->kind->deletes_user(connection));
 }
 
 /* Closes the connection if its user is gone, or may no longer use one of its channels. */

@@ -64,6 +64,7 @@ void connection_free(struct connection *connection) {
         transaction_drop(home, connection);
     }
     blocking_forget(connection);
+    blocking_drop_plan(connection);
     connection_end_suspension(connection);
     quorum_gate_free(connection);
     connection_move(connection, CONNECTION_DROPPED, NULL);

@@ -197,13 +197,14 @@ struct connection {
     uint8_t private_run_state; /* enum connection_state */
     /* Of a client that sees one server: remote.h. */
     bool is_diverted;         /* its next request needs more than the short check */
+    bool has_override_plan;   /* `plan` is committing overrides, so the request must run */
     uint32_t settings_number; /* grows whenever user, database or the like may have changed */
     struct reply reply;
     const struct command_entry *last_command;
     const struct user *user; /* login.h */
     uint64_t commands;
     struct gather gather;
-    struct blocked *plan;       /* what EXEC wants of the cluster's map, or NULL: node.h */
+    struct blocked *plan;       /* what the request asks of the cluster, or NULL: node.h */
     uint64_t last_change;       /* log position behind the last change of its own */
     struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
     int64_t pin_ticket_us;      /* since when a request with awaits_pins waits */

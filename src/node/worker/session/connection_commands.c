@@ -83,7 +83,8 @@ static bool lacks_password(const struct session *session) {
     const struct node *node = session_node(session);
     const bool has_sentinel_password =
         session->connection->face == FACE_SENTINEL && **node->cluster->sentinel_password != '\0';
-    return node_state(node)->users.default_user->has_no_password && !has_sentinel_password;
+    return node_state(node)->users.default_user->has_no_password && !has_sentinel_password &&
+           !node_has_flag(node, NODE_LACKS_USERS);
 }
 
 /* AUTH [username] password. */

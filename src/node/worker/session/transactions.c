@@ -129,10 +129,7 @@ void transaction_forget_watched(struct worker *worker, struct transaction *trans
 }
 
 void transaction_drop(struct worker *worker, struct connection *connection) {
-    if (connection->plan != NULL) {
-        connection->plan->kind->release(connection->plan);
-        connection->plan = NULL;
-    }
+    blocking_drop_plan(connection);
     transaction_forget_watched(worker, connection->transaction);
     transaction_free(connection->transaction);
     memory_free(connection->transaction);

@@ -1,0 +1,97 @@
+#include "node/worker/access/startup_logins.h"
+
+#include "base/io/tls/tls_transport.h"
+#include "node/worker/access/certificate_login.h"
+#include "node/worker/access/login.h"
+#include "node/worker/cluster.h"
+
+/* These commands reveal no data or secret, and cannot end the wait without the cluster. A waiting
+ * node rejects ADDSLOTS itself, with a more specific error. */
+static const char *const inspection_commands[] = {
+    "client|id",
+    "client|setinfo",
+    "client|setname",
+    "cluster|addslots",
+    "cluster|addslotsrange",
+    "cluster|getslotmigrations",
+    "cluster|info",
+    "cluster|links",
+    "cluster|meet",
+    "cluster|myid",
+    "cluster|myshardid",
+    "cluster|nodes",
+    "cluster|rebalance",
+    "cluster|shards",
+    "cluster|slot-stats",
+    "cluster|slots",
+    "cluster|transactions",
+    "command",
+    "command|docs",
+    "config|get",
+    "dbsize",
+    "info",
+    "ping",
+    "role",
+    "shutdown",
+    "time",
+};
+
+/* Whether an operator needs the command to inspect a waiting node. */
+static bool is_for_inspection(const struct command_entry *entry) {
+    for (size_t i = 0; i < sizeof(inspection_commands) / sizeof(inspection_commands[0]); i++) {
+        if (strcmp(entry->full_name, inspection_commands[i]) == 0) {
+            return true;
+        }
+    }
+    return (entry->command->flags & COMMAND_NO_AUTH) != 0;
+}
+
+bool startup_logins_allow(const struct connection *connection, const struct command_entry *entry) {
+    const struct node *node = connection->home->node;
+    const struct command *row = entry->command;
+    if (connection->user == &user_superuser ||
+        ((row->rules & RULE_LOGS_IN) != 0 && **node->cluster->secret != '\0')) {
+        return true;
+    }
+    if (node_has_flag(node, NODE_AWAITS_USERS)) {
+        return false;
+    }
+    return connection->face == FACE_SENTINEL ? (row->flags & COMMAND_WAITS) == 0
+                                             : is_for_inspection(entry);
+}
+
+/* Calls VISIT for each client of USER. A tunnel's client has logged in at its entry node. */
+static void visit_clients(const struct node *node, const struct user *user,
+                          void (*visit)(struct connection *connection)) {
+    ASSERT(node_is_stopped(node));
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        LIST_FOR_EACH(link, &node->workers[i]->connections) {
+            struct connection *connection = LIST_ENTRY(link, struct connection, link);
+            if (connection->user == user && connection->face != FACE_TUNNEL) {
+                visit(connection);
+            }
+        }
+    }
+}
+
+/* Makes the connection unauthenticated. A Sentinel password does not depend on users, and stays. */
+static void log_out(struct connection *connection) {
+    const bool has_sentinel_password = connection->has_sentinel_password;
+    login_reset(connection);
+    connection->has_sentinel_password = has_sentinel_password;
+}
+
+void startup_logins_revoke(struct node *node, const struct user *user) {
+    visit_clients(node, user, log_out);
+}
+
+/* Logs a TLS client in as the user that its certificate names, if any. */
+static void retry_certificate(struct connection *connection) {
+    if (transport_is_tls(&connection->transport)) {
+        certificate_login(connection);
+    }
+}
+
+void startup_logins_finish(struct node *node) {
+    visit_clients(node, node_state(node)->users.default_user, retry_certificate);
+}

@@ -1,0 +1,231 @@
+"""Users and options that the cluster stores, with real servers: the standalone port, restarts, files and the tool."""
+
+import shutil
+import signal
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any, List, Optional
+
+import undo_test
+from compat.cluster import wait_until
+from compat.resp import Closed, Connection
+from compat.server import die_with_parent, port_pick
+from tarn_cluster.link import Access, Address, Link, NodeError
+from tarn_cluster.node import parse_info
+
+USERS = "user old on >sesame-old ~* &* +@all\nuser shop on >sesame-shop ~shop:* +get\n"
+ALONE = "cluster-enabled yes\ncluster-shared-config yes\n"
+WAIT_SECONDS = 60
+
+
+class Peer(undo_test.Node):
+    """A server that can be killed and wiped, with connections to `port` and to its standalone port."""
+
+    def __init__(self, folder: str) -> None:    # pylint: disable=super-init-not-called
+        Link.__init__(self, Address("127.0.0.1", port_pick()), Access(), WAIT_SECONDS)  # pylint: disable=non-parent-init-called
+        self.entry = Link(Address("127.0.0.1", port_pick()), Access(), WAIT_SECONDS)
+        self.directory = Path(folder, str(self.address.port))
+        self.file, self.log = self.directory.with_suffix(".conf"), self.directory.with_suffix(".log")
+        self.process: Optional["subprocess.Popen[bytes]"] = None
+
+    def launch(self, *options: str) -> None:
+        """Starts the server without waiting for it."""
+        self.directory.mkdir(exist_ok=True)
+        self.process = subprocess.Popen(    # pylint: disable=consider-using-with,subprocess-popen-preexec-fn
+            [undo_test.TARN_SERVER, str(self.file), "--port", str(self.address.port), "--dir", str(self.directory),
+             "--cluster-standalone-port", str(self.entry.address.port), "--logfile", str(self.log), "--workers", "2",
+             *options], preexec_fn=die_with_parent)
+
+    def kill(self) -> None:
+        """Ends the server with SIGKILL."""
+        assert self.process
+        self.process.kill()
+        self.process.wait()
+        self.close()
+        self.entry.close()
+
+    def restart(self, *options: str) -> None:
+        """Kills the server, and waits until it accepts logins again."""
+        self.kill()
+        self.launch(*options)
+        self.login("nobody", "none")
+
+    def reload(self) -> None:
+        """Sends SIGHUP, and waits until the server handles it."""
+        assert self.process
+        self.process.send_signal(signal.SIGHUP)
+        wait_until("the server reloads", lambda: "Received SIGHUP" in self.log.read_text())
+
+    def raw(self, *commands: str) -> List[bytes]:
+        """Returns the unparsed replies on a new connection, or nothing if the server does not listen yet."""
+        with suppress(OSError, Closed), closing(Connection(self.address.port, WAIT_SECONDS)) as connection:
+            return [connection.command(*command.split()).raw for command in commands]
+        return []
+
+    def login(self, user: str, password: str) -> bool:
+        """Repeats AUTH until the answer is final. Returns whether the first such answer is OK."""
+        return bool(wait_until("the node decides on a login", lambda: [
+            reply for reply in self.raw(f"AUTH {user} {password}") if not reply.startswith(b"-LOADING")]) == [b"+OK\r\n"])
+
+    def option(self, name: str) -> str:
+        """Returns an option's value."""
+        return str(self.ask("CONFIG", "GET", name)[1].decode())
+
+    def send(self, *commands: str) -> List[Any]:
+        """Pipelines commands at the standalone port."""
+        return self.entry.ask_each([command.split() for command in commands])
+
+
+class Overrides(undo_test.Tools):
+    """Each test is named after what it proves. All passwords begin with "sesame"."""
+
+    def peers(self, count: int, text: str) -> List[Peer]:
+        """Starts servers with the same file. Several of them form one shard through cluster-peers."""
+        peers = [Peer(self.folder) for _ in range(count)]
+        if count > 1:
+            text += f"cluster-peers {' '.join(map(str, peers))}\ncluster-secret sesame-nodes\ncluster-node-timeout 3000\n"
+        for peer in peers:
+            peer.file.write_text(text)
+            peer.launch()
+            self.addCleanup(peer.kill)
+        self.nodes += peers
+        for peer in peers:
+            peer.login("nobody", "none")
+        wait_until("all nodes vote", lambda: all(peer.info("tarn_cluster_voters") == str(count) for peer in peers))
+        return peers
+
+    def say(self, *words: object, status: int = 0) -> str:
+        """Runs the tool, and checks that it prints no password or hash."""
+        said = self.tool(*words, status=status)
+        self.assertNotRegex(said, "sesame|[0-9a-f]{64}")
+        return said
+
+    def test_a_change_at_the_standalone_port_is_on_all_nodes_when_it_is_answered(self) -> None:
+        first, second, third = peers = self.peers(3, USERS)
+        self.assertEqual(first.option("cluster-shared-config"), "yes")
+        self.assertEqual(second.send("ACL SETUSER shop >sesame-new <sesame-shop", "ACL DELUSER old old absent",
+                                     "CONFIG SET timeout 900 loglevel verbose"), [b"OK", 1, b"OK"])
+        for peer in peers:
+            self.assertEqual((peer.login("shop", "sesame-new"), peer.login("old", "sesame-old")), (True, False))
+            self.assertEqual((peer.option("timeout"), peer.option("loglevel") == "verbose"), ("900", peer is second))
+
+        # A local change lasts until the same setting changes again.
+        third.ask("CONFIG", "SET", "timeout", "700")
+        self.assertEqual(first.send("CONFIG SET masterauth sesame-link slowlog-max-len 7"), [b"OK"])
+        self.assertEqual([peer.option("timeout") for peer in peers], ["900", "900", "700"])
+        self.assertEqual(third.option("masterauth"), "sesame-link")
+        first.send("CONFIG SET timeout 900")
+        self.assertEqual(third.option("timeout"), "900")
+        self.assertCountEqual(third.ask("CONFIG", "OVERRIDES"), [[b"timeout", b"900", b"0"], [b"slowlog-max-len", b"7", b"128"]])
+        self.assertNotIn(b"sesame", next(third.directory.rglob("raft.log")).read_bytes())
+
+        with ThreadPoolExecutor(3) as pool:
+            replies = pool.map(lambda peer: peer.send(*(f"ACL SETUSER busy ~{peer}:{i}" for i in range(10))), peers)
+        self.assertEqual(list(replies), [[b"OK"] * 10] * 3)
+        self.assertEqual(str(first.ask("ACL", "GETUSER", "busy")).count("~"), 30)
+
+        results = second.send("MULTI", "ACL SETUSER app on +@all", "ACL SETUSER app bad", "PING", "ACL SETUSER app >sesame-app",
+                              "CONFIG SET timeout 800", "EXEC")[-1]
+        self.assertIn("modifier 'bad'", str(results.pop(1)))
+        self.assertEqual(results, [b"OK", b"PONG", b"OK", b"OK"])
+        self.assertIn("access or watch keys", str(second.send("MULTI", "SET k v", "ACL DELUSER app", "EXEC")[-1]))
+        self.assertIn("access or watch keys", str(first.send("WATCH k", "MULTI", "ACL DELUSER app", "EXEC")[-1]))
+        self.assertEqual(third.send("AUTH app sesame-app", "ACL DELUSER app"), [b"OK", 1])
+        self.assertRaises(NodeError, third.send, "PING")
+
+    def test_a_deleted_user_logs_in_neither_after_downtime_nor_after_a_wipe(self) -> None:
+        first, _, third = peers = self.peers(3, USERS)
+        third.kill()
+        self.assertIn("Stored in the cluster", self.say("users", "delete", "old", "--yes"))
+        third.launch()
+        self.assertFalse(third.login("old", "sesame-old"))
+        wait_until("all nodes vote", lambda: all(peer.info("tarn_cluster_voters") == "3" for peer in peers))
+        first.entry.ask("ACL", "SETUSER", "default", ">sesame-default")
+        for peer in peers:
+            peer.kill()
+        shutil.rmtree(third.directory)
+        third.launch()
+        wait_until("the wiped node answers", lambda: third.raw("PING") == [b"+PONG\r\n"])
+        for reply in third.raw("ACL SETUSER new", "AUTH old sesame-old", "ACL LIST", "CLUSTER RESET", "AUTH new sesame-new"):
+            self.assertRegex(reply, b"^-LOADING")
+        self.assertEqual(third.send("CONFIG GET cluster-secret", "PING"), [[], b"PONG"])
+        self.assertIn("waiting to join", str(third.send("GET k")))
+        with closing(Link(third.address, Access("old", "sesame-old"), WAIT_SECONDS)) as inspector:
+            self.assertEqual(parse_info(inspector.text("CLUSTER", "INFO"))["cluster_peers_state"], "waiting")
+            first.launch()
+            self.assertFalse(first.login("old", "sesame-old"))
+            self.assertRegex(first.raw("AUTH sesame-default", "ACL OVERRIDE DELETE shop")[1], b"^-CLUSTERDOWN .* no leader")
+            peers[1].launch()
+            self.assertFalse(third.login("old", "sesame-old"))
+            for link in (inspector, third.entry):
+                self.assertRaisesRegex(NodeError, "Authentication required", link.ask, "PING")
+        self.assertTrue(third.login("default", "sesame-default"))
+        self.assertTrue(third.login("shop", "sesame-shop"))
+
+    def test_overrides_win_over_the_file_and_stay_out_of_it(self) -> None:
+        node, = self.peers(1, ALONE + USERS + "timeout 500\nappendonly no\n")
+        self.say("config", "set", "timeout", "900", "appendonly", "yes", "maxmemory", "50%", "lua-time-limit", "77",
+                 "acllog-max-len", "9", "cold-size-max", "64mb", "loglevel", "verbose", "--yes")
+        self.say("users", "set", "app", "on", ">sesame-app", "--yes")
+        self.assertEqual(node.send("ACL DELUSER old", "ACL SETUSER shop +set", "CONFIG REWRITE"), [1, b"OK", b"OK"])
+        text = node.file.read_text()
+        self.assertRegex(text, "(?s)user old on.*timeout 500\nappendonly no.*loglevel verbose")
+        self.assertNotRegex(text, r"user app|\+set|maxmemory|busy-reply")
+
+        node.file.write_text(ALONE + USERS + "user new on >sesame-new\ntimeout 600\nappendonly no\nslowlog-max-len 5\n")
+        for step in (node.reload, node.restart):
+            step()
+            self.assertEqual([node.option(name) for name in ("timeout", "slowlog-max-len", "appendonly", "lua-time-limit")],
+                             ["900", "5", "yes", "77"])
+            self.assertEqual(node.ask("ACL", "USERS"), [b"app", b"default", b"new", b"shop"])
+        wait_until("the WAL is on", lambda: node.info("aof_enabled") == "1")
+        self.assertEqual(node.info("tarn_maxmemory_percent"), "50")
+        self.assertRegex(node.log.read_text(), "(?s)deleted the user 'old'.*'timeout' to '900'. .* value '600'")
+        self.assertNotIn("Cannot apply", node.log.read_text())
+        self.assertRegex(self.say("config"), "option timeout\n +cluster override: 900\n +hides .*: 600\n")
+        self.assertRegex(self.say("users", "get", "old"), "cluster override: deleted\n +hides .*: on ")
+
+        self.say("config", "reset", "timeout", "--yes")
+        self.say("users", "reset", "old", "app", "--yes")
+        self.assertIn("no override", self.say("users", "reset", "old", "--yes"))
+        self.assertEqual((node.option("timeout"), node.ask("ACL", "USERS")), ("600", [b"default", b"new", b"old", b"shop"]))
+
+    def test_an_acl_file_keeps_its_own_users_and_a_flag_ends_a_lockout(self) -> None:
+        users = Path(self.folder, "users.acl")
+        users.write_text(USERS, encoding="utf-8")
+        node, = self.peers(1, f"{ALONE}aclfile {users}\n")
+        self.assertEqual(node.send("ACL DELUSER old", "ACL SETUSER app", "ACL SAVE", "ACL LOAD", "ACL USERS"),
+                         [1, b"OK", b"OK", b"OK", [b"app", b"default", b"shop"]])
+        self.assertEqual([line.split()[1] for line in users.read_text(encoding="utf-8").splitlines()], ["default", "old", "shop"])
+        self.assertEqual(node.send("MULTI", "ACL SETUSER default off -@all", "EXEC")[-1], [b"OK"])
+        node.restart()
+        self.assertRegex(node.raw("PING")[0], b"^-NOAUTH")
+        node.restart("--cluster-ignore-overrides", "yes")
+        self.assertIn("ignore the overrides", self.say("users"))
+        self.say("users", "reset", "default", "--yes")
+        node.ask("CONFIG", "REWRITE")
+        node.restart("--cluster-shared-config", "no")
+        self.assertEqual(node.ask("ACL", "USERS"), [b"app", b"default", b"shop"])
+
+    def test_an_invalid_or_forbidden_change_stores_nothing(self) -> None:
+        node, = self.peers(1, ALONE + USERS + "appendonly no\n")
+        for command, error in (("ACL DELUSER old default", "cannot be removed"),
+                               ("ACL SETUSER big ~" + "k" * 128 * 1024, "limit of 128 KiB"),
+                               ("ACL OVERRIDE DROP old", "syntax error"),
+                               ("CONFIG SET timeout 5 loglevel loud", "'loglevel'"),
+                               ("CONFIG SET timeout 5 port 1", "standalone port"),
+                               ("CONFIG SET timeout 5 maxmemory", "syntax error"),
+                               ("CONFIG SET cold-size-max 1gb", "needs appendonly yes"),
+                               ("CONFIG OVERRIDE SET requirepass sesame", "cannot have an override")):
+            self.assertIn(error, str(node.send(command)[0]))
+        node.send("AUTH old sesame-old", "MULTI", "ACL SETUSER app", "CONFIG SET timeout 5")
+        node.ask("ACL", "SETUSER", "old", "-acl|setuser")
+        self.assertEqual([str(reply)[:6] for reply in node.send("EXEC")[0] + node.send("ACL OVERRIDE SET app")], ["NOPERM"] * 3)
+        self.assertEqual(parse_info(node.text("CLUSTER", "INFO"))["cluster_overrides_version"], "0")
+
+    def test_without_shared_config_the_tool_says_that_a_deleted_user_returns(self) -> None:
+        node = self.start(*undo_test.IN_CLUSTER, "--user", "old", "on")
+        self.assertRegex(self.say("users", "delete", "old", "--yes"), "(?s)log in again.*cluster-shared-config yes")
+        self.assertRaisesRegex(NodeError, "need cluster-shared-config", node.ask, "ACL", "OVERRIDE", "DELETE", "old")
