@@ -207,6 +207,7 @@ void world_start(struct node *node) {
     } else if (status == RAFT_STORE_DONE) {
         struct member_status told;
         member_status_read(node->member, &told);
+        world_that(world, member_map(node->member) != NULL, "a node starts with a topology");
         node->id = told.id;
     } else {
         printf("%.*s\n", (int)report.length, report.bytes);

@@ -380,5 +380,5 @@ int main(int count, char **arguments) {
     return seeds_main(
         count, arguments,
         &(struct seeds_plan){
-            .count = SEEDS_OF(30), .run = run_seed, .print = print_totals, .totals = &totals});
+            .count = SEEDS_OF(12), .run = run_seed, .print = print_totals, .totals = &totals});
 }

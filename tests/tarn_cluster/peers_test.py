@@ -1,0 +1,90 @@
+"""Clusters that form and repair themselves from cluster-peers."""
+
+import os
+import shutil
+import subprocess
+
+import redis
+from compat.cluster import wait_until
+from peer_nodes import PeersCase
+from undo_test import TARN_SERVER
+
+
+class Peers(PeersCase):
+    """No test creates a cluster or adds a node by a command."""
+
+    def test_a_new_cluster_waits_for_all_peers_with_the_same_list(self) -> None:
+        first, second, third = self.configure(3)
+        third.start()
+        first.start()
+        third.await_reason(f"localhost:{second.port} to answer")
+        self.assertFalse(third.is_ready())
+        with self.assertRaisesRegex(redis.ResponseError, "waiting for its cluster-peers"):
+            third.ask("CLUSTER", "ADDSLOTS", 1)
+        with self.assertRaises(redis.ConnectionError):
+            third.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster", port=third.sentinel_port, password=None)
+        for options, reason in ((("--cluster-copies", "2"), "different cluster-peers"),
+                                (("--cluster-bootstrap", "no"), "cluster-bootstrap no")):
+            second.start(*options)
+            first.await_reason(reason)
+            second.stop()
+        second.start()
+        self.await_health()
+
+    def test_each_peer_returns_from_an_empty_disk(self) -> None:
+        self.form()
+        writer = self.start_writer()
+        self.wipe_in_turn(3)
+        self.check_writer(writer)
+
+    def test_empty_peers_wait_for_the_last_disk(self) -> None:
+        first, second, third = self.form()
+        for peer in self.peers:
+            peer.stop()
+        for peer in first, second:
+            peer.wipe()
+            peer.start()
+        first.await_reason(f"localhost:{third.port} to answer")
+        third.start()
+        first.await_reason(f"tarn-cluster recover --node localhost:{third.port}")
+        self.assertEqual(first.info()["cluster_slots_assigned"], "0")
+
+    def test_added_peers_form_a_shard_and_a_removed_peer_stays_out(self) -> None:
+        first = self.form()[0]
+        for peer in self.configure(7)[3:]:
+            peer.start("--cluster-bootstrap", "no")
+        self.await_health()
+        spare, = (peer for peer in self.peers if peer.info()["cluster_peers_spare"] == "1")
+        first.ask("SET", "key", 1, port=first.standalone_port)
+        removed = next(peer for peer in self.peers[:3] if peer.info()["role"] == "slave")
+        wait_until("the replica has the key", lambda: removed.ask("DBSIZE") == 1)
+        spare.ask("CLUSTER", "FORGET", removed.ask("CLUSTER", "MYID"))
+        wait_until("the spare has taken its place", lambda: spare.info().get("master_link_status") == "up")
+        wait_until("the node has left", lambda: removed.info().get("cluster_peers_state") == "removed")
+        removed.stop()
+        removed.start()
+        wait_until("the node has started", lambda: removed.info().get("role") == "master")
+        self.assertEqual(removed.info()["cluster_peers_state"], "removed")
+
+    def test_a_peer_with_keys_keeps_them_and_the_others_replicate_it(self) -> None:
+        first, second, third = self.configure(3, is_listed=False)
+        second.start("--write-quorum", "1")
+        wait_until("the server has started", lambda: second.info().get("role") == "master")
+        second.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        second.ask("SET", "key", 1)
+        second.stop(is_graceful=True)
+        shutil.rmtree(os.path.join(second.directory, "cluster"))
+        for peer in self.configure(3):
+            peer.start()
+        wait_until("the others are replicas",
+                   lambda: all(peer.info().get("master_link_status") == "up" for peer in (first, third)))
+        self.assertEqual([peer.ask("DBSIZE") for peer in self.peers], [1, 1, 1])
+
+    def test_invalid_lists_are_refused(self) -> None:
+        for peers, reason in (("a:1,b:1", "separated by spaces"), ("::1:6379", "[IPV6]"), ("a:", "HOST:PORT"),
+                              ("a:0", "between 1 and"), ("a:1@70000", "between 1 and"), ("a:60000", "@BUSPORT"),
+                              ("a A:6379", "listed twice"), ("a" * 256, "too long"), ("[::1]:1 b_1.c:60000@7", "")):
+            done = subprocess.run([TARN_SERVER, "--print-config", "--cluster-peers", *peers.split()],
+                                  capture_output=True, text=True, check=False)
+            self.assertEqual(done.returncode, 78 if reason else 0, peers)
+            self.assertIn(reason, done.stderr)
