@@ -57,6 +57,9 @@ static void note_creation(struct run *run, struct map *map) {
                    "no second cluster forms while a listed peer keeps its disk");
         if (run->created[i] == NULL && map_find(map, run->world->nodes[i].id.bytes) != MAP_NOBODY) {
             run->created[i] = map_borrow(map);
+            world_that(run->world,
+                       memcmp(run->world->nodes[i].group.bytes, map->group, MAP_ID_BYTES) == 0,
+                       "all peers accept a cluster before it gets slots");
         }
     }
     run->totals->clusters++;
@@ -178,6 +181,9 @@ static void cause_faults(struct run *run) {
             fault(world);
         } else if (is_joining(node) && world_below(world, 100) < rate) {
             restart_within(node, 300);
+        } else if (is_joining(&world->nodes[0]) && !is_joining(node) && node->member != NULL &&
+                   world_below(world, 20) < rate) {
+            restart_within(node, 2000);
         }
         turn(run);
     }
@@ -323,12 +329,31 @@ static void upset(struct run *run) {
     }
 }
 
+/* Leaves a lagging replica as the only running copy of the first shard. Of the two nodes with the
+ * latest writes, one is down for a while, and the other returns empty. */
+static void leave_stale_replica(struct run *run) {
+    struct world *world = run->world;
+    struct node *stale = &world->nodes[world->nodes[0].role == MEMBER_REPLICA ? 0 : 1];
+    stale->server.lags_until = world->now_ms + 300;
+    pass(run, 200);
+    const size_t step = 1 + world_below(world, 2);
+    struct node *down = &world->nodes[(stale->number + step) % COPIES];
+    world_stop(down, false);
+    down->down_until = world->now_ms + 4000;
+    wipe(run, &world->nodes[(down->number + step) % COPIES]);
+    pass(run, 5000);
+}
+
 static void destroy(struct run *run) {
     struct world *world = run->world;
     for (size_t i = 0; i < world->count; i++) {
         set_list(run, &world->nodes[i], world->count, 0);
     }
-    for (int round = 0; round < 8; round++) {
+    if (world->count > 4) {
+        pass(run, 3000);
+        leave_stale_replica(run);
+    }
+    for (int round = 0; round < 6; round++) {
         cause_faults(run);
         pass(run, world_below(world, 2000));
         fault(world);

@@ -1,0 +1,157 @@
+#include "core/cluster/map/map_peers.h"
+
+#include "core/cluster/map/map_change.h"
+#include "tests/unit/unit.h"
+
+static struct map *map;
+static enum map_presence presence[MAP_NODES_MAX];
+
+/* Applies and frees the changes. Returns false if there are none, or if they are refused. */
+static bool apply(struct buffer *changes) {
+    struct buffer report = BUFFER_EMPTY;
+    struct map *next = changes->length == 0
+                           ? NULL
+                           : map_change_apply(map, map->index + 1, buffer_span(changes), &report);
+    if (next != NULL) {
+        map_return(map);
+        map = next;
+    }
+    buffer_free(&report);
+    buffer_free(changes);
+    return next != NULL;
+}
+
+static struct map_node peer(uint8_t position, char zone) {
+    return (struct map_node){.id = {(unsigned char)(map->index + 1)},
+                             .facts = {.ip = {(char)('a' + position)}, .zone = {zone}},
+                             .listing = {.name = 1u + position, .position = position, .copies = 3}};
+}
+
+static void admit(struct map_node node) {
+    struct buffer changes = BUFFER_EMPTY;
+    presence[map->nodes_count] = MAP_PRESENT;
+    map_peers_admit(map, &node, &changes);
+    ck_assert(apply(&changes));
+}
+
+/* Applies the leader's plans until none is left. */
+static void plan(void) {
+    struct buffer changes = BUFFER_EMPTY;
+    struct buffer note = BUFFER_EMPTY;
+    do {
+        map_peers_plan(
+            &(struct map_peers_view){.map = map, .presence = presence, .has_voters = true},
+            &changes, &note);
+    } while (apply(&changes));
+    buffer_free(&note);
+}
+
+/* Forms a cluster with one peer in each of these zones. */
+static void form(const char *zones) {
+    map_return(map);
+    map = map_new((unsigned char[MAP_ID_BYTES]){0xff});
+    for (uint8_t i = 0; zones[i] != '\0'; i++) {
+        admit(peer(i, zones[i]));
+    }
+    plan();
+    ck_assert_uint_eq(map->slots_owned, 0);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        map->nodes[i].is_in_sync = true;
+    }
+    plan();
+    ck_assert_uint_eq(map->slots_owned, SLOTS);
+}
+
+static void lose(uint16_t node) {
+    map->nodes[node].has_failed = true;
+    presence[node] = MAP_ABSENT;
+}
+
+START_TEST(copies_and_primaries_are_spread_over_zones_in_any_list_order) {
+    const char *layouts[] = {"aaabbbccc", "abcabcabc", "abcdee"};
+    for (size_t i = 0; i < UNIT_COUNT(layouts); i++) {
+        form(layouts[i]);
+        for (uint16_t a = 0; a < map->nodes_count; a++) {
+            for (uint16_t b = 0; b < a; b++) {
+                const bool must_differ = map->nodes[a].shard == map->nodes[b].shard ||
+                                         (map_is_primary(map, a) && map_is_primary(map, b));
+                ck_assert_msg(!must_differ || layouts[i][a] != layouts[i][b], "%s", layouts[i]);
+            }
+        }
+    }
+}
+END_TEST
+
+START_TEST(a_replaced_member_stays_while_an_election_may_count_it) {
+    form("abc");
+    lose(1);
+    admit(peer(1, 'b'));
+    ck_assert_uint_eq(map_primary_of(map, 3), 0);
+    ck_assert(!map->nodes[3].is_in_sync);
+    for (int reason = 0; reason <= 3; reason++) {
+        map->nodes[1].is_in_sync = reason == 0;
+        map->nodes[1].is_reserve = reason == 1;
+        presence[0] = reason == 2 ? MAP_ABSENT : MAP_PRESENT;
+        plan();
+        ck_assert_uint_eq(map->nodes_count, reason == 3 ? 3 : 4);
+    }
+}
+END_TEST
+
+START_TEST(a_member_without_the_option_is_recognized_by_its_address) {
+    form("abc");
+    map->nodes[2].listing = (struct map_listing){.name = 0};
+    lose(2);
+    admit(peer(3, 'c'));
+    ck_assert(map->nodes[3].listing.is_spare);
+    admit(peer(2, 'c'));
+    ck_assert_uint_eq(map_primary_of(map, 4), 0);
+}
+END_TEST
+
+START_TEST(a_spare_stands_in_only_for_a_member_that_is_lost) {
+    form("abcd");
+    lose(1);
+    plan();
+    ck_assert(map->nodes[3].listing.is_spare);
+    presence[1] = MAP_LOST;
+    plan();
+    ck_assert_uint_eq(map_primary_of(map, 3), 0);
+    ck_assert_uint_eq(map->nodes_count, 4);
+}
+END_TEST
+
+START_TEST(a_plan_for_an_earlier_topology_is_void) {
+    form("abc");
+    struct buffer late = BUFFER_EMPTY;
+    const struct map_node node = peer(3, 'a');
+    map_peers_admit(map, &node, &late);
+    admit(node);
+    ck_assert(!apply(&late));
+}
+END_TEST
+
+START_TEST(slots_that_an_operator_has_deleted_stay_unassigned) {
+    form("abc");
+    struct buffer changes = BUFFER_EMPTY;
+    struct map_change change = {.kind = MAP_SLOTS_DELETE};
+    slot_set_fill(&change.slots);
+    map_change_write(&change, &changes);
+    ck_assert(apply(&changes));
+    admit(peer(3, 'a'));
+    plan();
+    ck_assert_uint_eq(map->slots_owned, 0);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        copies_and_primaries_are_spread_over_zones_in_any_list_order,
+        a_replaced_member_stays_while_an_election_may_count_it,
+        a_member_without_the_option_is_recognized_by_its_address,
+        a_spare_stands_in_only_for_a_member_that_is_lost,
+        a_plan_for_an_earlier_topology_is_void,
+        slots_that_an_operator_has_deleted_stay_unassigned,
+    };
+    return unit_run(unit_suite("map_peers", tests, UNIT_COUNT(tests)));
+}
