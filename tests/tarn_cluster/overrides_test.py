@@ -85,7 +85,7 @@ class Overrides(undo_test.Tools):
         """Starts servers with the same file. Several of them form one shard through cluster-peers."""
         peers = [Peer(self.folder) for _ in range(count)]
         if count > 1:
-            text += f"cluster-peers {' '.join(map(str, peers))}\ncluster-secret sesame-nodes\ncluster-node-timeout 3000\n"
+            text += f"cluster-peers {' '.join(map(str, peers))}\ncluster-node-timeout 3000\n"
         for peer in peers:
             peer.file.write_text(text)
             peer.launch()
@@ -94,6 +94,7 @@ class Overrides(undo_test.Tools):
         for peer in peers:
             peer.login("nobody", "none")
         wait_until("all nodes vote", lambda: all(peer.info("tarn_cluster_voters") == str(count) for peer in peers))
+        wait_until("the cluster has formed", lambda: all("state:waiting" not in peer.text("CLUSTER", "INFO") for peer in peers))
         return peers
 
     def say(self, *words: object, status: int = 0) -> str:
@@ -113,7 +114,7 @@ class Overrides(undo_test.Tools):
 
         # A local change lasts until the same setting changes again.
         third.ask("CONFIG", "SET", "timeout", "700")
-        self.assertEqual(first.send("CONFIG SET masterauth sesame-link slowlog-max-len 7"), [b"OK"])
+        self.assertEqual(first.send("CONFIG SET masteruser default masterauth sesame-link slowlog-max-len 7"), [b"OK"])
         self.assertEqual([peer.option("timeout") for peer in peers], ["900", "900", "700"])
         self.assertEqual(third.option("masterauth"), "sesame-link")
         first.send("CONFIG SET timeout 900")
@@ -136,7 +137,7 @@ class Overrides(undo_test.Tools):
         self.assertRaises(NodeError, third.send, "PING")
 
     def test_a_deleted_user_logs_in_neither_after_downtime_nor_after_a_wipe(self) -> None:
-        first, _, third = peers = self.peers(3, USERS)
+        first, _, third = peers = self.peers(3, USERS + "cluster-secret sesame-nodes\n")
         third.kill()
         self.assertIn("Stored in the cluster", self.say("users", "delete", "old", "--yes"))
         third.launch()
@@ -148,7 +149,7 @@ class Overrides(undo_test.Tools):
         shutil.rmtree(third.directory)
         third.launch()
         wait_until("the wiped node answers", lambda: third.raw("PING") == [b"+PONG\r\n"])
-        for reply in third.raw("ACL SETUSER new", "AUTH old sesame-old", "ACL LIST", "CLUSTER RESET", "AUTH new sesame-new"):
+        for reply in third.raw("ACL SETUSER new", "AUTH old sesame-old", "ACL LIST", "CLUSTER RESET", "AUTH sesame-default"):
             self.assertRegex(reply, b"^-LOADING")
         self.assertEqual(third.send("CONFIG GET cluster-secret", "PING"), [[], b"PONG"])
         self.assertIn("waiting to join", str(third.send("GET k")))
@@ -191,6 +192,31 @@ class Overrides(undo_test.Tools):
         self.say("users", "reset", "old", "app", "--yes")
         self.assertIn("no override", self.say("users", "reset", "old", "--yes"))
         self.assertEqual((node.option("timeout"), node.ask("ACL", "USERS")), ("600", [b"default", b"new", b"old", b"shop"]))
+
+    def test_an_override_of_appendonly_keeps_the_data_through_crashes(self) -> None:
+        for configured, override, enabled in (("no", "yes", "1"), ("yes", "no", "0")):
+            node, = self.peers(1, f"{ALONE}appendonly {configured}\n")
+            wait_until("the node has a role", lambda node=node: node.info("role") == "master")
+            node.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+            node.entry.ask("CONFIG", "SET", "appendonly", override)
+            for count in (1, 2, 3):
+                wait_until("the WAL is switched", lambda node=node, enabled=enabled: [node.info(name) for name in (
+                    "loading", "aof_enabled", "aof_rewrite_scheduled", "aof_rewrite_in_progress", "rdb_bgsave_in_progress")]
+                    == ["0", enabled, "0", "0", "0"])
+                self.assertEqual(node.entry.ask("INCR", "k"), count)
+                if override == "no":
+                    wait_until("the snapshot is saved", lambda node=node: node.raw("SAVE") == [b"+OK\r\n"])
+                node.restart()
+
+    def test_a_node_that_is_added_or_removed_has_the_overrides_without_copying_them(self) -> None:
+        first, second, new = (self.peers(1, ALONE + USERS + "cluster-node-timeout 3000\n")[0] for _ in range(3))
+        self.say("create", first, second, "--replicas", 1, "--yes")
+        self.assertEqual(second.send("ACL DELUSER old", "CONFIG SET maxmemory-policy allkeys-lru"), [1, b"OK"])
+        self.assertNotIn("differs", self.say("add", new, "--as-replica-of", first, "--yes"))
+        self.assertEqual((new.login("old", "sesame-old"), new.option("maxmemory-policy")), (False, "allkeys-lru"))
+        self.say("remove", new, "--yes")
+        new.restart()
+        self.assertFalse(new.login("old", "sesame-old"))
 
     def test_an_acl_file_keeps_its_own_users_and_a_flag_ends_a_lockout(self) -> None:
         users = Path(self.folder, "users.acl")

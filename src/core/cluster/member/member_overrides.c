@@ -16,10 +16,12 @@ static bool has_leader(const struct member *member) {
     return !raft_id_is_none(&leader);
 }
 
-/* Whether the node is in the cluster that it is configured for. */
+/* Whether the node is in the cluster that it is configured for. That includes a new cluster without
+ * slots, whose replicas must be able to log in before it gets any. */
 static bool has_joined(const struct member *member) {
     return member_me(member) != MAP_NOBODY && member->next.phase == 0 &&
-           member_peers_state(member) != MEMBER_PEERS_WAITING;
+           (member_peers_state(member) != MEMBER_PEERS_WAITING ||
+            member->state.map->nodes_count > 1);
 }
 
 /* ---- the overrides in use ---- */

@@ -55,7 +55,7 @@ bool login_with_password(struct session *session, struct span name, struct span 
         return true;
     }
     if (node_has_flag(session_node(session), NODE_LACKS_USERS) &&
-        user != node_state(session_node(session))->users.default_user) {
+        (user == NULL || user->has_no_password || strcmp(user->name, USER_DEFAULT_NAME) != 0)) {
         defer_login(session, user);
         return false;
     }
