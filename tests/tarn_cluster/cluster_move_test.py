@@ -237,6 +237,9 @@ class OverAndBack(TwoClusters):
         self.redis = self.start(REDIS_SERVER, (0,))
         self.tarn = self.start(TARN_SERVER, (0, 8000), 0, "cluster-standalone-port {port}\n")
         self.assertIn("Redis has 1 shard, but Tarn has 2", self.tool(status=69))
+        with mock.patch("tarn_cluster.side.Server.option", return_value="auto"), \
+                self.assertRaisesRegex(NodeError, "rebalancing"):
+            self.new_move(True)
         front = Address("127.0.0.1", int(ask(self.tarn[0], "CONFIG", "GET", "cluster-standalone-port")[1]))
         DatabaseLink(front, Access(), 3).ask("SET", "a", 1)
         with self.assertRaisesRegex(NodeError, "Database 3 contains keys"):
@@ -432,8 +435,7 @@ class Faults(TwoClusters):
         self.assertIn("READONLY", str(ask(tarn, "SET", "a", 1)))
         self.assertEqual(ask(tarn, "ROLE")[0], b"master")
         self.assertIn(b"master", ask(tarn, "HELLO"))
-        for option, bad, good, text in (("cluster-rebalance", "auto", "off", "rebalancing"),
-                                        ("hll-sparse-max-bytes", "9", "3000", "set hll-sparse-max-bytes 3000"),
+        for option, bad, good, text in (("hll-sparse-max-bytes", "9", "3000", "set hll-sparse-max-bytes 3000"),
                                         ("maxmemory", "1", "0", "fit")):
             ask(tarn, "CONFIG", "SET", option, bad)
             with self.assertRaisesRegex(NodeError, text):

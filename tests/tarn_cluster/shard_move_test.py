@@ -108,13 +108,13 @@ class Setup(unittest.TestCase):
         self.addCleanup(server.kill)
         return int(server.port)
 
-    def start(self, nodes: int = 3, program: str = REDIS_SERVER, firsts: Sequence[int] = (0,)) -> None:
+    def start(self, nodes: int = 3, program: str = REDIS_SERVER, firsts: Sequence[int] = (0,), options: str = "") -> None:
         """Starts Redis, and a cluster with a shard for the slots from each of `firsts` on."""
         self.redis = self.start_redis(program=program)
         starter = TwoClusters()
         self.addCleanup(starter.doCleanups)
         self.tarn = starter.start(TARN_SERVER, firsts, nodes - len(firsts), "cluster-standalone-port {port}\nworkers 2\n"
-                                  + ("write-quorum 2\n" if nodes == 3 else ""))
+                                  + options + ("write-quorum 2\n" if nodes == 3 else ""))
         for node in self.tarn[2:]:
             node.ask("CLUSTER", "REPLICATE", self.tarn[0].id)
         starter.settle(self.tarn)
@@ -275,16 +275,38 @@ class Single(Setup):
             self.new_move(*way).run()
         self.check_writes(writer, self.redis)
 
+    def follow_advice(self, reason: str, *more: str) -> None:
+        """Expects a refusal, and runs the commands that it suggests."""
+        with self.assertRaisesRegex(NodeError, reason) as caught:
+            self.new_move(*more)
+        for command in str(caught.exception).splitlines()[1:]:
+            subprocess.run(command, shell=True, check=True, input=b"y\n", stdout=subprocess.DEVNULL,
+                           env={**os.environ, "PATH": f"{TOP}/utils:{os.environ['PATH']}"})
+
+    def test_shared_configuration_never_lifts_the_fence(self) -> None:
+        """The cluster also has automatic rebalancing, as in the Helm chart."""
+        self.start(1, options="cluster-shared-config yes\ncluster-rebalance auto\n")
+        entry = standalone(self.tarn[0])
+        at(entry).ask("CONFIG", "SET", "min-replicas-max-lag", 0)
+
+        def change_another_option() -> None:
+            at(entry).ask("CONFIG", "SET", "timeout", 999)
+            self.assertIn("NOREPLICAS", str(ask(self.tarn[0], "SET", "early", 1)))
+        self.run_with("end", change_another_option)
+        self.assertEqual(Fence.read(at(entry)), (Stage.OPEN, 0, 0))
+        self.follow_advice("cluster override", "--back")
+        self.new_move("--back").run()
+        self.tarn[0].signal(signal.SIGKILL)
+        self.tarn[0].restart()
+        wait_until("the node rejects writes", lambda: "NOREPLICAS" in str(ask(self.tarn[0], "SET", "late", 1)))
+
     def test_the_advice_for_an_unfit_target_works(self) -> None:
         """The target has two shards and a key."""
         self.start(2, firsts=(0, 8000))
         at(standalone(self.tarn[0]), 4).ask("SET", "own", 1)
         at(self.redis).ask("SET", "key", 1)
         for reason in ("has 2 shards", "contains 1 key"):
-            with self.assertRaisesRegex(NodeError, reason) as caught:
-                self.new_move()
-            subprocess.run(str(caught.exception).splitlines()[1], shell=True, check=True, input=b"y\n",
-                           stdout=subprocess.DEVNULL, env={**os.environ, "PATH": f"{TOP}/utils:{os.environ['PATH']}"})
+            self.follow_advice(reason)
             wait_until("the empty node is a replica", lambda: any(ask(node, "ROLE")[0] == b"slave" for node in self.tarn))
             TwoClusters.settle(self.tarn)
         with self.assertRaisesRegex(NodeError, "server .* contains 1 key"):

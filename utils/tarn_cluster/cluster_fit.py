@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import List, Set
 
 from .effort import size_text
+from .fence import COUNT_OPTION, LAG_OPTION
 from .link import NodeError
 from .node import Node, printable
 from .server_move import can_follow, program_of
@@ -13,17 +14,29 @@ from .side import Side
 
 def check_at_rest(side: Side) -> None:
     """Refuses a cluster that is too old, or whose slots move or may begin to move."""
+    can_rebalance = len(side.cluster.shards) > 1
     for node in side.nodes:
         if not can_follow(node.info) and not side.cluster.is_single:
             raise NodeError(f"{node.address} runs {program_of(node.info)}, but live cluster migration requires 7.0 or "
                             "later. Upgrade it, or copy its keys with tarn-cluster backup and tarn-cluster restore")
-        if node.is_tarn and side.server(node).option("cluster-rebalance") == "auto":
+        if can_rebalance and node.is_tarn and side.server(node).option("cluster-rebalance") == "auto":
             raise NodeError("Automatic rebalancing could move slots during the copy. Turn it off until the migration "
                             "has finished: "
                             + side.cluster.suggest("config", "set", "cluster-rebalance", "off"))
     if side.cluster.running_jobs:
         raise NodeError(f"A slot migration is in progress in the cluster of {side.address}: wait for it to finish")
     side.check_unchanged()
+
+
+def check_no_fence_override(source: Side) -> None:
+    """Refuses an override of the fence's options, which would reopen a restarted node of the old cluster."""
+    node = source.primaries[0]
+    rows = source.link(node).ask_each([("CONFIG", "OVERRIDES")])[0] if node.is_tarn else None
+    names = [name for name in (COUNT_OPTION, LAG_OPTION)
+             if isinstance(rows, list) and any(row[0] == name.encode() for row in rows)]
+    if names:
+        raise NodeError(f"The migration blocks writes with {' and '.join(names)}, but a cluster override would lift that "
+                        f"block after a restart. Remove it first:\n    {source.cluster.suggest('config', 'reset', *names)}")
 
 
 def check_databases(source: Side, target: Side) -> None:

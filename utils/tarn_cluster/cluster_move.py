@@ -22,7 +22,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Callable, Iterator, List, NamedTuple, Optional
 
-from .cluster_fit import check_at_rest, check_databases, check_memory, missing_users
+from .cluster_fit import check_at_rest, check_databases, check_memory, check_no_fence_override, missing_users
 from .comparison import Comparison
 from .copier import Copier, TryAgain
 from .effort import size_text, time_text
@@ -93,6 +93,7 @@ class ClusterMove:
             raise NodeError(f"The {self.source.title} serves no slots")
         check_at_rest(self.source)
         check_at_rest(self.target)
+        check_no_fence_override(self.source)
         check_databases(self.source, self.target)
         self.copier.check()
         for node in self.source.primaries:

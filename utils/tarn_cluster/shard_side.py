@@ -47,6 +47,8 @@ class ShardSide(Side):
         if len(self.primaries) > 1:
             commands = [self.cluster.suggest("reshard", "--from", node.address, "--to", self.primary.address, "--slots",
                                              len(node.slots)) for node in self.primaries[1:]]
+            if self.server(self.primary).option("cluster-rebalance") == "auto":
+                commands.insert(0, self.cluster.suggest("config", "set", "cluster-rebalance", "off"))
             raise NodeError("\n    ".join([
                 f"The {self.title} has {len(self.primaries)} shards, but a single redis-server migrates only to or from "
                 "one shard. You can add shards after the migration. First assign all slots to one shard:", *commands]))
