@@ -104,3 +104,22 @@ class Configuration(Tools):
         self.restore()
         self.assertRegex(users.read_text("ascii"), f"user default .*{HASH}")
         self.assertIn(HASH, replica.text("ACL", "GETUSER", "default"))
+
+    def test_overrides_are_restored_as_overrides(self) -> None:
+        options = ("--cluster-shared-config", "yes", "--cluster-secret", "shared between the nodes",
+                   "--user", "retired", "on", "--user", "copier", *ADMIN, "-acl", "-config")
+        self.create_with(*options)
+        wait_until("overrides are enabled", lambda: "shared_config:yes" in self.nodes[0].text("CLUSTER", "INFO"))
+        self.nodes[0].ask_in_turn([("ACL", "OVERRIDE", "SET", "root", *ADMIN), ("ACL", "OVERRIDE", "DELETE", "retired"),
+                                   ("CONFIG", "OVERRIDE", "SET", "timeout", 900), ("ACL", "OVERRIDE", "SET", "default", "off")])
+        listings = [("ACL", "OVERRIDES"), ("CONFIG", "OVERRIDES"), ("ACL", "LIST"), ("CONFIG", "GET", "timeout")]
+        expected = self.nodes[0].ask_each(listings)
+        self.assertIn("3 users and 4 overrides", self.tool_as("root", "backup", self.backup))
+        self.assertRegex(self.tool_as("copier", "backup", Path(self.folder, "limited")),
+                         "Not in the backup: user overrides.*\nNot in the backup: option overrides")
+        self.create_with(*options)
+        wait_until("overrides are enabled", lambda: "shared_config:yes" in self.nodes[0].text("CLUSTER", "INFO"))
+        self.assertIn("stored as overrides", self.restore("--dry-run"))
+        self.assertEqual(self.nodes[0].ask_each(listings[:2]), [[], []])
+        self.assertIn("3 users and 1 option restored", self.restore())
+        wait_until("all nodes have the overrides", lambda: all(node.ask_each(listings) == expected for node in self.nodes))

@@ -4,14 +4,14 @@ ignore."""
 from __future__ import annotations
 
 import os
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, field
-from typing import Any, Dict, List, Optional, Sequence
+from typing import Any, Dict, List, Optional
 
 from .cluster import Cluster
-from .link import NodeError
-from .node import Node, count_text, named, parse_info
+from .node import count_text, named
 from .settings import USER, names_of, read_settings, setting_of, shown
+from .settings_overrides import Overrides
 
 
 @dataclass(repr=False)
@@ -55,23 +55,14 @@ def read_config(cluster: Cluster) -> SavedConfig:
         config.left_out.append("users, because this login cannot run ACL LIST")
     config.left_out += [f"{user.title} as defined on {named(node.address for node in variant.nodes)}, because other "
                         "nodes differ" for user in users for variant in user.variants[1:] if variant.value is not None]
-    source = _find_newest_overrides(cluster, nodes)
-    if source:
-        with closing(cluster.link(source)) as link:
+    # Overrides ranks no node if our login may not run CLUSTER INFO, and it does not report refusals.
+    sources = Overrides(cluster).nodes or [node for node in nodes if node.is_tarn and not cluster.is_single]
+    if sources:
+        with closing(cluster.link(sources[0])) as link:
             user_rows, option_rows = link.ask_each([("ACL", "OVERRIDES"), ("CONFIG", "OVERRIDES")])
         config.user_overrides = _parse_overrides(user_rows, "user", "ACL", config.left_out)
         config.option_overrides = _parse_overrides(option_rows, "option", "CONFIG", config.left_out)
     return config
-
-
-def _find_newest_overrides(cluster: Cluster, nodes: Sequence[Node]) -> Optional[Node]:
-    """Returns the node with the newest overrides, or None if this is not a Tarn cluster."""
-    def version(node: Node) -> int:
-        with closing(cluster.link(node)) as link, suppress(NodeError):
-            return int(parse_info(link.text("CLUSTER", "INFO")).get("cluster_overrides_version", -1))
-        return -2
-    members = [node for node in nodes if node.is_tarn and not cluster.is_single]
-    return max(members, key=version) if members else None
 
 
 def _parse_overrides(rows: Any, kind: str, command: str, left_out: List[str]) -> Dict[str, Any]:

@@ -61,7 +61,7 @@ def new_parser() -> Parser:
     server = Parser(add_help=False)
     server.add_argument("--node", type=checked(Address.parse_loosely), metavar="HOST:PORT",
                         default=os.environ.get("TARN_NODE", "127.0.0.1:6379"),
-                        help="connect to this cluster node; a host or a port alone is also accepted (default: "
+                        help="connect to this node or server; a host or a port alone is also accepted (default: "
                              "$TARN_NODE, or 127.0.0.1:6379)")
     server.add_argument("--user", default="", help="authenticate as this ACL user")
     common = Parser(add_help=False, parents=[server])

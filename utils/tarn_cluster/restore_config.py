@@ -17,10 +17,11 @@ from typing import Dict, List, Optional, Sequence, Tuple
 from .backup_config import SavedConfig
 from .cluster import Cluster
 from .link import Link, NodeError, RefusedError
-from .node import Node, count_text, named, parse_info
+from .node import Node, count_text, named
 from .quorums import option_warnings
 from .settings import OPTION, USER, names_of, option_text, read_settings, setting_of, shown
-from .settings_change import Command, can_store, send, store, user_command
+from .settings_change import can_store, send, store, user_command
+from .settings_overrides import Command, Overrides
 
 # ACL SETUSER applies all rules or none, and names the first invalid one. With this last rule it only validates.
 INVALID_RULE = "tarn-cluster-validation"
@@ -44,16 +45,17 @@ class ConfigRestore:
         self._cluster = read_settings(cluster)
         self._saved = saved
         self._own_user = cluster.access.user or "default"
-        self._nodes = sorted((node for node in cluster.nodes.values() if not node.problem), key=lambda node: node.failed)
+        self._nodes = [node for node in cluster.nodes.values() if not node.problem]
         self._users: Dict[str, Optional[str]] = {}
         self._options: Dict[str, str] = {}
         for node in self._nodes:
             if node.users is None or node.options is None:
                 raise NodeError(f"--with-config needs permission to run ACL LIST and CONFIG GET on {node.address}: "
                                 "specify another user with --user")
-        with closing(cluster.link(self._nodes[0])) as link:
-            self._is_shared = not cluster.is_single and \
-                parse_info(link.text("CLUSTER", "INFO")).get("cluster_shared_config") == "yes"
+        writers = Overrides(cluster).writers
+        self._is_shared = bool(writers)
+        self._targets = writers or self._nodes
+        with closing(cluster.link(self._targets[0])) as link:
             self._plan_users(link)
             self._plan_options(link)
 
@@ -169,7 +171,7 @@ class ConfigRestore:
     def _connect(self, cleanups: ExitStack) -> Links:
         """Logs in at every node. Overrides need only one node."""
         links = [(node, cleanups.enter_context(closing(self._cluster.link(node, ANSWER_SECONDS_MAX))))
-                 for node in self._nodes]
+                 for node in self._targets]
         for node, link in links if self._is_shared else []:
             with suppress(NodeError):
                 link.ask("PING")
