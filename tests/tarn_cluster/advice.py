@@ -167,8 +167,8 @@ class Scenarios(unittest.TestCase):
     kind = Trouble.NO_MAJORITY
     position = 0
 
-    def __init_subclass__(cls) -> None:
-        super().__init_subclass__()
+    def __init_subclass__(cls, *args: Any, **options: Any) -> None:
+        super().__init_subclass__(*args, **options)
         for name, scenario in list(vars(cls).items()):
             kind, nodes = getattr(scenario, "covers", (None, 0))
             for position in range(nodes):
@@ -218,7 +218,7 @@ class Scenarios(unittest.TestCase):
         rows = {node: node.row() for node in self.running}
         slots = {row.id: row.slots[:1] for row in rows.values()}
         self.machines.sort(key=lambda node: (slots[rows[node].primary_id or rows[node].id], rows[node].primary_id))
-        return list(self.machines)
+        return self.running
 
     def write(self, prefix: str, count: int = 40, value: bytes = b"value") -> None:
         new = {f"{prefix}:{i}".encode(): value + b"%d" % i for i in range(count)}

@@ -17,7 +17,7 @@ class Majority(advice.Scenarios):
 
     @covers(Trouble.NO_MAJORITY, nodes=1)
     def only_a_replica_survives(self) -> None:
-        *lost, left = self.create(3, QUORUM)
+        *lost, left = self.create(3, QUORUM, "replica-serve-stale-data no")
         self.lose(*lost)
         with self.assertRaisesRegex(NodeError, "majority of the voters.*tarn-cluster recover"):
             left.ask("CLUSTER", "FAILOVER", "TAKEOVER")
@@ -68,6 +68,23 @@ class Majority(advice.Scenarios):
         for node in lost:
             node.wipe()
         self.assertNotIn("Lower write-quorum", self.follow("permanently lost", at=self.running[2]))
+
+    @covers(Trouble.NO_MAJORITY, nodes=1)
+    def the_primary_is_lost_during_a_full_sync(self) -> None:
+        self.enable_faults()
+        primary, replica = self.create(2, "maxmemory 16mb", "cold-size-max 1gb")
+        self.write("large", 1500, b"x" * 20000)
+        self.tool("backup", f"{self.folder}/backup", "--node", primary)
+        # Slow reads from tiered storage keep the sync from finishing.
+        primary.faults.path_part, primary.faults.read.delay_us = b".cold", 200_000
+        replica.wipe()
+        self.follow("replace", kind=Trouble.NODE_EMPTIED)
+        eventually(lambda: replica.info("db0"))
+        primary.kill()
+        said = self.follow("permanently lost")
+        self.assertIn("INCOMPLETE", said)
+        self.run_line(re.findall("To restore.*", said)[0], {"DIR": f"{self.folder}/backup"})
+        self.regrow()
 
     @covers(Trouble.NEW_ADDRESSES)
     def all_addresses_change(self) -> None:

@@ -64,13 +64,24 @@ class Slots(advice.Scenarios):
         self.follow("stay on this cluster")
         self.assertEqual(self.asked.ask("CONFIG", "GET", "min-replicas-max-lag")[1], b"77")
 
-    @covers(Trouble.STRANDED_KEYS, nodes=4)
+    @covers(Trouble.STRANDED_KEYS, nodes=6)
     def a_shard_has_keys_of_an_unsharded_database(self) -> None:
-        node, _, anchor, _ = self.create(4, shards=2)
-        with node.link() as link:
-            link.ask_in_turn([("SELECT", 1), ("DEBUG", "POPULATE", 5)])
+        thief, *_, owner, replica = self.create(6, shards=3)
+
+        def write(node: Machine, key: str) -> bool:
+            with node.link() as link:
+                link.ask_in_turn([("CLIENT", "CAPA", "databases"), ("SELECT", 1), ("SET", key, 1), ("WAIT", 1, 0)])
+            return True
+        eventually(lambda: write(owner, "old") and thief.info("tarn_cluster_voters") == "5")
+        self.lose(owner, replica)
+        # redis-cli --cluster fix takes slots from a failed shard in this way.
+        with thief.link() as link:
+            eventually(lambda: link.ask_together([("CLUSTER", "DELSLOTS", 16383), ("CLUSTER", "ADDSLOTS", 16383)]) or True)
+        owner.start()
+        replica.start()
+        eventually(lambda: write(thief, "new") and self._is_one_cluster())
         self.follow(values={"FILE": f"{self.folder}/keys.rdb"})
-        self.assertIn("keys=5,", anchor.info("db1"))
+        eventually(lambda: "keys=2," in owner.info("db1"))
 
 
 class Redundancy(advice.Scenarios):
@@ -138,6 +149,13 @@ class Resources(advice.Scenarios):
         node.faults.directory.error = errno.EIO
         node.ask("BGSAVE")
         self.follow("BGSAVE", lambda: setattr(node.faults.directory, "error", 0))
+
+    @covers(Trouble.DISK_HANGS, nodes=2)    # The hung node rejects INFO.
+    def a_disk_does_not_respond(self) -> None:
+        faults = self.faulty_replica("appendfsync always").faults
+        faults.path_part, faults.sync.stall = b"/log/", True
+        self.write("more")
+        self.follow("its disk", lambda: setattr(faults.sync, "stall", False))
 
     @covers(Trouble.DISK_LOW)
     def a_disk_has_no_free_space(self) -> None:

@@ -37,15 +37,15 @@ class Plans(unittest.TestCase):
                               ({"offset": 51}, {"in_sync": True}),
                               ({"history": "3:b"}, {"offset": 99}),
                               ({"in_sync": True}, {"history": "7:b", "offset": 99}),
-                              ({}, {"offset": -1, "keys": 99, "history": "3:b"}),
-                              ({"offset": -1}, {"keys": 0, "history": "7:b"}),
+                              ({}, {"offset": 0, "keys": 99, "history": "3:b"}),
+                              ({"offset": 0}, {"keys": 0, "history": "7:b"}),
                               ({"in_sync": True, "keys": 0}, {"offset": 49}),
                               ({}, {"in_sync": True, "keys": 0, "offset": 0, "history": ""})):
             for copies in ((better, worse), (worse, better)):
                 self.assertEqual(make_plan(survivors(*copies)).shards[0].members[0].id, str(copies.index(better)), copies)
 
     def test_the_loss_depends_on_the_copy(self) -> None:
-        for copy, loss in (({"offset": -1}, "INCOMPLETE"), ({"keys": 0}, "ALL KEYS"), ({}, "NOT in sync")):
+        for copy, loss in (({"offset": 0}, "INCOMPLETE"), ({"keys": 0}, "ALL KEYS"), ({}, "NOT in sync")):
             found = survivors(copy)
             self.assertIn(loss, next(loss_lines(make_plan(found), found)))
 

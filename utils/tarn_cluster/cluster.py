@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
 from .jobs import RUNNING, Job, find_dialect
-from .link import Access, Address, Link, NodeError
+from .link import Access, Address, Link, LoadingError, NodeError
 from .node import Node, database_keys, owners_of, parse_info, parse_zones, read_nodes
 from .plan import ANCHOR, SLOTS, Holder
 from .suggestion import suggest
@@ -217,7 +217,9 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         return {slot: {"key-count": count} for slot, count in zip(node.slots, counts)
                 if isinstance(count, int)}
     except NodeError as error:
-        node.problem = str(error)
+        # A replica in a full sync describes its cluster, but rejects other questions. It has not failed.
+        is_syncing = isinstance(error, LoadingError) and node.owners and node.is_tarn and not node.is_loading
+        node.problem = "" if is_syncing else str(error)
         return {}
     finally:
         link.close()

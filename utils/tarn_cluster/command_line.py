@@ -9,7 +9,7 @@ import sys
 from typing import Callable, Optional, TypeVar
 
 from . import VERSION, tls
-from .link import PASSWORD_VARIABLES, Access, Address, Link, NodeError, PasswordError, RefusedError
+from .link import PASSWORD_VARIABLES, Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError
 from .versions import own_commit
 
 NOT_FINISHED = 1                # interrupted, or the user did not agree
@@ -99,9 +99,11 @@ def _log_in(address: Address, access: Access) -> Access:
     link = Link(address, access)
     try:
         link.ask("PING")
+    except LoadingError:
+        pass    # A replica whose full sync was interrupted answers this way until it is recovered.
     except RefusedError as error:
-        # A server with a full or failing disk rejects PING, but can still be inspected and configured.
-        if "MISCONF" not in str(error):
+        # A server without a working disk or primary rejects PING, but can still be inspected and configured.
+        if "MISCONF" not in str(error) and "MASTERDOWN" not in str(error):
             raise
     finally:
         link.close()

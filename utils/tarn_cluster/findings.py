@@ -135,15 +135,14 @@ def _of_databases(cluster: Cluster) -> Iterator[Finding]:
     """Keys of unsharded databases that no client can reach."""
     for node in cluster.nodes.values():
         if node.whole_keys and not node.primary_id and ANCHOR not in node.slots:
-            steps = [suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"),
-                     cluster.suggest("restore", "FILE"),
-                     *(suggest(node.address, cluster.access, "redis-cli", "-n", number, "FLUSHDB")
-                       for number in node.whole_keys)]
+            owner = cluster.nodes.get(cluster.owners[ANCHOR])
+            # The restore merges these keys with the owner's. The migration then replaces the stranded copies.
+            advice = cluster.suggest("heal") if not owner else "stop the clients, then merge the keys: " + " && ".join((
+                suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"), cluster.suggest("restore", "FILE"),
+                cluster.suggest("reshard", "--from", owner.address, "--to", node.address, "--slot", ANCHOR)))
             yield Finding(Trouble.STRANDED_KEYS,
                           f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in unsharded "
-                          f"databases but does not own slot {ANCHOR}, so clients cannot access them",
-                          "stop the clients, then move these keys: " + " && ".join(steps)
-                          if cluster.owners[ANCHOR] else cluster.suggest("heal"))
+                          f"databases but does not own slot {ANCHOR}, so clients cannot access them", advice)
 
 
 def job_text(cluster: Cluster, job: Job) -> str:
@@ -338,21 +337,28 @@ def remedy_of(cluster: Cluster, setting: Setting) -> str:
 
 
 def _warnings(cluster: Cluster, title: str) -> List[str]:
-    return [text for text in weaknesses(cluster) if text.startswith(title)]
+    """Returns the health warnings of all nodes that begin with this title."""
+    return sorted({text for node in cluster.nodes.values()
+                   for text in node.info.get("tarn_cluster_weakness", "").split(" | ") if text.startswith(title)})
 
 
 def _of_warnings(cluster: Cluster) -> Iterator[Finding]:
     """Health warnings that only the nodes can detect."""
+    if all(node.info.get(name, "ok") == "ok" for node in cluster.nodes.values()
+           for name in ("aof_last_write_status", "rdb_last_bgsave_status")):
+        # No write has failed, so _of_nodes() finds nothing.
+        for text in _warnings(cluster, "The disk fails"):
+            yield Finding(Trouble.DISK_HANGS, text, "check its server log and its disk")
     for text in _warnings(cluster, "The disk is nearly full"):
         yield Finding(Trouble.DISK_LOW, text, "free up disk space on the node")
     for text in _warnings(cluster, "Fewer than three voters"):
         is_limited = any(0 < int((node.options or {}).get("cluster-voters", 0)) < VOTERS_LEAST
                          for node in cluster.nodes.values())
         yield Finding(Trouble.FEW_VOTERS, text,
-                      _add_replica(cluster) if len(cluster.nodes) < VOTERS_LEAST else
+                      _add_replica(cluster) if len(cluster.nodes) < VOTERS_LEAST and living_shards(cluster) else
                       cluster.suggest("config", "set", "cluster-voters", 0) if is_limited else
                       "bring back or replace any failed nodes; the cluster then chooses more voters")
-    for text in _warnings(cluster, FOUND_IN_SETTINGS):
+    for text in (text for text in weaknesses(cluster) if text.startswith(FOUND_IN_SETTINGS)):
         admin = cluster.access._replace(user="ADMIN")
         yield Finding(Trouble.UNREADABLE_SETTING_DIFFERS, text, "repeat as a user who may run ACL LIST and CONFIG GET: "
                       + suggest(cluster.asked or cluster.shards[0][0].address, admin, "tarn-cluster", "check"))
@@ -378,11 +384,9 @@ def _of_clocks(cluster: Cluster) -> Iterator[Finding]:
 
 def weaknesses(cluster: Cluster) -> List[str]:
     """What nodes of Tarn say that the cluster could not survive, without what is found here anyway."""
-    told = {text for node in cluster.nodes.values()
-            for text in node.info.get("tarn_cluster_weakness", "").split(" | ")}
     knows_settings = all(node.users and node.options for node in cluster.nodes.values() if not node.problem)
     found = (*FOUND_HERE, FOUND_IN_SETTINGS) if knows_settings else FOUND_HERE
-    return sorted(text for text in told if text and not text.startswith(found))
+    return [text for text in _warnings(cluster, "") if text and not text.startswith(found)]
 
 
 def not_survived(cluster: Cluster) -> List[str]:

@@ -19,6 +19,7 @@ from .link import Link, LoadingError, NodeError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
 from .node import Node, named, online_ids, parse_info, read_nodes
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
+from .settings import OPTION
 from .settings_verbs import SettingsRun
 from .survivors import Survivors, View, is_serving, survey
 from .verbs import Run
@@ -31,7 +32,8 @@ POLL_SECONDS = 0.3
 class RecoveryRun(Run):
     """One call of `recover`."""
 
-    _merged: FrozenSet[str] = frozenset()
+    _merged: FrozenSet[str] = frozenset()       # the nodes of clusters that this run has merged
+    _reminders: Tuple[str, ...] = ()            # how to restore the options that this run has lowered
 
     def recover(self) -> int:
         """Brings a cluster back into service with the nodes that are left."""
@@ -87,10 +89,10 @@ class RecoveryRun(Run):
 
     def _show_next_steps(self, cluster: Cluster, plan: RecoveryPlan) -> None:
         self.say("The cluster is recovered.")
-        if any(shard.starts_empty for shard in plan.shards):
+        if any(shard.starts_empty or shard.copy and not shard.copy.is_complete for shard in plan.shards):
             self.say("To restore the lost keys from a backup: " + cluster.suggest("restore", "DIR"))
-        for option, (old, _) in plan.options.items():
-            self.say(f"After adding nodes, raise {option} again: " + cluster.suggest("config", "set", option, old))
+        for reminder in self._reminders:
+            self.say(reminder)
         self.say("To check its redundancy: " + cluster.suggest("check"))
 
     # ---- survivors that are separated from each other ----
@@ -134,10 +136,7 @@ class RecoveryRun(Run):
         for node in sorted(plan.lost, key=lambda node: not node.primary_id):    # replicas first
             self._remove(guide, node)
         if plan.options:
-            words = [word for option, (_, new) in plan.options.items() for word in (option, str(new))]
-            args = {**vars(self.args), "node": guide.address, "action": "set", "words": words, "yes": True}
-            # A node that cannot store the change says so, and serves all the same.
-            SettingsRun(argparse.Namespace(**args), self.console, self.access).config()
+            self._lower_options(guide, plan)
         self._wait_for_replicas(guide, [node for shard in plan.shards for node in shard.members])
         if plan.unowned:
             cluster = read_cluster(guide.address, self.access, counts_slots=False)
@@ -202,6 +201,18 @@ class RecoveryRun(Run):
         except RefusedError as error:
             if "Unknown node" not in str(error):
                 raise
+
+    def _lower_options(self, guide: Node, plan: RecoveryPlan) -> None:
+        """Runs `config set`. A node that cannot save the change is reported there, and serves all the same."""
+        words = [word for option, (_, new) in plan.options.items() for word in (option, str(new))]
+        args = {**vars(self.args), "node": guide.address, "action": "set", "words": words, "yes": True}
+        settings = SettingsRun(argparse.Namespace(**args), self.console, self.access)
+        for option, (old, _) in plan.options.items():
+            # A new override must be removed later, or it would keep hiding the configuration files.
+            is_new_override = settings.overrides.writers and option not in settings.overrides.names(OPTION)
+            undo = ("reset", option) if is_new_override else ("set", option, str(old))
+            self._reminders += (f"After adding nodes, raise {option} again: {settings.cluster.suggest('config', *undo)}",)
+        settings.config()
 
     def _wait_for_replicas(self, guide: Node, nodes: List[Node]) -> None:
         """Waits until the nodes are in sync. A full sync may take any time, so only time without one counts."""

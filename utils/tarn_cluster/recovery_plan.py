@@ -98,9 +98,11 @@ def _choose_seed(found: Survivors, shards: Sequence[ShardPlan]) -> Node:
 
 
 def _copy_of(found: Survivors, node: Node) -> Copy:
+    """An incomplete copy reports the offset 0. Without a WAL, a node may be empty only because it has restarted."""
     offset = node.number("slave_repl_offset" if "slave_repl_offset" in node.info else "master_repl_offset")
     is_in_sync = node.id in found.newest.in_sync or not node.primary_id
-    return Copy(found.shard_keys[node.id] > 0 or is_in_sync and offset > 0, offset >= 0, is_in_sync,
+    is_reliable = is_in_sync and offset > 0 and node.info.get("aof_enabled") != "0"
+    return Copy(found.shard_keys[node.id] > 0 or is_reliable, offset > 0, is_in_sync,
                 int(_history(node).partition(":")[0] or 0), offset)
 
 
@@ -201,7 +203,7 @@ def loss_lines(plan: RecoveryPlan, found: Survivors) -> Iterator[str]:
             yield (f"{slots}: ALL KEYS" + (", and all unsharded databases" if ANCHOR in shard.primary.slots else "")
                    + ". No surviving node has a copy.")
         elif shard.copy:
-            state = ("is INCOMPLETE: a full sync was interrupted, so keys may be missing or outdated"
+            state = ("is INCOMPLETE (its full sync was interrupted, or it has no WAL), so keys may be missing or outdated"
                      if not shard.copy.is_complete else
                      "was in sync, so only the latest writes can be missing" if shard.copy.is_in_sync else
                      "was NOT in sync, so it may be far behind")

@@ -9,7 +9,7 @@ from typing import Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, Union
 
 from .cluster import READERS, Cluster, read_info
 from .heal import count_keys
-from .link import Access, Address, Link, LoadingError, NodeError, PasswordError
+from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError
 from .node import Node, online_ids, parse_info, parse_zones, read_nodes
 from .plan import ANCHOR
 
@@ -147,13 +147,16 @@ def _ask(address: Address, access: Access) -> Union[View, NodeError]:
     may have the best copy."""
     with closing(Link(address, access)) as link:
         try:
-            link.ask_each([("PING",)])
-        except LoadingError:
-            raise LoadingError(f"{address} is loading its data: wait for it, because it may have the best copy") from None
-        except PasswordError:
+            is_loading = parse_info(link.text("INFO", "persistence")).get("loading") == "1"
+        except RefusedError:
             raise
+        except PasswordError as error:
+            raise PasswordError(f"{str(error).rstrip('.')}. Use a login that all nodes accept or, if that node is empty, "
+                                "stop it until the cluster is recovered") from None
         except NodeError as error:
             return error
+        if is_loading:
+            raise LoadingError(f"{address} is loading its data: wait for it, because it may have the best copy")
         rows = {row.id: row for row in read_nodes(link)}
         shards = link.ask("CLUSTER", "SHARDS")
         node = replace(next(row for row in rows.values() if "myself" in row.flags), address=address)
@@ -189,4 +192,7 @@ def _keys_in(cluster: Cluster, node: Node, slots: Sequence[int]) -> int:
     """Counts a node's keys in these slots. A replica that changed shards may still hold only its old shard's keys."""
     if not node.keys:
         return 0
-    return sum(count_keys(cluster, node, slots)) + (sum(node.whole_keys.values()) if ANCHOR in slots else 0)
+    try:
+        return sum(count_keys(cluster, node, slots)) + (sum(node.whole_keys.values()) if ANCHOR in slots else 0)
+    except LoadingError:
+        return node.keys    # An incomplete copy reports only its total.

@@ -40,6 +40,7 @@ class Trouble(str, enum.Enum):
     CLOCKS_DIFFER = "clocks_differ"
     # Disk and memory
     DISK_FAILS = "disk_fails"
+    DISK_HANGS = "disk_hangs"
     DISK_FULL = "disk_full"
     DISK_LOW = "disk_low"
     MEMORY_LOW = "memory_low"

@@ -269,7 +269,7 @@ class Run:
             raise NodeError(f"{node.address} is loading its data: wait for it, or stop it")
         if node.failed and node.slots:
             raise NodeError(f"{node.address} has failed and owns slots. If it is permanently lost, run: "
-                            + cluster.suggest(*(["recover"] if cluster.is_tarn else ["replace", node.address, "HOST:PORT"])))
+                            + cluster.suggest(*(["recover"] if cluster.is_tarn else ["replace", str(node.address), "HOST:PORT"])))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
         for line in quorums.removal_warnings(cluster, node):
