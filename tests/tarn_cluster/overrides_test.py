@@ -56,7 +56,7 @@ class Peer(undo_test.Node):
         """Sends SIGHUP, and waits until the server handles it."""
         assert self.process
         self.process.send_signal(signal.SIGHUP)
-        wait_until("the server reloads", lambda: "Received SIGHUP" in self.log.read_text())
+        wait_until("the server reloads", lambda: "Received SIGHUP" in self.log.read_text("utf-8"))
 
     def raw(self, *commands: str) -> List[bytes]:
         """Returns the unparsed replies on a new connection, or nothing if the server does not listen yet."""
@@ -171,7 +171,7 @@ class Overrides(undo_test.Tools):
                  "acllog-max-len", "9", "cold-size-max", "64mb", "loglevel", "verbose", "--yes")
         self.say("users", "set", "app", "on", ">sesame-app", "--yes")
         self.assertEqual(node.send("ACL DELUSER old", "ACL SETUSER shop +set", "CONFIG REWRITE"), [1, b"OK", b"OK"])
-        text = node.file.read_text()
+        text = node.file.read_text("utf-8")
         self.assertRegex(text, "(?s)user old on.*timeout 500\nappendonly no.*loglevel verbose")
         self.assertNotRegex(text, r"user app|\+set|maxmemory|busy-reply")
 
@@ -183,8 +183,8 @@ class Overrides(undo_test.Tools):
             self.assertEqual(node.ask("ACL", "USERS"), [b"app", b"default", b"new", b"shop"])
         wait_until("the WAL is on", lambda: node.info("aof_enabled") == "1")
         self.assertEqual(node.info("tarn_maxmemory_percent"), "50")
-        self.assertRegex(node.log.read_text(), "(?s)deleted the user 'old'.*'timeout' to '900'. .* value '600'")
-        self.assertNotIn("Cannot apply", node.log.read_text())
+        self.assertRegex(node.log.read_text("utf-8"), "(?s)deleted the user 'old'.*'timeout' to '900'. .* value '600'")
+        self.assertNotIn("Cannot apply", node.log.read_text("utf-8"))
         self.assertRegex(self.say("config"), "option timeout\n +cluster override: 900\n +hides .*: 600\n")
         self.assertRegex(self.say("users", "get", "old"), "cluster override: deleted\n +hides .*: on ")
 

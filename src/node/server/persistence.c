@@ -525,18 +525,28 @@ bool persistence_wait(struct server *server, int64_t timeout_ms) {
 
 /* ---- from loaded to running ---- */
 
+/* Fills in the options of a WAL plan, whose context is the node. Runs under a stop, because the
+ * cluster's overrides can change options during startup. */
+static void read_log_options(void *context) {
+    struct oplog_plan *log = context;
+    const struct node *node = log->context;
+    const struct server_options *options = &node->server->options->server;
+    log->sync = saving_sync(options);
+    log->direct = saving_direct(options);
+    log->segment_bytes = saving_segment_bytes(options);
+}
+
+/* Opens the WAL after the recovered data. Returns 0 or an exit code. */
 static int open_log(struct server *server, struct saving_plan *plan) {
     struct persistence *persistence = server->persistence;
     const struct start_found found = found_of(server);
     bool goes_on = start_goes_on(&found);
     struct oplog_plan log = {
         .disk = persistence->log_folder,
-        .sync = saving_sync(&server->options->server),
-        .direct = saving_direct(&server->options->server),
-        .segment_bytes = saving_segment_bytes(&server->options->server),
         .progress = gate_progress,
         .context = &server->node,
     };
+    stop_visit(&server->node, read_log_options, &log);
     memcpy(log.node_id, plan->node_id, sizeof(log.node_id));
     struct log_place place = log_place_recovered(&persistence->lineage, persistence->end, goes_on);
     log_place_set(&place, &log);
@@ -576,6 +586,7 @@ struct beginning {
     const struct disk *memory; /* of the log, or NULL */
 };
 
+/* Gives the workers the WAL, under a stop. appendfsync may have changed since it was opened. */
 static void attach_log(void *context) {
     const struct beginning *beginning = context;
     struct node *node = &beginning->server->node;
@@ -583,6 +594,9 @@ static void attach_log(void *context) {
     replication_set_log(beginning->server->replication, beginning->log);
     node_state_writable(node)->log_memory = beginning->memory;
     node_state_writable(node)->log_gates = beginning->log != NULL && beginning->memory == NULL;
+    if (node_state(node)->log_gates) {
+        oplog_set_sync(beginning->log, saving_sync(&beginning->server->options->server));
+    }
     for (uint32_t i = 0; i < node->worker_count; i++) {
         gate_configure(node->workers[i]);
         gate_follow(node->workers[i]);
