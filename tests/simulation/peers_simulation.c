@@ -288,12 +288,24 @@ static void remove_replica(struct run *run) {
     recover(run, "an empty node fills a shard that lacks a copy");
 }
 
+/* Lets an entry of a running node lead to that node itself, as a stale DNS record can. */
+static void misdirect(struct run *run) {
+    struct node *node = any_node(run->world);
+    struct peer_address address;
+    peer_address_parse(span_of_string(run->texts[any_node(run->world)->number]), &address);
+    if (node->member != NULL) {
+        member_peer_found(node->member, address.name, &node->id);
+    }
+}
+
 static void repair(struct run *run) {
     struct world *world = run->world;
     world->count = COPIES + world_below(world, world->made - COPIES + 1);
     for (size_t i = 0; i < world->count; i++) {
         set_list(run, &world->nodes[i], world->count, 0);
     }
+    pass(run, 500);
+    misdirect(run);
     if (recover(run, "empty peers form a cluster")) {
         check_zones(world);
     }
@@ -350,7 +362,7 @@ static void destroy(struct run *run) {
         set_list(run, &world->nodes[i], world->count, 0);
     }
     if (world->count > 4) {
-        pass(run, 3000);
+        pass(run, 4000);
         leave_stale_replica(run);
     }
     for (int round = 0; round < 6; round++) {

@@ -21,6 +21,8 @@ class Peers(PeersCase):
         self.assertFalse(third.is_ready())
         with self.assertRaisesRegex(redis.ResponseError, "waiting for its cluster-peers"):
             third.ask("CLUSTER", "ADDSLOTS", 1)
+        with self.assertRaisesRegex(redis.ResponseError, "waiting for its cluster-peers"):
+            third.ask("CLUSTER", "MEET", "127.0.0.1", first.port)
         with self.assertRaises(redis.ConnectionError):
             third.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster", port=third.sentinel_port, password=None)
         for options, reason in ((("--cluster-copies", "2"), "different cluster-peers"),

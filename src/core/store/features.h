@@ -15,7 +15,7 @@
  *   6      0.2.0  databases in a cluster; standalone and Sentinel ports in the map; forwarding;
  *                 records of transactions over shards, as effects and in images
  *   7      0.2.0  JSON documents and Bloom filters, with their effects and events
- *   8      0.2.0  overrides of users and options in the Raft log, and their bus message
+ *   8      0.3.0  overrides of users and options in the Raft log, and their bus message
  *   9      0.3.0  cluster-peers: listings in the map, their changes and messages
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An

@@ -80,10 +80,11 @@ static uint32_t count_own_slots(const struct cluster *face) {
     return face->map->shards[face->map->nodes[face->myself].shard].slots;
 }
 
-/* Proposes the claim if this node is the whole cluster. Under a stop. */
+/* Proposes the claim if this node is the whole cluster. Index 0 means that it is joining one, and
+ * has no topology yet. Under a stop. */
 static void startup_claim_begin(void *context) {
     struct startup_claim *claim = context;
-    if (claim->seat->face.map->nodes_count == 1) {
+    if (claim->seat->face.map->nodes_count == 1 && claim->seat->face.map->index > 0) {
         const uint32_t count = claim_loaded_slots(claim->seat);
         claim->slots_wanted = count_own_slots(&claim->seat->face) + count;
         claim->is_pending = count > 0;

@@ -98,6 +98,7 @@ struct plan {
     struct buffer *note;
     uint16_t spares[MAP_NODES_MAX]; /* those that can be placed now */
     size_t spare_count;
+    bool replaces_lost; /* members that are MAP_LOST do not count as copies */
 };
 
 /* Whether the shard owns slots or is receiving some. */
@@ -116,7 +117,7 @@ static bool remove_replaced(const struct plan *plan) {
     const struct map *map = plan->map;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const struct map_node *node = &map->nodes[i];
-        if (!node->listing.is_replaced || !node->has_failed) {
+        if (!node->listing.is_replaced) {
             continue;
         }
         const bool is_needed = node->is_in_sync || node->is_reserve ||
@@ -185,27 +186,30 @@ static uint16_t take_spare(struct plan *plan, const uint16_t *members, size_t co
 static size_t list_copies(const struct plan *plan, uint16_t shard, uint16_t *members) {
     size_t count = 0;
     MAP_FOR_SHARD(plan->map, shard, i) {
-        if (!plan->map->nodes[i].listing.is_replaced && plan->view->presence[i] != MAP_LOST) {
+        if (!plan->map->nodes[i].listing.is_replaced &&
+            !(plan->replaces_lost && plan->view->presence[i] == MAP_LOST)) {
             members[count++] = i;
         }
     }
     return count;
 }
 
-/* Gives a spare to the working shard with the fewest copies, if that has too few. */
+/* Gives a spare to the working shard with the fewest copies, if that has too few. Shards with
+ * slots come first. */
 static bool fill_shard(struct plan *plan, size_t copies) {
     const struct map *map = plan->map;
     uint16_t members[MAP_NODES_MAX];
     uint16_t neediest = MAP_NOBODY;
-    size_t fewest = copies;
+    size_t lowest = SIZE_MAX;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         const struct map_node *primary = &map->nodes[map->shards[shard].primary];
         /* A node that CLUSTER MEET has just added may be about to declare itself a spare. */
         const bool is_placed = map->shards[shard].slots > 0 ||
                                (primary->listing.copies != 0 && !primary->listing.is_spare);
         const size_t count = list_copies(plan, shard, members);
-        if (is_placed && !primary->has_failed && count < fewest) {
-            fewest = count;
+        const size_t rank = count + (map->shards[shard].slots > 0 ? 0 : copies);
+        if (is_placed && !primary->has_failed && count < copies && rank < lowest) {
+            lowest = rank;
             neediest = shard;
         }
     }
@@ -215,8 +219,8 @@ static bool fill_shard(struct plan *plan, size_t copies) {
     char id[MAP_ID_TEXT_BYTES];
     const uint16_t spare = take_spare(plan, members, list_copies(plan, neediest, members));
     put_replica(map, &map->nodes[spare], map->shards[neediest].primary, plan->changes);
-    buffer_format(plan->note, "Adding node %s to a shard that has %zu of %zu copies.",
-                  map_id_format(id, map->nodes[spare].id), fewest, copies);
+    buffer_format(plan->note, "Adding node %s to a shard that has fewer than %zu copies.",
+                  map_id_format(id, map->nodes[spare].id), copies);
     return true;
 }
 
@@ -271,7 +275,12 @@ static bool place_spares(struct plan *plan) {
         return false;
     }
     const size_t copies = plan->map->nodes[plan->spares[plan->spare_count - 1]].listing.copies;
-    return fill_shard(plan, copies) || form_shard(plan, copies);
+    if (fill_shard(plan, copies) || form_shard(plan, copies)) {
+        return true;
+    }
+    /* Only leftover spares stand in, because a lost member may return and a new shard needs all. */
+    plan->replaces_lost = true;
+    return fill_shard(plan, copies);
 }
 
 /* Divides all slots evenly among the shards. */

@@ -23,7 +23,8 @@ static inline bool map_is_vacant(const struct map *map) {
     return map->nodes_count == 1 && map->slots_owned == 0 && !map->nodes[0].listing.is_initial;
 }
 
-/* Whether the topology is that of a node that has left a cluster. */
+/* Whether the topology is that of a node that has left a cluster. Such a node records the
+ * cluster's ID in the list of removed nodes, which earlier versions can read. */
 static inline bool map_marks_removal(const struct map *map) {
     return map_is_vacant(map) && map->removed_count > 0;
 }

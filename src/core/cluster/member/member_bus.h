@@ -182,12 +182,13 @@ struct member_relay {
     struct span body;
 };
 
-/* Permanent. From PEER_LEADERLESS on, the node belongs to a cluster. */
+/* Permanent. From PEER_JOINING on, the node belongs to a cluster. */
 enum peer_condition {
     PEER_UNDECIDED, /* it is loading, has keys without slots, or is changing its cluster */
     PEER_EMPTY,
     PEER_JOIN_ONLY, /* it is empty, and has cluster-bootstrap no */
     PEER_REMOVED,
+    PEER_JOINING, /* it has no leader, and has not seen its cluster's slots */
     PEER_LEADERLESS,
     PEER_OUTDATED, /* not all members know FEATURES_PEERS */
     PEER_MEMBER,   /* it can admit nodes */

@@ -368,7 +368,8 @@ void member_group_leave(struct member *member);
 void member_group_join(struct member *member, const struct raft_id *group);
 void member_group_found(struct member *member, const struct raft_id *id, struct buffer *state);
 void member_group_found_alone(struct member *member, bool is_new_id);
-/* Returns a topology of this node alone, for a node that was stopped before it received its own. */
+/* Returns a topology of this node alone, with index 0, for a node that was stopped before it
+ * received its own. */
 struct map *member_group_placeholder(const struct member *member);
 bool member_group_settle(struct member *member);
 void member_group_tick(struct member *member);

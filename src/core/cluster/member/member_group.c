@@ -238,6 +238,10 @@ static struct map *map_alone(const struct member *member, const struct raft_id *
     ASSERT(map != NULL);
     memcpy(map->shards[0].granted, member->start.bytes, MAP_ID_BYTES);
     map->shards[0].quorum = member->plan.settings.quorum == 0 ? 1 : member->plan.settings.quorum;
+    if (member->plan.spread_databases > 1) {
+        map->spread_databases = member->plan.spread_databases;
+        map->used_databases = member->plan.spread_databases;
+    }
     map_return(empty);
     buffer_free(&entry);
     buffer_free(&report);
@@ -246,7 +250,9 @@ static struct map *map_alone(const struct member *member, const struct raft_id *
 }
 
 struct map *member_group_placeholder(const struct member *member) {
-    return map_alone(member, &member->file.id);
+    struct map *map = map_alone(member, &member->file.id);
+    map->index = 0;
+    return map;
 }
 
 /* Prepares a group of this node alone. A node with cluster-peers records there that it has left a
@@ -268,8 +274,6 @@ void member_group_found_alone(struct member *member, bool is_new_id) {
         memcpy(state.map->removed[state.map->removed_count++], old->group, MAP_ID_BYTES);
     }
     if (member->plan.spread_databases > 1) {
-        state.map->spread_databases = member->plan.spread_databases;
-        state.map->used_databases = member->plan.spread_databases;
         state.features = FEATURES_ONE_SERVER;
     }
     member_overrides_keep(member, &state);

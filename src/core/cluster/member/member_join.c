@@ -294,6 +294,7 @@ static struct member_ask *ask_get(struct member *member, const struct member_nod
     return &member->asks[member->ask_count++];
 }
 
+/* Passes another group's request for a merge to the leader, or refuses it. */
 static void adopt_received(struct member *member, const struct member_node *node,
                            const struct member_adopt *adopt) {
     const struct member_absorbed *absorbed = member_state_absorbed(&member->state, &adopt->group);
@@ -316,6 +317,10 @@ static void adopt_received(struct member *member, const struct member_node *node
     }
     if (member_databases_clash(member, node)) {
         ask_answer(member, ask, MEMBER_ADOPT_REFUSED, MEMBER_DATABASES_CLASH);
+        return;
+    }
+    if (member_peers_forbid_merge(member, node)) {
+        ask_answer(member, ask, MEMBER_ADOPT_REFUSED, MEMBER_PEERS_NO_MERGE);
         return;
     }
     if (ask->forwarded_ms != 0 && member->now_ms - ask->forwarded_ms < member->timing.election_ms) {
@@ -519,6 +524,9 @@ static const char *meet_refusal(const struct member *member, const struct member
     if (node == NULL || node->group_nodes == 0 ||
         raft_id_equal(&node->group, &member->file.group)) {
         return NULL;
+    }
+    if (member_peers_forbid_merge(member, node)) {
+        return MEMBER_PEERS_NO_MERGE;
     }
     /* The node may have been restarted with more databases since its last hello. */
     if (node->is_greeted && member_databases_clash(member, node)) {

@@ -4,6 +4,9 @@
 #include "core/cluster/member/member_core.h"
 #include "core/store/features.h"
 
+/* Heartbeats between two checks for entries that led to the wrong node. */
+#define RECHECK_BEATS 60
+
 /* ---- the list ---- */
 
 static uint8_t copies_of(const struct member *member) {
@@ -47,6 +50,35 @@ void member_peer_found(struct member *member, uint64_t name, const struct raft_i
     }
 }
 
+/* Whether the node at the entry claims another entry as its own. A member checks only itself,
+ * because a new dial can replace a working link. */
+static bool is_contradicted(const struct member *member, const struct listed_peer *peer) {
+    const struct member_node *node = member_node_find(member, &peer->id);
+    if (node == member_self(member)) {
+        return entry_of(member, &peer->id) != peer;
+    }
+    return node != NULL && map_is_vacant(member->map) && node->contact.status.listing.name != 0 &&
+           node->contact.status.listing.name != peer->address.name;
+}
+
+/* After a contradiction, dials that entry and this node's own again. A stale DNS record may have
+ * led to a node that has taken over the address. */
+static void recheck_entries(struct member *member) {
+    struct member_peers *peers = &member->peers;
+    bool has_doubt = false;
+    for (size_t i = 0; i < peers->count; i++) {
+        if (is_contradicted(member, &peers->list[i])) {
+            peers->list[i].id = RAFT_ID_NONE;
+            has_doubt = true;
+        }
+    }
+    for (size_t i = 0; has_doubt && i < peers->count; i++) {
+        if (raft_id_equal(&peers->list[i].id, &member->file.id)) {
+            peers->list[i].id = RAFT_ID_NONE;
+        }
+    }
+}
+
 bool member_peers_dials(const struct member *member, const struct listed_peer *peer) {
     const struct member_node *node = member_node_find(member, &peer->id);
     return (node == NULL || (node != member_self(member) && !node->is_linked)) &&
@@ -66,6 +98,11 @@ enum member_peers_state member_peers_state(const struct member *member) {
     return map == NULL || map_awaits_peers(map) ? MEMBER_PEERS_WAITING : MEMBER_PEERS_MEMBER;
 }
 
+bool member_peers_forbid_merge(const struct member *member, const struct member_node *node) {
+    return member_peers_state(member) == MEMBER_PEERS_WAITING && map_is_vacant(member->map) &&
+           node->group_nodes == 1;
+}
+
 static enum peer_condition condition_of(const struct member *member) {
     const struct map *map = member->state.map;
     if (member->next.phase != 0 || member->state.merge.number != 0 ||
@@ -75,7 +112,8 @@ static enum peer_condition condition_of(const struct member *member) {
     if (member_me(member) == MAP_NOBODY || !map_is_vacant(map)) {
         const struct raft_id leader = member_leader(member);
         if (raft_id_is_none(&leader) || member_me(member) == MAP_NOBODY) {
-            return PEER_LEADERLESS;
+            return member_peers_state(member) == MEMBER_PEERS_WAITING ? PEER_JOINING
+                                                                      : PEER_LEADERLESS;
         }
         return member_features(member).known_by_group < FEATURES_PEERS ? PEER_OUTDATED
                                                                        : PEER_MEMBER;
@@ -141,6 +179,9 @@ void member_peers_received(struct member *member, struct member_node *node,
 }
 
 void member_peers_beat(struct member *member) {
+    if (member->beats % RECHECK_BEATS == 0) {
+        recheck_entries(member);
+    }
     if (member_peers_state(member) == MEMBER_PEERS_WAITING) {
         peers_waiting_beat(member);
     }

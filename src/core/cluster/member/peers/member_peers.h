@@ -35,9 +35,9 @@ struct listed_peer {
 /* The last status of another node. */
 struct peer_contact {
     struct member_peering status;
-    struct raft_id group; /* the node's cluster at that time */
-    uint64_t status_ms;   /* when it arrived; 0: never */
-    uint64_t applied_ms;  /* when the node first asked to be admitted; 0: never */
+    struct raft_id group;    /* the node's cluster at that time */
+    uint64_t status_ms;      /* when it arrived; 0: never */
+    uint64_t first_asked_ms; /* when the node first asked to be admitted; 0: never */
 };
 
 struct member_peers {
@@ -63,6 +63,12 @@ void member_peers_beat(struct member *member);
 void member_peers_received(struct member *member, struct member_node *node,
                            const struct member_message *message);
 enum member_peers_state member_peers_state(const struct member *member);
+/* Whether CLUSTER MEET must fail, because a waiting node and a lone node could make a second
+ * cluster. */
+bool member_peers_forbid_merge(const struct member *member, const struct member_node *node);
+#define MEMBER_PEERS_NO_MERGE                                                                      \
+    "ERR A node that is waiting for its cluster-peers cannot form a cluster with a lone node. "    \
+    "See CLUSTER INFO"
 /* Whether this node has to dial the entry, to find out which node is there. */
 bool member_peers_dials(const struct member *member, const struct listed_peer *peer);
 /* Returns what this node tells the receiver about itself. */

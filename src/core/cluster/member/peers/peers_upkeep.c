@@ -28,23 +28,23 @@ static void propose(struct member *member, struct buffer *changes) {
 /* Whether a member has the newcomer's name, and may yet be marked as failed. A member that stays
  * alive has only given up that name. */
 static bool has_undecided_predecessor(struct member *member, const struct map_node *newcomer,
-                                      uint64_t applied_ms) {
+                                      uint64_t first_asked_ms) {
     const uint16_t place = map_peers_predecessor(member->state.map, newcomer);
     if (place == MAP_NOBODY || member->state.map->nodes[place].has_failed) {
         return false;
     }
     const struct member_node *old = member_node_at(member, place);
     const uint64_t heard_ms = old->heard_ms > old->census_ms ? old->heard_ms : old->census_ms;
-    return heard_ms < applied_ms + member_wish_ms(member);
+    return heard_ms < first_asked_ms + member_wish_ms(member);
 }
 
 void peers_upkeep_admit(struct member *member, struct member_node *node) {
-    if (node->contact.applied_ms == 0) {
-        node->contact.applied_ms = member->now_ms;
+    if (node->contact.first_asked_ms == 0) {
+        node->contact.first_asked_ms = member->now_ms;
     }
     const struct map_node newcomer = member_peers_newcomer(node);
     if (node->has_current_features &&
-        !has_undecided_predecessor(member, &newcomer, node->contact.applied_ms)) {
+        !has_undecided_predecessor(member, &newcomer, node->contact.first_asked_ms)) {
         struct buffer changes = BUFFER_EMPTY;
         map_peers_admit(member->state.map, &newcomer, &changes);
         propose(member, &changes);
@@ -58,11 +58,14 @@ static void update_listing(struct member *member) {
     const uint16_t me = member_me(member);
     const struct map_listing *stored = &map->nodes[me].listing;
     struct map_listing own = member_peers_describe(member, &member->file.id).listing;
-    if (own.name == 0 || (own.name == stored->name && own.position == stored->position &&
-                          own.peers == stored->peers && own.copies == stored->copies)) {
+    const bool has_option = member->peers.count > 0;
+    if ((has_option && own.name == 0) ||
+        (own.name == stored->name && own.position == stored->position &&
+         own.peers == stored->peers && own.copies == stored->copies)) {
         return;
     }
-    own.is_spare = stored->is_spare || (stored->copies == 0 && member->replication.is_empty);
+    own.is_spare =
+        has_option && (stored->is_spare || (stored->copies == 0 && member->replication.is_empty));
     own.is_initial = stored->is_initial;
     struct buffer changes = BUFFER_EMPTY;
     map_peers_relist(map, me, own, &changes);
@@ -120,9 +123,7 @@ void peers_upkeep_beat(struct member *member) {
         member->peers.grown_ms = member->now_ms;
     }
     member->peers.known_nodes = member->state.map->nodes_count;
-    if (member->peers.count > 0) {
-        update_listing(member);
-    }
+    update_listing(member);
     if (member->state.features < FEATURES_PEERS || member->leads_since_ms == 0 ||
         member->log == NULL) {
         return;

@@ -7,6 +7,9 @@
 
 /* Each heartbeat queries at most about this many peers. */
 #define QUERIES_MAX 32
+/* The first peer waits this long after startup, so that members that are not on its list can dial
+ * it. They do so once a second. */
+#define CREATE_DELAY_MS 1200
 /* A reason to wait is logged once it has lasted this long, and is then repeated. */
 #define LOG_DELAY_MS 1000
 #define LOG_REPEAT_MS 60000
@@ -87,7 +90,7 @@ static struct survey survey_peers(const struct member *member) {
             !raft_id_equal(&peer->id, &member->file.id)) {
             survey.silent = peer;
         }
-        if (contact == NULL || contact->status.condition < PEER_LEADERLESS) {
+        if (contact == NULL || contact->status.condition < PEER_JOINING) {
             continue;
         }
         if (sponsor != NULL && !raft_id_equal(&sponsor->group, &contact->group)) {
@@ -126,9 +129,16 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
                  sponsor, survey->rival->text);
     } else if (survey->is_admitted) {
         member_group_join(member, &node->contact.group);
-    } else if (survey->silent != NULL && (!is_listed || has_just_started)) {
-        /* The silent entry may be this node's own, or may belong to another cluster. */
+    } else if (survey->silent != NULL &&
+               (!is_listed || has_just_started || node->group_nodes == 1)) {
+        /* The silent entry may be this node's own, or may belong to another cluster. A lone
+ * sponsor may merely have been started with a copy of some keys. */
         wait_for_silent(member, survey->silent);
+    } else if (node->contact.status.condition == PEER_JOINING) {
+        wait_for(member,
+                 "peer %s to finish joining its cluster. If that cluster is gone, restart that "
+                 "peer with an empty data directory",
+                 sponsor);
     } else if (node->contact.status.condition == PEER_LEADERLESS) {
         wait_for(member,
                  "the cluster of peer %s to elect a leader. If most of its nodes are lost, run: "
@@ -209,8 +219,9 @@ static void create(struct member *member, struct map_listing own) {
             return;
         }
     }
-    wait_for(member, "peer %s to create the cluster", member->peers.list[0].text);
-    if (own.position == 0 && !member_is_saving(member)) {
+    wait_for(member, "the first peer to create the cluster");
+    if (own.position == 0 && !member_is_saving(member) &&
+        member->now_ms - member->peers.opened_ms >= CREATE_DELAY_MS) {
         add_peers(member, own);
     }
 }
@@ -219,7 +230,7 @@ static void create(struct member *member, struct map_listing own) {
 
 /* Explains why the cluster that this node has joined does not serve yet. */
 static void wait_in_cluster(struct member *member, enum peer_condition condition) {
-    if (condition == PEER_LEADERLESS) {
+    if (condition == PEER_JOINING) {
         wait_for(member, "the leader of the cluster that this node has joined. If that cluster is "
                          "gone, restart this node with an empty data directory");
         return;
@@ -237,8 +248,9 @@ static void wait_in_cluster(struct member *member, enum peer_condition condition
 }
 
 void peers_waiting_beat(struct member *member) {
+    ASSERT(member->peers.list != NULL);
     const struct member_peering own = member_peers_describe(member, &member->file.id);
-    if (own.condition >= PEER_LEADERLESS) {
+    if (own.condition >= PEER_JOINING) {
         wait_in_cluster(member, own.condition);
         return;
     }

@@ -121,6 +121,19 @@ START_TEST(a_spare_stands_in_only_for_a_member_that_is_lost) {
 }
 END_TEST
 
+START_TEST(enough_spares_form_a_shard_although_a_member_is_lost) {
+    form("abc");
+    lose(1);
+    presence[1] = MAP_LOST;
+    for (uint8_t position = 3; position < 6; position++) {
+        admit(peer(position, 'd'));
+    }
+    plan();
+    ck_assert_uint_eq(map->shards_count, 2);
+    ck_assert_uint_eq(map_shard_nodes(map, 1), 3);
+}
+END_TEST
+
 START_TEST(a_plan_for_an_earlier_topology_is_void) {
     form("abc");
     struct buffer late = BUFFER_EMPTY;
@@ -150,6 +163,7 @@ int main(void) {
         a_replaced_member_stays_while_an_election_may_count_it,
         a_member_without_the_option_is_recognized_by_its_address,
         a_spare_stands_in_only_for_a_member_that_is_lost,
+        enough_spares_form_a_shard_although_a_member_is_lost,
         a_plan_for_an_earlier_topology_is_void,
         slots_that_an_operator_has_deleted_stay_unassigned,
     };
