@@ -33,6 +33,11 @@
 {{ tpl .Values.tls.existingSecret . | default (print (include "tarn.fullname" .) "-tls") }}
 {{- end }}
 
+{{/* Not empty if the release needs a cluster secret, and the user supplies none. */}}
+{{- define "tarn.generatesClusterSecret" -}}
+{{ if not (or .Values.auth.clusterSecret .Values.auth.existingSecretClusterKey) }}{{ include "tarn.isCluster" . }}{{ end }}
+{{- end }}
+
 {{/* The installed value of a key of the chart's Secret, or a random one that all templates share.
      Takes a list: the root context and the key. */}}
 {{- define "tarn.generated" -}}

@@ -3,9 +3,10 @@ kind: ConfigMap
 metadata:
   {{- include "tarn.metadata" (list . "") | nindent 2 }}
 data:
-  # The next upgrade compares its size with these.
+  # The next upgrade compares itself with these three keys.
   pods: {{ include "tarn.pods" . | quote }}
   shards: {{ quote .Values.shards }}
+  generates-secret: {{ include "tarn.generatesClusterSecret" . | quote }}
   {{- dict "tarn.conf" (include "tarn.config" .) | toYaml | nindent 2 }}
   users: {{ include "tarn.users" . | quote }}
   {{- (.Files.Glob "files/*.sh").AsConfig | nindent 2 }}

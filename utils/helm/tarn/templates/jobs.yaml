@@ -4,11 +4,13 @@
   valueFrom: {configMapKeyRef: {name: {{ include "tarn.fullname" . | quote }}, key: pods, optional: true}}
 - name: TARN_INSTALLED_SHARDS
   valueFrom: {configMapKeyRef: {name: {{ include "tarn.fullname" . | quote }}, key: shards, optional: true}}
+- name: TARN_INSTALLED_GENERATES_SECRET
+  valueFrom: {configMapKeyRef: {name: {{ include "tarn.fullname" . | quote }}, key: generates-secret, optional: true}}
 - name: TARN_INSTALLED_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ include "tarn.secretName" . | quote }}, key: cluster-secret, optional: true}}
 {{- end }}
 {{- $check := print "tarn-scale check " (include "tarn.sizeFlags" .) }}
-{{- if and (include "tarn.isCluster" .) (not (or .Values.auth.clusterSecret .Values.auth.existingSecretClusterKey)) }}
+{{- if include "tarn.generatesClusterSecret" . }}
   {{- $check = print $check " --secret-sha256 " (include "tarn.generated" (list . "cluster-secret") | sha256sum) }}
 {{- end }}
 # Refuses an upgrade or rollback that would delete pods with data. After a refusal, its log gives the reason.
