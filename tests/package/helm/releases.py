@@ -1,4 +1,7 @@
-"""Installs, upgrades and scales releases with real Kubernetes controllers, while a client writes."""
+"""Installs, upgrades and scales releases with real Kubernetes controllers, while a client writes.
+
+tests/manifest selects the tests by the first word of their names: lifecycle, scaling or example.
+"""
 
 import json
 import os
@@ -143,7 +146,7 @@ class Releases(unittest.TestCase):
         self.kubelet.unschedulable.clear()
         self.wait_for_rollout()
 
-    def test_default_release_survives_a_degraded_upgrade_a_lost_volume_and_a_shutdown(self) -> None:
+    def test_lifecycle_with_a_degraded_upgrade_a_lost_volume_and_a_shutdown(self) -> None:
         self.upgrade()
         self.wait_for_shards(1, 3)
         secrets = self.kubelet.data("secrets", "tarn")
@@ -197,7 +200,7 @@ class Releases(unittest.TestCase):
             self.upgrade(shards=2)
             self.wait_for_shards(2, 3)
 
-    def test_interleaved_shards_without_persistence_shrink_and_change_their_replicas(self) -> None:
+    def test_scaling_of_interleaved_shards_and_of_replicas_without_persistence(self) -> None:
         self.kubelet.neighbors = 2
         self.upgrade(shards=2, persistence={"enabled": False}, auth={"password": PASSWORD})
         self.wait_for_shards(2, 3)
@@ -211,7 +214,7 @@ class Releases(unittest.TestCase):
             self.drain(1, 2)
             self.wait_for_shards(1, 3)
 
-    def test_everything_with_the_longest_name(self) -> None:
+    def test_lifecycle_with_every_option_and_the_longest_name(self) -> None:
         for kind in ("ServiceMonitor", "PrometheusRule"):
             group, plural = "monitoring.coreos.com", f"{kind.lower()}s"
             schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -253,7 +256,7 @@ class Releases(unittest.TestCase):
         text = self.api.run("helm", "template", self.release, CHART, "-s", "templates/statefulset.yaml")
         return yaml.safe_load(text)["metadata"]["name"] + "-2"
 
-    def test_a_new_secret_can_be_rolled_back_and_tls_changes_by_restarting_all_pods(self) -> None:
+    def test_lifecycle_with_a_rolled_back_secret_and_tls_turned_on_and_off(self) -> None:
         self.upgrade()
         with self.writer() as written:
             old = self.pod(2)
@@ -267,7 +270,7 @@ class Releases(unittest.TestCase):
             self.wait_for_rollout()
             self.assertEqual(self.pod(0).ask(*options, "-p", "6380", "exists", *map(str, written)), str(len(written)))
 
-    def test_single_node(self) -> None:
+    def test_lifecycle_of_a_single_node(self) -> None:
         self.upgrade(architecture="standalone", auth={"enabled": False}, backup={"enabled": True})
         wait("the Service answers", lambda: self.pod(0).ask("-h", "tarn", "set", "key", "value") == "OK")
         self.upgrade(auth={"enabled": True}, image={"tag": "next"})
@@ -293,7 +296,7 @@ class Releases(unittest.TestCase):
             self.kubectl("set", "image", "statefulset/tarn", "tarn=registry.example/tarn:next")
             self.expect_update_to_wait(5, "The node has the last available copy", written)
 
-    def test_compose_file_forms_a_cluster(self) -> None:
+    def test_example_for_compose_forms_a_cluster(self) -> None:
         services = json.loads(subprocess.check_output(
             [TOOLS / "docker-compose", "-f", TOP / "utils/container/compose.yaml", "config", "--format", "json"],
             env={"HOME": str(self.engine.work), "DOCKER_HOST": f"unix://{self.engine.work}/no-daemon",
