@@ -136,20 +136,27 @@ class Overrides(undo_test.Tools):
         self.assertEqual(third.send("AUTH app sesame-app", "ACL DELUSER app"), [b"OK", 1])
         self.assertRaises(NodeError, third.send, "PING")
 
-    def test_a_deleted_user_logs_in_neither_after_downtime_nor_after_a_wipe(self) -> None:
-        first, _, third = peers = self.peers(3, USERS + "cluster-secret sesame-nodes\n")
+    def test_a_deleted_user_cannot_log_in_at_a_node_that_was_down(self) -> None:
+        third = self.peers(3, USERS)[2]
         third.kill()
         self.assertIn("Stored in the cluster", self.say("users", "delete", "old", "--yes"))
         third.launch()
         self.assertFalse(third.login("old", "sesame-old"))
-        wait_until("all nodes vote", lambda: all(peer.info("tarn_cluster_voters") == "3" for peer in peers))
-        first.entry.ask("ACL", "SETUSER", "default", ">sesame-default")
+
+    def test_a_wiped_node_allows_only_inspection_until_it_has_the_users(self) -> None:
+        first, _, third = peers = self.peers(3, USERS + "cluster-secret sesame-nodes\n")
+        self.assertEqual(first.send("ACL DELUSER old", "ACL SETUSER default -flushall", "CONFIG SET requirepass sesame-default"),
+                         [1, b"OK", b"OK"])
+        for peer in peers:      # Frozen nodes cannot take the vote of the one that is killed first.
+            assert peer.process
+            peer.process.send_signal(signal.SIGSTOP)
         for peer in peers:
             peer.kill()
         shutil.rmtree(third.directory)
         third.launch()
         wait_until("the wiped node answers", lambda: third.raw("PING") == [b"+PONG\r\n"])
-        for reply in third.raw("ACL SETUSER new", "AUTH old sesame-old", "ACL LIST", "CLUSTER RESET", "AUTH sesame-default"):
+        for reply in third.raw("ACL SETUSER new", "AUTH old sesame-old", "ACL LIST", "CLUSTER RESET", "SHUTDOWN",
+                               "REPLCONF listening-port 1", "AUTH sesame-default"):
             self.assertRegex(reply, b"^-LOADING")
         self.assertEqual(third.send("CONFIG GET cluster-secret", "PING"), [[], b"PONG"])
         self.assertIn("waiting to join", str(third.send("GET k")))
@@ -249,6 +256,7 @@ class Overrides(undo_test.Tools):
         node.send("AUTH old sesame-old", "MULTI", "ACL SETUSER app", "CONFIG SET timeout 5")
         node.ask("ACL", "SETUSER", "old", "-acl|setuser")
         self.assertEqual([str(reply)[:6] for reply in node.send("EXEC")[0] + node.send("ACL OVERRIDE SET app")], ["NOPERM"] * 3)
+        self.assertEqual(node.send("CONFIG SET requirepass sesame"), [b"OK"])
         self.assertEqual(parse_info(node.text("CLUSTER", "INFO"))["cluster_overrides_version"], "0")
 
     def test_without_shared_config_the_tool_says_that_a_deleted_user_returns(self) -> None:

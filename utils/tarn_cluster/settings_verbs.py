@@ -55,8 +55,8 @@ class SettingsRun:
         for line in option_warnings(self.cluster, dict(pairs).get("write-quorum", "")):
             self.say(line)
         if "requirepass" in dict(pairs) and "default" in self.overrides.names(USER):
-            self.say("Warning: the cluster's override of the user default hides requirepass after a restart. Use: "
-                     + self.cluster.suggest("users", "set", "default", "resetpass", "-"))
+            raise NodeError("the cluster's override of the user default hides requirepass. Use: "
+                            + self.cluster.suggest("users", "set", "default", "resetpass", "-"))
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
 

@@ -65,6 +65,12 @@ static bool is_port(struct span name) {
     return span_is(name, "port") || span_is(name, "tls-port");
 }
 
+/* Whether setting the option can change an override. requirepass changes that of the default user,
+ * if there is one. */
+static bool affects_overrides(struct span name) {
+    return span_is(name, "requirepass") || command_reach_overrides_option(name);
+}
+
 /* Whether the command is CONFIG SET. */
 static bool is_config_set(const struct queued_command *command) {
     return strcmp(command->command->full_name, "config|set") == 0;
@@ -76,7 +82,7 @@ bool command_reach_commits(const struct queued_command *command) {
     }
     return !is_config_set(command) ||
            (command->args_count % 2 == 0 && !sets_option(command, is_port) &&
-            sets_option(command, command_reach_overrides_option));
+            sets_option(command, affects_overrides));
 }
 
 bool command_reach_only_commits(const struct queued_command *command) {

@@ -42,7 +42,10 @@ bool server_users_load(struct server *server, struct connection *running, struct
 /* Returns the node's own default user, for a change of requirepass. Warns if an override hides it. */
 static struct user *own_default_user(const struct server *server) {
     struct user *own = user_overrides_own(server, span_of_string(USER_DEFAULT_NAME));
-    if (own != node_state(&server->node)->users.default_user) {
+    const struct user *active = node_state(&server->node)->users.default_user;
+    if (own != active &&
+        (active->has_no_password ||
+         !user_password_fits(active, span_of_string(server->options->server.requirepass)))) {
         log_warning("The cluster's override of the user 'default' hides requirepass at startup and "
                     "on reload. Change the password with tarn-cluster users set.");
     }

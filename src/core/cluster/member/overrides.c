@@ -2,6 +2,10 @@
 
 #include "base/memory.h"
 
+/* New and growing users leave this much space, so that a full set still accepts deletions, and the
+ * options that a recovery needs. */
+#define RESERVE_BYTES ((size_t)8 * 1024)
+
 /* ---- one item ---- */
 
 void override_write(const struct override *change, struct buffer *out) {
@@ -128,9 +132,10 @@ struct overrides overrides_copy(const struct overrides *overrides) {
     return copy;
 }
 
-/* Replaces the set with NEXT if that is within the size limit. Takes ownership of NEXT. */
-static bool replace_if_fitting(struct overrides *overrides, struct overrides next) {
-    if (next.size_bytes > OVERRIDES_BYTES_MAX) {
+/* Replaces the set with NEXT if that takes at most BYTES_MAX. Takes ownership of NEXT. */
+static bool replace_if_fitting(struct overrides *overrides, struct overrides next,
+                               size_t bytes_max) {
+    if (next.size_bytes > bytes_max) {
         overrides_free(&next);
         return false;
     }
@@ -142,11 +147,13 @@ static bool replace_if_fitting(struct overrides *overrides, struct overrides nex
 const char *overrides_apply(struct overrides *overrides, struct span changes) {
     struct fields fields = {.rest = changes};
     struct override change;
+    bool sets_user = false;
     while (override_take(&fields, &change)) {
         const struct override *item = overrides_find(overrides, change.subject, change.name);
         if (change.version != (item == NULL ? 0 : item->version)) {
             return OVERRIDES_CONFLICT;
         }
+        sets_user |= change.subject == OVERRIDE_USER && change.action == OVERRIDE_SET;
     }
     if (fields.is_bad) {
         return OVERRIDES_CORRUPT;
@@ -157,7 +164,9 @@ const char *overrides_apply(struct overrides *overrides, struct span changes) {
         change.version = next.version;
         put(&next, &change);
     }
-    return replace_if_fitting(overrides, next) ? NULL : OVERRIDES_TOO_LARGE;
+    const size_t reserve = sets_user && next.size_bytes > overrides->size_bytes ? RESERVE_BYTES : 0;
+    return replace_if_fitting(overrides, next, OVERRIDES_BYTES_MAX - reserve) ? NULL
+                                                                              : OVERRIDES_TOO_LARGE;
 }
 
 bool overrides_merge(struct overrides *overrides, const struct overrides *other) {
@@ -169,7 +178,7 @@ bool overrides_merge(struct overrides *overrides, const struct overrides *other)
             put(&next, item);
         }
     }
-    return replace_if_fitting(overrides, next);
+    return replace_if_fitting(overrides, next, OVERRIDES_BYTES_MAX);
 }
 
 /* ---- encoding ---- */

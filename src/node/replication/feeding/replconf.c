@@ -14,6 +14,7 @@
 #include "node/snapshot/replication.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/access/startup_logins.h"
 
 /* The version of Valkey from which on hashes whose fields expire have a form of its own. */
 #define VALKEY_WITH_TIMED_FIELDS 9
@@ -307,6 +308,11 @@ static bool is_move_link(const struct session *session) {
  * is checked here. A link gives all data away, so it needs the right to PSYNC, too. False: the
  * reply says why not. */
 static bool authorise(struct session *session) {
+    if (startup_logins_are_provisional(session_node(session)) &&
+        session->connection->user != &user_superuser) {
+        reply_error(session->reply, STARTUP_LOGINS_ERROR);
+        return false;
+    }
     if (login_is_missing(session->connection)) {
         reply_error(session->reply, "NOAUTH Authentication required.");
         return false;

@@ -44,7 +44,7 @@ struct blocked *override_commands_plan(struct worker *worker, struct connection 
                                        const struct queued_command *commands, uint32_t count) {
     bool has_changes = false;
     for (uint32_t i = 0; i < count; i++) {
-        if (planner_of(connection, &commands[i]) == NULL) {
+        if ((commands[i].command->command->rules & RULE_CHANGES_CONFIG) == 0) {
             continue;
         }
         /* The user may have lost the permission since the command was queued. */
@@ -53,7 +53,7 @@ struct blocked *override_commands_plan(struct worker *worker, struct connection 
             permit_command(connection->user, &attempt).reason != DENIED_NOTHING) {
             return NULL;
         }
-        has_changes = true;
+        has_changes |= planner_of(connection, &commands[i]) != NULL;
     }
     const struct cluster_batch batch = {
         .connection = connection, .commands = commands, .count = count, .planner_of = planner_of};

@@ -72,22 +72,29 @@ static struct user *current_user(const struct cluster_plan *plan, struct span na
     return user == NULL ? NULL : user_copy(user);
 }
 
+/* Appends the override that defines USER. */
+static void add_user(struct cluster_plan *plan, const struct user *user) {
+    struct buffer rules = BUFFER_EMPTY;
+    user_overrides_describe(user, &rules);
+    add_change(plan, (struct override){.subject = OVERRIDE_USER,
+                                       .action = OVERRIDE_SET,
+                                       .name = span_of_string(user->name),
+                                       .value = buffer_span(&rules)});
+    buffer_free(&rules);
+}
+
 void plan_acl_setuser(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
-    struct override change = {.subject = OVERRIDE_USER, .action = OVERRIDE_SET, .name = args[2]};
-    if (!rule_is_word(change.name)) {
+    const struct span name = args[2];
+    if (!rule_is_word(name)) {
         plan_refuse(plan, USER_NAME_ERROR);
         return;
     }
     const struct rule_setting setting = config_rule_setting(plan->server->config);
-    struct user *user = current_user(plan, change.name);
-    user = user == NULL ? user_new(change.name, setting.has_all_channels) : user;
+    struct user *user = current_user(plan, name);
+    user = user == NULL ? user_new(name, setting.has_all_channels) : user;
     struct rule_error error;
     if (user_apply(user, &setting, args + 3, args_count - 3, &error)) {
-        struct buffer rules = BUFFER_EMPTY;
-        user_overrides_describe(user, &rules);
-        change.value = buffer_span(&rules);
-        add_change(plan, change);
-        buffer_free(&rules);
+        add_user(plan, user);
     } else {
         server_users_describe_error(&error, args + 3, plan->error);
     }
@@ -144,6 +151,21 @@ static void add_option(struct cluster_plan *plan, const struct option *row, stru
     buffer_free(&value);
 }
 
+/* Carries a new requirepass into an existing override of the default user, which would otherwise
+ * restore the old password at the next restart. */
+static void update_default_password(struct cluster_plan *plan, struct span password) {
+    struct override key = {.subject = OVERRIDE_USER, .name = span_of_string(USER_DEFAULT_NAME)};
+    const bool has_override =
+        overrides_find(server_overrides_stored(plan->server), OVERRIDE_USER, key.name) != NULL ||
+        find_planned(plan, &key);
+    struct user *user = has_override ? current_user(plan, key.name) : NULL;
+    if (user != NULL) {
+        user_set_password(user, password);
+        add_user(plan, user);
+        user_free(user);
+    }
+}
+
 void plan_config_set(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
     const struct config_trial trial = {
         .is_local = plan->is_local, .check = option_changes_check, .context = plan->server};
@@ -154,6 +176,8 @@ void plan_config_set(struct cluster_plan *plan, const struct span *args, uint32_
         const struct option *row = server_overrides_option(plan->server, args[i]);
         if (row != NULL) {
             add_option(plan, row, args[i + 1]);
+        } else if (span_is(args[i], "requirepass")) {
+            update_default_password(plan, args[i + 1]);
         }
     }
 }

@@ -14,7 +14,7 @@
 #include "core/cluster/member/overrides.h"
 #include "node/config/parts.h"
 
-/* Applies the stored overrides. Call it in cluster mode after cluster_open(), before clients are served. */
+/* Applies the stored overrides. Call it once the cluster is open, before clients are served. */
 void server_overrides_start(struct server *server);
 
 /* Returns the cluster's overrides. The set is empty without a cluster. */

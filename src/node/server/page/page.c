@@ -8,6 +8,7 @@
 #include "node/server/page/page_report.h"
 #include "node/server/web/web.h"
 #include "node/server/web/web_login.h"
+#include "node/worker/access/startup_logins.h"
 
 #define SAMPLES_QUERY "samples="
 
@@ -192,6 +193,9 @@ void page_serve_data(struct web_request *request) {
 static void answer_question(const struct page *page, const struct raft_id *source,
                             const struct page_message *message) {
     const struct page_question *question = &message->question;
+    if (startup_logins_are_provisional(&page->server->node)) {
+        return; /* The web UI asks again. */
+    }
     struct user *user = web_copy_user(page->server, question->user);
     const bool fits = user != NULL && user_password_hash_fits(user, question->password_hash);
     if (!fits) {

@@ -7,6 +7,7 @@
 #include "node/cluster/cluster.h"
 #include "node/forwarding/connectivity.h"
 #include "node/server/web/web.h"
+#include "node/worker/access/startup_logins.h"
 #include "node/worker/admission.h"
 
 /* A replica that has been silent for this long does not count for the write quorum. */
@@ -87,7 +88,10 @@ static enum condition condition_of(const struct server *server) {
         return UNLINKED;
     }
     if (server->seat != NULL) {
-        return condition_in_cluster(server->seat, is_led);
+        const enum condition condition = condition_in_cluster(server->seat, is_led);
+        const bool serves =
+            condition == PRIMARY || condition == WITHOUT_SLOTS || condition == REPLICA;
+        return serves && startup_logins_are_provisional(node) ? LOADING : condition;
     }
     return is_led ? REPLICA : PRIMARY;
 }

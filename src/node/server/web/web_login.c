@@ -179,8 +179,11 @@ enum http_status web_login(struct web_login *login, const struct web_policy *pol
     /* Read before the user is copied, because the cluster's users may arrive in between. */
     const bool is_provisional = startup_logins_are_provisional(&policy->server->node);
     const bool is_found = find_user(login, policy, transport, request->authorization);
-    if (is_provisional && !(node_has_flag(&policy->server->node, NODE_LACKS_USERS) &&
-                            (!is_found || strcmp(login->user->name, USER_DEFAULT_NAME) == 0))) {
+    /* As with AUTH, the default user may inspect a waiting node. A failed login there gets 401, so
+     * that a browser asks for the password. */
+    const bool may_inspect = node_has_flag(&policy->server->node, NODE_LACKS_USERS) &&
+                             (!is_found || strcmp(login->user->name, USER_DEFAULT_NAME) == 0);
+    if (is_provisional && !may_inspect) {
         request->error = "This node does not have the cluster's users yet. Try again later.";
         return HTTP_UNAVAILABLE;
     }

@@ -38,10 +38,15 @@ bool login_by_name(struct connection *connection, struct span name) {
     return true;
 }
 
-/* Answers a login at a node that cannot know yet whether the user exists, or which passwords it has.
- * If the node's file accepts the login, USER is not NULL, and may inspect the node. utils/tarn_cluster/link.py matches the error. */
-static void defer_login(struct session *session, const struct user *user) {
-    if (user != NULL && sentinel_face_takes(session->connection, user)) {
+/* Answers a login at a node that does not know yet whether the user exists, or its passwords. If
+ * the node's file accepts the login, USER is not NULL, and may inspect the node.
+ * utils/tarn_cluster/link.py matches the error text. */
+static void defer_login(struct session *session, struct span name, const struct user *user) {
+    if (user == NULL) {
+        denial_log_add(session->worker, session->connection,
+                       &(struct denial_note){
+                           .reason = DENIED_LOGIN, .object = session->args[0], .user = name});
+    } else if (sentinel_face_takes(session->connection, user)) {
         login_as(session->connection, user);
     }
     reply_error(session->reply,
@@ -56,7 +61,7 @@ bool login_with_password(struct session *session, struct span name, struct span 
     }
     if (node_has_flag(session_node(session), NODE_LACKS_USERS) &&
         (user == NULL || user->has_no_password || strcmp(user->name, USER_DEFAULT_NAME) != 0)) {
-        defer_login(session, user);
+        defer_login(session, name, user);
         return false;
     }
     if (user == NULL || !sentinel_face_takes(session->connection, user)) {
@@ -77,8 +82,8 @@ static bool is_channel_denied(const void *user, enum pubsub_kind kind, struct sp
     return !permit_subscription(user, name, kind == PUBSUB_PATTERN);
 }
 
-/* Whether the client's own ACL DELUSER is in progress, and will close the client after its
- * reply. */
+/* Whether the client has a change in progress that may delete its own user. Such a request closes
+ * the client after its reply. */
 static bool deletes_own_user(const struct connection *connection) {
     const struct remote_operation *operation = connection->remote.operation;
     return connection->has_override_plan ||

@@ -5,8 +5,8 @@
 #include "node/worker/access/login.h"
 #include "node/worker/cluster.h"
 
-/* These commands reveal no data or secret, and cannot end the wait without the cluster. A waiting
- * node rejects ADDSLOTS itself, with a more specific error. */
+/* These commands reveal no data or secret. Only MEET changes anything: tarn-cluster add needs it, and
+ * the other node must pass the bus's authentication. A waiting node rejects ADDSLOTS itself. */
 static const char *const inspection_commands[] = {
     "client|id",
     "client|setinfo",
@@ -32,7 +32,6 @@ static const char *const inspection_commands[] = {
     "info",
     "ping",
     "role",
-    "shutdown",
     "time",
 };
 
@@ -46,6 +45,20 @@ static bool is_for_inspection(const struct command_entry *entry) {
     return (entry->command->flags & COMMAND_NO_AUTH) != 0;
 }
 
+/* Whether a member answers the command without waiting for the leader. Such a reply does not depend
+ * on overrides, or on forwarding. */
+static bool is_status_query(const struct connection *connection,
+                            const struct command_entry *entry) {
+    const char *name = entry->full_name;
+    if (connection->face == FACE_SENTINEL) {
+        return (entry->command->flags & (COMMAND_WAITS | COMMAND_NO_AUTH)) == 0;
+    }
+    return strcmp(name, "ping") == 0 ||
+           (connection->face == FACE_OWN &&
+            (strcmp(name, "info") == 0 || strcmp(name, "cluster|info") == 0 ||
+             strcmp(name, "cluster|nodes") == 0));
+}
+
 bool startup_logins_allow(const struct connection *connection, const struct command_entry *entry) {
     const struct node *node = connection->home->node;
     const struct command *row = entry->command;
@@ -54,7 +67,7 @@ bool startup_logins_allow(const struct connection *connection, const struct comm
         return true;
     }
     if (node_has_flag(node, NODE_AWAITS_USERS)) {
-        return false;
+        return is_status_query(connection, entry);
     }
     return connection->face == FACE_SENTINEL ? (row->flags & COMMAND_WAITS) == 0
                                              : is_for_inspection(entry);
@@ -85,9 +98,10 @@ void startup_logins_revoke(struct node *node, const struct user *user) {
     visit_clients(node, user, log_out);
 }
 
-/* Logs a TLS client in as the user that its certificate names, if any. */
+/* Logs a TLS client in as the user that its certificate names, unless it has given a password. */
 static void retry_certificate(struct connection *connection) {
-    if (transport_is_tls(&connection->transport)) {
+    if (transport_is_tls(&connection->transport) &&
+        (connection->user->has_no_password || login_is_missing(connection))) {
         certificate_login(connection);
     }
 }

@@ -3,8 +3,8 @@
  *
  *   NODE_LACKS_USERS    The node is waiting to join, perhaps for a long time. A password from the
  *                       file allows only inspection, and other commands get LOADING.
- *   NODE_AWAITS_USERS   The node is a member, and asks the leader for newer users. Requests are
- *                       held, for a bounded time.
+ *   NODE_AWAITS_USERS   The node is a member, and asks the leader for newer users. Logins and
+ *                       all but status queries are held, for a bounded time.
  *
  * Once both flags are clear, they stay clear. So every login before then is provisional, and
  * startup_logins_revoke() can cancel it. Other nodes that know cluster-secret are not restricted.

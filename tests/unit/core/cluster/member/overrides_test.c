@@ -57,18 +57,20 @@ START_TEST(one_outdated_change_rejects_the_whole_batch) {
 }
 END_TEST
 
-START_TEST(a_full_set_can_shrink_but_not_grow) {
+START_TEST(a_set_that_is_full_of_users_still_takes_deletions) {
     struct overrides set = {.count = 0};
     struct overrides other = {.count = 0};
     char *rules = memory_alloc_zeroed(OVERRIDES_BYTES_MAX);
     struct override large = change(OVERRIDE_SET, "a", 0);
-    large.value = span_of(rules, OVERRIDES_BYTES_MAX - OVERRIDE_HEAD_BYTES);
+    large.value = span_of(rules, OVERRIDES_BYTES_MAX - (size_t)8 * 1024 - OVERRIDE_HEAD_BYTES);
     ck_assert_str_eq(APPLY(&set, large), OVERRIDES_TOO_LARGE);
     large.value.length--;
     ck_assert_str_eq(APPLY(&set, large), "");
-    APPLY(&other, change(OVERRIDE_SET, "b", 0));
+    ck_assert_str_eq(APPLY(&set, change(OVERRIDE_DELETE, "c", 0)), "");
+    large.name = span_of_string("b");
+    APPLY(&other, large);
     ck_assert(!overrides_merge(&set, &other));
-    ck_assert_uint_eq(set.count, 1);
+    ck_assert_uint_eq(set.count, 2);
     ck_assert_str_eq(APPLY(&set, change(OVERRIDE_DELETE, "a", 1)), "");
     ck_assert(overrides_merge(&set, &other));
     memory_free(rules);
@@ -99,7 +101,7 @@ int main(void) {
     const TTest *tests[] = {
         a_deletion_is_kept_until_it_is_reset,
         one_outdated_change_rejects_the_whole_batch,
-        a_full_set_can_shrink_but_not_grow,
+        a_set_that_is_full_of_users_still_takes_deletions,
         a_truncated_set_is_rejected,
     };
     return unit_run(unit_suite("overrides", tests, UNIT_COUNT(tests)));
