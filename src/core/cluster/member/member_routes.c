@@ -257,7 +257,11 @@ static void probes_send(struct member *member, struct member_node *node, bool ha
         probe_send(member, &probe, &route->path);
     }
     if (seeks) {
-        probe.spreads = is_small(member) && route->unanswered > 0 &&
+        /* A link that still delivers is probably just slow, and a flood of probes would slow it
+         * further. If it works in this direction only, the other node spreads its own probes. */
+        const bool delivers = node->is_linked && route->heard_ms > route->seeks_ms &&
+                              member->now_ms - route->heard_ms < member->timing.silent_ms;
+        probe.spreads = is_small(member) && route->unanswered > 0 && !delivers &&
                         (!has_failed || route->unanswered % SPREAD_EACH == 1);
         probe_spread(member, &probe);
         survey->seeks_left--;

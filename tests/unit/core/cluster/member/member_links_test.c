@@ -82,6 +82,17 @@ START_TEST(healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut) {
 }
 END_TEST
 
+START_TEST(slow_links_cause_no_flood_of_probes) {
+    form((struct layout){.count = 7, .members = 3, .quorum = 2});
+    const uint64_t before = world->route_messages;
+    world->network.slow = 1000;
+    world->network.slow_ms = 300;
+    pass_ms(LONG_MS);
+    ck_assert_uint_lt(world->route_messages - before, 50000); /* A flood has over 200000. */
+    end();
+}
+END_TEST
+
 START_TEST(no_single_broken_link_disturbs_the_primary_and_a_mended_one_is_used_again) {
     form((struct layout){.count = 3, .members = 3, .quorum = 1});
     for (size_t i = 0; i < 9; i++) {
@@ -385,6 +396,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut,
+        slow_links_cause_no_flood_of_probes,
         no_single_broken_link_disturbs_the_primary_and_a_mended_one_is_used_again,
         nodes_in_a_chain_all_reach_each_other_and_agree_on_changes,
         large_cluster_finds_the_only_relay_of_a_primary,
