@@ -39,7 +39,7 @@ bool server_users_load(struct server *server, struct connection *running, struct
     return is_done;
 }
 
-/* Returns the node's own default user, for a change of requirepass. Warns if an override hides it. */
+/* Returns the node's own default user, for a new requirepass. Warns if an override hides it. */
 static struct user *own_default_user(const struct server *server) {
     struct user *own = user_overrides_own(server, span_of_string(USER_DEFAULT_NAME));
     const struct user *active = node_state(&server->node)->users.default_user;

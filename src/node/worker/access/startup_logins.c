@@ -5,7 +5,7 @@
 #include "node/worker/access/login.h"
 #include "node/worker/cluster.h"
 
-/* These commands reveal no data or secret. Only MEET changes anything: tarn-cluster add needs it, and
+/* These commands show no data or secret. Only MEET changes anything: tarn-cluster add needs it, and
  * the other node must pass the bus's authentication. A waiting node rejects ADDSLOTS itself. */
 static const char *const inspection_commands[] = {
     "client|id",
