@@ -243,7 +243,8 @@ nobase_dist_doc_DATA = \
 	src/node/server/README.md src/node/snapshot/README.md src/node/undo/README.md \
 	src/node/worker/README.md src/node/worker/access/README.md src/node/worker/cold/README.md \
 	src/node/worker/tracking/README.md src/tools/README.md \
-	utils/container/compose.yaml utils/container/kubernetes.yaml
+	utils/container/compose.yaml utils/container/kubernetes.yaml \
+	utils/container/README.md utils/helm/tarn/README.md
 
 # A release holds what git tracks; made without git, what stands in the folders that it tracks.
 dist-hook:

@@ -1,5 +1,5 @@
 # A Tarn cluster on Kubernetes: three primaries with one replica each. Before applying this file,
-# create the Secret "tarn" and set both "image:" lines to your image. See docs/containers.md.
+# create the Secret "tarn" and set both "image:" lines to your image. See README.md.
 
 # Headless Service that gives each pod the stable DNS name tarn-N.tarn.
 apiVersion: v1
