@@ -78,6 +78,7 @@ class Machine:
 
     def __init__(self, test: "Scenarios", config: Sequence[str], port: int) -> None:
         self.test = test
+        self.access = Access(password=os.environ.get("REDISCLI_AUTH", ""))
         self.address = Address("127.0.0.1", port)
         self.directory = os.path.join(test.folder, str(port))
         self.process: Optional[subprocess.Popen[bytes]] = None
@@ -115,7 +116,7 @@ class Machine:
         self.start()
 
     def link(self) -> "closing[Link]":
-        return closing(Link(self.address, Access(), PATIENCE_SECONDS))
+        return closing(Link(self.address, self.access, PATIENCE_SECONDS))
 
     def ask(self, *words: Word) -> Any:
         with self.link() as link:
@@ -187,6 +188,14 @@ class Scenarios(unittest.TestCase):
         os.environ["TARN_SERVER"] = TARN_SERVER
 
     # ---- setup ----
+
+    def use_password(self, password: str) -> None:
+        """Sets the password with which the tool and the test log in."""
+        patch = mock.patch.dict(os.environ, REDISCLI_AUTH=password)
+        patch.start()
+        self.addCleanup(patch.stop)
+        for node in self.machines:
+            node.access = Access(password=password)
 
     def enable_faults(self) -> None:
         """Preloads the fault injector into the servers that start from now on."""

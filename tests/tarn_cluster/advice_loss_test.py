@@ -161,6 +161,7 @@ class Shards(advice.Scenarios):
         for node in nodes[4:] if returns_empty else ():
             node.wipe()
         said = self.follow(" recover ")
+        self.assertRegex(said, "(?s)stay stopped.*To restore.*Waiting for the replicas")
         self.assertIn("Slots 10922-16383: ALL KEYS, and all unsharded databases", said)
         self.run_line(re.findall("To restore.*", said)[0], {"DIR": f"{self.folder}/backup"})
         return next(node for node in self.running if 16383 in node.row().slots)
@@ -211,7 +212,7 @@ class Nodes(advice.Scenarios):
     def an_emptied_node_is_asked(self) -> None:
         member = self.create(3, QUORUM)[2]
         self.asked.wipe()
-        self.assertIn("second cluster", self.tool("heal", "--node", self.asked, "--yes", status=69))
+        self.assertIn("second cluster", self.tool("heal", "--node", self.asked, "--dry-run"))
         self.assertIn("no surviving node", self.tool("recover", "--node", self.asked, "--yes", status=69))
         self.follow(values={"MEMBER": member})
 

@@ -1,11 +1,14 @@
 """The advice of `check`, and the subcommands that change membership, with cluster-peers."""
 
+import os
 import re
+import shutil
 from typing import List
 
 import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
+from tarn_cluster.link import Access
 from tarn_cluster.trouble import Trouble
 
 
@@ -19,9 +22,9 @@ class Peers(advice.Scenarios):
         self.config = (f"cluster-peers {' '.join(peers)}", f"cluster-copies {copies}", "write-quorum 2")
         return ports
 
-    def form(self, count: int, copies: int = 3) -> List[Machine]:
+    def form(self, count: int, *config: str, copies: int = 3) -> List[Machine]:
         for port in self.list_peers(count, copies):
-            self.start(port=port)
+            self.start(*config, port=port)
         self.verify()
         eventually(lambda: all(int(node.info("tarn_cluster_voters")) >= count - 1 + count % 2 for node in self.running))
         return self.fill()
@@ -63,6 +66,32 @@ class Peers(advice.Scenarios):
         self.regrow(said)
         self.assertEqual([node.ask("CONFIG", "GET", "write-quorum")[1] for node in self.running], [b"2"] * 3)
         self.assertEqual(left.ask("CONFIG", "OVERRIDES"), [])
+
+    @covers(Trouble.NO_MAJORITY, nodes=1)
+    def emptied_peers_know_only_the_old_password(self) -> None:
+        self.use_password("old")
+        *lost, left = self.form(3, "requirepass old")
+        left.ask("ACL", "OVERRIDE", "SET", "default", "resetpass", ">new")
+        self.use_password("new")
+        self.verify()
+        for node in lost:
+            node.access = Access(password="old")
+        self.wipe(*lost)
+        self.use_password("new")
+        self.assertIn("join by themselves", self.follow("permanently lost", at=left))
+        self.assertEqual(left.ask("CONFIG", "GET", "write-quorum")[1], b"2")
+
+    @covers(Trouble.NO_CLUSTER, nodes=1)
+    def a_replacement_starts_with_an_rdb_file(self) -> None:
+        primary, _, node = self.form(3)
+        self.run_line(f"redis-cli -p {primary.address.port} --rdb {self.folder}/dump.rdb", {})
+        node.kill()
+        shutil.rmtree(node.directory)
+        os.renames(f"{self.folder}/dump.rdb", f"{node.directory}/dump.rdb")
+        node.start()
+        eventually(lambda: node.row().slots)
+        self.assertIn("outside the cluster of its peer", self.tool("heal", "--node", node, "--yes", status=69))
+        self.follow("with an empty data directory", node.wipe, at=node)
 
     @covers(Trouble.SHARD_DOWN, nodes=6)
     def a_whole_shard_is_emptied(self) -> None:

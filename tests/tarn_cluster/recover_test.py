@@ -1,17 +1,22 @@
 """`tarn-cluster recover`: its choice of copies, its refusals, and interruptions. advice_*_test.py has the disasters."""
 
+import argparse
 import unittest
+from dataclasses import replace
 from typing import Any, Dict, List, Sequence
 from unittest import mock
 
 import advice
 from advice import eventually
 from compat.server import port_pick
+from tarn_cluster import recovery
 from tarn_cluster.cluster import Cluster
+from tarn_cluster.findings_membership import of_membership
 from tarn_cluster.link import Access, Address, Link, NodeError, Word
-from tarn_cluster.node import Node
+from tarn_cluster.node import Node, is_replacement, parse_nodes
 from tarn_cluster.recovery_plan import loss_lines, make_plan
 from tarn_cluster.survivors import Survivors, View
+from tarn_cluster.trouble import Trouble
 
 
 def survivors(*copies: Dict[str, Any]) -> Survivors:
@@ -59,6 +64,73 @@ class Plans(unittest.TestCase):
         with self.assertRaisesRegex(NodeError, "still connected"):
             make_plan(found)
 
+    def test_a_survivor_must_have_detected_the_loss_of_its_leader(self) -> None:
+        found = survivors({})
+        found.newest.node.info["tarn_cluster_leader"] = "lost"
+        with self.assertRaisesRegex(NodeError, "not yet detected"):
+            make_plan(found)
+
+    def test_a_donor_keeps_its_only_in_sync_replica(self) -> None:
+        found = survivors({}, {"in_sync": True})
+        nodes = found.cluster.nodes
+        nodes["lost"] = replace(nodes["lost"], problem="", slots=(0,), info={"role": "master"}, options={"write-quorum": "2"})
+        nodes["small"] = replace(nodes["lost"], id="small", address=Address("host", 10), slots=(1,))
+        found.newest.node.info["tarn_cluster_is_leader"] = "1"
+        self.assertEqual([[node.id for node in shard.members] for shard in make_plan(found).shards],
+                         [["lost", "1"], ["small", "0"]])
+
+    def test_a_reused_address_is_not_a_replacement(self) -> None:
+        old, stranger = parse_nodes("old ip:1@2,pod-0 master - 0 0 1 connected 5\nx ip:7@8 master - 0 0 1 connected",
+                                    Address("ip", 1))
+        for place, primary, others, has_data, expected in (
+                ("ip:1@2", "-", [], False, True), ("ip:1@2", "old", [old], False, True),
+                ("ip:1@2,pod-0", "old", [old], True, True), ("ip:1@2,pod-1", "-", [], False, False),
+                ("ip:1@2", "old", [old], True, False), ("ip:1@2", "x", [old, stranger], False, False),
+                ("before:1@2", "old", [old], False, False), ("ip:1@2", "-", [stranger], False, False)):
+            rows = parse_nodes(f"new {place} myself {primary} 0 0 1 connected", old.address) + others
+            self.assertEqual(is_replacement(old, rows, has_data), expected, rows)
+
+    def test_a_loading_node_is_not_missing(self) -> None:
+        cluster = survivors({}, {}).cluster
+        cluster.nodes["1"].problem, cluster.nodes["1"].info = "loading", {"loading": "1", "tarn_version": "1"}
+        finding = of_membership(cluster)[0]
+        self.assertRegex(finding.text, "Missing nodes: host:9$")
+        self.assertIn("wait for loading to finish on host:2", finding.command)
+
+    def test_a_takeover_without_effect_ends(self) -> None:
+        found = survivors({})
+        run = recovery.RecoveryRun(argparse.Namespace(yes=True, dry_run=False), mock.Mock(), Access())
+        with mock.patch.multiple(run, _survey=lambda: found, _rows=lambda _: found.cluster.nodes,
+                                 _ask=mock.Mock(side_effect=[b"OK"] * 9), _wait_for_leader=mock.Mock()), \
+                mock.patch.object(recovery, "PATIENCE_SECONDS", 0), self.assertRaisesRegex(NodeError, "no effect"):
+            run.recover()
+
+
+class Guards(advice.Scenarios):
+    """Each test is named after what it proves."""
+
+    def test_heal_warns_at_a_lone_node_but_assigns_its_slots(self) -> None:
+        node = self.start()
+        self.assertNotIn("heal", self.check(node)[0])
+        self.assertIn("second cluster", self.tool("heal", "--node", node, "--yes"))
+        self.assertEqual(len(node.row().slots), 16384)
+        node.ask("CLUSTER", "DELSLOTS", 1)
+        self.advice("second cluster", Trouble.UNOWNED_SLOTS)
+
+    def test_a_node_that_rejects_connections_is_not_lost(self) -> None:
+        left, full = self.create(2)
+        with full.link() as link:
+            link.ask("CONFIG", "SET", "maxclients", 1)
+            self.assertIn("does not count as lost", self.tool("recover", "--node", left, "--yes", status=69))
+
+    def test_a_replacement_is_compared_with_the_cluster(self) -> None:
+        self.use_password("sesame")
+        member = self.create(1, "requirepass sesame")[0]
+        new = self.start('requirepass ""', "maxmemory-policy allkeys-lru")
+        self.assertIn("requires no password", self.tool("recover", new, member, "--node", new, "--yes", status=69))
+        new.ask("CONFIG", "SET", "requirepass", "sesame")
+        self.assertIn("allkeys-lru; the cluster: noeviction", self.tool("recover", new, "--node", member, "--dry-run"))
+
 
 class Runs(advice.Scenarios):
     """Each test is named after what it proves."""
@@ -97,8 +169,10 @@ class Runs(advice.Scenarios):
                 if commands[0][1] not in (b"SET", b"REWRITE") or changes.count(commands[0][1]) == 1:
                     raise KeyboardInterrupt
             return answers
-        with mock.patch.object(Link, "ask_each", interrupt):
-            eventually(lambda: self.tool("recover", "--node", left, "--yes"))
+        said: List[str] = []
+        with mock.patch.object(Link, "ask_each", interrupt), mock.patch.object(recovery.RecoveryRun, "say", said.append):
+            eventually(lambda: self.tool("recover", "--node", left, "--yes") is not None)
+        self.assertRegex("\n".join(said), "(?s)raise write-quorum again.*Waiting for the replicas")
         self.assertEqual([changes.count(name) for name in ("OVERRIDE", "MEET", "REPLICATE", "FORGET")], [1, 1, 1, 2])
         self.tool("recover", self.start("write-quorum 2"), "--node", emptied, "--yes")
         self.verify()

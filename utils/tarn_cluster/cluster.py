@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, LoadingError, NodeError
-from .node import Node, database_keys, owners_of, parse_info, parse_zones, read_nodes
+from .node import Node, database_keys, is_replacement, owners_of, parse_info, parse_peers, parse_zones, read_nodes
 from .plan import ANCHOR, SLOTS, Holder
 from .suggestion import suggest
 
@@ -32,6 +33,7 @@ class Cluster:
     read_at: float = field(default_factory=time.monotonic)
     asked: Optional[Address] = None     # the node that has named the others
     is_single: bool = False             # a server without a cluster, and its replicas
+    foreign_peer: Optional[Address] = None      # of a lone node: one of its cluster-peers that is in another cluster
 
     def suggest(self, *words: object) -> str:
         """Returns a command line of tarn-cluster for this cluster, which the user can paste."""
@@ -53,8 +55,9 @@ class Cluster:
 
     @property
     def outsider(self) -> Optional[Node]:
-        """The asked node, if it has no cluster: it is new, was removed, has lost its data, or waits for its peers."""
-        if any(node.slots or node.is_loading for node in self.nodes.values()):
+        """The asked node, if it has no cluster: it is new, was removed, has lost its data, or waits for its peers.
+        A node that has claimed the slots of a stray RDB file counts too, if its peers have a cluster."""
+        if not self.foreign_peer and any(node.slots or node.is_loading for node in self.nodes.values()):
             return None
         return next((node for node in self.nodes.values()
                      if "myself" in node.flags and (len(self.nodes) == 1 or node.peers_state == "waiting")), None)
@@ -106,7 +109,7 @@ class Cluster:
                  if name in (str(node.address), str(node.address.port))
                  or len(name) >= 4 and node.id.startswith(name)]
         if prefers_lost and len(found) > 1:
-            found = [node for node in found if node.successor_id] or found
+            found = [node for node in found if node.problem] or found
         if len(found) != 1:
             raise NodeError(f"'{name}' matches {'more than one' if found else 'no'} node in this cluster. The nodes are: "
                             + ", ".join(sorted(str(node.address) for node in self.nodes.values())))
@@ -153,7 +156,23 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True) ->
                     cluster.spent_usec[slot] = facts["cpu-usec"]
     if lacks_leader and any("myself" in node.flags and node.problem and node.address != address for node in nodes):
         cluster.moved_to = address
+    if len(nodes) == 1 and nodes[0].peers_state and 0 < len(nodes[0].slots) < SLOTS:
+        cluster.foreign_peer = _find_foreign_peer(nodes[0], access)
     return cluster
+
+
+def _find_foreign_peer(node: Node, access: Access) -> Optional[Address]:
+    """Returns a peer of the node whose cluster does not include the node, and has more slots."""
+    def is_foreign(peer: Address) -> bool:
+        rows: List[Node] = []
+        with closing(Link(peer, access)) as link, suppress(NodeError):
+            rows = read_nodes(link)
+        return all(row.id != node.id for row in rows) and sum(len(row.slots) for row in rows) > len(node.slots)
+    peers: List[Address] = []
+    with closing(Link(node.address, access)) as link, suppress(NodeError):
+        peers = parse_peers(link.ask("CONFIG", "GET", "cluster-peers")[1].decode(errors="replace"))
+    with ThreadPoolExecutor(READERS) as readers:
+        return next((peer for peer, found in zip(peers, readers.map(is_foreign, peers)) if found), None)
 
 
 def read_again(cluster: Cluster) -> Cluster:
@@ -197,11 +216,11 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         view = read_nodes(link)
         own = next(row for row in view if "myself" in row.flags)
         if own.id != node.id:
-            # Only an empty node, or one that has joined this cluster since, can take the old node's place.
-            if any(row.id == node.id for row in view) or len(view) == 1 and not own.slots and not node.keys:
+            if is_replacement(node, view, node.keys > 0 or node.is_loading):
                 node.successor_id = own.id
             node.info = {}
-            raise NodeError(f"{node.address} now has a different node ID: the node was reset or replaced")
+            raise NodeError(f"{node.address} now has a different node ID: "
+                            + ("the node was reset or replaced" if node.successor_id else "another node uses its address"))
         node.owners, node.migrating, node.importing = owners_of(view), own.migrating, own.importing
         state = link.ask_each([("CLUSTER", "INFO")])[0]
         node.info.update(parse_info(state.decode(errors="replace")) if isinstance(state, bytes) else {})

@@ -80,13 +80,17 @@ def load_tls(args: argparse.Namespace) -> tls.Tls:
         raise NodeError(str(error)) from None
 
 
-def find_access(address: Address, user: str, encryption: Optional[tls.Tls], *variables: str) -> Access:
+def find_access(address: Address, user: str, encryption: Optional[tls.Tls], *variables: str,
+                keeps_password: bool = False) -> Access:
     """Logs in with the password in the first of `variables` that is set; by default these are PASSWORD_VARIABLES.
-    On a terminal, the user is asked if that fails and the first variable is not set."""
+    On a terminal, the user is asked if that fails and the first variable is not set. With `keeps_password`, a
+    password that this server does not need is kept for other servers."""
     variables = variables or PASSWORD_VARIABLES
     variable = next((name for name in variables if os.environ.get(name)), "")
     try:
-        return _log_in(address, Access(user, os.environ.get(variable, ""), encryption, variable))
+        given = Access(user, os.environ.get(variable, ""), encryption, variable)
+        accepted = _log_in(address, given)
+        return given if keeps_password else accepted
     except PasswordError as error:
         if variable == variables[0] or not sys.stdin.isatty():
             advice = f"The password was read from {variable}" if variable else f"Set {variables[0]} to the password"

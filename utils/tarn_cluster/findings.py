@@ -8,7 +8,7 @@ from typing import Dict, Iterator, List
 from .cluster import Cluster, living_shards
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
-from .findings_membership import of_membership
+from .findings_membership import LONE_NODE_WARNING, of_membership
 from .forwarding import troubles
 from .heal import spare_replicas
 from .jobs import Job
@@ -98,7 +98,7 @@ def _of_slots(cluster: Cluster) -> Iterator[Finding]:
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
     if free:
         yield Finding(Trouble.UNOWNED_SLOTS, f"{count_text(len(free), 'slot')} without an owner: {slot_ranges(free)}",
-                      cluster.suggest("heal"))
+                      either(cluster.suggest("heal"), *([LONE_NODE_WARNING] if len(cluster.nodes) == 1 else [])))
     opened = sorted({slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)})
     if opened:
         yield Finding(Trouble.MIGRATION_UNFINISHED, f"{count_text(len(opened), 'slot')} moved only in part: "

@@ -12,6 +12,9 @@ from .node import Node, named
 from .suggestion import suggest
 from .trouble import Finding, Trouble, either
 
+LONE_NODE_WARNING = ("Warning: this node knows no other nodes. If it replaces a member of an existing cluster, assigning slots "
+                     "to it creates a second cluster. In that case, start it empty and use `recover` instead.")
+
 
 def of_membership(cluster: Cluster) -> List[Finding]:
     """Returns the finding that must be fixed first, if any. Other advice would fail or do harm until then."""
@@ -41,11 +44,14 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
                           either("check that its cluster bus port is reachable",
                                  "if the node was removed as lost: " + _rejoin(cluster, node, must_empty=True)))
     if cluster.lacks_majority:
-        missing = named(sorted(node.address for node in nodes if node.problem))
+        missing = named(sorted(node.address for node in nodes if node.problem and not node.is_loading))
+        loading = named(sorted(node.address for node in nodes if node.is_loading))
+        remedies = [f"wait for loading to finish on {loading}"] if loading else []
+        if missing:
+            remedies += "restart the missing nodes with their data", "if they are permanently lost: " + recover
         yield Finding(Trouble.NO_MAJORITY, "No majority of the voters is reachable, so failover is not possible"
                       + (f". Missing nodes: {missing}" if missing else ""),
-                      either("restart the missing nodes with their data", "if they are permanently lost: " + recover)
-                      if missing else "check the server logs, and that each cluster bus port is reachable")
+                      either(*remedies) or "check the server logs, and that each cluster bus port is reachable")
 
 
 def outsider_finding(cluster: Cluster, node: Node) -> Finding:
@@ -55,10 +61,10 @@ def outsider_finding(cluster: Cluster, node: Node) -> Finding:
                        either("start all nodes in cluster-peers, with the same list and cluster-secret",
                               "if their cluster has permanently lost most of its nodes: " + cluster.suggest("recover")))
     is_new = not node.keys and not node.peers_state
-    return Finding(Trouble.NO_CLUSTER, f"{node.address} belongs to no cluster: "
-                   + ("it lost its data, was removed, or is new (`create` sets up a new cluster)" if is_new else
-                      "it was removed, or has given up its slots"),
-                   _rejoin(cluster, node, must_empty=node.keys > 0))
+    state = (f"has claimed slots outside the cluster of its peer {cluster.foreign_peer}" if cluster.foreign_peer else
+             "belongs to no cluster: it lost its data, was removed, or is new (`create` sets up a new cluster)" if is_new else
+             "belongs to no cluster: it was removed, or has given up its slots")
+    return Finding(Trouble.NO_CLUSTER, f"{node.address} {state}", _rejoin(cluster, node, bool(node.keys or node.slots)))
 
 
 def _rejoin(cluster: Cluster, node: Node, must_empty: bool) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import ssl
 from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Union
 
 import redis  # type: ignore[import]
@@ -31,6 +32,14 @@ class NodeError(Exception):
 
 class PasswordError(NodeError):
     """A node wants a password, or another one."""
+
+
+class WaitingError(PasswordError):
+    """A node that waits for its cluster-peers does not know this login yet."""
+
+
+class RejectedError(NodeError):
+    """A server accepted the TCP connection but did not serve it, for example because of TLS or maxclients."""
 
 
 class RefusedError(NodeError):
@@ -91,10 +100,12 @@ class _Parser(redis.connection.DefaultParser):  # type: ignore[misc,valid-type]
 
     EXCEPTION_CLASSES = {"ERR": {"max number of clients reached": redis.ConnectionError},
                          "LOADING": redis.BusyLoadingError, "NOAUTH": redis.AuthenticationError}
+    is_login_deferred = False
 
     def parse_error(self, response: str) -> Any:    # pylint: disable=arguments-differ
         """Keeps the connection to a waiting node open, so that the node can be inspected."""
         if response.startswith(LOGIN_DEFERRED_TEXT):
+            self.is_login_deferred = True
             return b"OK"
         return Refusal(response) if response.startswith(WAITING_TEXT) else super().parse_error(response)
 
@@ -108,6 +119,14 @@ class _TlsConnection(redis.Connection):  # type: ignore[misc]
 
     def _connect(self) -> socket.socket:
         return self._tls.wrap(super()._connect(), self.host)
+
+
+def _is_rejection(error: BaseException) -> bool:
+    """Whether a running server caused this connection failure. redis-py wraps the socket's error, if there is one."""
+    cause = error if isinstance(error, OSError) else error.__context__
+    if isinstance(cause, OSError):
+        return isinstance(cause, (ssl.SSLError, ConnectionResetError, BrokenPipeError))
+    return not isinstance(error, redis.TimeoutError)
 
 
 class Link:
@@ -139,6 +158,9 @@ class Link:
             self._connection.send_packed_command(packed)
             return [self._answer() for _ in commands]
         except redis.AuthenticationError as error:
+            if getattr(self._connection, "_parser").is_login_deferred:
+                raise WaitingError(f"{self.address} is waiting to join its cluster, and until then accepts only the "
+                                   "logins in its config file") from None
             raise PasswordError(f"{self.address}: {error}") from None
         except redis.BusyLoadingError:
             self.close()
@@ -151,7 +173,8 @@ class Link:
         except (redis.RedisError, OSError) as error:
             self.close()
             reason = str(error).rpartition(f"{self.address}. ")[2].rstrip(".")
-            raise NodeError(f"{self.address} does not answer: {reason}") from None
+            kind = RejectedError if _is_rejection(error) else NodeError
+            raise kind(f"{self.address} does not answer: {reason}") from None
         self.access = Access(tls=self.access.tls)
         self._connection = self._new()
         return Link.ask_each(self, commands)

@@ -185,7 +185,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
     seed = args.address[0] if args.verb == "create" else args.node
 
     def work() -> int:
-        access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None)
+        access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None,
+                             keeps_password=args.verb == "recover")
         if args.verb == "recover":
             return RecoveryRun(args, new_console(), access).recover()
         if is_about_settings:

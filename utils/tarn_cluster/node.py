@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Dict, FrozenSet, Iterable, List, Optional, Sequence, Set, Tuple
 
@@ -40,7 +41,8 @@ class Node:  # pylint: disable=too-many-instance-attributes
     users: Optional[Dict[str, str]] = field(default=None, repr=False)
     options: Optional[Dict[str, str]] = field(default=None, repr=False)
     is_connected: bool = True       # to the node that reported this row, on the cluster bus
-    successor_id: str = ""          # of another node that now answers at this address
+    successor_id: str = ""          # of the node that has replaced this one at its address
+    hostname: str = ""              # cluster-announce-hostname
 
     def warns(self, kind: str) -> bool:
         """Whether the node reports a health warning of this kind, such as no_majority."""
@@ -144,7 +146,8 @@ def parse_nodes(text: str, asked: Address) -> List[Node]:
         node_id, place, flags, primary_id, *rest = line.split(" ")
         if "handshake" in flags:
             continue
-        place, _, bus_port = place.split(",")[0].partition("@")
+        place, hostname = f"{place},".split(",")[:2]
+        place, _, bus_port = place.partition("@")
         host, _, port = place.rpartition(":")
         slots: List[int] = []
         migrating, importing = {}, {}
@@ -158,8 +161,29 @@ def parse_nodes(text: str, asked: Address) -> List[Node]:
                 slots.extend(range(int(first), int(last or first) + 1))
         nodes.append(Node(node_id, Address(host or asked.host, int(port)), int(bus_port),
                           frozenset(flags.split(",")), primary_id if primary_id != "-" else "",
-                          tuple(slots), migrating, importing, is_connected=rest[3] == "connected"))
+                          tuple(slots), migrating, importing, is_connected=rest[3] == "connected", hostname=hostname))
     return nodes
+
+
+def is_replacement(old: Node, rows: Sequence[Node], has_data: bool) -> bool:
+    """Whether the server at an old node's address, whose topology is `rows`, has replaced that node. Otherwise it
+    has only received the IP address, and the old node may still have its data."""
+    own = next(row for row in rows if "myself" in row.flags)
+    is_empty = not has_data and not own.slots
+    is_member = any(row.id == old.id for row in rows)
+    is_new = is_empty and len(rows) == 1
+    if own.hostname and old.hostname:
+        return own.hostname == old.hostname and (is_new or is_member)
+    return is_new or is_empty and is_member and own.address == old.address and own.primary_id in ("", old.id, old.primary_id)
+
+
+def parse_peers(text: str) -> List[Address]:
+    """Returns the client addresses in a value of cluster-peers."""
+    found = []
+    for peer in text.split():
+        with suppress(ValueError):
+            found.append(Address.parse(peer.partition("@")[0]))
+    return found
 
 
 def check_port(link: Link) -> None:

@@ -10,22 +10,25 @@ from __future__ import annotations
 import argparse
 import time
 from contextlib import closing, suppress
-from typing import Dict, FrozenSet, List, Optional, Tuple
+from typing import Callable, Dict, FrozenSet, Iterator, List, Optional, Tuple
 
 from . import heal
 from .cluster import Cluster, read_cluster
 from .command_line import agreed
-from .link import Link, LoadingError, NodeError, RefusedError, Word, ip_address
+from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
 from .node import Node, named, online_ids, parse_info, read_nodes
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
-from .settings import OPTION
+from .settings import OPTION, USER
+from .settings_change import Alignment
+from .settings_overrides import Overrides
 from .settings_verbs import SettingsRun
 from .survivors import Survivors, View, is_serving, survey
 from .verbs import Run
 
 # An election, or the detection of a failure, may still be under way. A refusal is final only after this time.
 SETTLE_SECONDS = 5
+JOIN_SECONDS = 15               # for waiting peers to join, once the cluster has a leader
 POLL_SECONDS = 0.3
 
 
@@ -33,7 +36,6 @@ class RecoveryRun(Run):
     """One call of `recover`."""
 
     _merged: FrozenSet[str] = frozenset()       # the nodes of clusters that this run has merged
-    _reminders: Tuple[str, ...] = ()            # how to restore the options that this run has lowered
 
     def recover(self) -> int:
         """Brings a cluster back into service with the nodes that are left."""
@@ -59,7 +61,8 @@ class RecoveryRun(Run):
             self._apply(found, plan)
         except NodeError as error:
             raise NodeError(f"{str(error).rstrip('.')}. Recovery is not finished: run the command again") from None
-        self._show_next_steps(found.cluster, plan)
+        self.say("The cluster is recovered.")
+        self.say("To check its redundancy: " + found.cluster.suggest("check"))
         return 0
 
     def _survey(self) -> Survivors:
@@ -77,23 +80,31 @@ class RecoveryRun(Run):
         return found, make_plan(found)
 
     def _show(self, found: Survivors, plan: RecoveryPlan) -> None:
+        """Prints the plan and its risks."""
+        losses = list(loss_lines(plan, found))
+        differences = list(self._compare_newcomers(found, plan))
         self.say(f"Surviving nodes: {named(sorted(view.node.address for view in found.views))}")
         for title, lines in (("Lost nodes", [node.problem for node in plan.lost]),
+                             ("New nodes", differences),
                              ("Plan", [f"{i}. {line}" for i, line in enumerate(step_lines(plan), 1)]),
-                             ("What will be lost", list(loss_lines(plan, found)) or ["No data."])):
+                             ("What will be lost", losses or ["No data."])):
             if lines:
                 self.say("\n    ".join([f"{title}:", *lines]))
-        if any(not node.successor_id for node in plan.lost):
+        if found.skipped:
+            self.say(f"Waiting nodes join by themselves, which may make some steps unnecessary: {named(found.skipped)}")
+        if any(losses or not node.successor_id for node in plan.lost):
             self.say("If a lost node can be restarted with its data, do that instead. Otherwise, make sure that the lost "
                      "nodes stay stopped" + (", or they can form a second cluster." if plan.seed else "."))
 
-    def _show_next_steps(self, cluster: Cluster, plan: RecoveryPlan) -> None:
-        self.say("The cluster is recovered.")
-        if any(shard.starts_empty or shard.copy and not shard.copy.is_complete for shard in plan.shards):
-            self.say("To restore the lost keys from a backup: " + cluster.suggest("restore", "DIR"))
-        for reminder in self._reminders:
-            self.say(reminder)
-        self.say("To check its redundancy: " + cluster.suggest("check"))
+    def _compare_newcomers(self, found: Survivors, plan: RecoveryPlan) -> Iterator[str]:
+        """Describes how the joining nodes differ from the cluster. Refuses a node that would expose the data."""
+        for node in (node for shard in plan.shards for node in shard.added if node in found.empty):
+            if (node.peers_state != "waiting" and not self._needs_password(node) and self._needs_password(found.newest.node)
+                    and "default" not in Overrides(found.cluster).names(USER)):
+                raise NodeError(f"{node.address} requires no password, unlike the cluster: set its requirepass and "
+                                "masterauth first, or stop it")
+            with closing(found.cluster.link(node)) as link:
+                yield from Alignment(found.cluster, node, link).plan_lines(False, "Correct the node's config file first.")
 
     # ---- survivors that are separated from each other ----
 
@@ -121,15 +132,19 @@ class RecoveryRun(Run):
     # ---- the steps ----
 
     def _apply(self, found: Survivors, plan: RecoveryPlan) -> None:
+        """Carries out the plan. Each reminder is printed before its change, because a second run cannot derive it."""
         guide = plan.seed or found.newest.node      # stays a member, and receives the cluster-wide commands
+        if any(shard.starts_empty or shard.copy and not shard.copy.is_complete for shard in plan.shards):
+            self.say("To restore the lost keys from a backup after the recovery: " + found.cluster.suggest("restore", "DIR"))
         if plan.seed:
             self._ask(guide, "CLUSTER", "OVERRIDE")
         for node in found.cluster.nodes.values():
             if not node.problem:
                 self._wait_for_leader(node)
-        for shard in plan.shards:
-            if shard.nodes and shard.copy:
-                self._promote(shard.nodes[0], shard)
+        self._promote_copies(plan)
+        if found.skipped and plan.seed:
+            plan = self._include_skipped(found, plan)
+            self._promote_copies(plan)
         for shard in plan.shards:
             for node in shard.added:
                 self._add(guide, node, shard)
@@ -137,13 +152,32 @@ class RecoveryRun(Run):
             self._remove(guide, node)
         if plan.options:
             self._lower_options(guide, plan)
+        self._copy_functions(plan)
         self._wait_for_replicas(guide, [node for shard in plan.shards for node in shard.members])
         if plan.unowned:
             cluster = read_cluster(guide.address, self.access, counts_slots=False)
             for name, slots in heal.free_slots(cluster).items():
                 self._ask(cluster.nodes[name], "CLUSTER", "ADDSLOTS", *slots)
         wait_until("all shards serve their slots", lambda: _serves(read_cluster(guide.address, self.access, False)))
-        self._copy_functions(read_cluster(guide.address, self.access, counts_slots=False), plan)
+
+    def _include_skipped(self, found: Survivors, plan: RecoveryPlan) -> RecoveryPlan:
+        """Lets the waiting peers join, and plans again. A new plan is used only if it gives up nothing more."""
+        losses, lost = set(loss_lines(plan, found)), {node.id for node in plan.lost}
+        deadline = time.monotonic() + JOIN_SECONDS
+        while time.monotonic() < deadline:
+            time.sleep(POLL_SECONDS)
+            with suppress(NodeError):
+                now = self._survey()
+                new = make_plan(now)
+                if (not now.skipped and not new.seed and all(view.node.id in now.cluster.nodes for view in now.views)
+                        and losses.issuperset(loss_lines(new, now)) and lost.issuperset(node.id for node in new.lost)):
+                    return new
+        return plan
+
+    def _promote_copies(self, plan: RecoveryPlan) -> None:
+        for shard in plan.shards:
+            if shard.nodes and shard.copy:
+                self._promote(shard.nodes[0], shard)
 
     def _wait_for_leader(self, node: Node) -> None:
         with closing(Link(node.address, self.access)) as link:
@@ -155,14 +189,8 @@ class RecoveryRun(Run):
         def is_done() -> bool:
             owner = self._owner(node, shard)
             return owner.id == node.id or owner.id != shard.primary.id
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while not is_done():
-            try:
-                self._ask(node, "CLUSTER", "FAILOVER", "TAKEOVER")
-            except RefusedError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(POLL_SECONDS)
+        if not is_done():
+            self._repeat(node, ("CLUSTER", "FAILOVER", "TAKEOVER"), is_done)
         owner = self._owner(node, shard)
         if owner.id != node.id:
             self.say(f"The cluster has elected {owner.address} instead of {node.address}, which saves any additional "
@@ -211,7 +239,7 @@ class RecoveryRun(Run):
             # A new override must be removed later, or it would keep hiding the configuration files.
             is_new_override = settings.overrides.writers and option not in settings.overrides.names(OPTION)
             undo = ("reset", option) if is_new_override else ("set", option, str(old))
-            self._reminders += (f"After adding nodes, raise {option} again: {settings.cluster.suggest('config', *undo)}",)
+            self.say(f"After adding nodes, raise {option} again: {settings.cluster.suggest('config', *undo)}")
         settings.config()
 
     def _wait_for_replicas(self, guide: Node, nodes: List[Node]) -> None:
@@ -229,20 +257,45 @@ class RecoveryRun(Run):
                     raise NodeError(f"{named(node.address for node in nodes)} did not synchronize: check the server logs")
                 time.sleep(POLL_SECONDS if nodes else 0)
 
-    def _copy_functions(self, cluster: Cluster, plan: RecoveryPlan) -> None:
-        """Gives shards that start empty the function libraries of a surviving shard."""
-        owners = cluster.owners
-        primaries = [(cluster.nodes[owners[shard.primary.slots[0]]], shard) for shard in plan.shards if shard.members]
+    def _copy_functions(self, plan: RecoveryPlan) -> None:
+        """Gives shards that start empty the function libraries of a surviving shard. Such a shard has its write quorum
+        within moments, so this step need not wait for the full syncs of other shards."""
+        primaries = [(self._owner(shard.members[0], shard), shard) for shard in plan.shards if shard.members]
         source: Optional[Node] = next((node for node, shard in primaries if not shard.starts_empty), None)
         for node, shard in primaries:
             if source and shard.starts_empty and len(dump := self._ask(source, "FUNCTION", "DUMP")) > NO_FUNCTIONS_BYTES:
-                self._ask(node, "FUNCTION", "RESTORE", dump, "REPLACE")
+                self._repeat(node, ("FUNCTION", "RESTORE", dump, "REPLACE"))
 
     # ---- single commands ----
 
     def _ask(self, node: Node, *words: Word) -> bytes:
         with closing(Link(node.address, self.access, PATIENCE_SECONDS)) as link:
             return bytes(link.ask(*words))
+
+    def _repeat(self, node: Node, words: Tuple[Word, ...], is_done: Optional[Callable[[], bool]] = None) -> None:
+        """Repeats a command for a limited time: until `is_done`, or by default until the node accepts the command."""
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while True:
+            failure = NodeError(f"{node.address} accepted {words[0]!s} {words[1]!s}, but it had no effect: check its server log")
+            try:
+                self._ask(node, *words)
+                if not is_done or is_done():
+                    return
+            except RefusedError as error:
+                failure = error
+            time.sleep(POLL_SECONDS)
+            if is_done and is_done():
+                return
+            if time.monotonic() > deadline:
+                raise failure
+
+    def _needs_password(self, node: Node) -> bool:
+        with closing(Link(node.address, Access(tls=self.access.tls))) as link:
+            try:
+                link.ask_each([("INFO", "server")])
+            except PasswordError:
+                return True
+        return False
 
     def _meet(self, member: Node, node: Node) -> None:
         self._ask(member, "CLUSTER", "MEET", ip_address(node.address), node.address.port, node.bus_port)

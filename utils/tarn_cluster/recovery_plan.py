@@ -93,8 +93,12 @@ def _choose_seed(found: Survivors, shards: Sequence[ShardPlan]) -> Node:
         raise NodeError(f"{newest.node.address} has a new address, so the other nodes may have moved too. List the "
                         "addresses of all surviving nodes, including this one")
     primaries = {shard.nodes[0].id for shard in shards if shard.nodes}
-    return max((view.node for view in found.views if view.version == newest.version),
+    seed = max((view.node for view in found.views if view.version == newest.version),
                key=lambda node: (node.id in primaries, node.address))
+    if seed.info.get("tarn_cluster_leader"):
+        raise NodeError(f"{seed.address} has not yet detected the loss of its leader. Wait a few seconds, and run the "
+                        "command again")
+    return seed
 
 
 def _copy_of(found: Survivors, node: Node) -> Copy:
@@ -162,7 +166,11 @@ def _fill_quorums(found: Survivors, shards: Sequence[ShardPlan]) -> None:
             if spares:
                 shard.added.append(spares.pop(0))
             elif donors and size:
-                shard.added.append(max(donors, key=lambda other: len(other.nodes)).nodes.pop())
+                donor = max(donors, key=lambda other: len(other.nodes))
+                # The donor needs its in-sync replicas for its own quorum, so any other replica goes first.
+                replica = min(reversed(donor.nodes[1:]), key=lambda node: node.id in found.newest.in_sync)
+                donor.nodes.remove(replica)
+                shard.added.append(replica)
 
 
 def _lower_options(shards: Sequence[ShardPlan]) -> Dict[str, Tuple[int, int]]:

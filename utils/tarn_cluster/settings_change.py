@@ -98,8 +98,9 @@ class Alignment:
         """The cluster's values of the options that differ."""
         return {setting.name: setting.variants[0].value or "" for setting in self._differences if setting.kind == OPTION}
 
-    def plan_lines(self, copies: bool) -> List[str]:
-        """Returns what differs, and what this run does about it."""
+    def plan_lines(self, copies: bool,
+                   remedy: str = "Use --copy-config to copy the cluster's users and options to the node first.") -> List[str]:
+        """Returns what differs, and what this run does about it. `remedy` is the advice for differences that remain."""
         address = self._node.address
         lines = [f"{address} differs from the cluster:"] if self.settings else []
         for setting in self.settings:
@@ -114,8 +115,7 @@ class Alignment:
             if copies:
                 raise NodeError(lines[-1])
         elif self.settings and not copies:
-            lines.append("These differences will remain. Use --copy-config to copy the cluster's users and options to "
-                         "the node first.")
+            lines.append(f"These differences will remain. {remedy}")
         elif self.settings:
             lines.append("The cluster's users and options are copied to the node first."
                          + ("" if can_store(self._node, self._kinds) else

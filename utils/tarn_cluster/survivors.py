@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, Union
 
 from .cluster import READERS, Cluster, read_info
 from .heal import count_keys
-from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError
-from .node import Node, online_ids, parse_info, parse_zones, read_nodes
+from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError, RejectedError, WaitingError
+from .node import Node, is_replacement, online_ids, parse_info, parse_peers, parse_zones, read_nodes
 from .plan import ANCHOR
 
 BUS_PORT_DISTANCE = 10000
@@ -59,6 +59,7 @@ class Survivors:
     listed: Set[str]            # IDs of the nodes that the user named
     merged: Set[str] = field(default_factory=set)               # IDs of the nodes of clusters that were just merged
     shard_keys: Dict[str, int] = field(default_factory=dict)    # by node ID, for shards without a serving primary
+    skipped: List[Address] = field(default_factory=list)        # waiting peers that do not know our login yet
 
     @property
     def lost(self) -> List[Node]:
@@ -82,7 +83,8 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
     views = list(by_id.values())
     members = _related(views)
     named: Set[str] = set()
-    for address in (start, *listed):
+    skipped = sorted(address for address, answer in answers.items() if isinstance(answer, WaitingError))
+    for address in (start, *(address for address in listed if address not in skipped)):
         view = answers[address]
         if isinstance(view, NodeError):
             raise view
@@ -102,7 +104,8 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
     successors = {node.successor_id for node in cluster.nodes.values()}
     empty = [view.node for view in views if view.is_alone and not view.node.keys and view.node.id not in cluster.nodes
              and (view.node.id in named | successors or view.node.peers_state == "waiting")]
-    found = Survivors(cluster, newest, list(members.values()), sorted(empty, key=lambda node: node.address), named)
+    found = Survivors(cluster, newest, list(members.values()), sorted(empty, key=lambda node: node.address), named,
+                      skipped=skipped)
     for shard in cluster.shards:
         if shard[0].slots and not is_serving(shard[0]):
             found.shard_keys.update({node.id: _keys_in(cluster, node, shard[0].slots) for node in shard if not node.problem})
@@ -124,10 +127,7 @@ def _explore(first: Sequence[Address], access: Access) -> Dict[Address, Union[Vi
 
 def _addresses(view: View) -> List[Address]:
     found = [] if view.is_alone else [row.address for row in view.rows.values()]
-    for peer in (view.node.options or {}).get("cluster-peers", "").split():
-        with suppress(ValueError):
-            found.append(Address.parse(peer.partition("@")[0]))
-    return found
+    return found + parse_peers((view.node.options or {}).get("cluster-peers", ""))
 
 
 def _related(views: Sequence[View]) -> Dict[str, View]:
@@ -144,15 +144,20 @@ def _related(views: Sequence[View]) -> Dict[str, View]:
 
 def _ask(address: Address, access: Access) -> Union[View, NodeError]:
     """Returns the error of an unreachable server. A server that runs but cannot be read raises its error, because it
-    may have the best copy."""
+    may have the best copy or serve clients. A waiting peer does neither, so its error is returned too."""
     with closing(Link(address, access)) as link:
         try:
             is_loading = parse_info(link.text("INFO", "persistence")).get("loading") == "1"
         except RefusedError:
             raise
+        except WaitingError as error:
+            return error
         except PasswordError as error:
-            raise PasswordError(f"{str(error).rstrip('.')}. Use a login that all nodes accept or, if that node is empty, "
-                                "stop it until the cluster is recovered") from None
+            raise PasswordError(f"{str(error).rstrip('.')}. Use the cluster's current login, with a surviving node as "
+                                f"--node. If {address} is empty, stop it until the cluster is recovered") from None
+        except RejectedError as error:
+            raise RejectedError(f"{error}. A server is running at that address, so the node does not count as lost. "
+                                "Check its TLS settings and maxclients, or stop it") from None
         except NodeError as error:
             return error
         if is_loading:
@@ -184,6 +189,8 @@ def _member(row: Node, view: Optional[View], occupant: Union[View, NodeError, No
     if view:
         return replace(view.node, flags=row.flags - {"fail"}, primary_id=row.primary_id, slots=row.slots)
     if isinstance(occupant, View):
+        if not is_replacement(row, list(occupant.rows.values()), occupant.node.keys > 0):
+            return replace(row, problem=f"{row.address} is missing: another node now uses its address")
         return replace(row, problem=f"{row.address} was emptied or replaced", successor_id=occupant.node.id)
     return replace(row, problem=str(occupant))
 

@@ -16,7 +16,7 @@ from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
 from .effort import amount_of, measure_echo, plan_text
 from .findings import findings, growth_notes, of_settings
-from .findings_membership import outsider_finding
+from .findings_membership import LONE_NODE_WARNING, outsider_finding
 from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
 from .layout import Place, shards_of
@@ -333,15 +333,17 @@ class Run:
         return 0
 
     def heal(self) -> int:
-        """Fixes what an interrupted run or a lost node left behind. Never turns a lone node into a cluster."""
+        """Fixes what an interrupted run or a lost node left behind. Refuses a peer that is outside its cluster."""
         cluster = self._read_to_move()
-        if cluster.outsider:
+        if cluster.outsider and cluster.outsider.peers_state:
             finding = outsider_finding(cluster, cluster.outsider)
             raise NodeError(f"{finding.text.rstrip('.')}. Assigning slots to it could create a second cluster.\n"
                             f"    {finding.command}")
         steps = heal.steps(cluster, self._stale)
         for step in steps:
             self.say(f"{step.text}.")
+        if len(cluster.nodes) == 1 and not all(cluster.owners):
+            self.say(LONE_NODE_WARNING)
         if not steps and not self._begun:
             self.say("There is nothing to heal. To list problems that need manual recovery: " + cluster.suggest("check"))
             return 0
