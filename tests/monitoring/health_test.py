@@ -138,6 +138,9 @@ class Health(unittest.TestCase):
             expect(node, 200, "can be stopped")
         self.form_shard(nodes)
         expect(first, 200, "can be stopped")
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", first.http_port, ANSWER_SECONDS_MAX)) as link:
+            link.request("GET", "/health/stoppable")
+            self.assertEqual(link.getresponse().getheader("Tarn-Cluster-Nodes"), "3")
         third.process.kill()
         third.process.wait()
         expect(first, 503, "majority")
@@ -154,6 +157,20 @@ class Health(unittest.TestCase):
             expect(node, 503, "write quorum")
         second.process.kill()
         expect(first, 503, "last available copy")
+
+    def test_a_primary_is_stoppable_if_it_has_no_replica_to_wait_for(self) -> None:
+        primary, replica, _ = nodes = self.start_nodes(3, in_cluster=True)
+        order(primary.port, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        for node in nodes[1:]:
+            order(primary.port, "CLUSTER", "MEET", "127.0.0.1", node.port)
+        order(replica.port, "CLUSTER", "REPLICATE", ask(primary.port, "CLUSTER", "MYID").split()[1])
+        replica.expect(200, 503, "replica in sync")
+        wait_until("all vote", lambda: all(b"tarn_cluster_voters:3" in ask(node.port, "INFO") for node in nodes))
+        replica_id = ask(replica.port, "CLUSTER", "MYID").split()[1]
+        replica.process.kill()
+        wait_until("the primary is needed", lambda: "last available copy" in primary.get("/health/stoppable")[1])
+        order(primary.port, "CLUSTER", "FORGET", replica_id)
+        wait_until("the primary is stoppable", lambda: primary.get("/health/stoppable")[0] == 200)
 
     def test_a_linked_replica_is_not_ready_until_it_is_in_the_in_sync_set(self) -> None:
         primary, replica, *voters = nodes = self.start_nodes(5, in_cluster=True)

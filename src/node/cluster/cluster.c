@@ -600,6 +600,7 @@ void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *fig
         mutex_lock(&seat->mutex);
         *figures = seat->figures;
         figures->map_index = seat->peers_map->index;
+        figures->nodes = seat->peers_map->nodes_count;
         figures->spread_databases = seat->peers_map->spread_databases;
         figures->used_databases = seat->peers_map->used_databases;
         figures->is_anchored = seat->peers_map->is_anchored;

@@ -85,7 +85,8 @@ struct cluster_settings {
 
 /* What INFO tells of the node's part in its group. */
 struct cluster_figures {
-    uint64_t map_index; /* these four are of the map that the workers see */
+    uint64_t map_index; /* these five are of the map that the workers see */
+    uint32_t nodes;
     uint32_t spread_databases;
     uint32_t used_databases;
     bool is_anchored;

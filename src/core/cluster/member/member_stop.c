@@ -43,7 +43,8 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
             copies += has_copy(member, &map->nodes[i]);
         }
     }
-    if (copies == 0) {
+    /* A shard without another member has nothing to wait for. */
+    if (copies == 0 && others > 0) {
         return STOP_RISK_LAST_COPY;
     }
     /* If the quorum needs every node of the shard, no later time would be better. */

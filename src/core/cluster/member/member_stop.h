@@ -12,7 +12,7 @@ struct member;
 enum stop_risk {
     STOP_RISK_UNKNOWN, /* there is no leader, so the topology may be out of date */
     STOP_RISK_NONE,
-    STOP_RISK_LAST_COPY, /* no other reachable node of the shard is in sync */
+    STOP_RISK_LAST_COPY, /* the shard's other nodes are all down or out of sync */
     STOP_RISK_QUORUM,    /* the shard would fall below its write quorum */
     STOP_RISK_MAJORITY,  /* the remaining voters would not be a majority */
 };

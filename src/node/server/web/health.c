@@ -1,5 +1,8 @@
 #include "node/server/web/health.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"
 #include "base/protocol/http.h"
@@ -154,7 +157,8 @@ void health_serve_primary(struct web_request *request) {
     answer(request, condition == PRIMARY, condition);
 }
 
-/* A server without cluster mode is always stoppable, because no other node would take over. */
+/* A server without cluster mode is always stoppable, because no other node would take over.
+ * The header Tarn-Cluster-Nodes lets the preStop hook notice pods that are missing from DNS. */
 void health_serve_stoppable(struct web_request *request) {
     static const char *const reasons[] = {
         [STOP_RISK_UNKNOWN] = "The node is starting, or cannot reach the leader of the cluster.",
@@ -165,9 +169,20 @@ void health_serve_stoppable(struct web_request *request) {
     };
     const struct server *server = request->server;
     int risk = STOP_RISK_UNKNOWN;
+    struct cluster_figures figures = {0};
     if (web_phase(server->web) != WEB_STARTING) {
         risk = server->seat == NULL ? STOP_RISK_NONE : atomic_load(&server->seat->stop_risk);
+        cluster_figures_read(server->seat, &figures);
     }
-    web_answer_sentence(request, risk == STOP_RISK_NONE ? HTTP_OK : HTTP_UNAVAILABLE,
-                        reasons[risk]);
+    char header[sizeof "Tarn-Cluster-Nodes: 4294967295\r\n"];
+    (void)snprintf(header, sizeof header, "Tarn-Cluster-Nodes: %" PRIu32 "\r\n", figures.nodes);
+    struct buffer body = BUFFER_EMPTY;
+    buffer_format(&body, "%s\n", reasons[risk]);
+    web_answer(request, &(struct web_answer){
+                            .status = risk == STOP_RISK_NONE ? HTTP_OK : HTTP_UNAVAILABLE,
+                            .type = "text/plain; charset=utf-8",
+                            .headers = header,
+                            .body = buffer_span(&body),
+                        });
+    buffer_free(&body);
 }
