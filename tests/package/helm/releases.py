@@ -273,7 +273,10 @@ class Releases(unittest.TestCase):
     def test_lifecycle_of_a_single_node(self) -> None:
         self.upgrade(architecture="standalone", auth={"enabled": False}, backup={"enabled": True})
         wait("the Service answers", lambda: self.pod(0).ask("-h", "tarn", "set", "key", "value") == "OK")
-        self.upgrade(auth={"enabled": True}, image={"tag": "next"})
+        self.upgrade(auth={"enabled": True, "password": PASSWORD}, image={"tag": "next"})
+        pod = self.pod(0)
+        self.upgrade()
+        self.assertIs(self.pod(0), pod, "the salt of the checksum must survive an upgrade")
         self.assertIn("NOAUTH", self.pod(0).run("redis-cli", "get", "key").stdout)
         self.assertEqual(self.pod(0).ask("get", "key"), "value")
         with self.assertRaisesRegex(Refused, "architecture cannot be changed"):

@@ -54,6 +54,15 @@ class Templates(unittest.TestCase):
         self.assertLessEqual({"write-quorum 2", "cluster-copies 3"}, set(effective.splitlines()))
         self.assertEqual(found["StatefulSet/tarn"], self.render()["StatefulSet/tarn"], "each upgrade would restart pods")
 
+    def test_the_checksum_of_supplied_passwords_has_a_secret_salt(self) -> None:
+        for values in ("auth.password=a", "architecture=standalone,auth.acl.users[0].username=u,auth.acl.users[0].password=a"):
+            first, second = (self.render("--set", values) for _ in range(2))
+            self.assertIn("checksum-salt", first["Secret/tarn"]["data"])
+            self.assertNotEqual(first["StatefulSet/tarn"], second["StatefulSet/tarn"])
+        first, same, changed = (self.render("--set", f"auth.clusterSecret=s,auth.password={text}") for text in "aab")
+        self.assertEqual(first, same)
+        self.assertNotEqual(first["StatefulSet/tarn"], changed["StatefulSet/tarn"])
+
     def test_bad_values_are_refused_by_name(self) -> None:
         for values, cause in {
                 "shards=0": "shards", "persistance.size=1Gi": "persistance", "persistence.size=8GB": "size",

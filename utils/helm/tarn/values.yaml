@@ -32,6 +32,8 @@ auth:
   existingSecret: ""
   existingSecretPasswordKey: redis-password
   # Authenticates the nodes to each other. If empty, it is generated like the password.
+  # Use a long random string, because it also salts the pods' checksum of the passwords in these values.
+  # With such passwords and Argo CD, always set it, or each sync restarts the pods.
   clusterSecret: ""
   # Read the cluster secret from this key of existingSecret instead.
   existingSecretClusterKey: ""

@@ -50,6 +50,14 @@
 {{- get $root $cache }}
 {{- end }}
 
+{{/* A secret salt for the pods' checksum, which would otherwise allow guessing the passwords in the values.
+     A supplied auth.clusterSecret is in the checksum and serves as the salt, so "helm template" stays repeatable. */}}
+{{- define "tarn.salt" -}}
+{{- $password := .Values.auth.password }}
+{{- range .Values.auth.acl.users }}{{ $password = or $password .password }}{{ end }}
+{{- if and $password (not .Values.auth.clusterSecret) }}{{ include "tarn.generated" (list . "checksum-salt") }}{{ end }}
+{{- end }}
+
 {{/* The TLS options of tarn-cluster and redis-cli, each after a space. */}}
 {{- define "tarn.tlsFlags" -}}
 {{ if .Values.tls.enabled }} --tls --cacert /tls/ca.crt --cert /tls/tls.crt --key /tls/tls.key{{ end }}

@@ -10,6 +10,9 @@
 {{- range ternary $auth.acl.users list $auth.acl.enabled }}
   {{- if .password }}{{ $_ := set $data (print "user-" .username) .password }}{{ end }}
 {{- end }}
+{{- with include "tarn.salt" . }}
+  {{- $_ := set $data "checksum-salt" . }}
+{{- end }}
 {{- if .Values.metrics.serviceMonitor.enabled }}
   {{- $_ := set $data "metrics-username" .Values.metrics.serviceMonitor.username }}
 {{- end }}

@@ -4,7 +4,7 @@
 {{- $isCluster := include "tarn.isCluster" . }}
 {{- $selector := include "tarn.serverSelector" . | fromYaml }}
 {{- $secretFiles := include "tarn.secretFiles" . | fromYaml }}
-{{- $checksum := list (include "tarn.config" .) .Values.auth (.Files.Get "files/start.sh") | toJson | sha256sum -}}
+{{- $checksum := list (include "tarn.config" .) .Values.auth (include "tarn.salt" .) (.Files.Get "files/start.sh") | toJson | sha256sum -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
