@@ -280,8 +280,9 @@ class Single(Setup):
         with self.assertRaisesRegex(NodeError, reason) as caught:
             self.new_move(*more)
         for command in str(caught.exception).splitlines()[1:]:
-            subprocess.run(command, shell=True, check=True, input=b"y\n", stdout=subprocess.DEVNULL,
-                           env={**os.environ, "PATH": f"{TOP}/utils:{os.environ['PATH']}"})
+            with tempfile.TemporaryDirectory() as directory:
+                subprocess.run(command, shell=True, check=True, input=b"y\n", stdout=subprocess.DEVNULL, cwd=directory,
+                               env={**os.environ, "PATH": f"{TOP}/utils:{os.environ['PATH']}"})
 
     def test_shared_configuration_never_lifts_the_fence(self) -> None:
         """The cluster also has automatic rebalancing, as in the Helm chart."""
@@ -305,14 +306,30 @@ class Single(Setup):
         self.start(2, firsts=(0, 8000))
         at(standalone(self.tarn[0]), 4).ask("SET", "own", 1)
         at(self.redis).ask("SET", "key", 1)
-        for reason in ("has 2 shards", "contains 1 key"):
+        for reason in ("has 2 shards", "contains 1 key.* with 1 key.*current data.*\n.* backup .* && .*FLUSHALL"):
             self.follow_advice(reason)
             wait_until("the empty node is a replica", lambda: any(ask(node, "ROLE")[0] == b"slave" for node in self.tarn))
             TwoClusters.settle(self.tarn)
-        with self.assertRaisesRegex(NodeError, "server .* contains 1 key"):
+        with self.assertRaisesRegex(NodeError, "server .* contains 1 key.* with 0 keys") as caught:
             self.new_move("--back")
+        self.assertNotIn("FLUSHALL", str(caught.exception))
         self.new_move().run()
         self.assertEqual(contents(standalone(self.tarn[0])), {0: {b"key": b"1"}})
+
+    def test_a_loading_server_is_awaited(self) -> None:
+        """The wait has a time limit."""
+        self.start(1)
+        self.redis = self.start_redis("--enable-debug-command", "yes", "--key-load-delay", "10000",
+                                      "--loading-process-events-interval-bytes", "1024")
+        at(self.redis).ask_in_turn([("SET", number, os.urandom(1024)) for number in range(6000)])
+        threading.Thread(target=at(self.redis).ask, args=("DEBUG", "RELOAD"), daemon=True).start()
+        wait_until("Redis is loading", lambda: info(self.redis)["loading"] == "1")
+        with mock.patch.object(move_from_redis, "LOADING_SECONDS_MAX", 0), self.assertRaisesRegex(NodeError, "is loading"):
+            self.new_move()
+        with mock.patch.object(move_from_redis, "time") as clock:
+            clock.monotonic.return_value = 0
+            clock.sleep.side_effect = lambda _: at(self.redis).ask("CONFIG", "SET", "key-load-delay", 0)
+            self.assertEqual(self.new_move().redis.primary.info["loading"], "0")
 
     def test_data_that_the_target_cannot_hold_stops_the_migration(self) -> None:
         """Tarn lacks a database. Redis 7.0 lacks hash field TTLs, both in the stream and in an RDB file."""
@@ -443,4 +460,6 @@ class Secured(Setup, WithCertificates):
             self.assertEqual(login(named_port(login(sentinel, "", "guard")), "owner", "own").ask("INCR", "count"), 2)
             wait_until("the Sentinel logs in", lambda: "user=watcher" in login(node, "owner", "own").text("CLIENT", "LIST"))
             self.run_tool(*words, "--back", "--redis", redis)
+        self.assertEqual([login(redis, "", "admin-password").ask("CONFIG", "GET", name)[1]
+                          for name in ("masteruser", "masterauth")], [b"", b"admin-password"])
         self.assertEqual(login(named_port(login(sentinel, "", "guard")), "", "admin-password").ask("INCR", "count"), 3)

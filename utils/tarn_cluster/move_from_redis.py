@@ -90,11 +90,13 @@ def _pause_ms(text: str) -> int:
 
 def _server(address: Address, user: str, encryption: Optional[tls.Tls], variable: str) -> Server:
     """Logs in to a server. Waits briefly while it loads data, as the old redis-server does after a migration."""
+    access = find_access(address, user, encryption, variable)
+    server = Server(Link(address, access), access)
     until = time.monotonic() + LOADING_SECONDS_MAX
     while True:
         try:
-            access = find_access(address, user, encryption, variable)
-            return Server(Link(address, access), access)
+            server.link.ask_each([("PING",)])
+            return server
         except LoadingError:
             if time.monotonic() > until:
                 raise

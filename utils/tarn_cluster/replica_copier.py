@@ -34,9 +34,17 @@ class ReplicaCopier(Copier):
         self._listed_as: Optional[Tuple[str, str]] = None       # IP address and port in the primary's INFO
         self._linked_at = 0.0
         self._errors = 0
-        # After a later failover, the server needs the login that its replicas use, not Tarn's.
-        model = target.server((target.replicas or [target.primary])[0])
-        self._own_options = {name: model.option(name) for name in LINK_OPTIONS}
+        self._own_options = self._read_own_options()
+
+    def _read_own_options(self) -> Dict[str, str]:
+        """Returns the replication options that Redis needs after a later failover, preferably those of a replica."""
+        model = self.target.server((self.target.replicas or [self.target.primary])[0])
+        options = {name: model.option(name) for name in LINK_OPTIONS}
+        password = self.source.cluster.access.password
+        if not self.target.replicas and (self.target.followed() or password and options["masterauth"] == password):
+            # An earlier run has replaced the server's login with Tarn's.
+            options.update(masteruser="", masterauth=options["masterauth"] and model.option("requirepass"))
+        return options
 
     def check(self) -> None:
         for node in self.target.nodes:

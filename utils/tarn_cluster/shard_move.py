@@ -10,6 +10,7 @@ bypass it. Two steps follow the commit, and a later run can repeat both:
 from __future__ import annotations
 
 import contextlib
+import time
 from typing import Callable, Dict, NamedTuple, Optional
 
 from .cluster_move import Choices, ClusterMove, store_options
@@ -84,10 +85,18 @@ class ShardMove(ClusterMove):
         """Refuses a target with keys of its own. A fence or replication shows that the keys are only a copy."""
         node = self.target.primaries[0]
         keys = sum(self.target.databases(node).values())
-        if keys and not self._is_committed and self.target.stage(node) == Stage.OPEN and node.info["role"] == "master":
-            raise NodeError(f"The {self.target.title} contains {count_text(keys, 'key')}, which the migration would "
-                            "delete. Use an empty target, or delete all of its keys first:\n    "
-                            + suggest(node.address, self.target.cluster.access, "redis-cli", "FLUSHALL"))
+        if not keys or self._is_committed or self.target.stage(node) != Stage.OPEN or node.info["role"] != "master":
+            return
+        source_keys = sum(self.source.databases(self.source.primaries[0]).values())
+        text = (f"The {self.target.title} contains {count_text(keys, 'key')}, which the migration would replace with "
+                f"{count_text(source_keys, 'key')} from the {self.source.title}. The target may hold the current data: "
+                "check the direction (--back), and whether the migration has already finished.")
+        if source_keys:
+            access = self.target.cluster.access
+            backup = suggest(node.address, access, "tarn-cluster", "backup", time.strftime("backup-%Y%m%d-%H%M%S"))
+            text += (" If the target's keys are obsolete, back them up and then delete them:\n"
+                     f"    {backup} && {suggest(node.address, access, 'redis-cli', 'FLUSHALL')}")
+        raise NodeError(text)
 
     def plan_text(self) -> str:
         lines = [super().plan_text(), *(f"This Redis replica is left unchanged: {text}." for text in self.redis.problems)]
