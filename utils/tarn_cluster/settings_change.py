@@ -49,21 +49,6 @@ def store(link: Link, node: Node, kinds: Sequence[str]) -> None:
         raise NodeError(f"{str(error).rstrip('.')}. The change is active on that node, but only until a restart") from None
 
 
-def change_everywhere(cluster: Cluster, command: Command) -> None:
-    """Runs ACL SETUSER, ACL DELUSER or CONFIG SET for the whole cluster: as an override where possible, and
-    otherwise on each reachable node and in its files. Raises NodeError at the first failure."""
-    overrides = Overrides(read_settings(cluster))
-    shared, local = overrides.split([command])
-    if shared:
-        with closing(cluster.link(overrides.writers[0])) as link:
-            send(link, shared[0])
-    for node in cluster.nodes.values():
-        if local and not node.problem:
-            with closing(cluster.link(node)) as link:
-                send(link, local[0])
-                store(link, node, (USER if command[0] == "ACL" else OPTION,))
-
-
 def find_newcomer_access(address: Address, access: Access) -> Access:
     """Returns a login that works at a node which may still lack the cluster's users: our own, none, or our password
     as the default user."""
