@@ -35,9 +35,9 @@ class Configuration(Tools):
 
     def edit(self, **members: Dict[str, Any]) -> None:
         """Replaces parts of the backup's configuration."""
-        path = self.backup / "cluster.json"
+        path = self.backup / "config.json"
         facts = json.loads(path.read_bytes())
-        facts["config"].update(members)
+        facts.update(members)
         path.write_text(json.dumps(facts), "ascii")
 
     def create_with(self, *options: str) -> None:
@@ -50,17 +50,33 @@ class Configuration(Tools):
         node = self.start()
         node.ask("ACL", "SETUSER", "copier", "on", ">secret", "+ping", "+info", "+sync", "+replconf")
         for name, words in ("plain", []), ("moment", ["--at", "now"]):
-            path = Path(self.folder, name, "cluster.json")
+            path = Path(self.folder, name, "config.json")
             self.assertIn("configuration: 2 users.", self.tool("backup", path.parent, *words))
             self.assertIn(HASH, path.read_text("ascii"))
             self.assertEqual((path.stat().st_mode & 0o777, path.parent.stat().st_mode & 0o777), (0o600, 0o700))
+            description = path.with_name("cluster.json")
+            self.assertNotIn(HASH, description.read_text("ascii"))
+            self.assertEqual(description.stat().st_mode, path.with_name("shard-1.rdb").stat().st_mode)
         self.tool("backup", Path(self.folder, "data"), "--data-only")
-        self.assertNotIn(HASH, Path(self.folder, "data/cluster.json").read_text("ascii"))
+        self.assertFalse(Path(self.folder, "data/config.json").exists())
         omission = "Not in the backup: users, because this login cannot run ACL LIST"
         self.assertIn(omission, self.tool_as("copier", "backup", self.backup))
         self.assertIn(omission, self.restore(status=REFUSED))
         self.edit(users={"app": 5})
         self.assertIn("is damaged", self.restore(status=REFUSED))
+        self.assertIn("0 keys restored", self.tool("restore", self.backup, "--yes"))
+
+    def test_a_memory_limit_that_would_evict_the_restored_keys_is_left_out(self) -> None:
+        node = self.start("--cold-size-max", "0", "--maxmemory", "0")
+        limit = int(node.info("used_memory")) + (4 << 20)
+        node.ask("SETRANGE", "large", 2 * limit, "x")
+        self.tool("backup", self.backup)
+        node.ask("FLUSHALL", "SYNC")
+        self.edit(option_overrides={"maxmemory": str(limit), "maxmemory-policy": "allkeys-lru"})
+        self.assertRegex(self.restore(status=INCOMPLETE), "1 option restored.\nNot restored: option maxmemory, because .* uses")
+        self.assertEqual((node.info("maxmemory"), node.ask("DBSIZE")), ("0", 1))
+        self.edit(option_overrides={"maxmemory": "70%"})
+        self.assertIn("1 option restored", self.restore())
 
     def test_users_need_the_flag_and_the_own_login_is_disabled_last(self) -> None:
         source = self.start()
@@ -111,15 +127,16 @@ class Configuration(Tools):
         self.create_with(*options)
         wait_until("overrides are enabled", lambda: "shared_config:yes" in self.nodes[0].text("CLUSTER", "INFO"))
         self.nodes[0].ask_in_turn([("ACL", "OVERRIDE", "SET", "root", *ADMIN), ("ACL", "OVERRIDE", "DELETE", "retired"),
-                                   ("CONFIG", "OVERRIDE", "SET", "timeout", 900), ("ACL", "OVERRIDE", "SET", "default", "off")])
+                                   ("CONFIG", "OVERRIDE", "SET", "timeout", 900, "maxmemory", "1gb"),
+                                   ("ACL", "OVERRIDE", "SET", "default", "off")])
         listings = [("ACL", "OVERRIDES"), ("CONFIG", "OVERRIDES"), ("ACL", "LIST"), ("CONFIG", "GET", "timeout")]
         expected = self.nodes[0].ask_each(listings)
-        self.assertIn("3 users and 4 overrides", self.tool_as("root", "backup", self.backup))
+        self.assertIn("3 users and 5 overrides", self.tool_as("root", "backup", self.backup))
         self.assertRegex(self.tool_as("copier", "backup", Path(self.folder, "limited")),
                          "Not in the backup: user overrides.*\nNot in the backup: option overrides")
         self.create_with(*options)
         wait_until("overrides are enabled", lambda: "shared_config:yes" in self.nodes[0].text("CLUSTER", "INFO"))
         self.assertIn("stored as overrides", self.restore("--dry-run"))
         self.assertEqual(self.nodes[0].ask_each(listings[:2]), [[], []])
-        self.assertIn("3 users and 1 option restored", self.restore())
+        self.assertIn("3 users and 2 options restored", self.restore())
         wait_until("all nodes have the overrides", lambda: all(node.ask_each(listings) == expected for node in self.nodes))

@@ -272,7 +272,7 @@ class Tool(unittest.TestCase):
             for copy in self.nodes[2:]:
                 self.assertIn("8,192 slots from %s\n" % copy.address, said)
             self.assertIn("already exists", self.tool("backup", folder, status=69))
-            self.assertEqual(sorted(os.listdir(folder)), ["cluster.json", "shard-1.rdb", "shard-2.rdb"])
+            self.assertEqual(sorted(os.listdir(folder)), ["cluster.json", "config.json", "shard-1.rdb", "shard-2.rdb"])
 
             self.tool("create", *self.start(1), "--yes")
             target = Link(Address("127.0.0.1", self.nodes[-1].port), Access())

@@ -25,6 +25,7 @@ from .rdb import CHUNK_BYTES, Fetched, FileError, fetch
 from .versions import version_of
 
 DESCRIPTION = "cluster.json"
+CONFIG = "config.json"          # users and overrides
 FORMAT = 1
 LANES = 4                       # shards that are fetched at once
 LAG_BYTES_MAX = 1 << 20         # a replica that is further behind is not asked
@@ -80,10 +81,10 @@ class Backup:
             raise NodeError(f"{folder} already exists: specify a new or empty directory")
 
     def include_config(self) -> None:
-        """Reads the users and overrides for the description. The notes say what is included and what is not."""
+        """Reads the users and overrides. The notes say what is included and what is not."""
         self._config = read_config(self.cluster)
         if self._config.summary:
-            self.notes.append(f"Included the current configuration: {self._config.summary}. Keep {DESCRIPTION} private, "
+            self.notes.append(f"Included the current configuration: {self._config.summary}. Keep {CONFIG} private, "
                               "because it can contain password hashes.")
         self.notes += self._config.omissions
 
@@ -115,11 +116,11 @@ class Backup:
     def _clear(self) -> None:
         """Removes what a backup writes, and nothing else."""
         for name in os.listdir(self._partial):
-            if name == DESCRIPTION or name.startswith("shard-") and name.endswith(".rdb"):
+            if name in (DESCRIPTION, CONFIG) or name.startswith("shard-") and name.endswith(".rdb"):
                 os.remove(os.path.join(self._partial, name))
 
     def _write(self) -> None:
-        """Writes the RDB files and then the description, which is private if it has users or overrides."""
+        """Writes the RDB files, the description, and the private file with users and overrides."""
         started = _now()
         with ThreadPoolExecutor(LANES) as lanes:
             jobs = [lanes.submit(self._fetch, number) for number in range(len(self.sources))]
@@ -132,10 +133,15 @@ class Backup:
         text = json.dumps({"format": FORMAT, "started": started, "ended": _now(), **self._conclude(),
                            "spread_databases": self.cluster.spread_databases,
                            "used_databases": self.cluster.used_databases,
-                           "nodes": len(self.cluster.nodes), "shards": shards,
-                           **({"config": asdict(self._config)} if self._config else {})}, indent=2)
-        with open(os.path.join(self._partial, DESCRIPTION), "x", encoding="utf-8",
-                  opener=lambda path, flags: os.open(path, flags, 0o600 if self._config else 0o666)) as file:
+                           "nodes": len(self.cluster.nodes), "shards": shards}, indent=2)
+        self._write_file(DESCRIPTION, text, 0o666)
+        if self._config:
+            self._write_file(CONFIG, json.dumps(asdict(self._config), indent=2), 0o600)
+
+    def _write_file(self, name: str, text: str, mode: int) -> None:
+        """Creates a file of the backup, and syncs it to disk."""
+        with open(os.path.join(self._partial, name), "x", encoding="utf-8",
+                  opener=lambda path, flags: os.open(path, flags, mode)) as file:
             file.write(text + "\n")
             file.flush()
             os.fsync(file.fileno())
@@ -250,11 +256,12 @@ def read_saved_config(folder: str) -> SavedConfig:
     """Returns the users and overrides of a backup. An RDB file and a backup of an earlier version have none."""
     if os.path.isfile(folder):
         return SavedConfig()
-    path = os.path.join(folder, DESCRIPTION)
+    path = os.path.join(folder, CONFIG)
     try:
         with open(path, encoding="utf-8") as file:
-            facts = json.load(file)
-        return SavedConfig.parse(facts["config"]) if "config" in facts else SavedConfig()
+            return SavedConfig.parse(json.load(file))
+    except FileNotFoundError:
+        return SavedConfig()
     except OSError as error:
         raise NodeError(f"cannot read {path}: {error.strerror}") from None
     except (ValueError, KeyError, TypeError, AttributeError):

@@ -1,5 +1,4 @@
-"""The ACL users and overrides in a backup. They are the member "config" of cluster.json, which earlier versions
-ignore."""
+"""The ACL users and overrides in a backup. They are in the file config.json, which earlier versions ignore."""
 
 from __future__ import annotations
 
@@ -25,7 +24,7 @@ class SavedConfig:
 
     @staticmethod
     def parse(member: Dict[str, Any]) -> SavedConfig:
-        """Reads the member of cluster.json. Raises KeyError, TypeError or AttributeError if it is malformed."""
+        """Reads the contents of config.json. Raises KeyError, TypeError or AttributeError if it is malformed."""
         config = SavedConfig(member["users"], member["user_overrides"], member["option_overrides"], member["left_out"])
         texts = [*config.users.values(), *config.option_overrides.values(), *config.left_out,
                  *(rules for rules in config.user_overrides.values() if rules is not None)]

@@ -93,7 +93,12 @@ class BackupRun:
 
     def _plan_config(self) -> Tuple[Optional[ConfigRestore], List[str]]:
         """Returns the changes for --with-config, and the lines that describe them."""
-        saved = read_saved_config(self.args.folder)
+        try:
+            saved = read_saved_config(self.args.folder)
+        except NodeError:
+            if self.args.with_config:
+                raise
+            return None, []     # The file may be private to another account.
         if not self.args.with_config:
             return None, [f"The backup also has {saved.summary}, which only --with-config restores."] if saved.summary else []
         if not saved.summary:

@@ -15,7 +15,8 @@ from dataclasses import replace
 from typing import Dict, List, Optional, Sequence, Tuple
 
 from .backup_config import SavedConfig
-from .cluster import Cluster
+from .cluster import Cluster, read_info
+from .effort import size_text
 from .link import Link, NodeError, RefusedError
 from .node import Node, count_text, named
 from .quorums import option_warnings
@@ -154,6 +155,9 @@ class ConfigRestore:
         """Makes the changes, and returns the lines that report the result. Failures are added to `problems`."""
         with ExitStack() as cleanups:
             links = self._connect(cleanups)
+            if "maxmemory" in self._options and (reason := self._why_too_small(self._options["maxmemory"])):
+                self.problems.append(f"Not restored: option maxmemory, because {reason}")
+                del self._options["maxmemory"]
             options = sum(self._change(links, f"option {shown(name)}", ("CONFIG", "SET", name, value))
                           for name, value in self._options.items())
             others = [name for name in self._users if name != self._own_user]
@@ -167,6 +171,24 @@ class ConfigRestore:
                 users += self._change_user(links, self._own_user)
                 self._save(links, [USER])
         return [f"{count_text(users, 'user')} and {count_text(options, 'option')} restored.", *self._problem_lines()]
+
+    def _why_too_small(self, maxmemory: str) -> str:
+        """Returns why this limit could evict the restored keys, or an empty string."""
+        for node in self._nodes:
+            try:
+                with closing(self._cluster.link(node)) as link:
+                    read_info(node, link)
+            except NodeError as error:
+                return f"the memory usage is unknown: {error}"
+            number = maxmemory.rstrip("%")
+            if not number.isdecimal():
+                return f"{shown(maxmemory)} is neither a number of bytes nor a percentage"
+            available = node.number("tarn_memory_limit") or node.number("total_system_memory")
+            limit = int(number) if number == maxmemory else available * int(number) // 100
+            used = node.number("used_memory") - node.number("mem_not_counted_for_evict")
+            if 0 < limit < min(used, node.number("maxmemory") or used):
+                return f"{node.address} uses {size_text(used)}, which exceeds the backup's limit of {size_text(limit)}"
+        return ""
 
     def _connect(self, cleanups: ExitStack) -> Links:
         """Logs in at every node. Overrides need only one node."""
