@@ -2,7 +2,9 @@
 
 import os
 import shutil
+import statistics
 import subprocess
+import time
 
 import redis
 from compat.cluster import wait_until
@@ -10,7 +12,7 @@ from peer_nodes import PeersCase
 from undo_test import TARN_SERVER
 
 
-class Peers(PeersCase):
+class Formation(PeersCase):
     """No test creates a cluster or adds a node by a command."""
 
     def test_a_new_cluster_waits_for_all_peers_with_the_same_list(self) -> None:
@@ -90,3 +92,32 @@ class Peers(PeersCase):
                                   capture_output=True, text=True, check=False)
             self.assertEqual(done.returncode, 78 if reason else 0, peers)
             self.assertIn(reason, done.stderr)
+
+
+class Endurance(PeersCase):
+    """The long tests. They print times, which are not checked."""
+
+    def test_thirty_wiped_disks_lose_no_write(self) -> None:
+        self.form()
+        writer, began = self.start_writer(), time.monotonic()
+        self.wipe_in_turn(30)
+        seconds = (time.monotonic() - began) / 30
+        self.check_writer(writer)
+        print(f"{len(writer.successes)} acknowledged writes; {seconds:.1f} s from a wipe to full health")
+
+    def test_any_peer_may_start_last(self) -> None:
+        times = []
+        for last in self.configure(3) * 3:
+            for peer in self.peers:
+                if peer is not last:
+                    peer.start()
+            time.sleep(2)  # Lets the others reach their longest delay between two dials.
+            began = time.monotonic()
+            last.start()
+            wait_until("all peers are ready", lambda: all(peer.is_ready() for peer in self.peers))
+            self.assertEqual(last.ask("INCR", "key", port=last.standalone_port), 1)
+            times.append(time.monotonic() - began)
+            for peer in self.peers:
+                peer.wipe()
+        print(f"from the last start to the first write: median {statistics.median(times):.2f} s, "
+              f"maximum {max(times):.2f} s")
