@@ -9,6 +9,7 @@ import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
 from tarn_cluster.link import Access
+from tarn_cluster.restore import slot_of
 from tarn_cluster.trouble import Trouble
 
 
@@ -97,6 +98,9 @@ class Peers(advice.Scenarios):
     def a_whole_shard_is_emptied(self) -> None:
         nodes = self.form(6, copies=2)
         self.tool("backup", f"{self.folder}/backup", "--node", nodes[0])
+        deleted = next(key for key in self.data if slot_of(key) in nodes[2].row().slots)
+        nodes[2].ask("DEL", deleted)
+        del self.data[deleted]
         self.wipe(*nodes[:2])
         eventually(lambda: all(node.row().primary_id for node in nodes[:2]))
         said = self.follow(" recover ")

@@ -10,6 +10,7 @@ from pathlib import Path
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER
 from restore_test import LIBRARY, MANY, REFUSED, rdb_file, rdb_string
+from tarn_cluster.restore import slot_of
 from undo_test import DATA, TARN_SERVER, TOP, Node, Tools
 
 EXPIRY_MS = 4_000_000_000_123
@@ -60,6 +61,16 @@ class SingleServers(Tools):
         self.assertIn("201 keys restored", self.tool("restore", Path(self.folder, "last"), "--yes"))
         self.assertEqual(self.data(), DATA)
 
+    def test_only_the_selected_slots_are_restored(self) -> None:
+        self.use().ask_in_turn([*(("SET", *pair) for pair in DATA.items()), ("FUNCTION", "LOAD", LIBRARY)])
+        backup = Path(self.folder, "backup")
+        self.tool("backup", backup)
+        wanted = {key: value for key, value in DATA.items() if 100 <= slot_of(key) <= 8000}
+        for words in ([], ["--server", TARN_SERVER]):
+            node = self.use()
+            self.assertIn(f"{len(wanted)} keys restored", self.tool("restore", backup, "--slots", "100-8000", "--yes", *words))
+            self.assertEqual((node.data(), node.ask("FUNCTION", "LIST")), (wanted, []))
+
     def test_a_replica_can_be_backed_up_but_not_restored_into(self) -> None:
         primary = self.use()
         primary.ask("SET", "a", 1)
@@ -80,7 +91,7 @@ class SingleServers(Tools):
                 (tarn, document, ["--server", REDIS_SERVER], "cannot load"),
                 (tarn, document, ["--server", REDIS_SERVER, "--dry-run"], "cannot load"),
                 (tarn, large, [], "raise proto-max-bulk-len"),
-                (redis, document, [], "cannot decode the key doc")):
+                (redis, document, [], "cannot decode the key doc.*may lack this data type")):
             backup = self.released_backup(rdb_file(DATA), rdb_file(MANY, record))
             self.assertRegex(self.tool("restore", backup, "--yes", "--node", node, *words, status=REFUSED),
                              f"(?s){reason}.*Nothing was restored")

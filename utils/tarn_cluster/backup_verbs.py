@@ -16,9 +16,9 @@ from .command_line import NOT_FINISHED, Declined, agreed
 from .effort import Amount, measure_echo, plan_text, size_text
 from .link import Access, NodeError
 from .local_server import find_program, find_snapshot_tool
-from .node import count_text, printable
+from .node import brief_ranges, count_text, printable
 from .rdb_batches import check_file
-from .restore import Restore, Wishes, check_target, loss_warnings
+from .restore import ALL_SLOTS, Restore, Wishes, check_target, loss_warnings
 from .restore_by_batches import FILES_MAX, BatchRestore
 from .restore_by_server import ServerRestore
 from .restore_config import ConfigRestore
@@ -67,7 +67,8 @@ class BackupRun:
         cluster = read_servers(self.args.node, self.access, follows_replication=False)
         check_target(cluster)
         config, config_lines = self._plan_config()
-        wishes = Wishes(self.args.replace, None if self.args.list_kept else LISTED_KEYS_MAX)
+        wishes = Wishes(self.args.replace, None if self.args.list_kept else LISTED_KEYS_MAX,
+                        frozenset(self.args.slots or ALL_SLOTS))
         job, shards = self._choose_method(cluster, shards, wishes)
         total = Amount(0, sum(shard.keys for shard in shards), sum(shard.size_bytes for shard in shards))
         with closing(cluster.link(cluster.nodes[cluster.owners[0]])) as link:
@@ -77,6 +78,8 @@ class BackupRun:
                  f"The {target} has {count_text(sum(cluster.keys), 'key')}. Keys that are also in the backup "
                  + ("are overwritten." if self.args.replace else "keep their current values; use --replace to "
                     "overwrite them."), *config_lines)
+        if wishes.slots != ALL_SLOTS:
+            self.say(f"Only the keys of slots {brief_ranges(wishes.slots)} are restored, and no functions.")
         is_agreed = agreed(self.args)
         try:
             job.check(probes_target=is_agreed)

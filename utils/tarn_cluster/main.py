@@ -143,6 +143,8 @@ def new_parser() -> Parser:
     restore.add_argument("folder", metavar="DIR", help="a directory created by `backup`, or a single RDB file")
     restore.add_argument("--replace", action="store_true",
                          help="overwrite existing keys (default: keep them)")
+    restore.add_argument("--slots", type=checked(parse_slots), metavar="RANGES",
+                         help="restore only the keys of these slots, such as 5,10-20, and no functions")
     restore.add_argument("--with-config", action="store_true",
                          help="also apply the backup's ACL users and overrides, after the keys")
     restore.add_argument("--list-kept", action="store_true",

@@ -289,6 +289,13 @@ def slot_ranges(slots: Iterable[int]) -> str:
     return ",".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges_of(slots))
 
 
+def brief_ranges(slots: Iterable[int]) -> str:
+    """Returns the first ranges and the number of the others. For prose only: a command needs slot_ranges()."""
+    ranges = slot_ranges(slots).split(",")
+    rest = len(ranges) - NAMED_MAX
+    return ",".join(ranges[:NAMED_MAX]) + (f" and {count_text(rest, 'more range')}" if rest > 0 else "")
+
+
 def parse_slots(text: str) -> Tuple[int, ...]:
     """The opposite of slot_ranges."""
     slots: Set[int] = set()

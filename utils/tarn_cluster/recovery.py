@@ -17,7 +17,8 @@ from .cluster import Cluster, read_cluster
 from .command_line import agreed
 from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
-from .node import Node, named, online_ids, parse_info, read_nodes
+from .node import Node, named, online_ids, parse_info, read_nodes, slot_ranges
+from .plan import SLOTS
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
 from .settings import OPTION, USER
 from .settings_change import Alignment
@@ -134,8 +135,10 @@ class RecoveryRun(Run):
     def _apply(self, found: Survivors, plan: RecoveryPlan) -> None:
         """Carries out the plan. Each reminder is printed before its change, because a second run cannot derive it."""
         guide = plan.seed or found.newest.node      # stays a member, and receives the cluster-wide commands
-        if any(shard.starts_empty or shard.copy and not shard.copy.is_complete for shard in plan.shards):
-            self.say("To restore the lost keys from a backup after the recovery: " + found.cluster.suggest("restore", "DIR"))
+        if slots := plan.damaged_slots:
+            # Restoring the other slots would bring back keys that were deleted after the backup.
+            words = ["restore", "DIR", *(["--slots", slot_ranges(slots)] if len(slots) < SLOTS else [])]
+            self.say("To restore the lost keys from a backup after the recovery: " + found.cluster.suggest(*words))
         if plan.seed:
             self._ask(guide, "CLUSTER", "OVERRIDE")
         for node in found.cluster.nodes.values():

@@ -55,6 +55,12 @@ class RecoveryPlan(NamedTuple):
     unowned: List[int]          # slots that go to the remaining primaries
     options: Dict[str, Tuple[int, int]]     # the old and the new value
 
+    @property
+    def damaged_slots(self) -> List[int]:
+        """The slots of which no survivor has a complete copy."""
+        damaged = [shard for shard in self.shards if shard.starts_empty or shard.copy and not shard.copy.is_complete]
+        return sorted({*self.unowned, *(slot for shard in damaged for slot in shard.primary.slots)})
+
 
 def make_plan(found: Survivors) -> RecoveryPlan:
     """Raises NodeError if recovery could split the cluster or abandon a running node."""

@@ -6,7 +6,7 @@ import binascii
 import threading
 import time
 from contextlib import closing, suppress
-from typing import Callable, List, NamedTuple, Optional, Sequence, Set, Tuple, TypeVar
+from typing import Callable, FrozenSet, List, NamedTuple, Optional, Sequence, Set, Tuple, TypeVar
 
 from .backup import Shard
 from .cluster import Cluster
@@ -17,6 +17,7 @@ from .plan import ANCHOR, SLOTS
 
 PATIENCE_SECONDS = 60           # slots may move meanwhile, and a replica may take over
 RETRY_SECONDS = 0.5
+ALL_SLOTS = frozenset(range(SLOTS))
 
 Value = TypeVar("Value")
 
@@ -31,10 +32,11 @@ def slot_of(key: bytes) -> int:
 
 
 class Wishes(NamedTuple):
-    """What happens to keys that the cluster has already."""
+    """Which keys are restored, and what happens to those that exist already."""
 
     replaces: bool
     kept_names_max: Optional[int]   # how many of them are listed; None: all
+    slots: FrozenSet[int] = ALL_SLOTS
 
 
 class Restore:
@@ -88,6 +90,10 @@ class Restore:
         """Whether the cluster keeps the database on the anchor's shard."""
         return self._spread_databases is not None and database >= self._spread_databases
 
+    def _is_selected(self, database: int, slot: int) -> bool:
+        """Whether --slots includes these keys. The target's unsharded databases belong to the anchor slot."""
+        return (ANCHOR if self._is_whole(database) else slot) in self._wishes.slots
+
     def _owner_of(self, database: int, slot: int) -> Address:
         """The primary for keys of that database and slot."""
         owner = self._owners[ANCHOR if self._is_whole(database) else slot]
@@ -124,9 +130,10 @@ class Restore:
         self.notes.append(f"{count_text(count, 'key')} of database {database} in {shard.path} not restored: {refusal}")
 
     def _restore_functions(self, payload: bytes) -> None:
-        """Sends functions to all primaries. Only the first call counts, because each shard has the same ones."""
+        """Sends functions to all primaries. Only the first call counts, because each shard has the same ones.
+        A restore of some slots skips them, because it must not change the other shards."""
         with self._lock:
-            if self._has_functions:
+            if self._has_functions or self._wishes.slots != ALL_SLOTS:
                 return
             self._has_functions = True
         policy = ["REPLACE"] if self._wishes.replaces else []

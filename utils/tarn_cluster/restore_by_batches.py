@@ -53,6 +53,7 @@ class Group(NamedTuple):
 
     owner: str                  # when the reading of the file began
     is_of_shard: bool           # else the file has only copies, of a move that was under way
+    is_selected: bool           # by --slots
 
 
 class Source(NamedTuple):
@@ -113,7 +114,7 @@ class BatchRestore(Restore):
     def _restore_file(self, shard: Shard, flags: Sequence[str]) -> None:
         """Sends the keys and functions of one file."""
         owned = set(shard.slots or range(SLOTS))
-        groups = [Group(owner, slot in owned) for slot, owner in enumerate(self._owners)]
+        groups = [Group(owner, slot in owned, slot in self._wishes.slots) for slot, owner in enumerate(self._owners)]
         examples = dict(zip(groups, range(SLOTS)))
         numbers = {group: number for number, group in enumerate(examples)}
         reader = BatchReader(self._program, shard.path, [numbers[group] for group in groups], flags)
@@ -143,7 +144,7 @@ class BatchRestore(Restore):
         group, slot = source.groups[batch.group]
         shard = source.shard
         was_whole = shard.spread_databases and batch.database >= shard.spread_databases
-        if not (ANCHOR in shard.slots if was_whole else group.is_of_shard):
+        if not (ANCHOR in shard.slots if was_whole else group.is_of_shard) or not self._is_selected(batch.database, slot):
             return None
         with self._lock:
             if batch.database not in source.refusals:

@@ -91,6 +91,7 @@ class ServerRestore(Restore):
         slots = set(shard.slots or range(SLOTS))
         if shard.spread_databases and self._database >= shard.spread_databases:
             slots = set(range(SLOTS)) if ANCHOR in slots else set()
+        slots = {slot for slot in slots if self._is_selected(self._database, slot)}
         if not slots or self.stop.is_set():
             return
         if refusal := self._why_no_database(self._database):

@@ -48,8 +48,10 @@ class Probe:
             for sample, reply in zip(samples, replies):
                 if isinstance(reply, Refusal) and str(reply).startswith(FORMAT_ERRORS):
                     name = printable(sample.key)
+                    hint = "" if "older version" in str(reply) else (
+                        ". The target may lack this data type or encoding: Redis 7 needs a module for JSON, for example")
                     raise NodeError(f"{link.address} cannot decode the key {name} in {path}: "
-                                    + str(reply).replace(key, name))
+                                    + str(reply).replace(key, name) + hint)
 
     def close(self) -> None:
         """Closes the connections."""
