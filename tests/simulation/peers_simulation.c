@@ -265,6 +265,9 @@ static void grow(struct run *run) {
     pass(run, 3000);
     world_that(world, last->map != NULL && last->map->nodes_count == 1,
                "a node with keys does not join");
+    struct member_status status;
+    member_status_read(last->member, &status);
+    world_that(world, !status.may_claim, "a node with keys forms no cluster beside its peers");
     wipe(run, last);
     recover(run, "added nodes join, and form shards");
 }

@@ -78,11 +78,24 @@ class Formation(PeersCase):
         second.ask("SET", "key", 1)
         second.stop(is_graceful=True)
         shutil.rmtree(os.path.join(second.directory, "cluster"))
-        for peer in self.configure(3):
-            peer.start()
+        self.configure(3)
+        second.start("--cluster-bootstrap", "no")
+        second.await_reason("has keys and cluster-bootstrap no")
+        second.stop()
+        second.start()
+        wait_until("it has claimed its slot", lambda: second.info().get("cluster_slots_assigned") == "1")
+        first.start()
+        third.start()
         wait_until("the others are replicas",
                    lambda: all(peer.info().get("master_link_status") == "up" for peer in (first, third)))
-        self.assertEqual([peer.ask("DBSIZE") for peer in self.peers], [1, 1, 1])
+        self.assertEqual([peer.ask("DBSIZE") for peer in (first, third)], [1, 1])
+
+        third.stop(is_graceful=True)
+        shutil.rmtree(os.path.join(third.directory, "cluster"))
+        third.start()
+        third.await_reason("already has a cluster")
+        self.assertEqual(third.info()["cluster_slots_assigned"], "0")
+        self.assertFalse(third.is_ready())
 
     def test_invalid_lists_are_refused(self) -> None:
         for peers, reason in (("a:1,b:1", "separated by spaces"), ("::1:6379", "[IPV6]"), ("a:", "HOST:PORT"),

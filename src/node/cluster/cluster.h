@@ -169,6 +169,7 @@ struct cluster_seat {
     atomic_bool lacks_primary;      /* ... cluster_publish() on */
     atomic_bool lacks_owner;        /* likewise */
     atomic_bool is_held_up;         /* likewise */
+    atomic_bool may_claim;          /* see struct member_status */
     atomic_int standing;            /* enum cluster_standing, for threads that no stop holds */
     atomic_int stop_risk;           /* enum stop_risk, likewise */
     struct cluster_member *member;

@@ -42,6 +42,12 @@ static void propose(struct cluster_seat *seat, struct map_change *change) {
 
 /* ---- slots with keys that nobody owns ---- */
 
+/* Whether the node must first learn that its cluster-peers have no cluster. */
+static bool awaits_permission(const struct cluster_seat *seat) {
+    return seat->server->options->cluster.peers.count > 0 && map_awaits_peers(seat->face.map) &&
+           !atomic_load(&seat->may_claim);
+}
+
 /* Proposes to own the free slots that this node has keys of. Keys of whole databases need the
  * anchor. Returns the number of slots. A removed peer claims none, because its cluster serves
  * them. */
@@ -84,7 +90,8 @@ static uint32_t count_own_slots(const struct cluster *face) {
  * has no topology yet. Under a stop. */
 static void startup_claim_begin(void *context) {
     struct startup_claim *claim = context;
-    if (claim->seat->face.map->nodes_count == 1 && claim->seat->face.map->index > 0) {
+    if (claim->seat->face.map->nodes_count == 1 && claim->seat->face.map->index > 0 &&
+        !awaits_permission(claim->seat)) {
         const uint32_t count = claim_loaded_slots(claim->seat);
         claim->slots_wanted = count_own_slots(&claim->seat->face) + count;
         claim->is_pending = count > 0;
@@ -150,6 +157,9 @@ void cluster_claims_look(struct cluster_seat *seat) {
     bool has_slots = map->shards[map->nodes[seat->face.myself].shard].slots > 0;
     atomic_store(&seat->face.is_drained,
                  !has_slots && !has_visible_keys(seat->server->node.keyspace));
+    if (awaits_permission(seat)) {
+        return;
+    }
     if (!seat->claims.has_looked) {
         claim_loaded_slots(seat);
     } else if (seat->claims.had_slots && !has_slots) {

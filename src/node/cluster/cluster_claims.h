@@ -23,7 +23,8 @@ struct cluster_claims {
 
 /* If this node is the whole cluster, claims the slots of its loaded keys and waits until the
  * workers see them. So the first client finds them assigned, as in Redis. A node of a larger
- * cluster needs a quorum, and claims them later. Main thread, before the loading state ends. */
+ * cluster needs a quorum, and one with cluster-peers asks those first. Both claim their slots
+ * later. Main thread, before the loading state ends. */
 void cluster_claims_at_startup(struct cluster_seat *seat);
 /* The node serves as a primary, and its map or role may have changed; seat->owned is as it was
  * before. Under a stop. */

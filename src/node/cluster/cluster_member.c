@@ -456,6 +456,7 @@ static void figures_show(struct cluster_member *part) {
     loss_tell(part, &part->seat->lacks_primary, status.lacks_primary);
     loss_tell(part, &part->seat->lacks_owner, status.lacks_owner);
     loss_tell(part, &part->seat->is_held_up, status.is_held_up);
+    loss_tell(part, &part->seat->may_claim, status.may_claim);
     const char *problem = status.problem == NULL ? "" : status.problem;
     const char *weakness = status.weakness == NULL ? "" : status.weakness;
     struct cluster_figures figures = {

@@ -134,6 +134,11 @@ static void propose_selection(struct selection *selection) {
     struct cluster_plan *plan = selection->plan;
     if (selection->is_for_deletion) {
         leave_foreign_slots(selection);
+    } else if (plan->server->seat->face.awaits_peers) {
+        plan_refuse(plan,
+                    "This node is waiting for its cluster-peers, which assign the first slots "
+                    "automatically. See CLUSTER INFO");
+        return;
     } else {
         take_over_owned_slots(selection);
     }

@@ -724,6 +724,7 @@ void member_status_read(const struct member *member, struct member_status *statu
         .weakness_counts = member->weakness_counts.length == 0 ? "" : member->weakness_counts.bytes,
         .has_other_config = verdict->has_other_users || verdict->has_other_options,
         .peers_state = member_peers_state(member),
+        .may_claim = member->peers.may_claim,
         .waiting_for = member->peers.waiting_for,
     };
 }

@@ -33,6 +33,7 @@
  *   balance/           figures of slots, and moves that the leader begins by itself
  *   member_profiles    which nodes have other users or options than the rest
  *   member_overrides   users and options that the cluster stores
+ *   member_stop        whether the cluster can do without this node
  *   member_weakness    tells what the cluster could not survive
  *
  * Invariants
@@ -397,6 +398,7 @@ struct member_status {
     const char *weakness_counts;
     bool has_other_config; /* this node's users or options differ from those of most nodes */
     enum member_peers_state peers_state;
+    bool may_claim;          /* in MEMBER_PEERS_WAITING: the node may claim the slots of its keys */
     const char *waiting_for; /* in MEMBER_PEERS_WAITING. Valid until the next event */
 };
 void member_status_read(const struct member *member, struct member_status *status);

@@ -37,6 +37,7 @@ static void find(struct member *member, struct weaknesses *found) {
         .map = map,
         .nodes = nodes,
         .voters = status.voters,
+        .awaits_peers = status.peers_state == MEMBER_PEERS_WAITING,
         .has_leader = !raft_id_is_none(&status.leader),
         .is_overridden = member_is_overridden(member),
         .is_unmarked = map != NULL && map->index == member->unmarked_index &&

@@ -320,10 +320,10 @@ void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
         find_half_moved(view->map, found);
     }
     bool has_zones = has_several_zones(view->map);
-    if (view->voters < VOTERS_LEAST) {
-        add(found, WEAKNESS_FEW_VOTERS);
-    } else {
+    if (view->voters >= VOTERS_LEAST) {
         find_voters(view, has_zones, found);
+    } else if (!view->awaits_peers) {
+        add(found, WEAKNESS_FEW_VOTERS);
     }
     find_disks(view, found);
     for (uint16_t shard = 0; shard < view->map->nodes_count; shard++) {

@@ -71,6 +71,7 @@ struct weakness_view {
     const struct map *map;             /* NULL: none has come yet */
     const struct weakness_node *nodes; /* of the map, in its order */
     size_t voters;
+    bool awaits_peers; /* cluster-peers has not formed the cluster yet */
     bool has_leader;
     bool is_overridden; /* two clusters take writes for the same slots */
     bool is_unmarked;   /* the caller knows that no slot is migrating or importing */

@@ -21,7 +21,6 @@ void member_peers_open(struct member *member) {
     peers->list = memory_alloc_zeroed((plan->count + 1) * sizeof(*peers->list));
     peers->count = plan->count;
     peers->list_hash = copies_of(member);
-    peers->opened_ms = member->now_ms;
     for (size_t i = 0; i < plan->count; i++) {
         struct listed_peer *peer = &peers->list[i];
         peer->text = plan->addresses[i];

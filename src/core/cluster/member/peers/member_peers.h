@@ -44,7 +44,8 @@ struct member_peers {
     struct listed_peer *list;
     size_t count; /* 0: the option is not set */
     uint64_t list_hash;
-    uint64_t opened_ms;
+    uint64_t first_query_ms; /* 0: none was sent */
+    bool may_claim;          /* see struct member_status */
     char waiting_for[MEMBER_WAITING_BYTES];
     uint64_t waiting_hash; /* of that text */
     uint64_t log_ms;       /* when it is logged next */

@@ -62,6 +62,9 @@ static void query(struct member *member, const struct listed_peer *peer, struct 
 
 /* Queries the peers in turn. Forgets those without a link, because they may return elsewhere. */
 static void query_peers(struct member *member) {
+    if (member->peers.first_query_ms == 0) {
+        member->peers.first_query_ms = member->now_ms;
+    }
     const size_t rounds = 1 + member->peers.count / QUERIES_MAX;
     for (size_t i = 0; i < member->peers.count; i++) {
         struct listed_peer *peer = &member->peers.list[i];
@@ -74,10 +77,11 @@ static void query_peers(struct member *member) {
 }
 
 struct survey {
-    const struct listed_peer *silent;  /* the first peer without a status */
-    const struct listed_peer *sponsor; /* a member of a cluster, preferably one that can admit */
-    const struct listed_peer *rival;   /* a member of another cluster than the sponsor's */
-    bool is_admitted;                  /* a member has this node in its topology */
+    const struct listed_peer *silent;    /* the first peer without a status */
+    const struct listed_peer *sponsor;   /* a member of a cluster, preferably one that can admit */
+    const struct listed_peer *rival;     /* a member of another cluster than the sponsor's */
+    const struct listed_peer *undecided; /* a peer that is loading, or has keys but no cluster */
+    bool is_admitted;                    /* a member has this node in its topology */
 };
 
 static struct survey survey_peers(const struct member *member) {
@@ -89,6 +93,9 @@ static struct survey survey_peers(const struct member *member) {
         if (contact == NULL && survey.silent == NULL &&
             !raft_id_equal(&peer->id, &member->file.id)) {
             survey.silent = peer;
+        }
+        if (contact != NULL && contact->status.condition == PEER_UNDECIDED) {
+            survey.undecided = peer;
         }
         if (contact == NULL || contact->status.condition < PEER_JOINING) {
             continue;
@@ -121,7 +128,7 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
     const struct member_node *node = node_at(member, survey->sponsor);
     const char *sponsor = survey->sponsor->text;
     const bool has_just_started =
-        member->now_ms - member->peers.opened_ms < member->timing.failed_ms;
+        member->now_ms - member->peers.first_query_ms < member->timing.failed_ms;
     if (survey->rival != NULL) {
         wait_for(member,
                  "an operator: peers %s and %s belong to different clusters. Correct "
@@ -221,9 +228,34 @@ static void create(struct member *member, struct map_listing own) {
     }
     wait_for(member, "the first peer to create the cluster");
     if (own.position == 0 && !member_is_saving(member) &&
-        member->now_ms - member->peers.opened_ms >= CREATE_DELAY_MS) {
+        member->now_ms - member->peers.first_query_ms >= CREATE_DELAY_MS) {
         add_peers(member, own);
     }
+}
+
+/* ---- a node with keys ---- */
+
+/* Whether this node may claim the slots of its keys, which makes it a cluster. Peers that do not
+ * answer delay that by one node timeout only, so that a single server can be converted first. */
+static bool may_claim(struct member *member, const struct survey *survey) {
+    const char *remedy = "To join a cluster, restart this node with an empty data directory";
+    if (survey->sponsor != NULL) {
+        wait_for(member, "an operator: this node has keys, but peer %s already has a cluster. %s",
+                 survey->sponsor->text, remedy);
+    } else if (!member->plan.peers.may_create) {
+        wait_for(member, "an operator: this node has keys and cluster-bootstrap no. %s", remedy);
+    } else if (survey->undecided != NULL) {
+        wait_for(member,
+                 "peer %s, which is still starting, or has keys like this node. Only one "
+                 "peer may start with keys",
+                 survey->undecided->text);
+    } else if (survey->silent != NULL &&
+               member->now_ms - member->peers.first_query_ms < member->timing.failed_ms) {
+        wait_for_silent(member, survey->silent);
+    } else {
+        return true;
+    }
+    return false;
 }
 
 /* ---- a node that has accepted a cluster ---- */
@@ -254,13 +286,16 @@ void peers_waiting_beat(struct member *member) {
         wait_in_cluster(member, own.condition);
         return;
     }
-    if (own.condition != PEER_EMPTY && own.condition != PEER_JOIN_ONLY) {
-        wait_for(member, "startup to finish. A node with keys does not join a cluster by itself");
+    const bool has_keys = member->replication.is_loaded && !member->replication.is_empty;
+    if (!has_keys && own.condition != PEER_EMPTY && own.condition != PEER_JOIN_ONLY) {
+        wait_for(member, "startup to finish");
         return;
     }
     query_peers(member);
     const struct survey survey = survey_peers(member);
-    if (survey.sponsor != NULL) {
+    if (has_keys) {
+        member->peers.may_claim = may_claim(member, &survey);
+    } else if (survey.sponsor != NULL) {
         join(member, &survey, own.listing.name != 0);
     } else if (survey.silent != NULL) {
         wait_for_silent(member, survey.silent);
