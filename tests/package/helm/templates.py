@@ -67,10 +67,18 @@ class Templates(unittest.TestCase):
         for values, cause in {
                 "shards=0": "shards", "persistance.size=1Gi": "persistance", "persistence.size=8GB": "size",
                 "replica.replicaCount=1": "three pods", "writeQuorum=4": "writeQuorum", "tls.enabled=true": "tls.existingSecret",
-                "architecture=standalone,shards=2": "architecture=replication",
+                "architecture=standalone,shards=2": "architecture=replication", "shards=100": "300 pods.*255",
+                "sentinel.enabled=true,service.ports.sentinel=6379": "must differ",
+                "backup.enabled=true,backup.schedule=daily": "not a cron schedule",
+                "resources.limits.memory=512m": "resources.limits.memory.*thousandths",
                 "auth.acl.users[0].username=app": "needs a password", "auth.acl.users[0].username=a b": "username"}.items():
             with self.assertRaisesRegex(Refused, cause):
                 self.render("--set", values)
+
+    def test_unusual_but_valid_values_are_accepted(self) -> None:
+        for values in ("shards=85,backup.schedule=@daily,resources=null,service.ports.sentinel=6379",
+                       "backup.schedule=*/5 1-3 ? * MON-fri,resources.limits.memory=1.5Gi,jobResources.limits.memory=500M"):
+            self.assertIn("CronJob/tarn-backup", self.render("--set", f"backup.enabled=true,{values}"))
 
     def test_unusual_release_names_give_valid_and_distinct_names(self) -> None:
         names = [name for release in ("a" * 53, "a" * 52 + "b", "1.5")

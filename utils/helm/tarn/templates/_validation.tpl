@@ -9,6 +9,25 @@
 {{- else if or .Values.sentinel.enabled (gt (int .Values.shards) 1) }}
   {{- fail "sentinel.enabled and shards require architecture=replication." }}
 {{- end }}
+{{- if gt (include "tarn.pods" . | int) 255 }}
+  {{- fail (printf "shards and replica.replicaCount result in %s pods, but cluster-peers allows at most 255." (include "tarn.pods" .)) }}
+{{- end }}
+{{- if and .Values.sentinel.enabled (eq (int .Values.service.ports.redis) (int .Values.service.ports.sentinel)) }}
+  {{- fail "service.ports.redis and service.ports.sentinel must differ." }}
+{{- end }}
+{{- $field := `([-0-9*?/,]|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec|sun|mon|tue|wed|thu|fri|sat))+` }}
+{{- $schedule := printf `^(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every \S+)|%s(\s+%s){4})$` $field $field }}
+{{- if and .Values.backup.enabled (not (regexMatch $schedule (trim .Values.backup.schedule))) }}
+  {{- fail (printf "backup.schedule: %q is not a cron schedule. Use five fields, such as \"0 3 * * *\", or a macro such as @daily." .Values.backup.schedule) }}
+{{- end }}
+{{- range $name, $resources := dict "resources" .Values.resources "jobResources" .Values.jobResources "backup.resources" .Values.backup.resources }}
+  {{- range $kind := list "limits" "requests" }}
+    {{- $memory := (get ($resources | default dict) $kind | default dict).memory | default 0 | toString }}
+    {{- if not (regexMatch `^[0-9]*\.?[0-9]+([KMGTPE]i|[kMGTPE]|[eE]\+?[0-9]+)?$` $memory) }}
+      {{- fail (printf "%s.%s.memory: %q is not a valid memory size. Use a unit such as Mi or Gi; in Kubernetes, m means thousandths of a byte." $name $kind $memory) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- if gt (int .Values.writeQuorum) $copies }}
   {{- fail (printf "writeQuorum cannot exceed the number of nodes per shard, which is %d." $copies) }}
 {{- end }}
