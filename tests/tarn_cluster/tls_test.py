@@ -181,5 +181,5 @@ class Servers(WithCertificates):
         for words, reason in ((["--tls"], "certificate verify failed"),
                               ([*self.tool_options, "--sni", "other.test"], "Hostname mismatch"),
                               (["--cacert", "missing.crt"], "cannot load missing.crt: No such file"),
-                              ([], "This port requires TLS")):
+                              ([], "This port requires TLS. Add --tls")):
             self.assertIn(reason, self.run_tool("tarn-cluster", "status", "--node", node, *words, status=69))

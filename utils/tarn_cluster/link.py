@@ -19,6 +19,8 @@ NO_PASSWORD_TEXTS = ("without any password configured", "but no password is set"
 # How a node answers AUTH, and commands other than inspection, while it waits for its cluster-peers.
 LOGIN_DEFERRED_TEXT = "LOADING Logins allow only inspection"
 WAITING_TEXT = "LOADING This node is waiting to join"
+# How a TLS port answers a plaintext request.
+TLS_REQUIRED_TEXT = "ERR This port requires TLS"
 # tarn-cluster takes the password from the first of these variables that is set.
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "TARN_PASSWORD", "TARN_AUTH")
 
@@ -103,7 +105,10 @@ class _Parser(redis.connection.DefaultParser):  # type: ignore[misc,valid-type]
     is_login_deferred = False
 
     def parse_error(self, response: str) -> Any:    # pylint: disable=arguments-differ
-        """Keeps the connection to a waiting node open, so that the node can be inspected."""
+        """Keeps the connection to a waiting node open, so that the node can be inspected. Missing TLS is a
+        connection failure, even in reply to AUTH."""
+        if response.startswith(TLS_REQUIRED_TEXT):
+            return redis.ConnectionError("This port requires TLS. Add --tls, and --cacert FILE for a private CA")
         if response.startswith(LOGIN_DEFERRED_TEXT):
             self.is_login_deferred = True
             return b"OK"
