@@ -1,5 +1,6 @@
 """Users and options that the cluster stores, with real servers: the standalone port, restarts, files and the tool."""
 
+import os
 import shutil
 import signal
 import subprocess
@@ -7,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, List, Optional
+from unittest import mock
 
 import undo_test
 from compat.cluster import wait_until
@@ -138,10 +140,28 @@ class Overrides(undo_test.Tools):
 
     def test_a_deleted_user_cannot_log_in_at_a_node_that_was_down(self) -> None:
         third = self.peers(3, USERS)[2]
+        self.assertIn("no node has the user typo", self.say("users", "delete", "typo", "--yes"))
+        self.assertEqual(third.ask("ACL", "OVERRIDES"), [])
         third.kill()
         self.assertIn("Stored in the cluster", self.say("users", "delete", "old", "--yes"))
+        self.assertIn("users set default resetpass -", self.say("config", "set", "requirepass", "sesame", "--yes", status=69))
+        self.tool("users", "set", "default", "resetpass", "-", "--yes", typed=b"sesame")
         third.launch()
         self.assertFalse(third.login("old", "sesame-old"))
+        self.assertEqual([third.login("default", password) for password in ("sesame", "other")], [True, False])
+
+    def test_without_shared_config_a_password_change_can_be_finished_later(self) -> None:
+        first, second, _ = peers = self.peers(3, "cluster-shared-config no\ncluster-secret sesame-nodes\n")
+        self.say("config", "set", "requirepass", "sesame-old", "--yes")
+        self.enterContext(mock.patch.dict(os.environ, REDISCLI_AUTH="sesame-old"))
+        first.kill()
+        words = ("config", "set", "requirepass", "sesame-new", "--yes")
+        with mock.patch.object(self, "nodes", [second]):
+            self.assertIn(f"--node {first} and logged in with the old password", self.say(*words, status=1))
+        first.launch()
+        self.assertTrue(first.login("default", "sesame-old"))
+        self.assertIn("Changed on 3 of 3 nodes, and stored on 3.", self.say(*words))
+        self.assertTrue(all(peer.login("default", "sesame-new") for peer in peers))
 
     def test_a_wiped_node_allows_only_inspection_until_it_has_the_users(self) -> None:
         first, _, third = peers = self.peers(3, USERS + "cluster-secret sesame-nodes\n")

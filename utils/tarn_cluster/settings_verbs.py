@@ -6,18 +6,19 @@ import argparse
 import fnmatch
 import getpass
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Callable, Dict, List, Sequence
 
 from rich.console import Console
 
+from .cluster import read_info
 from .command_line import NOT_FINISHED, agreed
 from .findings import remedy_of
-from .link import Access, NodeError
+from .link import Access, Link, NodeError
 from .node import Node, count_text, named
 from .quorums import option_warnings
-from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_settings, rule_text,
-                       setting_of, shown, values_of)
+from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_node_settings, read_settings,
+                       rule_text, setting_of, shown, values_of)
 from .settings_change import can_store, send, store, user_command
 from .settings_overrides import Command, Overrides
 from .single_server import read_servers
@@ -34,6 +35,8 @@ class SettingsRun:
         self.cluster = read_settings(read_servers(args.node, access, counts_slots=False))
         self.nodes = sorted(self.cluster.nodes.values(), key=lambda node: node.address)
         self.overrides = Overrides(self.cluster)
+        self._changes_login = False
+        self._new_links: Dict[str, Link] = {}       # to the nodes that already have the new requirepass, by ID
 
     def say(self, text: str) -> None:
         """A line for the user."""
@@ -47,6 +50,8 @@ class SettingsRun:
             return self._show(OPTION)
         pairs = [(name.lower(), _ask(f"Value of {shown(name)}") if value == "-" else value)
                  for name, value in zip(self.args.words[::2], self.args.words[1::2])]
+        if "requirepass" in dict(pairs):
+            self._prepare_password(dict(pairs)["requirepass"])
         for name, value in pairs:
             self._show_setting(setting_of(self.nodes, OPTION, name))
             # An unknown name may be a misspelt name of a password.
@@ -54,11 +59,26 @@ class SettingsRun:
             self.say(f"{shown(name)} will be set to {option_text(name, value) if is_known else 'the given value'}.")
         for line in option_warnings(self.cluster, dict(pairs).get("write-quorum", "")):
             self.say(line)
-        if "requirepass" in dict(pairs) and "default" in self.overrides.names(USER):
-            raise NodeError("the cluster's override of the user default hides requirepass. Use: "
-                            + self.cluster.suggest("users", "set", "default", "resetpass", "-"))
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
+
+    def _prepare_password(self, password: str) -> None:
+        """Logs in to the nodes where an earlier run has set this requirepass. Refuses a change that needs an override."""
+        remedy = self.cluster.suggest("users", "set", "default", "resetpass", "-" if password else "nopass")
+        if "default" in self.overrides.names(USER):
+            raise NodeError(f"the cluster's override of the user default hides requirepass. Use: {remedy}")
+        self._changes_login = self.cluster.access.user in ("", "default")
+        for node in self.nodes:
+            if node.problem and self._changes_login:
+                with closing(Link(node.address, self.cluster.access._replace(password=password))) as link, suppress(NodeError):
+                    if not self.cluster.is_single and link.text("CLUSTER", "MYID") != node.id:
+                        continue
+                    read_info(node, link)
+                    read_node_settings(node, link)
+                    node.problem, self._new_links[node.id] = "", link
+            if node.problem and self.overrides.writers:
+                raise NodeError(f"{node.problem.rstrip('.')}. That node would keep the old requirepass, so nothing was "
+                                f"changed. To change the password for the whole cluster, use: {remedy}")
 
     def users(self) -> int:
         """Shows, changes or resets users."""
@@ -144,16 +164,20 @@ class SettingsRun:
         return [("ACL", "SETUSER", name, *rules)]
 
     def _plan_deletion(self, *names: str) -> List[Command]:
+        """A name that no node knows gets a warning, and no override."""
         if self.cluster.access.user in names:
             raise NodeError("cannot delete the user that tarn-cluster is authenticated as: specify another user with "
                             "--user")
+        deleted = []
         for name in names:
             self._show_setting(setting_of(self.nodes, USER, name))
             # This is no error: a repeated command has to store the deletion where that has failed.
             is_absent = all(node.users and name not in node.users for node in self.nodes)
             self.say(f"Warning: no node has the user {shown(name)}. Check the name." if is_absent else
                      f"{shown(name)} will be deleted, and its connections will be closed.")
-        return [("ACL", "DELUSER", *names)]
+            if not is_absent or not self.overrides.writers or name in self.overrides.names(USER):
+                deleted.append(name)
+        return [("ACL", "DELUSER", *deleted)] if deleted else []
 
     def _plan_copy(self, source: str, *names: str) -> List[Command]:
         model = self.cluster.find(source)
@@ -194,6 +218,9 @@ class SettingsRun:
     def _change(self, commands: Sequence[Command], kinds: Sequence[str]) -> int:
         """Asks, then commits the changes that the cluster can store. The others run on each node that answers, which
         then saves these kinds of settings to its files."""
+        if not commands:
+            self.say("Nothing was changed.")
+            return 0
         shared, local = self.overrides.split(commands)
         if local and self.overrides.writers:
             self.say(f"Not shared by the cluster, and set on each node: {', '.join(map(shown, local[0][2::2]))}")
@@ -214,7 +241,8 @@ class SettingsRun:
             raise NodeError(self.nodes[0].problem)
         for node in self.nodes:
             if node.problem:
-                self.say(f"{node.problem.rstrip('.')}. Repeat this command when that node is back.")
+                how = f", with --node {node.address} and logged in with the old password" if self._changes_login else ""
+                self.say(f"{node.problem.rstrip('.')}. Repeat this command when that node is back{how}.")
         fleeting = [node.address for node in nodes if not can_store(node, kinds)]
         if fleeting:
             self.say(f"These nodes have no config file, so the change lasts only until a restart: {named(fleeting)}")
@@ -225,7 +253,7 @@ class SettingsRun:
         changed = stored = failed = 0
         for node in nodes:
             try:
-                with closing(self.cluster.link(node)) as link:
+                with closing(self._new_links.get(node.id) or self.cluster.link(node)) as link:
                     for command in commands:
                         send(link, command)
                     changed += 1
