@@ -17,12 +17,13 @@ from cluster_test import LATER_SERVERS, TARN_SERVER, TOP
 from compat.cluster import FUNCTION, Node, wait_until
 from compat.server import REDIS_SERVER, Server, die_with_parent, port_pick
 from sentinel_move_test import NAME, answers, named_port
-from tarn_cluster import move_from_redis, replica_copier
+from tarn_cluster import backup_config, move_from_redis, replica_copier
 from tarn_cluster.fence import Fence, Stage
 from tarn_cluster.link import Access, Address, DatabaseLink, Link, NodeError
 from tarn_cluster.node import are_all_online, database_keys, parse_info
 from tarn_cluster.sentinel_move import Sentinel
 from tarn_cluster.shard_move import ShardMove
+from tarn_cluster.shard_side import ShardSide
 from tarn_cluster.wire import Wire
 from tls_test import WithCertificates
 
@@ -301,6 +302,23 @@ class Single(Setup):
         self.tarn[0].restart()
         wait_until("the node rejects writes", lambda: "NOREPLICAS" in str(ask(self.tarn[0], "SET", "late", 1)))
 
+    def test_an_override_keeps_the_fence_without_a_writable_file(self) -> None:
+        """Backups omit it, and the next migration into the cluster removes it."""
+        self.start(1, options="cluster-shared-config yes\nmin-replicas-max-lag 77\n")
+        node = self.tarn[0]
+        ask(node, "SET", "key", 1)
+        self.enterContext(mock.patch("tarn_cluster.server_move.Server.keep_role", return_value=False))
+        self.new_move("--back").run()
+        node.signal(signal.SIGKILL)
+        node.restart()
+        wait_until("the node rejects writes", lambda: "NOREPLICAS" in str(ask(node, "SET", "late", 1)))
+        repeated = self.new_move("--back")
+        repeated.run()
+        self.assertEqual(backup_config.read_config(repeated.tarn.cluster).option_overrides, {})
+        self.new_move().run()
+        self.assertEqual((ask(node, "CONFIG", "OVERRIDES"), Fence.read(at(node.port))), ([], (Stage.OPEN, 0, 77)))
+        self.assertEqual(ask(node, "INCR", "key"), 2)
+
     def test_the_advice_for_an_unfit_target_works(self) -> None:
         """The target has two shards and a key."""
         self.start(2, firsts=(0, 8000))
@@ -366,6 +384,9 @@ class WithSentinels(Setup):
             self.assertEqual(named_port(at(port)), entry)
             self.assertFalse({self.redis, self.replica} & {int(row["port"]) for row in Sentinel(at(port), NAME).replicas()})
         self.wait_for_redis()
+        with mock.patch.object(ShardSide, "external_replicas", return_value=[Address("127.0.0.1", port_pick())]), \
+                self.assertRaisesRegex(NodeError, "does not answer.*--redis HOST:PORT"):
+            self.new_move("--back")
         self.tool("--back")
         self.check_writes(writer, self.redis)
         wait_until("the group is as before", lambda: all(

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Dict, List, Optional
 
 from .cluster import Cluster
+from .fence import without_fence
 from .node import count_text, named
 from .settings import USER, names_of, read_settings, setting_of, shown
 from .settings_overrides import Overrides
@@ -60,7 +61,7 @@ def read_config(cluster: Cluster) -> SavedConfig:
         with closing(cluster.link(sources[0])) as link:
             user_rows, option_rows = link.ask_each([("ACL", "OVERRIDES"), ("CONFIG", "OVERRIDES")])
         config.user_overrides = _parse_overrides(user_rows, "user", "ACL", config.left_out)
-        config.option_overrides = _parse_overrides(option_rows, "option", "CONFIG", config.left_out)
+        config.option_overrides = without_fence(_parse_overrides(option_rows, "option", "CONFIG", config.left_out))
     return config
 
 

@@ -26,7 +26,8 @@ from .cluster_fit import check_at_rest, check_databases, check_memory, check_no_
 from .comparison import Comparison
 from .copier import Copier, TryAgain
 from .effort import size_text, time_text
-from .fence import Stage
+from .fence import OPTIONS, Stage
+from .fence_override import close_target, store_fence
 from .link import NodeError
 from .node import Node, count_text
 from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS, can_follow, program_of
@@ -171,7 +172,7 @@ class ClusterMove:
         """Step 1. A killed run may have left the source closed."""
         began = time.monotonic()
         self.source.set_stage(Stage.OPEN)
-        self.target.set_stage(Stage.COPYING)
+        close_target(self.target)
         self.copier.copy(self._watching(self.copier.progress_text))
         self.say(f"Copied in {time_text(time.monotonic() - began)}.")
         self._check_clusters()
@@ -305,11 +306,15 @@ class ClusterMove:
                  f"{', '.join(str(node.address) for node in self.target.primaries)} now.")
 
     def _store_source(self) -> None:
-        """Saves the source's fence in its configuration files, and warns about nodes that have none."""
+        """Saves the source's fence in its configuration files, or else as an override. Warns if neither works."""
         forgetful = store_options(self.source)
-        if forgetful:
+        if forgetful and store_fence(self.source):
+            self.say("The write block is stored as a cluster override, so it survives restarts. Migrating to this cluster "
+                     f"again removes it. To remove it manually: {self.source.cluster.suggest('config', 'reset', *OPTIONS)}")
+        elif forgetful:
             self.say("These nodes cannot rewrite their config files, so after a restart they would accept writes "
-                     f"again, on stale data: {', '.join(forgetful)}")
+                     f"again, on stale data: {', '.join(forgetful)}. Stop them and disable automatic restarts, or "
+                     f"copy their current values of {' and '.join(OPTIONS)} (see CONFIG GET) into their configuration.")
 
     def _dismiss(self, node: Node) -> None:
         """Shuts a node down, or closes its clients: blocked ones and subscribers would wait there for ever."""

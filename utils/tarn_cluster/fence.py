@@ -18,6 +18,7 @@ from .wire import Command, Wire
 
 COUNT_OPTION = "min-replicas-to-write"
 LAG_OPTION = "min-replicas-max-lag"     # 0 turns the other option off
+OPTIONS = (COUNT_OPTION, LAG_OPTION)
 FENCE_LAG = 1
 LAG_UNIT = 1000
 STAGE_UNIT = 100_000_000
@@ -38,6 +39,16 @@ class Stage(enum.IntEnum):
 def stage_of(count: int) -> Stage:
     """Returns the stage that a value of min-replicas-to-write stands for."""
     return Stage(count // STAGE_UNIT) if count // STAGE_UNIT <= Stage.MOVED else Stage.OPEN
+
+
+def has_fence(overrides: Dict[str, str]) -> bool:
+    """Whether these option overrides contain a fence, as opposed to a user's own values."""
+    return stage_of(int(overrides.get(COUNT_OPTION, 0))) != Stage.OPEN
+
+
+def without_fence(overrides: Dict[str, str]) -> Dict[str, str]:
+    """Returns option overrides that can be applied to another cluster without blocking its writes."""
+    return {name: value for name, value in overrides.items() if name not in OPTIONS or not has_fence(overrides)}
 
 
 class Fence(NamedTuple):

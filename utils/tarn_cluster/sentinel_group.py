@@ -86,6 +86,11 @@ class SentinelGroup:
         if len(found) != 1:
             raise NodeError(f"The Sentinels already direct clients to the {shard.title}. Specify the redis-server with "
                             "--redis HOST:PORT")
+        try:
+            ip_address(found[0])
+        except NodeError as error:
+            raise NodeError(f"{error}. The redis-server replicates from that address, but may listen on another one. "
+                            "Specify it with --redis HOST:PORT") from None
         return found[0]
 
     def check_primary(self, redis: ServerSide) -> None:
