@@ -346,8 +346,8 @@ static bool note_probe(struct member_routes *routes, const struct member_relay *
 }
 
 /* A probe that has come through relays means that its sender doubts the link. Then this node doubts
- * it, too, and tries the probe's path first. A reaction starts no search: two nodes would go on
- * for ever. */
+ * it, too, and tries the probe's path unless its own still works. A reaction starts no search,
+ * because two nodes would continue forever. */
 static void probe_received(struct member *member, struct member_node *source,
                            const struct member_relay *probe) {
     struct member_message answer = {
@@ -359,7 +359,7 @@ static void probe_received(struct member *member, struct member_node *source,
         struct member_route *route = &source->route;
         route->sought_ms = member->now_ms;
         seek_begin(member, route);
-        if (route->found_ms == 0) {
+        if (route->found_ms == 0 || route->unanswered > 1) {
             route->path = answer.relay.path;
         }
         /* A search that was in vain need not wait for its next turn. */
