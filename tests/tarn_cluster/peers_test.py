@@ -35,6 +35,15 @@ class Formation(PeersCase):
         second.start()
         self.await_health()
 
+    def test_a_forming_cluster_refuses_slots(self) -> None:
+        first = self.configure(3)[0]
+        for peer in self.peers:
+            peer.start("--cluster-secret", "", "--masterauth", "wrong")
+        first.await_reason("to be in sync")
+        for words in ("ADDSLOTS", 1), ("SETSLOT", 1, "NODE", first.ask("CLUSTER", "MYID")):
+            with self.assertRaisesRegex(redis.ResponseError, "waiting for its cluster-peers"):
+                first.ask("CLUSTER", *words)
+
     def test_each_peer_returns_from_an_empty_disk(self) -> None:
         self.form()
         writer = self.start_writer()
@@ -85,15 +94,19 @@ class Formation(PeersCase):
         second.start()
         wait_until("it has claimed its slot", lambda: second.info().get("cluster_slots_assigned") == "1")
         first.start()
+        wait_until("one peer is a replica", lambda: first.info().get("master_link_status") == "up")
         third.start()
-        wait_until("the others are replicas",
-                   lambda: all(peer.info().get("master_link_status") == "up" for peer in (first, third)))
+        wait_until("the other peer is a replica", lambda: third.info().get("master_link_status") == "up")
         self.assertEqual([peer.ask("DBSIZE") for peer in (first, third)], [1, 1])
 
         third.stop(is_graceful=True)
         shutil.rmtree(os.path.join(third.directory, "cluster"))
         third.start()
         third.await_reason("already has a cluster")
+        time.sleep(int(third.ask("CONFIG", "GET", "cluster-node-timeout")[1]) / 1000)
+        first.stop()
+        second.stop()
+        third.await_reason("to answer")  # The timeout for peers that never answered is over.
         self.assertEqual(third.info()["cluster_slots_assigned"], "0")
         self.assertFalse(third.is_ready())
 

@@ -129,15 +129,22 @@ static void take_over_owned_slots(struct selection *selection) {
     }
 }
 
+/* Refuses to assign slots while cluster-peers forms the cluster, because the first slot would end
+ * that. Returns false if it has refused. */
+static bool plan_formed(struct cluster_plan *plan) {
+    if (plan->server->seat->face.awaits_peers) {
+        plan_refuse(plan, "This node is waiting for its cluster-peers. See CLUSTER INFO");
+        return false;
+    }
+    return true;
+}
+
 /* Plans the changes that add or delete the selected slots. */
 static void propose_selection(struct selection *selection) {
     struct cluster_plan *plan = selection->plan;
     if (selection->is_for_deletion) {
         leave_foreign_slots(selection);
-    } else if (plan->server->seat->face.awaits_peers) {
-        plan_refuse(plan,
-                    "This node is waiting for its cluster-peers, which assign the first slots "
-                    "automatically. See CLUSTER INFO");
+    } else if (!plan_formed(plan)) {
         return;
     } else {
         take_over_owned_slots(selection);
@@ -306,7 +313,7 @@ static void plan_stable(struct cluster_plan *plan, uint16_t slot) {
  * `redis-cli --cluster fix` sends no STABLE to a former owner (take_over_owned_slots()). */
 static void plan_owner(struct cluster_plan *plan, uint16_t slot, struct span id) {
     uint16_t node = plan_target(plan, id, "Unknown node");
-    if (node == MAP_NOBODY) {
+    if (node == MAP_NOBODY || !plan_formed(plan)) {
         return;
     }
     bool is_given_away = map_slot_owner(plan->map, slot) == plan->myself && node != plan->myself;

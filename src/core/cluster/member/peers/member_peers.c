@@ -99,7 +99,7 @@ enum member_peers_state member_peers_state(const struct member *member) {
 
 bool member_peers_forbid_merge(const struct member *member, const struct member_node *node) {
     return member_peers_state(member) == MEMBER_PEERS_WAITING && map_is_vacant(member->map) &&
-           node->group_nodes == 1;
+           node->group_nodes == 1 && node->contact.status.condition < PEER_JOINING;
 }
 
 static enum peer_condition condition_of(const struct member *member) {

@@ -45,6 +45,7 @@ struct member_peers {
     size_t count; /* 0: the option is not set */
     uint64_t list_hash;
     uint64_t first_query_ms; /* 0: none was sent */
+    bool needs_all_answers;  /* this node has keys, and has met another that may have data */
     bool may_claim;          /* see struct member_status */
     char waiting_for[MEMBER_WAITING_BYTES];
     uint64_t waiting_hash; /* of that text */

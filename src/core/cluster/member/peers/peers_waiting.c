@@ -111,6 +111,18 @@ static struct survey survey_peers(const struct member *member) {
     return survey;
 }
 
+/* Returns a linked node whose hello shows a cluster, or NULL. This finds members that send no
+ * status: those of earlier versions, and those that dial this node without being on its list. */
+static const struct member_node *linked_member(const struct member *member) {
+    for (size_t i = 1; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (node->is_linked && node->is_greeted && node->group_nodes > 1) {
+            return node;
+        }
+    }
+    return NULL;
+}
+
 static void wait_for_silent(struct member *member, const struct listed_peer *peer) {
     const struct member_node *node = node_at(member, peer);
     if (node != NULL && node->features.known < FEATURES_PEERS) {
@@ -136,10 +148,8 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
                  sponsor, survey->rival->text);
     } else if (survey->is_admitted) {
         member_group_join(member, &node->contact.group);
-    } else if (survey->silent != NULL &&
-               (!is_listed || has_just_started || node->group_nodes == 1)) {
-        /* The silent entry may be this node's own, or may belong to another cluster. A lone
- * sponsor may merely have been started with a copy of some keys. */
+    } else if (survey->silent != NULL && (!is_listed || has_just_started)) {
+        /* The silent entry may be this node's own, or may belong to another cluster. */
         wait_for_silent(member, survey->silent);
     } else if (node->contact.status.condition == PEER_JOINING) {
         wait_for(member,
@@ -217,14 +227,11 @@ static void create(struct member *member, struct map_listing own) {
             return;
         }
     }
-    /* Members with a longer list dial this node, although they are not on its own. */
-    for (size_t i = 1; i < member->node_count; i++) {
-        const struct member_node *node = &member->nodes[i];
-        if (node->is_linked && node->is_greeted && node->group_nodes > 1) {
-            wait_for(member, "cluster-peers to include %s:%u, which belongs to a cluster", node->ip,
-                     map_facts_port(&node->facts, false));
-            return;
-        }
+    const struct member_node *node = linked_member(member);
+    if (node != NULL) {
+        wait_for(member, "cluster-peers to include %s:%u, which belongs to a cluster", node->ip,
+                 map_facts_port(&node->facts, false));
+        return;
     }
     wait_for(member, "the first peer to create the cluster");
     if (own.position == 0 && !member_is_saving(member) &&
@@ -235,13 +242,17 @@ static void create(struct member *member, struct map_listing own) {
 
 /* ---- a node with keys ---- */
 
-/* Whether this node may claim the slots of its keys, which makes it a cluster. Peers that do not
+/* Whether this node may claim the slots of its keys, which makes it a cluster. Peers that never
  * answer delay that by one node timeout only, so that a single server can be converted first. */
 static bool may_claim(struct member *member, const struct survey *survey) {
     const char *remedy = "To join a cluster, restart this node with an empty data directory";
-    if (survey->sponsor != NULL) {
+    struct member_peers *peers = &member->peers;
+    const struct member_node *node = linked_member(member);
+    peers->needs_all_answers |=
+        survey->sponsor != NULL || node != NULL || survey->undecided != NULL;
+    if (survey->sponsor != NULL || node != NULL) {
         wait_for(member, "an operator: this node has keys, but peer %s already has a cluster. %s",
-                 survey->sponsor->text, remedy);
+                 survey->sponsor != NULL ? survey->sponsor->text : node->ip, remedy);
     } else if (!member->plan.peers.may_create) {
         wait_for(member, "an operator: this node has keys and cluster-bootstrap no. %s", remedy);
     } else if (survey->undecided != NULL) {
@@ -250,7 +261,8 @@ static bool may_claim(struct member *member, const struct survey *survey) {
                  "peer may start with keys",
                  survey->undecided->text);
     } else if (survey->silent != NULL &&
-               member->now_ms - member->peers.first_query_ms < member->timing.failed_ms) {
+               (peers->needs_all_answers ||
+                member->now_ms - peers->first_query_ms < member->timing.failed_ms)) {
         wait_for_silent(member, survey->silent);
     } else {
         return true;
