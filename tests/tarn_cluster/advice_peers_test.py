@@ -4,11 +4,13 @@ import os
 import re
 import shutil
 from typing import List
+from unittest import mock
 
 import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
-from tarn_cluster.link import Access
+from tarn_cluster import members, recovery
+from tarn_cluster.link import Access, NodeError
 from tarn_cluster.restore import slot_of
 from tarn_cluster.trouble import Trouble
 
@@ -35,6 +37,12 @@ class Peers(advice.Scenarios):
         for node in nodes:
             node.wipe()
 
+    def expect_old_nodes(self, old: List[Machine], left: Machine) -> None:
+        """Waits until `recover` says to empty exactly these nodes."""
+        names = ", ".join(map(str, sorted(node.address for node in old)))
+        eventually(lambda: self.assertIn(f"data: {names}. To continue, restart the old nodes with empty",
+                                         self.tool("recover", old[0], "--node", left, "--dry-run", status=69)) or True)
+
     @covers(Trouble.WAITING_FOR_PEERS, nodes=2)
     def a_peer_has_not_started(self) -> None:
         *ports, last = self.list_peers(3)
@@ -47,7 +55,11 @@ class Peers(advice.Scenarios):
     @covers(Trouble.WAITING_FOR_PEERS, nodes=2)
     def two_of_three_peers_are_emptied(self) -> None:
         self.wipe(*self.form(3)[:2])
-        self.assertNotIn("Lower", self.follow("permanently lost"))
+        eventually(lambda: "elect a leader" in self.check(self.asked)[0])
+        self.assertEqual(self.check(self.asked)[0].count(" recover "), 1)
+        said = self.follow("permanently lost")
+        self.assertNotIn("Lower", said)
+        self.assertIn("old node ID", said)
 
     @covers(Trouble.NO_MAJORITY, nodes=1)
     def both_replicas_are_emptied(self) -> None:
@@ -61,9 +73,13 @@ class Peers(advice.Scenarios):
         said = self.follow("permanently lost")
         left.start()
         eventually(lambda: self.write("alone") or True)
+        self.assertNotIn("an override lowers", self.check(left)[0])
         for node in lost:
-            node.wipe()
+            node.start(waits=False)
+        self.expect_old_nodes(lost, left)
+        self.follow("with empty data directories", lambda: self.wipe(*lost), kind=Trouble.NO_REPLICA, at=left)
         self.verify()
+        self.assertRegex(self.tool("check", "--node", left), "lowers write-quorum from 2 to 1.* config reset write-quorum")
         self.regrow(said)
         self.assertEqual([node.ask("CONFIG", "GET", "write-quorum")[1] for node in self.running], [b"2"] * 3)
         self.assertEqual(left.ask("CONFIG", "OVERRIDES"), [])
@@ -128,6 +144,66 @@ class Peers(advice.Scenarios):
             node.ask("ACL", "SETUSER", "old", "on", ">sesame")
             self.follow("noeviction")
             self.follow("was deleted")
+
+    def return_old_disks(self, elects_leader: bool) -> None:
+        """Recovers with two emptied peers, and then restarts them with their old data."""
+        *old, left = self.form(3)
+        self.lose(*old)
+        for node in old:
+            os.rename(node.directory, node.directory + ".old")
+            node.start()
+        self.follow("permanently lost", at=left)
+        eventually(lambda: left.info("tarn_cluster_voters") == "3")
+        self.lose(*old)
+        left.ask("CONFIG", "SET", "cluster-secret", "partitioned" if elects_leader else "right")
+        for node in old:
+            shutil.rmtree(node.directory)
+            os.rename(node.directory + ".old", node.directory)
+            node.start(waits=False)
+        eventually(lambda: not elects_leader or all(node.info("tarn_cluster_leader") for node in old))
+        left.ask("CONFIG", "SET", "cluster-secret", "right")
+        self.expect_old_nodes(old, left)
+        self.wipe(*old)
+        self.tool("recover", old[0], "--node", left, "--yes")
+        self.verify()
+
+    def test_old_disks_return(self) -> None:
+        self.return_old_disks(elects_leader=False)
+
+    def test_old_disks_revive_their_cluster(self) -> None:
+        self.return_old_disks(elects_leader=True)
+
+    @covers(Trouble.NODE_EMPTIED, nodes=2)
+    def a_peer_is_a_cluster_of_its_own(self) -> None:
+        primary, _, node = self.form(3)
+        config, self.config = self.config, ()
+        node.kill()
+        shutil.rmtree(node.directory)
+        os.remove(node.directory + ".conf")
+        node = self.start("cluster-secret wrong", port=node.address.port)
+        node.ask("CLUSTER", "ADDSLOTSRANGE", 0, (5, 16383)[self.position])
+        node.start(*config, "cluster-secret right")
+        self.advice("with an empty data directory", Trouble.NO_CLUSTER, node)
+        for verb in ("heal", "recover"):
+            self.assertRegex(self.tool(verb, "--node", node, "--yes", status=69), "(?s)outside the cluster.*--rdb.*empty data")
+        self.follow("with an empty data directory", node.wipe, at=primary)
+
+    @covers(Trouble.NODE_EMPTIED, nodes=1)
+    def an_emptied_peer_has_a_wrong_secret(self) -> None:
+        primary, _, node = self.form(3)
+        node.start("cluster-secret wrong", waits=False)
+        node.wipe()
+        eventually(lambda: "with the same cluster-secret" in self.check(primary)[0])
+        with mock.patch.object(members, "PATIENCE_SECONDS", 1):
+            self.assertIn("with the same cluster-secret", self.tool("recover", "--node", node, "--yes", status=69))
+        self.follow("check its cluster-secret", lambda: node.start("cluster-secret right"))
+
+    def test_a_failed_recovery_ends_with_its_reminder(self) -> None:
+        *lost, left = self.form(3)
+        self.lose(*lost)
+        with mock.patch.object(recovery, "_serves", side_effect=NodeError("injected")):
+            self.advice("permanently lost")
+            self.assertRegex(self.tool("recover", "--node", left, "--yes", status=69), "not finished.*\n.*reset write-quorum")
 
     def test_a_spare_gets_no_slots_until_it_is_part_of_a_shard(self) -> None:
         primary, _, lost = self.form(3)

@@ -114,7 +114,8 @@ class Guards(advice.Scenarios):
         self.assertNotIn("heal", self.check(node)[0])
         self.assertIn("second cluster", self.tool("heal", "--node", node, "--yes"))
         self.assertEqual(len(node.row().slots), 16384)
-        node.ask("CLUSTER", "DELSLOTS", 1)
+        node.ask("CLUSTER", "DELSLOTS", *range(0, 400, 2))
+        self.assertIn(" 0,2,4,6,8,10 and 194 more ranges", self.check(node)[0])
         self.advice("second cluster", Trouble.UNOWNED_SLOTS)
 
     def test_a_node_that_rejects_connections_is_not_lost(self) -> None:
@@ -122,6 +123,11 @@ class Guards(advice.Scenarios):
         with full.link() as link:
             link.ask("CONFIG", "SET", "maxclients", 1)
             self.assertIn("does not count as lost", self.tool("recover", "--node", left, "--yes", status=69))
+
+    def test_a_rejected_login_is_not_a_network_problem(self) -> None:
+        left, other = self.create(2)
+        other.ask("CONFIG", "SET", "requirepass", "other")
+        self.advice("rejects this login", Trouble.NODE_UNREACHABLE, left)
 
     def test_a_replacement_is_compared_with_the_cluster(self) -> None:
         self.use_password("sesame")

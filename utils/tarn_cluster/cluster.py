@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
 from .jobs import RUNNING, Job, find_dialect
-from .link import Access, Address, Link, LoadingError, NodeError
+from .link import Access, Address, Link, LoadingError, NodeError, PasswordError
 from .node import Node, database_keys, is_replacement, owners_of, parse_info, parse_peers, parse_zones, read_nodes
 from .plan import ANCHOR, SLOTS, Holder
 from .suggestion import suggest
@@ -156,18 +156,25 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True) ->
                     cluster.spent_usec[slot] = facts["cpu-usec"]
     if lacks_leader and any("myself" in node.flags and node.problem and node.address != address for node in nodes):
         cluster.moved_to = address
-    if len(nodes) == 1 and nodes[0].peers_state and 0 < len(nodes[0].slots) < SLOTS:
-        cluster.foreign_peer = _find_foreign_peer(nodes[0], access)
+    if len(nodes) == 1:
+        cluster.foreign_peer = find_foreign_peer(nodes[0], access)
     return cluster
 
 
-def _find_foreign_peer(node: Node, access: Access) -> Optional[Address]:
-    """Returns a peer of the node whose cluster does not include the node, and has more slots."""
+def find_foreign_peer(node: Node, access: Access) -> Optional[Address]:
+    """Returns a peer of a lone node with data, if the peer's cluster does not include the node and has more slots.
+    A node with all slots may be the last survivor, so only a larger cluster that has a leader outranks it."""
+    if not (node.peers_state and node.slots or node.peers_state == "waiting" and node.keys):
+        return None
+
     def is_foreign(peer: Address) -> bool:
-        rows: List[Node] = []
         with closing(Link(peer, access)) as link, suppress(NodeError):
             rows = read_nodes(link)
-        return all(row.id != node.id for row in rows) and sum(len(row.slots) for row in rows) > len(node.slots)
+            slots = sum(len(row.slots) for row in rows)
+            has_leader = bool(parse_info(link.text("INFO", "cluster")).get("tarn_cluster_leader"))
+            return all(row.id != node.id for row in rows) and (
+                slots > len(node.slots) or slots == SLOTS and len(rows) > 1 and has_leader)
+        return False
     peers: List[Address] = []
     with closing(Link(node.address, access)) as link, suppress(NodeError):
         peers = parse_peers(link.ask("CONFIG", "GET", "cluster-peers")[1].decode(errors="replace"))
@@ -208,6 +215,12 @@ def read_info(node: Node, link: Link) -> None:
     node.clock_ahead_seconds = clock - answered_at, clock - asked_at
 
 
+def _cluster_info(link: Link) -> Dict[str, str]:
+    """Returns the fields of CLUSTER INFO, or none if the node rejects the command."""
+    state = link.ask_each([("CLUSTER", "INFO")])[0]
+    return parse_info(state.decode(errors="replace")) if isinstance(state, bytes) else {}
+
+
 def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict[str, int]]:
     """Fills in what only the node itself knows; answers what it counts for each of its slots."""
     link = Link(node.address, access)
@@ -216,14 +229,16 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         view = read_nodes(link)
         own = next(row for row in view if "myself" in row.flags)
         if own.id != node.id:
+            if len(view) == 1:
+                own.info = {**node.info, **_cluster_info(link)}
+                node.occupant = own
             if is_replacement(node, view, node.keys > 0 or node.is_loading):
                 node.successor_id = own.id
             node.info = {}
             raise NodeError(f"{node.address} now has a different node ID: "
                             + ("the node was reset or replaced" if node.successor_id else "another node uses its address"))
         node.owners, node.migrating, node.importing = owners_of(view), own.migrating, own.importing
-        state = link.ask_each([("CLUSTER", "INFO")])[0]
-        node.info.update(parse_info(state.decode(errors="replace")) if isinstance(state, bytes) else {})
+        node.info.update(_cluster_info(link))
         node.dialect, node.jobs = find_dialect(link)
         if not counts_slots:
             return {}
@@ -239,6 +254,7 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         # A replica in a full sync describes its cluster, but rejects other questions. It has not failed.
         is_syncing = isinstance(error, LoadingError) and node.owners and node.is_tarn and not node.is_loading
         node.problem = "" if is_syncing else str(error)
+        node.rejects_login = isinstance(error, PasswordError)
         return {}
     finally:
         link.close()

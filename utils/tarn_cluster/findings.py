@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Dict, Iterator, List
+from typing import Dict, Iterator, List, Optional, Tuple
 
 from .cluster import Cluster, living_shards
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
-from .findings_membership import LONE_NODE_WARNING, of_membership
+from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership
 from .forwarding import troubles
 from .heal import spare_replicas
 from .jobs import Job
 from .layout import closeness, moves_apart
 from .members import VOTERS_LEAST
-from .node import Node, count_text, named, slot_ranges
+from .node import Node, brief_ranges, count_text, named, parse_peers
 from .plan import ANCHOR
 from .settings import USER, Setting, differences, is_secret
 from .suggestion import suggest
@@ -73,6 +73,13 @@ def _needs_recovery(cluster: Cluster) -> bool:
                                    for shard in cluster.shards)
 
 
+def _start_peers(cluster: Cluster) -> str:
+    """Returns the advice for a cluster that has fewer members than cluster-peers lists, or else an empty string."""
+    listed = max(len(parse_peers((node.options or {}).get("cluster-peers", ""))) for node in cluster.nodes.values())
+    return "" if listed <= len(cluster.nodes) else (
+        "start or restart the cluster-peers that are not members with empty data directories; they join by themselves")
+
+
 def _add_replica(cluster: Cluster) -> str:
     """Returns the command that adds a node to the smallest shard. A new shard of one node would have no replica."""
     smallest = min(living_shards(cluster) or cluster.shards, key=len)
@@ -97,12 +104,12 @@ def _of_slots(cluster: Cluster) -> Iterator[Finding]:
     """Slots without one agreed owner."""
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
     if free:
-        yield Finding(Trouble.UNOWNED_SLOTS, f"{count_text(len(free), 'slot')} without an owner: {slot_ranges(free)}",
+        yield Finding(Trouble.UNOWNED_SLOTS, f"{count_text(len(free), 'slot')} without an owner: {brief_ranges(free)}",
                       either(cluster.suggest("heal"), *([LONE_NODE_WARNING] if len(cluster.nodes) == 1 else [])))
     opened = sorted({slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)})
     if opened:
         yield Finding(Trouble.MIGRATION_UNFINISHED, f"{count_text(len(opened), 'slot')} moved only in part: "
-                      f"{slot_ranges(opened)} (unfinished slot migration)", cluster.suggest("heal"))
+                      f"{brief_ranges(opened)} (unfinished slot migration)", cluster.suggest("heal"))
     for job in cluster.running_jobs:
         if job.error:
             yield Finding(Trouble.MIGRATION_RETRIED, f"{job_text(cluster, job)} is being tried again: {job.error}",
@@ -122,7 +129,7 @@ def _of_fences(cluster: Cluster) -> Iterator[Finding]:
     closed = sorted(address for address, count in counts.items() if stage_of(count) != Stage.OPEN)
     if not closed:
         return
-    advice = "use the cluster that the data was migrated to" if Stage.MOVED in stages else \
+    advice = "use the server or cluster that the data was migrated to" if Stage.MOVED in stages else \
         "let the migration finish, or run it again"
     if stages == {Stage.CLOSED}:
         lag, replicas = divmod(counts[closed[0]] % STAGE_UNIT, LAG_UNIT)
@@ -169,14 +176,28 @@ def _way_out(cluster: Cluster, shard: List[Node]) -> str:
     return either(f"restart {named(stopped)}", f"if permanently lost: {command}") if stopped else command
 
 
+def _replacement(cluster: Cluster, node: Node, needs_recovery: bool) -> Optional[Tuple[str, str]]:
+    """Returns the description and the advice if a node with another ID has replaced this one."""
+    text, new = f"{node.address} has lost its data, and now has a different node ID", node.occupant
+    if new and new.peers_state and (new.keys or new.slots):
+        return f"{text}. It has keys or slots outside this cluster, so it cannot join", discard_stray(cluster, node)
+    if not node.successor_id:
+        return None
+    advice = cluster.suggest("replace", node.address, node.address)
+    if new and new.peers_state == "waiting":
+        text += f". It is waiting for {new.waiting_for}"
+        advice = "if it does not join by itself, check its cluster-secret, its cluster-peers and its server log"
+    return text, cluster.suggest("recover") if needs_recovery else advice
+
+
 def _of_absence(cluster: Cluster, node: Node, needs_recovery: bool) -> Iterator[Finding]:
     """Why a node does not take part in its cluster."""
-    if node.successor_id:
-        yield Finding(Trouble.NODE_EMPTIED, f"{node.address} has lost its data, and now has a different node ID",
-                      cluster.suggest("recover") if needs_recovery else
-                      cluster.suggest("replace", node.address, node.address))
-    elif node.problem and "fail" not in node.flags:
-        yield Finding(Trouble.NODE_UNREACHABLE, node.problem, "restart the node, or check the network connection to it")
+    if replacement := _replacement(cluster, node, needs_recovery):
+        yield Finding(Trouble.NODE_EMPTIED, *replacement)
+    elif node.rejects_login or node.problem and "fail" not in node.flags:
+        yield Finding(Trouble.NODE_UNREACHABLE, node.problem,
+                      "the node is running, but rejects this login: check its requirepass, its ACL users and its server log"
+                      if node.rejects_login else "restart the node, or check the network connection to it")
     elif node.failed and node.info or node.warns("no_majority") and not node.info.get("tarn_cluster_leader"):
         yield Finding(Trouble.NODE_ISOLATED, f"{node.address} runs, but the other nodes do not hear from it", CHECK_BUS)
     elif node.failed and not node.slots:
@@ -262,7 +283,7 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
             continue
         if not copies:
             yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica",
-                          cluster.suggest("heal") if primary.id in has_spare else
+                          cluster.suggest("heal") if primary.id in has_spare else _start_peers(cluster) or
                           cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
             continue
         where = _only_place(cluster, primary, copies)
@@ -355,7 +376,8 @@ def _of_warnings(cluster: Cluster) -> Iterator[Finding]:
         is_limited = any(0 < int((node.options or {}).get("cluster-voters", 0)) < VOTERS_LEAST
                          for node in cluster.nodes.values())
         yield Finding(Trouble.FEW_VOTERS, text,
-                      _add_replica(cluster) if len(cluster.nodes) < VOTERS_LEAST and living_shards(cluster) else
+                      (_start_peers(cluster) or _add_replica(cluster))
+                      if len(cluster.nodes) < VOTERS_LEAST and living_shards(cluster) else
                       cluster.suggest("config", "set", "cluster-voters", 0) if is_limited else
                       "bring back or replace any failed nodes; the cluster then chooses more voters")
     for text in (text for text in weaknesses(cluster) if text.startswith(FOUND_IN_SETTINGS)):

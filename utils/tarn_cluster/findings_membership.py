@@ -14,6 +14,18 @@ from .trouble import Finding, Trouble, either
 
 LONE_NODE_WARNING = ("Warning: this node knows no other nodes. If it replaces a member of an existing cluster, assigning slots "
                      "to it creates a second cluster. In that case, start it empty and use `recover` instead.")
+EMPTY_OLD_NODES = "restart the old nodes with empty data directories, and keep the old directories as a backup"
+
+
+def restart_empty(node: Node) -> str:
+    """Returns the advice for a node whose data keeps it out of its cluster."""
+    return f"restart {node.address} with an empty data directory, and keep the old one as a backup"
+
+
+def discard_stray(cluster: Cluster, node: Node) -> str:
+    """Returns the advice for a peer that was started with keys of its own."""
+    return either("if you need its keys, save them: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"),
+                  restart_empty(node))
 
 
 def of_membership(cluster: Cluster) -> List[Finding]:
@@ -36,8 +48,9 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
         sees_both = sum(node.number("tarn_cluster_is_leader") for node in nodes) > 1
         yield Finding(Trouble.TWO_CLUSTERS,
                       "the old cluster is still running beside the recovered one, and both may accept writes",
-                      "stop the old cluster's clients, then run: "
-                      + (recover if sees_both else cluster.suggest("recover", "OLD-NODE")))
+                      either("stop the old cluster's clients, then run: "
+                             + (recover if sees_both else cluster.suggest("recover", "OLD-NODE")),
+                             f"if they cannot be merged, {EMPTY_OLD_NODES}"))
     for node in nodes:
         if node.warns("no_map") and "myself" in node.flags:
             yield Finding(Trouble.NO_TOPOLOGY, f"{node.address} has not received the cluster topology",
@@ -58,18 +71,20 @@ def outsider_finding(cluster: Cluster, node: Node) -> Finding:
     """Describes a node that has no cluster."""
     if node.peers_state == "waiting":
         return Finding(Trouble.WAITING_FOR_PEERS, f"{node.address} is waiting for its cluster-peers: {node.waiting_for}",
+                       discard_stray(cluster, node) if cluster.foreign_peer else
                        either("start all nodes in cluster-peers, with the same list and cluster-secret",
                               "if their cluster has permanently lost most of its nodes: " + cluster.suggest("recover")))
     is_new = not node.keys and not node.peers_state
     state = (f"has claimed slots outside the cluster of its peer {cluster.foreign_peer}" if cluster.foreign_peer else
              "belongs to no cluster: it lost its data, was removed, or is new (`create` sets up a new cluster)" if is_new else
              "belongs to no cluster: it was removed, or has given up its slots")
-    return Finding(Trouble.NO_CLUSTER, f"{node.address} {state}", _rejoin(cluster, node, bool(node.keys or node.slots)))
+    return Finding(Trouble.NO_CLUSTER, f"{node.address} {state}",
+                   discard_stray(cluster, node) if cluster.foreign_peer else _rejoin(cluster, node, bool(node.keys or node.slots)))
 
 
 def _rejoin(cluster: Cluster, node: Node, must_empty: bool) -> str:
     """Returns how a node gets back into its cluster. Only a node with cluster-peers knows where that cluster is."""
-    restart = f"restart {node.address} with an empty data directory, and keep the old one as a backup"
+    restart = restart_empty(node)
     if node.peers_state:
         return restart if must_empty else "to rejoin its cluster: " + cluster.suggest("recover", node.address)
     return ((f"{restart}; then, " if must_empty else "") + "to join the cluster of the node MEMBER: "

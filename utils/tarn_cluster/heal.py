@@ -12,7 +12,7 @@ from .layout import moves_apart, spare_moves
 from .link import DatabaseLink, NodeError, Refusal
 from .members import replicate
 from .move import set_slots, spread_with_keys
-from .node import Node, slot_ranges
+from .node import Node, brief_ranges
 
 Slots = Dict[str, List[int]]    # by the ID of a node
 
@@ -86,10 +86,10 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
     given = free_slots(cluster)
     placed = _new_replicas(cluster, set(given)) or _replicas_apart(cluster)
     return [
-        *(Step(f"{cluster.nodes[name].address} clears the stale migration state of slots {slot_ranges(slots)}",
+        *(Step(f"{cluster.nodes[name].address} clears the stale migration state of slots {brief_ranges(slots)}",
                partial(set_slots, cluster.link(cluster.nodes[name]), cluster.nodes[name], slots, "STABLE"))
           for name, slots in stale.items()),
-        *(Step(f"{cluster.nodes[name].address} becomes the owner of {slot_ranges(slots)}",
+        *(Step(f"{cluster.nodes[name].address} becomes the owner of {brief_ranges(slots)}",
                partial(cluster.link(cluster.nodes[name]).ask, "CLUSTER", "ADDSLOTS", *slots))
           for name, slots in given.items()),
         *placed,

@@ -43,6 +43,8 @@ class Node:  # pylint: disable=too-many-instance-attributes
     is_connected: bool = True       # to the node that reported this row, on the cluster bus
     successor_id: str = ""          # of the node that has replaced this one at its address
     hostname: str = ""              # cluster-announce-hostname
+    occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
+    rejects_login: bool = False
 
     def warns(self, kind: str) -> bool:
         """Whether the node reports a health warning of this kind, such as no_majority."""
@@ -56,8 +58,8 @@ class Node:  # pylint: disable=too-many-instance-attributes
 
     @property
     def waiting_for(self) -> str:
-        """Why a node with cluster-peers has not joined yet."""
-        return self.info.get("cluster_peers_waiting_for", "")
+        """Why a node with cluster-peers has not joined yet. Omits the server's command, which lacks our login options."""
+        return self.info.get("cluster_peers_waiting_for", "").partition(". If most of its nodes are lost, run:")[0]
 
     def number(self, name: str) -> int:
         """A field of INFO; 0 if it is missing."""

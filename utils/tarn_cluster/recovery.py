@@ -13,8 +13,9 @@ from contextlib import closing, suppress
 from typing import Callable, Dict, FrozenSet, Iterator, List, Optional, Tuple
 
 from . import heal
-from .cluster import Cluster, read_cluster
+from .cluster import Cluster, find_foreign_peer, read_cluster
 from .command_line import agreed
+from .findings_membership import EMPTY_OLD_NODES, discard_stray
 from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
 from .node import Node, named, online_ids, parse_info, read_nodes, slot_ranges
@@ -37,10 +38,15 @@ class RecoveryRun(Run):
     """One call of `recover`."""
 
     _merged: FrozenSet[str] = frozenset()       # the nodes of clusters that this run has merged
+    _reminders: Tuple[str, ...] = ()            # how to raise the options that this run has lowered
 
     def recover(self) -> int:
         """Brings a cluster back into service with the nodes that are left."""
         found = self._survey()
+        node = found.newest.node
+        if len(found.newest.rows) == 1 and (peer := find_foreign_peer(node, self.access)):
+            raise NodeError(f"{node.address} has claimed slots outside the cluster of its peer {peer}. Recovering it would "
+                            f"create a second cluster.\n    {discard_stray(found.cluster, node)}")
         if _separated(found):
             if not self._reconnect(found):
                 return 0
@@ -61,7 +67,8 @@ class RecoveryRun(Run):
         try:
             self._apply(found, plan)
         except NodeError as error:
-            raise NodeError(f"{str(error).rstrip('.')}. Recovery is not finished: run the command again") from None
+            raise NodeError("\n".join([f"{str(error).rstrip('.')}. Recovery is not finished: run the command again",
+                                       *self._reminders])) from None
         self.say("The cluster is recovered.")
         self.say("To check its redundancy: " + found.cluster.suggest("check"))
         return 0
@@ -127,7 +134,8 @@ class RecoveryRun(Run):
         def is_connected() -> bool:
             now = self._survey()
             return not _separated(now) and not any(view.node.warns("two_clusters") for view in now.views)
-        wait_until("the surviving nodes are connected", is_connected)
+        wait_until("the surviving nodes are connected"
+                   + (f". If the clusters cannot be merged, {EMPTY_OLD_NODES}" if is_split else ""), is_connected)
         return True
 
     # ---- the steps ----
@@ -203,6 +211,8 @@ class RecoveryRun(Run):
         """Makes a node a member of the shard, and its primary if the shard has no survivor."""
         if node.peers_state != "waiting" and node.id not in self._rows(guide):
             self._meet(guide, node)
+        if node.peers_state == "waiting":
+            self.say(f"{node.address} must join by itself. It was last waiting for {node.waiting_for}.")
 
         def has_joined() -> bool:
             owner = self._rows(node).get(self._owner(guide, shard).id)
@@ -242,7 +252,8 @@ class RecoveryRun(Run):
             # A new override must be removed later, or it would keep hiding the configuration files.
             is_new_override = settings.overrides.writers and option not in settings.overrides.names(OPTION)
             undo = ("reset", option) if is_new_override else ("set", option, str(old))
-            self.say(f"After adding nodes, raise {option} again: {settings.cluster.suggest('config', *undo)}")
+            self._reminders += (f"After adding nodes, raise {option} again: {settings.cluster.suggest('config', *undo)}",)
+            self.say(self._reminders[-1])
         settings.config()
 
     def _wait_for_replicas(self, guide: Node, nodes: List[Node]) -> None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Dict, Iterator, List, NamedTuple, Optional, Sequence, Tuple
 
 from .fence import COUNT_OPTION, Stage, stage_of
+from .findings_membership import EMPTY_OLD_NODES
 from .layout import neediest_shard
 from .link import NodeError
 from .node import Node, count_text, named, slot_ranges
@@ -64,9 +65,12 @@ class RecoveryPlan(NamedTuple):
 
 def make_plan(found: Survivors) -> RecoveryPlan:
     """Raises NodeError if recovery could split the cluster or abandon a running node."""
+    if found.returned:
+        raise NodeError("these old nodes were removed as lost, and cannot rejoin with their data: "
+                        f"{', '.join(map(str, found.returned))}. To continue, {EMPTY_OLD_NODES}. Then run the command again")
     if sum(view.leads for view in found.views) > 1 or any(view.node.warns("two_clusters") for view in found.views):
         raise NodeError("the nodes form two separate clusters. Add the address of a node of each, and check that their "
-                        "cluster bus ports are reachable")
+                        f"cluster bus ports are reachable. If they still cannot be merged, {EMPTY_OLD_NODES}")
     for node in found.lost:
         witnesses = [view.node.address for view in found.views if view.hears(node.id)]
         if witnesses:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, Dict, FrozenSet, List, NamedTuple, Optional, Sequence, Tuple
 
-from .cluster import READERS, Cluster
+from .cluster import READERS, Cluster, living_shards
 from .link import NodeError
 from .node import Node, named, parse_info
 from .settings import OPTION, USER, Setting, Variant
@@ -83,6 +83,10 @@ class Overrides:
         """Returns the names of the users or options that have an override."""
         return sorted(self._reports[0].rows[kind]) if self._reports else []
 
+    def rows(self, kind: str, name: str) -> List[Override]:
+        """Returns the override of a setting as each node reports it."""
+        return [report.rows[kind][name] for report in self._reports if name in report.rows[kind]]
+
     def lines(self, kind: str, name: str) -> List[str]:
         """Describes the override of a setting and what it hides, without passwords or hashes."""
         if not self._reports or name not in self._reports[0].rows[kind]:
@@ -119,3 +123,18 @@ class Overrides:
             if parts[False]:
                 local.append(("CONFIG", "SET", *parts[False]))
         return shared, local
+
+
+def lowered_quorum_notes(cluster: Cluster) -> List[str]:
+    """Describes quorums that an override has lowered, as `recover` does, although all shards have enough nodes again."""
+    if not any(node.number("cluster_overrides_version") for node in cluster.nodes.values()):
+        return []
+    overrides, notes = Overrides(cluster), []
+    copies = min(map(len, living_shards(cluster)), default=0)
+    for option, limit in (("write-quorum", copies), ("min-replicas-to-write", copies - 1)):
+        rows = overrides.rows(OPTION, option)
+        configured = max((int(row.hidden or 0) for row in rows), default=0)
+        if rows and int(rows[0].value or 0) < configured <= limit:
+            notes.append(f"Note: an override lowers {option} from {configured} to {rows[0].value}, although every shard has "
+                         f"enough nodes. Unless this is intended, run: {cluster.suggest('config', 'reset', option)}")
+    return notes

@@ -66,6 +66,19 @@ class Survivors:
         """The members that are unreachable or have lost their data."""
         return sorted((node for node in self.cluster.nodes.values() if node.problem), key=lambda node: node.address)
 
+    @property
+    def returned(self) -> List[Address]:
+        """The nodes that a recovery has removed, and that run again with their old data. They either wait for a
+        topology forever, or have revived the old cluster, which still lists a node that knows none of them."""
+        found = {view.node.address for view in self.views
+                 if view.node.warns("no_map") and view.node.id not in self.newest.rows}
+        for leader in (view for view in self.views if view.leads):
+            side = [view.node for view in self.views if view.node.info.get("tarn_cluster_leader") == leader.node.id]
+            if any(view.node.warns("two_clusters") and not view.node.warns("no_map") and view.node.id in leader.rows
+                   and all(node.id not in view.rows for node in side) for view in self.views):
+                found.update(node.address for node in side)
+        return sorted(found)
+
 
 def is_serving(primary: Node) -> bool:
     """A restarted primary reports the role of a replica until it is elected again."""
@@ -190,8 +203,9 @@ def _member(row: Node, view: Optional[View], occupant: Union[View, NodeError, No
         return replace(view.node, flags=row.flags - {"fail"}, primary_id=row.primary_id, slots=row.slots)
     if isinstance(occupant, View):
         if not is_replacement(row, list(occupant.rows.values()), occupant.node.keys > 0):
-            return replace(row, problem=f"{row.address} is missing: another node now uses its address")
-        return replace(row, problem=f"{row.address} was emptied or replaced", successor_id=occupant.node.id)
+            return replace(row, problem=f"{row.address} (old node ID {row.id[:8]}) is missing: another node now uses its address")
+        return replace(row, problem=f"{row.address} (old node ID {row.id[:8]}) was emptied or replaced",
+                       successor_id=occupant.node.id)
     return replace(row, problem=str(occupant))
 
 

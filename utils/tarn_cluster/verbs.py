@@ -26,6 +26,7 @@ from .move import Mover
 from .node import Node, count_text, slot_ranges
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
+from .settings_overrides import lowered_quorum_notes
 from .single_server import read_servers
 from .undo_logs import FORMER_COUNT
 from .versions import version_notes
@@ -96,7 +97,7 @@ class Run:
     def check(self) -> int:
         """Lists the problems that need attention. Notes do not affect the exit code."""
         cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
-        for note in (*version_notes(cluster), *growth_notes(cluster)):
+        for note in (*version_notes(cluster), *growth_notes(cluster), *lowered_quorum_notes(cluster)):
             self.say(note)
         found = findings(cluster)
         for finding in found:
