@@ -98,7 +98,7 @@ class Peers(advice.Scenarios):
         self.assertIn("join by themselves", self.follow("permanently lost", at=left))
         self.assertEqual(left.ask("CONFIG", "GET", "write-quorum")[1], b"2")
 
-    @covers(Trouble.NO_CLUSTER, nodes=1)
+    @covers(Trouble.WAITING_FOR_PEERS, nodes=1)
     def a_replacement_starts_with_an_rdb_file(self) -> None:
         primary, _, node = self.form(3)
         self.run_line(f"redis-cli -p {primary.address.port} --rdb {self.folder}/dump.rdb", {})
@@ -106,8 +106,8 @@ class Peers(advice.Scenarios):
         shutil.rmtree(node.directory)
         os.renames(f"{self.folder}/dump.rdb", f"{node.directory}/dump.rdb")
         node.start()
-        eventually(lambda: node.row().slots)
-        self.assertIn("outside the cluster of its peer", self.tool("heal", "--node", node, "--yes", status=69))
+        self.advice("with an empty data directory", Trouble.NODE_EMPTIED, primary)
+        self.assertIn("second cluster", self.tool("heal", "--node", node, "--yes", status=69))
         self.follow("with an empty data directory", node.wipe, at=node)
 
     @covers(Trouble.SHARD_DOWN, nodes=6)
