@@ -41,6 +41,7 @@ struct written_node *written_node_new(uint64_t seed, uint64_t segment_bytes) {
             &node->dataset->node.workers[i]->executor.environment.observer;
         observer->context = node;
         observer->effect = record;
+        observer->databases = NULL; /* It would take the context for a worker. */
     }
     written_node_set_time(node, WRITTEN_BEGIN_MS);
     node->simulated = simulated_disk_new(seed);
