@@ -328,7 +328,8 @@ def _separated(found: Survivors) -> List[View]:
     newest = found.newest
     others = [view for view in found.views if view is not newest]
     if newest.leads:
-        return [view for view in others if view.leads and view.node.warns("two_clusters")]
+        is_split = any(view.node.warns("two_clusters") for view in found.views)     # one side warns before the other
+        return [view for view in others if view.leads and is_split]
     return [view for view in others if (row := newest.rows.get(view.node.id))
             and row.address != view.node.address and not row.is_connected]
 
