@@ -119,14 +119,14 @@ class PeersCase(unittest.TestCase):
             file.write(f"cluster-peers {names}\n" if is_listed else "cluster-enabled yes\n")
             file.write(f"bind 127.0.0.1\ncluster-secret secret\nwrite-quorum 2\nrequirepass {PASSWORD}\n"
                        "user former on >former-password ~* +@all\n")
-        return self.peers.copy()
+        return [self.peers[i] for i in range(count)]
 
     def form(self, count: int = 3) -> List[Peer]:
         """Starts this many empty peers, and waits for their cluster."""
         for peer in self.configure(count):
             peer.start()
         self.await_health()
-        return self.peers.copy()
+        return [self.peers[i] for i in range(count)]
 
     def await_health(self) -> None:
         """Waits until all peers are in one cluster, with three or more voters and three copies of each shard."""
