@@ -187,8 +187,8 @@ class Overrides(undo_test.Tools):
             self.assertRegex(first.raw("AUTH sesame-default", "ACL OVERRIDE DELETE shop")[1], b"^-CLUSTERDOWN .* no leader")
             peers[1].launch()
             self.assertFalse(third.login("old", "sesame-old"))
-            for link in (inspector, third.entry):
-                self.assertRaisesRegex(NodeError, "Authentication required", link.ask, "PING")
+            self.assertRaisesRegex(NodeError, "waiting to join its cluster", inspector.ask, "PING")
+            self.assertRaisesRegex(NodeError, "Authentication required", third.entry.ask, "PING")
         self.assertTrue(third.login("default", "sesame-default"))
         self.assertTrue(third.login("shop", "sesame-shop"))
 
