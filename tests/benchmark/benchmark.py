@@ -28,6 +28,7 @@ import memory
 import moves
 import pauses
 import persistence
+import pipelines
 import read_leases
 import replication
 import reshard
@@ -59,7 +60,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run,
-    "cold-scale": cold_scale.run, "compare": compare.run}
+    "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run}
 
 
 class Bench:
@@ -183,10 +184,13 @@ def main():
                         "are substituted. May be repeated")
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, "
-                        "forwarding, transactions, shipped, compare, cold or cold-scale; a name may be a pattern")
+                        "forwarding, transactions, pipelines, shipped, compare, cold or cold-scale; a name may be a "
+                        "pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
+    parser.add_argument("--delay", metavar="MS", type=float, default=pipelines.DELAY_MS,
+                        help="round-trip time between nodes in the trips-* rows of pipelines (default: %(default)g)")
     parser.add_argument("--maxmemory", metavar="SIZE", type=cold_data.mib_of,
                         help=f"memory limit for cold (default: {cold.MEMORY_MIB}mb) and cold-scale (default: "
                         f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data")
@@ -198,7 +202,8 @@ def main():
     group.add_argument("--workers", metavar="N,...",
                        help="thread counts to compare (default: 1,2,4 for threads; 1,auto for auto)")
     group.add_argument("--before", metavar="PROGRAM",
-                       help="compare with this tarn-server in threads, access, undo, forwarding, transactions and cold")
+                       help="compare with this tarn-server in threads, access, undo, forwarding, transactions, "
+                       "pipelines and cold")
     options = parser.parse_args()
     what = ["threads" if name == "workers" else name for name in options.what]
     if options.quick and what == ["all"]:
@@ -214,7 +219,7 @@ def main():
     for name in what:
         if name not in special and not rows_find([name]):
             parser.error(f"no such row: {name}")
-    for name in ("rounds", "seconds", "keys"):
+    for name in ("rounds", "seconds", "keys", "delay"):
         if getattr(options, name) is not None and getattr(options, name) <= 0:
             parser.error(f"--{name} must be above 0")
     if options.profile and not rows:

@@ -289,6 +289,8 @@ static void report(const struct load *load, struct snapshot from, struct snapsho
            "\"busy\": %.3f, \"misses\": %llu",
            commands, seconds, commands / seconds, cpu_us, cpu_seconds / seconds,
            (unsigned long long)nulls_count(load));
+    /* Unlike "commands", this count includes the warm-up and the last pipelines. */
+    printf(", \"sent\": %llu", (unsigned long long)load->sent);
     printf(", \"p50_us\": %.1f, \"p99_us\": %.1f, \"p999_us\": %.1f, \"max_us\": %.1f}\n",
            (double)histogram_quantile(load->latency, 0.5) / 1e3,
            (double)histogram_quantile(load->latency, 0.99) / 1e3,
