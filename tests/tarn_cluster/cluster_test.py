@@ -26,6 +26,7 @@ KEYS = 500
 OPEN_SLOT = 77
 PATIENCE_SECONDS = 60
 PAUSE_SECONDS = 0.01
+WRITE_INTERVAL_SECONDS = 0.002
 HOUR_MS = 3600000
 LARGE_BYTES = 10000
 # An RDB file with a = x in database 0, and b = y in database 1; without a checksum.
@@ -83,13 +84,15 @@ class Writer(threading.Thread):
         self.start()
 
     def run(self):
+        """Fills the keys at full speed. Later writes are paced, so that the writer does not occupy a core."""
         while not self.ending:
             key = "key:%d" % (self.count % self.keys)
             if self.client.ask("SET", key, self.count) == b"OK":
                 self.last[key] = self.count
                 self.count += 1
-            if self.count == self.keys:
+            if self.count >= self.keys:
                 self.wanted.set()
+                time.sleep(WRITE_INTERVAL_SECONDS)
 
     def end(self):
         self.ending = True
