@@ -278,7 +278,8 @@ static bool place_spares(struct plan *plan) {
     if (fill_shard(plan, copies) || form_shard(plan, copies)) {
         return true;
     }
-    /* Only leftover spares stand in, because a lost member may return and a new shard needs all. */
+    /* Replacing an unreachable member comes last, because that member may return, whereas a new
+     * shard cannot form once one of its spares has been used elsewhere. */
     plan->replaces_lost = true;
     return fill_shard(plan, copies);
 }
