@@ -35,6 +35,8 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
     map_add_leaving_slots(map, map->nodes[myself].shard, &leaving);
     cluster->staying = whole;
     slot_set_remove_all(&cluster->staying, &leaving);
+    cluster->keeps_all_slots =
+        slot_set_count(&cluster->staying) == map->shards[map->nodes[myself].shard].slots;
     if (!cluster->is_primary) {
         slot_set_clear(&whole);
     }
@@ -744,9 +746,10 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     if (fills_closed_database(&inquiry)) {
         return ANCHOR_IS_MARKED;
     }
-    /* The slot of the script's declared keys was admitted under the lease already. */
-    if (*slot != inquiry.slot && needs_read_lease(&inquiry, cluster) &&
-        !take_read_lease(&inquiry, cluster)) {
+    /* The slot of the script's declared keys was admitted under the lease already. In a tunnel
+     * that covers the whole shard: node/forwarding/replica_reads.h. */
+    if (*slot != inquiry.slot && connection->face != FACE_TUNNEL &&
+        needs_read_lease(&inquiry, cluster) && !take_read_lease(&inquiry, cluster)) {
         return SCRIPT_IS_NOT_LOCAL;
     }
     bool is_another = *slot >= 0 && *slot != inquiry.slot;

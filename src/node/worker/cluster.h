@@ -40,6 +40,7 @@ struct cluster {
     int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */
     bool holds_pins_back;    /* a hand-over waits for the end of all pins, so PIN waits */
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
+    bool keeps_all_slots;    /* all slots of the shard are staying */
     struct read_leases *read_leases; /* hot/read_leases.h */
     /* Counts this process's maps from 1. map.index may repeat after CLUSTER OVERRIDE or a merge. */
     uint64_t map_version;

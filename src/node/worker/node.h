@@ -158,10 +158,14 @@ enum node_flag {
     NODE_IS_INCOMPLETE = 1 << 5,    /* a replica that waits for images: LOADING */
     NODE_LACKS_USERS = 1 << 6,      /* it has not joined its cluster: startup_logins.h */
     NODE_AWAITS_USERS = 1 << 7,     /* no leader has confirmed its users yet: likewise */
+    NODE_IS_LAGGING = 1 << 8,       /* a replica whose lag exceeds NODE_LAG_MS_MAX */
 };
+/* Clients of the standalone port do not read from a replica with a larger lag. */
+#define NODE_LAG_MS_MAX 1000
 /* These flags refuse nothing alone, only together with NODE_REFUSES_WRITES or on a replica. */
 #define NODE_FLAGS_OF_DETAIL                                                                       \
-    (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE)
+    (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE |              \
+     NODE_IS_LAGGING)
 
 /* Rule 4: counters, and figures that one thread publishes for all. Any thread, at any time. */
 struct node_counters {

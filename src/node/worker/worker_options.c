@@ -339,6 +339,15 @@ static const struct option rows[] = {
                 "parallel. This is faster, but not atomic, and order is preserved only per key. "
                 "CLIENT RELAXED overrides it for one connection.",
     },
+    {
+        .name = "cluster-standalone-replica-reads",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct worker_options, standalone_replica_reads),
+        .default_text = "no",
+        .help = "Lets replicas serve reads after READONLY on cluster-standalone-port, and on "
+                "sentinel-replica-port. These reads can be stale unless cluster-replica-reads is "
+                "lease.",
+    },
     {.name = NULL, .help = "Quorums"},
     {
         .name = "write-quorum",

@@ -55,6 +55,7 @@ struct worker_options {
     int64_t cluster_forward_timeout; /* milliseconds */
     int64_t cluster_copy_limit;      /* bytes */
     bool cluster_relaxed;
+    bool standalone_replica_reads;
     int64_t min_replicas_to_write; /* 0 is off */
     int64_t min_replicas_max_lag;  /* seconds; 0 is off */
 

@@ -149,6 +149,9 @@ static void read_figures(struct primary_link *link) {
         figures->applied = before.applied;
         figures->behind_ms = before.behind_ms;
     }
+    node_set_flag(&link->replicator->server->node, NODE_IS_LAGGING,
+                  figures->behind_ms != 0 &&
+                      link->replicator->now_ms - figures->behind_ms > NODE_LAG_MS_MAX);
 }
 
 /* Shows the primary's last grant to the workers, and asks for the next one when it is due. */
