@@ -53,6 +53,7 @@
     ROW(QUORUM,          "the members of the write quorum, and their positions")                   \
     ROW(FEATURES,        "the format levels that replicas and cluster members can read")           \
     ROW(SCRIPTS,         "the script cache")                                                       \
+    ROW(SCRIPT_EVIDENCE, "the table of the scripts that are unsafe to shard")                      \
     ROW(WATCHDOG,        "the timers and the exit code of the shutdown watchdog")                  \
     ROW(SCRIPT_WATCH,    "whether the thread that watches scripts has to end")                     \
     ROW(HOT_KEYS,        "the table of the most used keys")                                        \

@@ -101,6 +101,9 @@ enum thread_trait {
     ROW(RAFT_WRITER, "raft-writer", THREAD_APART | THREAD_URGENT,                                  \
         "the file of the Raft log, during one save",                                               \
         "the disk")                                                                                \
+    ROW(SCRIPT_SAVER, "script-saver", THREAD_PLAIN,                                                \
+        "the file of the scripts that are unsafe to shard, during one save",                       \
+        "the disk")                                                                                \
     ROW(DISK_PROBE, "disk-probe", THREAD_PLAIN,                                                    \
         "one measurement of the free disk space",                                                  \
         "the disk")                                                                                \

@@ -19,6 +19,7 @@
 
 struct connectivity;
 struct read_leases;
+struct script_evidence;
 
 struct cluster {
     struct map *map; /* borrowed */
@@ -56,6 +57,7 @@ struct cluster {
     struct connectivity *connectivity; /* node/forwarding/connectivity.h */
     char *const *secret;               /* the option cluster-secret */
     char *const *sentinel_password;    /* the option sentinel-requirepass */
+    struct script_evidence *evidence;  /* script_evidence.h */
     /* For slots notes: notes.h. */
     struct slot_set noted;                /* what the next note is to say */
     uint32_t noted_databases;             /* likewise, of spread_databases */
