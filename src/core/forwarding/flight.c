@@ -13,7 +13,8 @@ enum flight_reply flight_take(struct flight *flight, enum flight_refusal refusal
         flight->preludes--;
     } else {
         flight->requests--;
-        flight->writes >>= 1;
+        flight->writes -= flight->writes != 0;
+        flight->reads -= flight->reads != 0;
     }
     if (flight->refusal == FLIGHT_NOT_REFUSED) {
         flight->refusal = refusal;

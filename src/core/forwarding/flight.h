@@ -24,7 +24,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define FLIGHT_REQUESTS_MAX 32
 #define FLIGHT_REFUSAL_TYPE '?'
 /* Pauses before a refused request is sent again: the first one, and the longest. */
 #define FLIGHT_PAUSE_MS_MIN 2
@@ -37,12 +36,14 @@ enum flight_refusal {
     FLIGHT_ASK = 'A',          /* the key has gone ahead to the importer of its slot */
     FLIGHT_LACKS_SCRIPT = 'S', /* of EVALSHA */
     FLIGHT_FOLLOWS = 'F',      /* an earlier request was refused */
+    FLIGHT_OVER_BUDGET = 'B',  /* the earlier replies have used up the flight's reply budget */
 };
 
 struct flight {
     uint32_t preludes; /* unanswered requests that the front has put before those of the client */
     uint32_t requests; /* unanswered requests of the client */
-    uint32_t writes;   /* bit i: the unanswered request i may write */
+    uint32_t writes;   /* unanswered requests up to and including the last one that may write */
+    uint32_t reads;    /* unanswered requests before the first one that may write */
     enum flight_refusal refusal; /* the first one */
 };
 
@@ -54,8 +55,17 @@ static inline void flight_add_prelude(struct flight *flight) {
 }
 
 static inline void flight_add(struct flight *flight, bool may_write) {
-    ASSERT(flight->requests < FLIGHT_REQUESTS_MAX);
-    flight->writes |= (uint32_t)may_write << flight->requests++;
+    flight->requests++;
+    if (may_write) {
+        flight->writes = flight->requests;
+    } else if (flight->writes == 0) {
+        flight->reads++;
+    }
+}
+
+/* Whether the next reply is for a request that may write, or for one between two such requests. */
+static inline bool flight_is_writing(const struct flight *flight) {
+    return flight->writes != 0 && flight->reads == 0 && flight->preludes == 0;
 }
 
 static inline bool flight_has_landed(const struct flight *flight) {

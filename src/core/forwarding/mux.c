@@ -206,6 +206,7 @@ static void take_end(struct mux *mux, uint32_t id, enum mux_frame frame) {
 static void take_announcement(struct mux *mux) {
     if (!mux->has_extensions && mux->functions->open != NULL) {
         send_word(mux, MUX_PONG, MUX_EXTENSIONS_ID);
+        send_word(mux, MUX_PONG, MUX_BUDGETS_ID);
     }
     mux->has_extensions = true;
 }
@@ -244,6 +245,8 @@ static bool take_header(struct mux *mux) {
             send_word(mux, MUX_PONG, 0);
         } else if (id == MUX_EXTENSIONS_ID) {
             take_announcement(mux);
+        } else if (id == MUX_BUDGETS_ID) {
+            mux->has_budgets = true;
         }
         return true;
     }

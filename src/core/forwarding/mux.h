@@ -16,6 +16,7 @@
  *  4. The frames after MUX_PONG are extensions, and go only to a peer that has announced them. The
  *     announcement is a MUX_PONG with the id MUX_EXTENSIONS_ID, which earlier versions ignore. The
  *     entry node sends it before its first tunnel, and the owner answers with its own.
+ *  5. An owner that enforces reply budgets adds a MUX_PONG with the id MUX_BUDGETS_ID.
  *
  * Lifecycle: mux_init(); mux_receive() with what the link brings; mux_refill() after each write to
  * the link; mux_free(). A pure step: the owner moves the bytes. Thread: the owner's.
@@ -31,6 +32,7 @@
 #define MUX_QUEUE_BYTES ((size_t)256 * 1024)
 #define MUX_TUNNELS_MAX ((uint32_t)1 << 20)
 #define MUX_EXTENSIONS_ID 1
+#define MUX_BUDGETS_ID 2
 #define MUX_MESSAGES_BYTES_MAX ((size_t)64 * 1024 * 1024) /* in one batch */
 
 /* Only MUX_DATA and MUX_MESSAGES have bytes. */
@@ -92,6 +94,7 @@ struct mux {
     struct buffer free_ids; /* of uint32_t; only the front has any */
     uint32_t tunnels_count;
     bool has_extensions; /* the peer has announced them */
+    bool has_budgets;    /* the owner has announced that it enforces reply budgets */
     struct buffer batch; /* the messages that are being received */
 
     /* The frame that is being received. */

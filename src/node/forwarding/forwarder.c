@@ -9,6 +9,7 @@
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/overdue.h"
 #include "node/forwarding/standing.h"
+#include "node/forwarding/window.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
@@ -16,8 +17,6 @@
 #include "node/worker/mail.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/session/transactions.h"
-
-_Static_assert(REQUESTS_MAX <= FLIGHT_REQUESTS_MAX, "a list of requests fits into one flight");
 
 static struct request *next_request(const struct connection *connection) {
     ASSERT_IN_TESTS(connection->requests->next < connection->requests->count);
@@ -33,6 +32,7 @@ static bool is_exec(const struct request *request) {
 void forwarder_make(struct connection *connection) {
     if (UNLIKELY(connection->forwarder == NULL)) {
         connection->forwarder = memory_alloc_zeroed(sizeof(struct forwarder));
+        connection->forwarder->window_size = WINDOW_REQUESTS_MAX;
         list_init(&connection->forwarder->inlets);
         list_init(&connection->forwarder->backpressure.link);
     }
@@ -357,7 +357,8 @@ static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note)
 static void landed(struct inlet *inlet, enum flight_refusal refusal) {
     struct connection *connection = inlet->connection;
     struct attempt *attempt = &connection->forwarder->attempt;
-    if (LIKELY(refusal == FLIGHT_NOT_REFUSED)) {
+    window_adapt(connection, &inlet->result);
+    if (LIKELY(refusal == FLIGHT_NOT_REFUSED) || refusal == FLIGHT_OVER_BUDGET) {
         forwarder_go_on(connection);
         return;
     }
@@ -387,6 +388,7 @@ static void lost(struct inlet *inlet, enum inlet_loss loss) {
     struct connection *connection = inlet->connection;
     connection->forwarder->attempt.refusal = FLIGHT_NOT_REFUSED;
     if (loss == INLET_MAY_RETRY) {
+        window_adapt(connection, &inlet->result);
         forwarder_try_again(connection, inlet->to);
     } else {
         forwarder_hang_up(connection, loss == INLET_IS_UNKNOWN);
@@ -471,25 +473,40 @@ static bool flies_alone(const struct request *request) {
     return (request->command->command->flags & COMMAND_BLOCKING) != 0 || is_exec(request);
 }
 
-/* Adds the requests behind the next one, for as long as they have the same destination. */
-static void add_followers(struct inlet *inlet, uint16_t shard) {
+/* Returns how many requests of the window, from the next one on, can go to the shard in one
+ * flight. Requests and their arguments may move. */
+static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard) {
     struct connection *connection = inlet->connection;
     const struct worker *worker = connection->home;
-    struct request_list *list = connection->requests;
-    for (uint32_t i = list->next + 1; i < list->count; i++) {
-        struct request *request = &list->items[i];
-        if (!request->is_known || !admission_lets_leave(worker, connection, request) ||
+    const uint32_t most = inlet->to->mux.has_budgets ? WINDOW_REQUESTS_MAX : WINDOW_REQUESTS_MIN;
+    uint32_t count = 1;
+    for (; count < most; count++) {
+        const struct request *request =
+            window_request(connection, connection->requests->next + count);
+        if (request == NULL || !admission_lets_leave(worker, connection, request) ||
             flies_alone(request)) {
-            return;
+            break;
         }
         const struct destination destination = destination_of(worker, connection, request);
         if (destination.kind != DESTINATION_SHARD || destination.shard != shard ||
             runs_here(worker, connection, request, &destination)) {
-            return;
+            break;
         }
-        const struct queued_command command = request_command(connection, request);
-        inlet->has_watches |= destination_is_watch(request->command);
-        inlet_add_request(inlet, &command, may_write(worker, &command));
+    }
+    return count;
+}
+
+/* Adds the client's next `count` requests to the flight. */
+static void add_stretch(struct inlet *inlet, uint32_t count) {
+    const struct connection *connection = inlet->connection;
+    const struct request *requests = next_request(connection);
+    if (count > WINDOW_REQUESTS_MIN) {
+        inlet_add_budget(inlet, window_reply_bytes(connection));
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const struct queued_command command = request_command(connection, &requests[i]);
+        inlet->has_watches |= destination_is_watch(command.command);
+        inlet_add_request(inlet, &command, may_write(connection->home, &command));
     }
 }
 
@@ -506,9 +523,12 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     struct connection *connection = inlet->connection;
     const struct worker *worker = connection->home;
     const struct attempt *attempt = &connection->forwarder->attempt;
+    const bool is_caching = (connection->flags & CONNECTION_CACHING) != 0;
+    const bool is_alone =
+        mode != 0 || attempt->needs_scripts || is_caching || flies_alone(next_request(connection));
+    const uint32_t count = is_alone ? 1 : count_stretch(inlet, destination->shard);
     const struct request *request = next_request(connection);
     const struct queued_command command = request_command(connection, request);
-    const bool is_caching = (connection->flags & CONNECTION_CACHING) != 0;
     inlet_begin(inlet, &listener, attempt->needs_scripts ? mode | TUNNEL_NO_SCRIPT : mode);
     if (UNLIKELY(attempt->needs_scripts)) {
         forwarded_exec_add_scripts(inlet, &command);
@@ -519,14 +539,10 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     if (UNLIKELY(attempt->has_waited)) {
         add_resumption(inlet, attempt);
     }
-    inlet->has_watches |= destination_is_watch(request->command);
     if (UNLIKELY(is_exec(request))) {
         forwarded_exec_add(inlet, &command);
     } else {
-        inlet_add_request(inlet, &command, may_write(worker, &command));
-    }
-    if (inlet->mode == 0 && !is_caching && !flies_alone(request)) {
-        add_followers(inlet, destination->shard);
+        add_stretch(inlet, count);
     }
     inlet_send(inlet);
     connection->last_command = request->command;
@@ -572,6 +588,7 @@ void forwarder_depart(struct connection *connection) {
         worker->node->cross_shard->begin(connection, &destination)) {
         return;
     }
+    request = next_request(connection); /* window_request() may have moved it. */
     if (UNLIKELY(destination.kind != DESTINATION_SHARD)) {
         forwarder_go_on(connection); /* A stop of this tick has changed the map. */
         return;

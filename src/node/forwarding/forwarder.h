@@ -45,6 +45,7 @@ struct attempt {
 struct forwarder {
     struct list inlets;
     uint32_t inlets_opened;
+    uint32_t window_size;            /* in requests: window.h */
     struct inlet *blocked_at;        /* the next request waits there, as BLPOP does; or NULL */
     bool is_unblocked;               /* CLIENT UNBLOCK has asked for the end of that wait */
     int64_t due_ms;                  /* monotonic: the end of a pause */

@@ -158,6 +158,7 @@ void forwarding_depart(struct worker *worker) {
         return;
     }
     forward_links_follow_map(forwarding); /* A stop of this tick may have brought one. */
+    forwarding->window_requests = 0;
     while (!list_is_empty(&forwarding->departing)) {
         struct connection *connection =
             connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING);

@@ -47,6 +47,10 @@ struct forwarding {
     bool check_is_due;
     uint64_t waits_version; /* of the topology that the waiting requests have followed */
 
+    /* Long pipelines: window.h. */
+    size_t window_bytes;      /* the sum of request_list.extension_bytes */
+    uint32_t window_requests; /* parsed in this tick */
+
     /* Clients that read their replies too slowly: backpressure.h. */
     struct list behind;    /* of struct backpressure */
     struct list throttled; /* the connections among them whose next request has not been sent */

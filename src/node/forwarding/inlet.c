@@ -155,6 +155,12 @@ void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, uns
     }
 }
 
+void inlet_add_budget(struct inlet *inlet, size_t bytes) {
+    ASSERT(inlet->to->mux.has_budgets);
+    reply_bulk_integer(inlet_add_word(inlet, TUNNEL_BUDGET, 1), (int64_t)bytes);
+    inlet->needs_go = true;
+}
+
 /* Appends a command in the form of a request. Large arguments are not copied. */
 static void add_command(struct inlet *inlet, const struct queued_command *command) {
     struct reply *requests = requests_of(inlet);
@@ -182,6 +188,7 @@ struct reply *inlet_begin_request(struct inlet *inlet, uint32_t count, bool may_
 
 void inlet_send(struct inlet *inlet) {
     const bool is_timed = inlet->to->figures.flights++ % INLET_TIMED_FLIGHTS == 0;
+    inlet->result = (struct window_result){.sent = inlet->flight.requests};
     inlet->sent_us = is_timed ? clock_monotonic_us() : 0;
     const size_t bytes = reply_bytes(requests_of(inlet));
     if (UNLIKELY(bytes >= TRANSIT_BYTES_MIN)) {
@@ -245,7 +252,7 @@ static bool take_push(struct inlet *inlet, const struct reply *push) {
 static void land(struct inlet *inlet) {
     struct forward_link_figures *figures = &inlet->to->figures;
     inlet->used_ms = inlet->connection->home->steady_ms;
-    inlet->needs_go = inlet->flight.refusal != FLIGHT_NOT_REFUSED;
+    inlet->needs_go |= inlet->flight.refusal != FLIGHT_NOT_REFUSED;
     if (UNLIKELY(inlet->sent_us != 0)) {
         figures->timed++;
         figures->timed_us += (uint64_t)(clock_monotonic_us() - inlet->sent_us);
@@ -267,13 +274,14 @@ static bool take_whole(struct inlet *inlet, const struct reply *reply) {
     }
     const enum flight_refusal refusal =
         text[0] == FLIGHT_REFUSAL_TYPE ? (enum flight_refusal)text[1] : FLIGHT_NOT_REFUSED;
-    if ((inlet->flight.writes & 1) != 0 && inlet->flight.preludes == 0 &&
-        refusal == FLIGHT_NOT_REFUSED) {
+    if (flight_is_writing(&inlet->flight) && refusal == FLIGHT_NOT_REFUSED) {
         written_shards_note(inlet);
     }
     const enum flight_reply kind = flight_take(&inlet->flight, refusal);
     if (LIKELY(kind == FLIGHT_ANSWERS)) {
         inlet->to->figures.requests++;
+        inlet->result.answered++;
+        inlet->result.reply_bytes += reply_bytes(reply);
     }
     if (LIKELY(kind != FLIGHT_IS_REFUSED)) {
         struct remote_client *remote = &inlet->connection->remote;
@@ -301,13 +309,22 @@ static void ended(struct tunnel *tunnel, enum mux_frame frame) {
     inlet_free(inlet);
 }
 
+/* Whether a long flight has brought replies that are small on average. */
+static bool has_many_small_replies(const struct inlet *inlet) {
+    const struct window_result *result = &inlet->result;
+    return result->answered > WINDOW_REQUESTS_MIN &&
+           result->reply_bytes + reply_reader_bytes(&inlet->reader) <
+               result->answered * (BACKPRESSURE_REPLY_BYTES_MIN / WINDOW_REQUESTS_MIN);
+}
+
 /* Accounts for `length` bytes that have arrived for a flight, and applies backpressure. */
 static void account(struct inlet *inlet, size_t length) {
     struct connection *connection = inlet->connection;
     struct remote_client *remote = &connection->remote;
     const bool is_large =
         length + inlet->arriving_bytes + remote->operation_bytes >= BACKPRESSURE_REPLY_BYTES_MIN;
-    connection->forwarder->backpressure.has_large_replies = is_large;
+    connection->forwarder->backpressure.has_large_replies =
+        is_large && !has_many_small_replies(inlet);
     if (LIKELY(!is_large && inlet->reader.collected == NULL && inlet->arriving_bytes == 0 &&
                !inlet->tunnel.is_paused &&
                connection_output_bytes(connection) < TRANSIT_BYTES_MIN)) {

@@ -16,6 +16,7 @@
 
 #include "core/forwarding/outbox.h"
 #include "core/forwarding/reply_reader.h"
+#include "core/forwarding/window_size.h"
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/mirror.h"
 #include "node/forwarding/tunnel_words.h"
@@ -52,6 +53,7 @@ struct inlet {
     struct forward_link *to;
     uint32_t number; /* among all inlets that the client has had; never 0 */
     struct flight flight;
+    struct window_result result; /* of that flight, so far */
     const struct inlet_listener *listener;
     struct outbox outbox;
     struct reply_reader reader;
@@ -66,7 +68,7 @@ struct inlet {
     uint32_t settings_number; /* the connection's */
     unsigned mode;            /* enum tunnel_mode */
     bool has_settings;
-    bool needs_go;    /* the owner refuses requests */
+    bool needs_go;    /* the owner refuses requests, or has a reply budget */
     bool has_watches; /* the owner may watch keys */
     struct mirror mirror;
 };
@@ -93,6 +95,9 @@ void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, uns
 /* Adds a word (tunnel_words.h), and returns where the caller writes its `count` arguments as bulk
  * strings. */
 struct reply *inlet_add_word(struct inlet *inlet, const char *word, uint32_t count);
+/* Limits the replies of the requests that are added next. The owner refuses with FLIGHT_OVER_BUDGET
+ * once they exceed `bytes`. The link must have mux.has_budgets. */
+void inlet_add_budget(struct inlet *inlet, size_t bytes);
 /* Adds a request whose reply the listener gets as a prelude. */
 void inlet_add_prelude(struct inlet *inlet, const struct queued_command *command);
 void inlet_add_request(struct inlet *inlet, const struct queued_command *command, bool may_write);

@@ -34,6 +34,7 @@ struct outlet {
     /* What travels with the connection. */
     unsigned mode;           /* enum tunnel_mode */
     int64_t expected_digest; /* with TUNNEL_EXPECTS */
+    uint64_t budget_end;     /* the offset in the output at which the budget ends; 0: none */
     bool is_refusing;
     bool is_recalled;                /* the next request is refused: overdue.h */
     bool uses_tls;                   /* the client does, at its front */

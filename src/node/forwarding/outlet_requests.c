@@ -19,7 +19,8 @@
 static void follow_state(struct connection *connection) {
     const struct outlet *outlet = connection->outlet;
     connection->is_diverted = outlet->is_refusing || outlet->is_recalled ||
-                              outlet->missing_user != NULL || (outlet->mode & TUNNEL_ASKING) != 0;
+                              outlet->budget_end != 0 || outlet->missing_user != NULL ||
+                              (outlet->mode & TUNNEL_ASKING) != 0;
 }
 
 /* ---- the front's words ---- */
@@ -89,13 +90,28 @@ static bool take_client(const struct word *word) {
     return true;
 }
 
-/* Ends a refusal, and sets the mode. */
+/* Returns the size of all output so far, whether it has been sent or is still held. */
+static uint64_t output_offset(const struct connection *connection) {
+    return connection->written_bytes + connection_output_bytes(connection) +
+           quorum_gate_bytes(connection);
+}
+
+/* Sets the reply budget of the requests that follow. */
+static bool take_budget(const struct word *word) {
+    uint64_t bytes = 0;
+    const bool is_right = number_parse_unsigned(word->args[0], &bytes) && bytes <= UINT32_MAX;
+    word->connection->outlet->budget_end = output_offset(word->connection) + bytes + 1;
+    return is_right;
+}
+
+/* Ends a refusal and a reply budget, and sets the mode. */
 static bool take_go(const struct word *word) {
     struct outlet *outlet = word->connection->outlet;
     uint64_t mode = 0;
     const bool is_right = number_parse_unsigned(word->args[0], &mode);
     outlet->mode = (unsigned)mode;
     outlet->is_refusing = false;
+    outlet->budget_end = 0;
     word->connection->remote.resumed = NULL;
     word->connection->remote.only_counts = (mode & TUNNEL_COUNTS) != 0;
     set_flag(word->connection, CONNECTION_BULK_SHARE, (mode & TUNNEL_BULK) != 0);
@@ -161,6 +177,7 @@ static const struct {
     {TUNNEL_EXPECT, 1, take_expect},
     {TUNNEL_WROTE, 0, take_wrote},
     {TUNNEL_GO, 1, take_go},
+    {TUNNEL_BUDGET, 1, take_budget},
     {TUNNEL_MULTI, 0, take_multi},
     {TUNNEL_UNWATCH, 0, take_unwatch},
     {TUNNEL_CACHING, 0, take_caching},
@@ -290,6 +307,9 @@ static enum flight_refusal refusal_of(const struct worker *worker,
         (request->is_step && node_state(node)->busy_error != NULL &&
          connection_has_part(connection) && connection->transaction->is_aborted)) {
         return FLIGHT_NOT_HERE;
+    }
+    if (outlet->budget_end != 0 && output_offset(connection) >= outlet->budget_end) {
+        return FLIGHT_OVER_BUDGET;
     }
     request->is_for_node = request->command == NULL ||
                            !command_arity_fits(request->command->command, request->args_count) ||

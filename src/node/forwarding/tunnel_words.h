@@ -7,6 +7,8 @@
  *   WORD      ARGUMENTS          MEANING
  *   client    enum client_word   the client's user, database, protocol and the like
  *   go        enum tunnel_mode   ends a refusal, and sets the mode of the next requests
+ *   budget    bytes              once the replies from here on exceed this size, further requests
+ *                                are refused. `go` ends the budget. Requires mux.has_budgets
  *   multi                        MULTI, which nothing can refuse
  *   unwatch                      UNWATCH
  *   caching                      CLIENT CACHING holds for the next request
@@ -36,6 +38,7 @@
 
 #define TUNNEL_CLIENT "client"
 #define TUNNEL_GO "go"
+#define TUNNEL_BUDGET "budget"
 #define TUNNEL_MULTI "multi"
 #define TUNNEL_UNWATCH "unwatch"
 #define TUNNEL_CACHING "caching"

@@ -261,7 +261,7 @@ static bool settle(struct resolver *resolver) {
         } else {
             add_verdict(inlet, &action);
         }
-    } while (inlet->flight.requests < FLIGHT_REQUESTS_MAX - 1 &&
+    } while (inlet->flight.requests < REQUESTS_MAX - 1 &&
              resolution_next(&resolver->round, &action));
     add_step(inlet, STEP_FORGET, buffer_span(&needless), span_of("", 0));
     buffer_free(&needless);

@@ -4,14 +4,18 @@
 #include "core/commands/note.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/window.h"
 #include "node/transactions/plan.h"
 #include "node/worker/dispatch.h"
 
+/* Delivered replies are freed in portions of at least this size. */
+#define GIVEN_BYTES_MIN ((size_t)64 * 1024)
+
 struct share {
-    uint32_t key;  /* the index of its key among the arguments */
-    uint32_t next; /* the next share of its leg */
+    uint32_t key;     /* the index of its key among the arguments */
+    uint32_t next;    /* the next share of its leg */
+    uint32_t request; /* index in the connection's list */
     uint16_t slot;
-    uint8_t request; /* index in the connection's list */
     bool is_answered;
     struct reply_mark begin; /* of its reply in scatter.answers; may be empty */
     struct reply_mark end;
@@ -29,17 +33,22 @@ struct scatter {
     struct remote_operation operation;
     struct share *shares; /* in the order of the requests and their keys */
     uint32_t shares_count;
-    uint32_t first_open; /* all shares before this one are answered */
-    uint32_t first_kept; /* the client has the replies of all shares before this one */
-    bool is_large;       /* the replies are too large to be kept until the end */
-    struct key_cut cuts[REQUESTS_MAX]; /* by request; step 0: the request is one share */
+    uint32_t first_open;  /* all shares before this one are answered */
+    uint32_t first_kept;  /* the client has the replies of all shares before this one */
+    bool is_large;        /* the replies are too large to be kept until the end */
+    struct key_cut *cuts; /* by request; step 0: the request is one share */
     struct reply answers;
-    struct leg *legs; /* by shard of the round's map */
+    size_t given_bytes;         /* the part of `answers` that the client has, approximately */
+    uint32_t attempt_end;       /* the request at which the timeout and `goes_singly` start over */
+    uint32_t round_first;       /* the first request of the round */
+    struct window_result round; /* `sent` is 0 between rounds */
+    struct leg *legs;           /* by shard of the round's map */
     uint32_t legs_count;
     uint32_t flights_count;      /* under way */
     enum flight_refusal refusal; /* of the last round */
     enum inlet_loss loss;        /* the worst one so far */
     bool has_failed;             /* the last round has left one of its shares open */
+    bool is_over_budget;         /* a flight of that round has used up its reply budget */
     bool is_bulk;                /* the only request is a write of many keys: TUNNEL_BULK */
     bool goes_singly;            /* MIGRATE is moving a slot, so each round has one share */
     bool asks;                   /* and goes to the importer of that share's slot */
@@ -65,6 +74,7 @@ static void release(struct connection *connection) {
     remote_operation_end(connection, &scatter->operation);
     reply_free(&scatter->answers);
     memory_free(scatter->shares);
+    memory_free(scatter->cuts);
     memory_free(scatter->legs);
     memory_free(scatter);
 }
@@ -94,14 +104,15 @@ static void add_shares(struct scatter *scatter, const struct connection *connect
                        uint32_t index) {
     const struct request *request = &connection->requests->items[index];
     const struct span *args = request_args(connection, request);
+    count_shares(request, &scatter->cuts[index]);
     const uint32_t step = scatter->cuts[index].step;
     if (step == 0) {
         scatter->shares[scatter->shares_count++] =
-            (struct share){.slot = request->first_slot, .request = (uint8_t)index};
+            (struct share){.slot = request->first_slot, .request = index};
     }
     for (uint32_t key = 1; step != 0 && key < request->args_count; key += step) {
         scatter->shares[scatter->shares_count++] =
-            (struct share){.key = key, .slot = slot_of_key(args[key]), .request = (uint8_t)index};
+            (struct share){.key = key, .slot = slot_of_key(args[key]), .request = index};
     }
 }
 
@@ -113,16 +124,15 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
         cluster_keeps_whole(worker->node->cluster, connection->database)) {
         return false;
     }
-    struct key_cut cuts[REQUESTS_MAX] = {{.step = 0}};
     size_t count = 0;
     uint32_t end = list->next;
     bool is_bulk = false;
-    for (; end < list->count && !is_bulk; end++) {
-        const struct request *request = &list->items[end];
-        const uint32_t shares =
-            request->is_known && admission_lets_leave(worker, connection, request)
-                ? count_shares(request, &cuts[end])
-                : 0;
+    for (; !is_bulk; end++) {
+        const struct request *request = window_request(connection, end);
+        struct key_cut cut;
+        const uint32_t shares = request != NULL && admission_lets_leave(worker, connection, request)
+                                    ? count_shares(request, &cut)
+                                    : 0;
         const bool writes_many =
             shares > NOTE_KEYS_MIN && (request->command->command->flags & COMMAND_WRITE) != 0;
         if (shares == 0 || (writes_many && count != 0)) {
@@ -137,7 +147,7 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
     struct scatter *scatter = memory_alloc_zeroed(sizeof(*scatter));
     scatter->shares = memory_alloc(count * sizeof(*scatter->shares));
     scatter->is_bulk = is_bulk;
-    memcpy(scatter->cuts, cuts, sizeof(cuts));
+    scatter->cuts = memory_alloc(end * sizeof(*scatter->cuts));
     reply_init(&scatter->answers, connection->reply.protocol);
     for (uint32_t i = list->next; i < end; i++) {
         add_shares(scatter, connection, i);
@@ -160,7 +170,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     while (leg->inlet != inlet->number) {
         leg++;
     }
-    const uint8_t request = scatter->shares[leg->first].request;
+    const uint32_t request = scatter->shares[leg->first].request;
     const struct key_cut *cut = &scatter->cuts[request];
     const bool has_values =
         cut->step != 0 && cut->merge == MERGE_VALUES && reply->buffer.bytes[0] == '*';
@@ -180,6 +190,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
         leg->count--;
     }
     inlet->to->outage.since_ms = 0;
+    scatter->round.reply_bytes += reply_bytes(reply);
     scatter->is_large |= reply_bytes(answers) > BACKPRESSURE_OUTPUT_BYTES;
     regulate(inlet->connection);
 }
@@ -196,6 +207,7 @@ static void end_flight(struct connection *connection) {
 static void landed(struct inlet *inlet, enum flight_refusal refusal) {
     struct scatter *scatter = scatter_of(inlet->connection);
     scatter->has_failed |= refusal != FLIGHT_NOT_REFUSED;
+    scatter->is_over_budget |= refusal == FLIGHT_OVER_BUDGET;
     scatter->refusal = refusal == FLIGHT_ASK ? refusal : scatter->refusal;
     end_flight(inlet->connection);
 }
@@ -230,7 +242,7 @@ static struct forward_link *link_of(struct connection *connection, const struct 
 static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) {
     const struct connection *connection = inlet->connection;
     const struct scatter *scatter = scatter_of(connection);
-    const uint8_t index = scatter->shares[*next].request;
+    const uint32_t index = scatter->shares[*next].request;
     const uint32_t step = scatter->cuts[index].step;
     const struct queued_command whole =
         request_command(connection, &connection->requests->items[index]);
@@ -256,8 +268,9 @@ static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) 
     return count;
 }
 
-/* Sends a leg's flight, unless the link is down. */
-static void send_leg(struct connection *connection, struct leg *leg) {
+/* Sends a leg's flight, unless the link is down. The legs of a long round divide the reply budget
+ * by their part of its `shares_count` shares. */
+static void send_leg(struct connection *connection, struct leg *leg, uint32_t shares_count) {
     struct scatter *scatter = scatter_of(connection);
     struct inlet *inlet = inlet_to(connection, link_of(connection, &scatter->shares[leg->first]));
     if (inlet == NULL) {
@@ -266,6 +279,10 @@ static void send_leg(struct connection *connection, struct leg *leg) {
     }
     inlet_begin(inlet, &listener,
                 (scatter->asks ? TUNNEL_ASKING : 0U) | (scatter->is_bulk ? TUNNEL_BULK : 0U));
+    if (scatter->round.sent > WINDOW_REQUESTS_MIN) {
+        inlet_add_budget(
+            inlet, (size_t)((uint64_t)window_reply_bytes(connection) * leg->count / shares_count));
+    }
     for (uint32_t next = leg->first, left = leg->count; left > 0;) {
         left -= add_request(inlet, &next, left);
     }
@@ -274,7 +291,45 @@ static void send_leg(struct connection *connection, struct leg *leg) {
     scatter->flights_count++;
 }
 
-/* Sorts the open shares into legs by the current map, and sends the legs. */
+/* Returns the size of the replies that wait for those of earlier requests. */
+static size_t kept_bytes(const struct scatter *scatter) {
+    const size_t bytes = reply_bytes(&scatter->answers);
+    return bytes > scatter->given_bytes ? bytes - scatter->given_bytes : 0;
+}
+
+/* Sorts the open shares of one window into legs by the current map, and returns their count. The
+ * window is short if earlier rounds have left many replies, or if an owner takes no budget. */
+static uint32_t fill_legs(struct connection *connection) {
+    struct scatter *scatter = scatter_of(connection);
+    const struct map *map = connection->home->forwarding->map;
+    const bool is_full =
+        kept_bytes(scatter) != 0 && kept_bytes(scatter) > window_reply_bytes(connection);
+    uint32_t size = is_full ? WINDOW_REQUESTS_MIN : connection->forwarder->window_size;
+    uint32_t count = 0;
+    const uint32_t end = scatter->goes_singly ? scatter->first_open + 1 : scatter->shares_count;
+    for (uint32_t i = scatter->first_open; i < end; i++) {
+        const struct share *share = &scatter->shares[i];
+        const uint16_t shard = map->slots[share->slot].owner;
+        struct leg *leg = share->is_answered || shard == MAP_NOBODY ? NULL : &scatter->legs[shard];
+        if (leg != NULL && leg->count == 0 && !link_of(connection, share)->mux.has_budgets) {
+            size = WINDOW_REQUESTS_MIN;
+        }
+        if (share->request - scatter->round_first >= size) {
+            break;
+        }
+        scatter->round.sent = share->request - scatter->round_first + 1;
+        if (leg == NULL) {
+            scatter->has_failed |= !share->is_answered;
+            continue;
+        }
+        *(leg->count++ == 0 ? &leg->first : &scatter->shares[leg->last].next) = i;
+        leg->last = i;
+        count++;
+    }
+    return count;
+}
+
+/* Sends the next window of open shares. */
 static void send_round(struct connection *connection) {
     struct scatter *scatter = scatter_of(connection);
     const struct map *map = connection->home->forwarding->map;
@@ -282,32 +337,25 @@ static void send_round(struct connection *connection) {
     scatter->legs = memory_alloc_zeroed((map->shards_count + 1) * sizeof(*scatter->legs));
     scatter->legs_count = map->shards_count;
     scatter->has_failed = false;
+    scatter->is_over_budget = false;
     scatter->refusal = FLIGHT_NOT_REFUSED;
-    const uint32_t end = scatter->goes_singly ? scatter->first_open + 1 : scatter->shares_count;
-    for (uint32_t i = scatter->first_open; i < end; i++) {
-        const uint16_t shard = map->slots[scatter->shares[i].slot].owner;
-        if (scatter->shares[i].is_answered || shard == MAP_NOBODY) {
-            scatter->has_failed |= !scatter->shares[i].is_answered;
-            continue;
-        }
-        struct leg *leg = &scatter->legs[shard];
-        *(leg->count++ == 0 ? &leg->first : &scatter->shares[leg->last].next) = i;
-        leg->last = i;
-    }
+    scatter->round_first = connection->requests->next;
+    const uint32_t count = fill_legs(connection);
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         if (scatter->legs[shard].count != 0) {
-            send_leg(connection, &scatter->legs[shard]);
+            send_leg(connection, &scatter->legs[shard], count);
         }
     }
 }
 
-/* Answers each open share whose slot has the same owner as the first open one with the error for a
- * node that has not served the share. */
+/* Answers each open share of this attempt whose slot has the same owner as the first open one with
+ * the error for a node that has not served the share. */
 static void give_up(struct connection *connection, const struct forward_link *link) {
     struct scatter *scatter = scatter_of(connection);
     const struct map *map = connection->home->forwarding->map;
     const uint16_t shard = map->slots[scatter->shares[scatter->first_open].slot].owner;
-    for (uint32_t i = scatter->first_open; i < scatter->shares_count; i++) {
+    for (uint32_t i = scatter->first_open;
+         i < scatter->shares_count && scatter->shares[i].request < scatter->attempt_end; i++) {
         struct share *share = &scatter->shares[i];
         if (share->is_answered || map->slots[share->slot].owner != shard) {
             continue;
@@ -383,7 +431,7 @@ static void answer(struct connection *connection) {
     struct scatter *scatter = scatter_of(connection);
     while (!connection->closes && scatter->first_kept < scatter->first_open) {
         const uint32_t first = scatter->first_kept;
-        const uint8_t request = scatter->shares[first].request;
+        const uint32_t request = scatter->shares[first].request;
         uint32_t end = first;
         while (end < scatter->shares_count && scatter->shares[end].request == request) {
             end++;
@@ -392,7 +440,9 @@ static void answer(struct connection *connection) {
             return;
         }
         const struct reply_mark mark = reply_mark_here(&connection->reply);
+        const size_t bytes_before = reply_bytes(&connection->reply);
         merge(scatter, &scatter->shares[first], end - first, &connection->reply);
+        scatter->given_bytes += reply_bytes(&connection->reply) - bytes_before;
         connection->last_command = connection->requests->items[request].command;
         connection_count_command(connection, connection->last_command);
         dispatch_end_reply(connection->home, connection, mark);
@@ -401,8 +451,12 @@ static void answer(struct connection *connection) {
     }
 }
 
-/* Frees the replies that the client has been given. */
+/* Frees the replies that the client has been given, once that is worth copying the others. */
 static void drop_given(struct scatter *scatter) {
+    if (scatter->given_bytes < GIVEN_BYTES_MIN + scatter->answers.buffer.length / 4) {
+        return;
+    }
+    scatter->given_bytes = 0;
     struct reply kept;
     reply_init(&kept, scatter->answers.protocol);
     for (uint32_t i = scatter->first_kept; i < scatter->shares_count; i++) {
@@ -433,7 +487,7 @@ static void regulate(struct connection *connection) {
         connection_mark_output(connection);
     }
     connection->remote.operation_bytes = reply_bytes(&scatter->answers);
-    const bool is_full = reply_bytes(&scatter->answers) > BACKPRESSURE_OUTPUT_BYTES;
+    const bool is_full = kept_bytes(scatter) > BACKPRESSURE_OUTPUT_BYTES;
     for (const struct leg *leg = scatter->legs; leg < scatter->legs + scatter->legs_count; leg++) {
         struct inlet *inlet = inlet_find(connection, leg->inlet);
         if (inlet != NULL) {
@@ -445,13 +499,37 @@ static void regulate(struct connection *connection) {
     backpressure_update(connection);
 }
 
+/* Delivers the replies that are due between two rounds, and adjusts the window. Failures of earlier
+ * requests do not count against those much later in the pipeline. */
+static void settle_round(struct connection *connection) {
+    struct scatter *scatter = scatter_of(connection);
+    skip_answered(scatter);
+    answer(connection);
+    const uint32_t next = connection->requests->next;
+    if (scatter->round.sent != 0) {
+        scatter->round.answered = next - scatter->round_first;
+        window_adapt(connection, &scatter->round);
+        scatter->round = (struct window_result){.sent = 0};
+    }
+    if (next >= scatter->attempt_end) {
+        scatter->attempt_end = next + WINDOW_REQUESTS_MIN;
+        scatter->goes_singly = false;
+        connection->forwarder->attempt.outage.since_ms = 0;
+    }
+    if (scatter->first_kept != 0 && scatter->first_kept < scatter->shares_count) {
+        drop_given(scatter);
+        connection->remote.operation_bytes = reply_bytes(&scatter->answers);
+        connection_mark_output(connection);
+    }
+}
+
 /* Sends the next round, or ends the scatter. */
 static void advance(struct connection *connection) {
     struct scatter *scatter = scatter_of(connection);
     while (scatter->flights_count == 0) {
-        skip_answered(scatter);
-        if (scatter->first_open == scatter->shares_count || scatter->loss != INLET_MAY_RETRY) {
-            answer(connection);
+        settle_round(connection);
+        if (scatter->first_open == scatter->shares_count || scatter->loss != INLET_MAY_RETRY ||
+            connection->closes) {
             if (scatter->loss != INLET_MAY_RETRY && !connection->closes) {
                 forwarder_hang_up(connection, scatter->loss == INLET_IS_UNKNOWN);
             } else if (!connection->closes) {
@@ -461,10 +539,12 @@ static void advance(struct connection *connection) {
             release(connection);
             return;
         }
-        if (!scatter->has_failed) {
-            send_round(connection);
-        } else if (pauses(connection)) {
+        const bool must_retry = scatter->has_failed && !scatter->is_over_budget;
+        if (must_retry ? pauses(connection) : backpressure_hold(connection)) {
             return;
+        }
+        if (!must_retry) {
+            send_round(connection);
         }
     }
     connection_move(connection, CONNECTION_REMOTE_WAITING, &connection->home->forwarding->waiting);

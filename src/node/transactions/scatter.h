@@ -4,14 +4,16 @@
  * A scatter is made of shares. A share is a request with one key, or one key of MGET, MSET, DEL and
  * their like. Any other request ends the row, and begins only when the scatter is answered.
  *
- *   round: open shares leave, one flight for each shard -> all flights have landed
+ *   round: a window of open shares leaves, one flight for each shard -> all flights have landed
  *          -> no share is open: the replies
+ *          -> the window or a reply budget has left shares open: another round
  *          -> a share is refused, or a read is lost: a pause, and another round
  *          -> a write is lost: the replies before the write, and the client is closed
  *
  * Invariants
- *  1. The shares of one key are in one flight, and an owner that refuses a request refuses all
- *     behind it. So a key keeps its order, also through a change of the map.
+ *  1. A round takes the first open shares. Those of one key are in one flight, and an owner that
+ *     refuses a request refuses all later ones. So a key keeps its order, also through a change of
+ *     the map.
  *  2. A share with a reply never leaves again.
  *
  * Thread: the connection's home.

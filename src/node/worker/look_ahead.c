@@ -131,7 +131,8 @@ static void look_at_further_keys(const struct node *node, struct look look, stru
 static void look_at_requests(const struct worker *worker, const struct connection *connection,
                              struct looks *looks) {
     struct request_list *list = connection->requests;
-    for (uint32_t i = list->next; i < list->count; i++) {
+    const uint32_t end = request_list_batch_end(list);
+    for (uint32_t i = list->next; i < end; i++) {
         struct request *request = &list->items[i];
         if (!request->is_known) {
             know(worker, connection, request);

@@ -239,13 +239,15 @@ static enum remote_outcome route_remotely(struct worker *worker, struct connecti
     return outcome;
 }
 
-/* Runs the parsed requests for as long as they may run here. */
+/* Runs the parsed requests for as long as they may run here. The rest of an extended list waits
+ * until other connections have had their turn. */
 static void run_requests(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
     if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
         retry_held(worker, connection);
     }
-    while (list->next < list->count) {
+    const uint32_t end = request_list_batch_end(list);
+    while (list->next < end) {
         if (UNLIKELY((connection->home == worker && connection->closes) ||
                      (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0)) {
             waits_hold(worker, connection, WAIT_FOR_NOTHING);
@@ -322,6 +324,9 @@ static void run_requests(struct worker *worker, struct connection *connection) {
     }
     if (connection->home != worker) {
         mail_send(worker, connection, connection->home->index);
+    } else if (UNLIKELY(list->next < list->count)) {
+        connection_mark_output(connection);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
     } else {
         requests_finished(worker, connection);
     }

@@ -182,7 +182,8 @@ static inline void search_request(struct search *search, const struct connection
 static uint32_t search_ahead(struct search *search, const struct connection *connection) {
     const struct request_list *list = connection->requests;
     search->is_ahead = true;
-    for (uint32_t i = list->next + 1; i < list->count; i++) {
+    const uint32_t end = request_list_batch_end(list);
+    for (uint32_t i = list->next + 1; i < end; i++) {
         const struct request *request = &list->items[i];
         if (request->is_known && request->command != NULL &&
             command_arity_fits(request->command->command, request->args_count)) {
@@ -192,7 +193,7 @@ static uint32_t search_ahead(struct search *search, const struct connection *con
             return i;
         }
     }
-    return list->count;
+    return end;
 }
 
 bool fetching_is_needed(struct worker *worker, const struct call *call) {

@@ -208,6 +208,10 @@ size_t connection_memory_bytes(const struct connection *connection) {
                    quorum_gate_bytes(connection) + pubsub_memory_bytes(connection) +
                    tls_transport_ahead_bytes(&connection->transport);
     bytes += connection->remote.arriving_bytes + connection->remote.operation_bytes;
+    if (connection->requests != NULL && connection->requests->extension_total != NULL) {
+        bytes += connection->requests->capacity * sizeof(struct request) +
+                 connection->requests->spans_capacity * sizeof(struct span);
+    }
     if (connection->tracker != NULL) {
         bytes += sizeof(struct tracker) + connection->tracker->prefixes_bytes;
     }

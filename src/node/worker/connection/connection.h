@@ -8,8 +8,8 @@
  * Invariants
  *  1. Requests run in the order in which they arrived; the next one starts when the one before is
  *     done.
- *  2. Arguments point into `input` (or into blocks); `input` does not move while requests are
- *     pending.
+ *  2. Arguments point into `input` (or into blocks); `input` does not move while a request is
+ *     running.
  *  3. While is_away, home touches only: link, transport, is_away, is_mute, closes, deferred,
  *     has_missed_push, and the subscriptions, which nobody else changes. Under a stop of all
  *     workers nobody has it, and all of it may be touched.
@@ -33,7 +33,7 @@
 #include "node/worker/remote.h"
 #include "node/worker/worker_options.h"
 
-#define REQUESTS_MAX 32 /* that are parsed ahead */
+#define REQUESTS_MAX 32 /* that are parsed, prefetched and run at a time */
 
 /* Input: bytes read and not yet taken. */
 #define INPUT_BYTES ((size_t)32 * 1024)
@@ -106,8 +106,18 @@ struct request_list {
     struct block **blocks;        /* parallel to the last request's args, if it has_blocks */
     struct long_restore *restore; /* the last request is a RESTORE that has begun; or NULL */
     struct fetch *fetch;          /* cold values for these requests, or NULL: cold/fetching.h */
-    struct request items[REQUESTS_MAX];
+    struct request *items;        /* `own_items`, unless the list has been extended */
+    /* For connection_extend_requests(). */
+    uint32_t capacity;       /* of `items` */
+    size_t extension_bytes;  /* the added requests, on the wire and in parsed form */
+    size_t *extension_total; /* the sum that includes extension_bytes; NULL: not extended */
+    struct request own_items[REQUESTS_MAX];
 };
+
+/* Returns the index after the requests that a worker prefetches or runs at a time. */
+static inline uint32_t request_list_batch_end(const struct request_list *list) {
+    return list->count - list->next > REQUESTS_MAX ? list->next + REQUESTS_MAX : list->count;
+}
 
 enum connection_flag {
     CONNECTION_AUTHENTICATED = 1 << 0,
@@ -322,6 +332,12 @@ void connection_resume_reading(struct connection *connection);
 void connection_read(struct connection *connection);
 /* Fills the request list from the input. True if there is a request to run. */
 bool connection_parse(struct connection *connection);
+/* Appends up to REQUESTS_MAX requests to a list whose requests have not all run. Reads the socket
+ * if necessary, while the input is below `input_bytes_max`. `*total_bytes` includes the size of the
+ * new requests until the list is cleared. Requests and arguments may move. Call this on the
+ * connection's home worker, while none of its requests is running. */
+void connection_extend_requests(struct connection *connection, size_t input_bytes_max,
+                                size_t *total_bytes);
 /* All requests have run: gives back the list, and the input if it is empty. */
 void connection_requests_done(struct connection *connection);
 /* Gives back the unused room of the input, while parsed requests wait for long. At home. */

@@ -11,6 +11,14 @@
 
 /* ---- request lists ---- */
 
+/* Sets the fields of a list that has not been extended. */
+static void use_own_items(struct request_list *list) {
+    list->items = list->own_items;
+    list->capacity = REQUESTS_MAX;
+    list->extension_bytes = 0;
+    list->extension_total = NULL;
+}
+
 /* Forgets the requests, and frees what they hold. */
 void request_list_clear(struct request_list *list) {
     if (UNLIKELY(list->fetch != NULL)) {
@@ -26,6 +34,11 @@ void request_list_clear(struct request_list *list) {
         }
         memory_free(list->blocks);
         list->blocks = NULL;
+    }
+    if (UNLIKELY(list->extension_total != NULL)) {
+        *list->extension_total -= list->extension_bytes;
+        memory_free(list->items);
+        use_own_items(list);
     }
     list->count = 0;
     list->next = 0;
@@ -69,6 +82,7 @@ struct request_list *worker_borrow_list(struct worker *worker) {
     list->blocks = NULL;
     list->restore = NULL;
     list->fetch = NULL;
+    use_own_items(list);
     return list;
 }
 
@@ -396,7 +410,8 @@ static struct request *request_add(struct connection *connection) {
 
 /* Adds the short commands at the start of the input to the list, up to `most` requests. Their
  * arguments go straight to their place. */
-static void add_short_requests(struct connection *connection, uint32_t most) {
+__attribute__((always_inline)) static inline void add_short_requests(struct connection *connection,
+                                                                     uint32_t most) {
     struct request_list *list = connection->requests;
     const char *next = connection->input + connection->parsed;
     const char *end = connection->input + connection->input_length;
@@ -422,28 +437,16 @@ static void fail_parsing(struct connection *connection) {
     connection->flags |= CONNECTION_PARSE_FAILED;
 }
 
-bool connection_parse(struct connection *connection) {
-    struct request_list *list = connection->requests;
-    if (list != NULL && list->next < list->count) {
-        return true;
-    }
-    if ((connection->flags & CONNECTION_INPUT_LEFT) == 0 || connection->large != NULL) {
-        return false;
-    }
-    if (list == NULL) {
-        list = worker_borrow_list(connection->home);
-        connection->requests = list;
-    } else {
-        request_list_clear(list);
-    }
+/* Parses requests until the list has `most`. Returns false if the connection has been closed. */
+__attribute__((always_inline)) static inline bool parse_requests(struct connection *connection,
+                                                                 uint32_t most) {
+    const struct request_list *list = connection->requests;
     bool is_authenticated = (connection->flags & CONNECTION_AUTHENTICATED) != 0;
     struct parser_limits limits = {
         .bulk_bytes_max = (size_t)connection->home->node->store_options->proto_max_bulk_len,
         .authenticated = is_authenticated,
         .take_large = true,
     };
-    /* Before authentication the next command's limits depend on this one. */
-    uint32_t most = is_authenticated ? REQUESTS_MAX : 1;
     struct parser *parser = &connection->parser;
     for (;;) {
         if (LIKELY(parser_is_idle(parser))) {
@@ -488,9 +491,81 @@ bool connection_parse(struct connection *connection) {
             break;
         }
     }
+    return true;
+}
+
+bool connection_parse(struct connection *connection) {
+    struct request_list *list = connection->requests;
+    if (list != NULL && list->next < list->count) {
+        return true;
+    }
+    if ((connection->flags & CONNECTION_INPUT_LEFT) == 0 || connection->large != NULL) {
+        return false;
+    }
+    if (list == NULL) {
+        list = worker_borrow_list(connection->home);
+        connection->requests = list;
+    } else {
+        request_list_clear(list);
+    }
+    /* Before authentication the next command's limits depend on this one. */
+    const uint32_t most = (connection->flags & CONNECTION_AUTHENTICATED) != 0 ? REQUESTS_MAX : 1;
+    if (!parse_requests(connection, most)) {
+        return false;
+    }
     connection->turn += list->count;
     return list->count > 0 &&
            (LIKELY(connection->candidate == NULL) || link_candidate_screen(connection));
+}
+
+/* Whether more requests may follow in the list. Only the last request can have arguments outside of
+ * the input. */
+static bool may_extend(const struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    const unsigned ended = CONNECTION_PARSE_FAILED | CONNECTION_CLOSE_AFTER_REPLY;
+    return (connection->flags & (ended | CONNECTION_AUTHENTICATED)) == CONNECTION_AUTHENTICATED &&
+           !connection->closes && connection->candidate == NULL && connection->large == NULL &&
+           connection->parser.unquoted.length == 0 && list->restore == NULL &&
+           !list->items[list->count - 1].has_blocks;
+}
+
+/* Appends up to REQUESTS_MAX requests from the input that has been read, and accounts for them. */
+static void parse_extension(struct connection *connection, size_t *total_bytes) {
+    struct request_list *list = connection->requests;
+    if ((connection->flags & CONNECTION_INPUT_LEFT) == 0 ||
+        connection->parsed == connection->input_length) {
+        return;
+    }
+    const uint32_t count = list->count;
+    const uint32_t spans_count = list->spans_count;
+    const size_t parsed = connection->parsed;
+    if (list->extension_total == NULL) {
+        list->extension_total = total_bytes;
+        list->items = memory_copy(list->own_items, sizeof(list->own_items));
+    }
+    if (list->capacity - count < REQUESTS_MAX) {
+        list->capacity *= 2;
+        list->items = memory_realloc(list->items, list->capacity * sizeof(struct request));
+    }
+    parse_requests(connection, count + REQUESTS_MAX);
+    const size_t bytes = connection->parsed - parsed +
+                         (list->count - count) * sizeof(struct request) +
+                         (list->spans_count - spans_count) * sizeof(struct span);
+    list->extension_bytes += bytes;
+    *total_bytes += bytes;
+}
+
+void connection_extend_requests(struct connection *connection, size_t input_bytes_max,
+                                size_t *total_bytes) {
+    const uint32_t count = connection->requests->count;
+    ASSERT(connection->requests->next < count);
+    if (may_extend(connection)) {
+        parse_extension(connection, total_bytes);
+    }
+    if (connection->requests->count == count && may_extend(connection) &&
+        connection_buffer_input(connection, input_bytes_max)) {
+        parse_extension(connection, total_bytes);
+    }
 }
 
 void connection_requests_done(struct connection *connection) {

@@ -3,6 +3,7 @@
 #include "tests/unit/unit.h"
 
 #define TIMEOUT_MS INT64_C(1000)
+#define REQUESTS 70
 
 START_TEST(replies_answer_preludes_first_and_nothing_behind_a_refusal) {
     struct flight flight = {.requests = 0};
@@ -21,15 +22,16 @@ START_TEST(replies_answer_preludes_first_and_nothing_behind_a_refusal) {
 END_TEST
 
 START_TEST(a_lost_flight_is_sent_again_unless_an_unanswered_write_may_have_run) {
-    for (uint32_t write = 0; write < FLIGHT_REQUESTS_MAX; write++) {
-        for (uint32_t answered = 0; answered < FLIGHT_REQUESTS_MAX; answered++) {
+    for (uint32_t write = 0; write < REQUESTS; write++) {
+        for (uint32_t answered = 0; answered < REQUESTS; answered++) {
             struct flight flight = {.requests = 0};
-            for (uint32_t i = 0; i < FLIGHT_REQUESTS_MAX; i++) {
+            for (uint32_t i = 0; i < REQUESTS; i++) {
                 flight_add(&flight, i == write);
             }
             for (uint32_t i = 0; i < answered; i++) {
                 flight_take(&flight, FLIGHT_NOT_REFUSED);
             }
+            ck_assert_int_eq(flight_is_writing(&flight), write == answered);
             struct flight refused = flight;
             flight_take(&refused, FLIGHT_NOT_HERE);
             ck_assert(flight_lose(&refused));

@@ -1,0 +1,76 @@
+#include "node/forwarding/window.h"
+
+#include "node/forwarding/forwarder.h"
+#include "node/worker/connection/client_eviction.h"
+#include "node/worker/look_ahead.h"
+
+/* A shorter stretch in the middle of a list is unlikely to continue for long. */
+#define STRETCH_REQUESTS_MIN 8
+/* The fractions of the configured limits that windows may use. Requests and replies are copied on
+ * their way, and must not cause evictions or disconnections. */
+#define MAXMEMORY_DIVISOR 128
+#define CLIENT_MEMORY_DIVISOR 32
+#define OUTPUT_LIMIT_DIVISOR 4
+
+_Static_assert(REQUESTS_MAX <= WINDOW_REQUESTS_MIN, "an ordinary list needs no reply budget");
+
+/* Returns `bytes`, or a fraction of `limit` if that is less. A limit of 0 means no limit. */
+static size_t within(size_t bytes, uint64_t limit, uint32_t divisor) {
+    return limit != 0 && limit / divisor < bytes ? (size_t)(limit / divisor) : bytes;
+}
+
+/* Returns the memory that the windows of one worker may use. */
+static size_t worker_bytes_max(const struct node *node) {
+    const size_t bytes = within(WINDOW_WORKER_BYTES, (uint64_t)node->store_options->maxmemory,
+                                MAXMEMORY_DIVISOR * node->worker_count);
+    return within(bytes, client_memory_limit(node), CLIENT_MEMORY_DIVISOR * node->worker_count);
+}
+
+/* Appends requests to the connection's list if the limits allow it. Returns whether it did. */
+static bool extend(struct connection *connection) {
+    struct forwarding *forwarding = connection->home->forwarding;
+    const struct request_list *list = connection->requests;
+    const uint32_t count = list->count;
+    /* A short pipeline that has been read completely costs no further system call. */
+    if (LIKELY(count < REQUESTS_MAX && connection->input_length < connection->input_capacity) ||
+        (list->next != 0 && count - list->next < STRETCH_REQUESTS_MIN) ||
+        list->extension_bytes >= WINDOW_BYTES ||
+        forwarding->window_requests >= WINDOW_TICK_REQUESTS_MAX ||
+        forwarding->window_bytes >= worker_bytes_max(connection->home->node)) {
+        return false;
+    }
+    connection_extend_requests(connection, WINDOW_BYTES, &forwarding->window_bytes);
+    forwarding->window_requests += list->count - count;
+    return list->count > count;
+}
+
+struct request *window_request(struct connection *connection, uint32_t index) {
+    struct request_list *list = connection->requests;
+    ASSERT_IN_TESTS(connection_state(connection) == CONNECTION_SENDING);
+    ASSERT_IN_TESTS(list->next <= index && index <= list->count);
+    if (index - list->next >= connection->forwarder->window_size ||
+        (index == list->count && !extend(connection))) {
+        return NULL;
+    }
+    struct request *request = &list->items[index];
+    if (!request->is_known) {
+        look_ahead_know(connection->home, connection, request);
+    }
+    return request;
+}
+
+size_t window_reply_bytes(const struct connection *connection) {
+    const struct node *node = connection->home->node;
+    const struct client_output_limit *limit =
+        &node->options->client_output_buffer_limit[connection_class(connection)];
+    size_t bytes = within(WINDOW_REPLY_BYTES, worker_bytes_max(node), 1);
+    bytes = within(bytes, (uint64_t)limit->hard_bytes, OUTPUT_LIMIT_DIVISOR);
+    return within(bytes, (uint64_t)limit->soft_bytes, OUTPUT_LIMIT_DIVISOR);
+}
+
+void window_adapt(struct connection *connection, const struct window_result *result) {
+    uint32_t *size = &connection->forwarder->window_size;
+    if (UNLIKELY(*size < WINDOW_REQUESTS_MAX || result->sent >= WINDOW_REQUESTS_MIN)) {
+        *size = window_size_after(*size, result, window_reply_bytes(connection));
+    }
+}

@@ -1,0 +1,39 @@
+/* Window: the requests of a pipeline that are sent to other nodes together.
+ *
+ * A worker parses REQUESTS_MAX requests at a time. When a stretch of forwarded requests reaches the
+ * end of that list, window_request() reads and parses further input on demand.
+ *
+ * Invariants
+ *  1. One client's list grows by about WINDOW_BYTES at most.
+ *  2. The lists of a worker share a limit on memory, and a limit on parsing per tick. Beyond these
+ *     limits, clients proceed with the requests that are already parsed.
+ *  3. The size of replies is unknown in advance. A window of more than WINDOW_REQUESTS_MIN requests
+ *     therefore has a reply budget, which the owners enforce: inlet_add_budget().
+ *
+ * Thread: the connection's home.
+ */
+#ifndef TARN_FORWARDING_WINDOW_H
+#define TARN_FORWARDING_WINDOW_H
+
+#include "core/forwarding/window_size.h"
+#include "node/worker/connection/connection.h"
+
+/* The requests of one window, on the wire and in parsed form. */
+#define WINDOW_BYTES ((size_t)512 * 1024)
+/* The same for all windows of a worker. */
+#define WINDOW_WORKER_BYTES ((size_t)16 * 1024 * 1024)
+/* The reply budget of one window. */
+#define WINDOW_REPLY_BYTES ((size_t)512 * 1024)
+/* The requests that a worker parses for windows in one tick. */
+#define WINDOW_TICK_REQUESTS_MAX (2 * WINDOW_REQUESTS_MAX)
+
+/* Returns the request at this index of the connection's list, with its command looked up, or NULL
+ * at the end of the window. The caller counts up from the next request. The connection must be in
+ * CONNECTION_SENDING. A call invalidates pointers to requests and arguments, but not indexes. */
+struct request *window_request(struct connection *connection, uint32_t index);
+/* Returns the reply budget of the client's windows. */
+size_t window_reply_bytes(const struct connection *connection);
+/* Adjusts the size of the client's next window. */
+void window_adapt(struct connection *connection, const struct window_result *result);
+
+#endif
