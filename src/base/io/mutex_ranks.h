@@ -59,6 +59,7 @@
     ROW(HOT_KEYS,        "the table of the most used keys")                                        \
     ROW(DENIAL_LOG,      "the entries of ACL LOG")                                                 \
     ROW(SLOW_LOG,        "the entries of SLOWLOG and COMMANDLOG")                                  \
+    ROW(INFO_HISTORY,    "the INFO counters that other nodes have last reported")                  \
     ROW(LATENCY,         "the events of LATENCY")                                                  \
     ROW(LOOKUP,          "which lookup or attempt to connect is still wanted, and its result")     \
     ROW(TLS_SWAPPING,    "the TLS contexts that new connections get")                              \

@@ -30,6 +30,7 @@ void executor_reset_statistics(struct executor *executor) {
     executor->commands_processed = 0;
     executor->environment.hits = 0;
     executor->environment.misses = 0;
+    executor->corrections = (struct executor_corrections){0};
 }
 
 /* As in Redis: a first word that is no word, or too long for one, stands for ERR. */
@@ -39,20 +40,36 @@ static struct span code_of(struct span text) {
     return end == NULL ? span_of_string("ERR") : span_of(text.bytes, (size_t)(end - text.bytes));
 }
 
-void executor_count_error(struct executor *executor, struct span text) {
-    executor->error_replies++;
+/* Finds or adds the row for an error. Returns NULL if the table is full: scripts can invent any
+ * number of codes, and further ones count only toward the total. */
+static struct error_statistics *error_row(struct executor *executor, struct span text) {
     struct span code = code_of(text);
     for (uint32_t i = 0; i < executor->errors_count; i++) {
         if (span_equal(span_of_string(executor->errors[i].code), code)) {
-            executor->errors[i].count++;
-            return;
+            return &executor->errors[i];
         }
     }
-    /* Scripts may invent codes without end: those beyond the table are counted in the sum only. */
-    if (executor->errors_count < EXECUTOR_ERROR_CODES_MAX) {
-        struct error_statistics *added = &executor->errors[executor->errors_count++];
-        memcpy(added->code, code.bytes, code.length);
-        added->count = 1;
+    if (executor->errors_count == EXECUTOR_ERROR_CODES_MAX) {
+        return NULL;
+    }
+    struct error_statistics *added = &executor->errors[executor->errors_count++];
+    memcpy(added->code, code.bytes, code.length);
+    return added;
+}
+
+void executor_count_error(struct executor *executor, struct span text) {
+    struct error_statistics *row = error_row(executor, text);
+    executor->error_replies++;
+    if (row != NULL) {
+        row->count++;
+    }
+}
+
+void executor_correct_error(struct executor *executor, struct span text, int64_t change) {
+    struct error_statistics *row = error_row(executor, text);
+    executor->corrections.error_replies += change;
+    if (row != NULL) {
+        row->correction += change;
     }
 }
 

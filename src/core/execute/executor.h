@@ -21,6 +21,25 @@
 #define EXECUTOR_ERROR_CODES_MAX 128
 #define EXECUTOR_ERROR_CODE_BYTES_MAX 32
 
+/* Corrections turn a cluster node's counters into its share of what clients have done:
+ * node/worker/client_counts.h. */
+struct command_corrections {
+    int64_t calls;
+    int64_t duration_us;
+    int64_t rejected;
+    int64_t failed;
+};
+
+struct executor_corrections {
+    int64_t commands;
+    int64_t error_replies;
+    int64_t hits;
+    int64_t misses;
+    int64_t connections;
+    int64_t read_bytes;
+    int64_t written_bytes;
+};
+
 struct command_statistics {
     uint64_t calls;
     uint64_t duration_us;
@@ -30,6 +49,7 @@ struct command_statistics {
     struct histogram *durations_ns; /* NULL until first timed, or with latency-tracking off */
     uint64_t waits;                 /* a command that waits for two causes counts twice */
     uint64_t wait_us[WAIT_CAUSES];  /* not a part of duration_us */
+    struct command_corrections corrections;
 };
 
 /* The waits of all commands for one cause. */
@@ -43,6 +63,7 @@ struct wait_statistics {
 struct error_statistics {
     char code[EXECUTOR_ERROR_CODE_BYTES_MAX];
     uint64_t count;
+    int64_t correction;
 };
 
 struct executor {
@@ -59,6 +80,7 @@ struct executor {
     bool tracks_latency;
     int64_t (*clock_us)(void);
     struct wait_statistics waits[WAIT_CAUSES];
+    struct executor_corrections corrections;
 };
 
 void executor_init(struct executor *executor, const struct command_table *commands,
@@ -131,5 +153,7 @@ static inline int64_t executor_end(struct executor *executor, const struct comma
 
 /* An error reply was written, "-CODE ...": counts it. text is without the dash. */
 void executor_count_error(struct executor *executor, struct span text);
+/* Adds `change` to the corrections for such an error. */
+void executor_correct_error(struct executor *executor, struct span text, int64_t change);
 
 #endif

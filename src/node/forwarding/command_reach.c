@@ -22,7 +22,7 @@ static const char *const shared_options[] = {
     "appendonly", "appendfsync", "save", "stop-writes-on-bgsave-error", "auto-aof-rewrite-*",
     "rdbcompression", "undo-window*", "write-quorum*", "min-replicas-*", "min-slaves-*",
     /* Slow commands are noted where they run. */
-    "slowlog-*", "slow-wait-threshold", "commandlog-*", "latency-*"};
+    "slowlog-*", "slow-wait-threshold", "commandlog-*", "latency-*", "cluster-standalone-scope"};
 
 bool command_reach_overrides_option(struct span name) {
     for (size_t i = 0; i < COUNT_OF(shared_options); i++) {

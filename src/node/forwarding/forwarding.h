@@ -69,10 +69,11 @@ struct forwarding {
     struct scratch *scratch;
     struct resolver_relay *resolver_relay; /* of worker 0, while it answers a question */
 
-    struct list outlets;   /* that have input for their connection: outlet.h */
-    struct reply requests; /* room in which a flight is put together */
-    char *input;           /* room into which links are read */
-    bool is_over;          /* the worker is being freed */
+    struct list rdb_relays; /* rdb_relay.h */
+    struct list outlets;    /* that have input for their connection: outlet.h */
+    struct reply requests;  /* room in which a flight is put together */
+    char *input;            /* room into which links are read */
+    bool is_over;           /* the worker is being freed */
     struct forwarding_figures figures;
 };
 

@@ -26,6 +26,7 @@ struct mirror {
     bool guards_cache;    /* the client's cache depends on this tunnel */
     bool is_outdated;     /* the owner has been replaced under the flight */
     uint32_t unconfirmed; /* confirmations that the owner owes */
+    int64_t flush_id;     /* of the flush that the owner has just announced, or 0 */
 };
 
 /* Whether the owner keeps a wish of the client. Such a tunnel is never idle. */

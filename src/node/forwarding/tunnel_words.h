@@ -28,6 +28,7 @@
  *
  *   waits       milliseconds note   the request has blocked; as for `resume`
  *   invalidate  keys                as for a client that tracks
+ *   flush       number              identifies the flush that causes the next `invalidate`
  *   message, pmessage               a keyspace event, as for a subscriber
  *   ran         line                a line of MONITOR
  *   denied                          the owner lacks the user of `stand` or `listen`, or its right
@@ -103,6 +104,10 @@ enum tunnel_mode {
     TUNNEL_BULK = 1 << 15,
     /* CONFIG SET commits overrides. An entry node sends this bit only to itself. */
     TUNNEL_COMMITS = 1 << 14,
+    /* Version 0.2.0 ignores the next three bits. */
+    TUNNEL_SHARE = 1 << 22, /* INFO, SLOWLOG and CLIENT report this node's share of the cluster */
+    TUNNEL_UNLOGGED = 1 << 23, /* the request stays out of the slow log */
+    TUNNEL_TRUSTED = 1 << 24,  /* the request is the entry node's own, so ACL rules do not apply */
 };
 
 #endif

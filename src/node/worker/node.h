@@ -288,6 +288,7 @@ struct node {
     struct cutting_turn cutting_turn;
     struct denial_log denials;
     struct slow_log slow_log;
+    struct info_history *info_history; /* node/forwarding/info_history.h */
     struct stop stop;
     struct write_token write_token;
     struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */

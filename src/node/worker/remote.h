@@ -71,9 +71,12 @@ struct remote_client {
     struct remote_operation *operation; /* or NULL */
     bool is_blocked;                    /* the next request has blocked on another node */
     bool holds_output;                  /* other nodes have yet to acknowledge a subscription */
+    bool is_killed;                     /* its own cluster-wide CLIENT KILL has matched it */
 
     /* In a tunnel. These fields travel with the connection. */
     bool only_counts;            /* PUBLISH counts subscribers, but delivers nothing */
+    bool reports_share;          /* the entry node merges the reply with those of other nodes */
+    bool skips_slow_log;         /* the entry node logs the whole request instead */
     struct remote_wait *resumed; /* for the next blocking command, which clears it; or NULL */
     struct buffer *messages;     /* the worker adds returned_messages.h here; NULL: none return */
     uint32_t queue_index;        /* set by the worker: the command of EXEC that is running */
@@ -144,12 +147,13 @@ struct remote_event {
 
 /* Describes the step of a cross-shard transaction that a tunnel runs in place of EXEC. */
 struct remote_step {
-    bool needs_admission; /* is admitted like any EXEC. Later steps are never refused */
-    bool will_pin;        /* takes slot locks */
-    bool runs_queue;      /* executes the queued commands */
-    bool writes_records;  /* may write to the WAL, whatever is queued */
-    bool is_running;      /* is being executed now */
-    bool runs_part;       /* is running a queue that PIN has admitted */
+    struct span transaction; /* its ID if the step commits it on this shard, else empty */
+    bool needs_admission;    /* is admitted like any EXEC. Later steps are never refused */
+    bool will_pin;           /* takes slot locks */
+    bool runs_queue;         /* executes the queued commands */
+    bool writes_records;     /* may write to the WAL, whatever is queued */
+    bool is_running;         /* is being executed now */
+    bool runs_part;          /* is running a queue that PIN has admitted */
 };
 
 struct remote_functions {

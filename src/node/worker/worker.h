@@ -256,6 +256,9 @@ struct worker {
     atomic_uint_least64_t written_bytes_seen;
     atomic_uint_least64_t ticks_seen;
     atomic_uint_least64_t busy_us_seen;
+    atomic_uint_least64_t client_commands_seen; /* with corrections, as are the next two */
+    atomic_uint_least64_t client_read_bytes_seen;
+    atomic_uint_least64_t client_written_bytes_seen;
     struct listeners *listeners; /* worker 0 only: what it accepts from */
 };
 

@@ -14,6 +14,9 @@ _Static_assert(sizeof(struct latency_percentiles) <= OPTION_CUSTOM_BYTES_MAX, "f
 _Static_assert(sizeof(struct client_output_limit) * CLIENT_CLASS_COUNT <= OPTION_CUSTOM_BYTES_MAX,
                "fits a place");
 
+static const struct option_word scope_words[] = {
+    {"node", SCOPE_NODE}, {"cluster", SCOPE_CLUSTER}, {NULL, 0}};
+
 static bool settle_hz(const struct option *row, void *place, struct buffer *error) {
     (void)row;
     (void)error;
@@ -319,6 +322,16 @@ static const struct option rows[] = {
         .help = "Time in milliseconds that a request on cluster-standalone-port waits for an "
                 "unavailable shard before it fails. A forwarding connection to a node that is "
                 "unresponsive for this long is closed.",
+    },
+    {
+        .name = "cluster-standalone-scope",
+        .type = OPTION_ENUM,
+        .offset = offsetof(struct worker_options, cluster_standalone_scope),
+        .words = scope_words,
+        .default_text = "node",
+        .help = "Selects whether INFO statistics, CONFIG RESETSTAT, SLOWLOG, COMMANDLOG, and "
+                "CLIENT LIST, KILL and UNBLOCK on cluster-standalone-port cover the entry node or "
+                "the whole cluster. The main port always reports the node itself.",
     },
     {
         .name = "cluster-copy-limit",

@@ -26,6 +26,9 @@ struct latency_percentiles {
     size_t count;
 };
 
+/* What INFO, SLOWLOG and CLIENT cover at the standalone port. */
+enum standalone_scope { SCOPE_NODE, SCOPE_CLUSTER };
+
 struct worker_options {
     int64_t maxclients;
     int64_t sentinel_maxclients;
@@ -52,6 +55,7 @@ struct worker_options {
 
     int64_t write_quorum;         /* members, the node itself counted, that hold a reply's data */
     int64_t write_quorum_timeout; /* milliseconds; 0 is never */
+    int cluster_standalone_scope; /* enum standalone_scope */
     int64_t cluster_forward_timeout; /* milliseconds */
     int64_t cluster_copy_limit;      /* bytes */
     bool cluster_relaxed;

@@ -86,8 +86,9 @@ struct request {
     /* The request's script may use any slot of the shard, or the request changes functions. It
      * waits until no slot is locked, and runs while the other workers are stopped: pin_waits.h. */
     bool needs_shard : 1;
-    bool is_delayed : 1; /* the request has had to wait, and connection.delay is valid for it */
-    uint8_t tries;       /* how often it has failed to get all its stores: route.h */
+    bool is_rejected : 1; /* this node has counted the request as rejected */
+    bool is_delayed : 1;  /* the request has had to wait, and connection.delay is valid for it */
+    uint8_t tries;        /* how often it has failed to get all its stores: route.h */
     uint64_t first_hash;
     size_t bytes; /* of the request on the wire */
 };

@@ -36,6 +36,7 @@ struct tracker {
     unsigned modes;        /* enum tracker_mode */
     uint64_t author_id;    /* whom NOLOOP spares: `id`, or the client of a tunnel to this node */
     uint64_t redirect_id;  /* 0: none */
+    int64_t flush_id; /* the last flush that needs no further push; used by home or under a stop */
     struct span *prefixes; /* sorted; one allocation with their bytes */
     size_t prefixes_count;
     size_t prefixes_bytes;      /* of that allocation */
