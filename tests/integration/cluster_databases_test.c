@@ -92,7 +92,7 @@ static void check_own_port(const struct server nodes[2]) {
     EXPECT(client, "+OK", "SET {a}1 x");
     EXPECT(client, ":1", "COPY {a}1 {a}2 DB 1");
     EXPECT(client, ":1", "MOVE {a}1 1");
-    EXPECT_PART(client, "cluster-databases", "MOVE {a}1 2");
+    EXPECT_PART(client, "only serves sharded databases", "MOVE {a}1 2");
     EXPECT(client, "-ERR SWAPDB is not allowed in cluster mode", "SWAPDB 0 1");
     EXPECT(client, ":0", "CLUSTER COUNTKEYSINSLOT " A_SLOT);
     EXPECT(client, "+OK", "SELECT 1");
@@ -455,7 +455,7 @@ START_TEST(clusters_with_slots_merge_only_if_they_spread_the_same_databases) {
     expect_part(node_ask(&nodes[0], "SELECT 19"), "+OK");
     expect_part(node_ask(&nodes[0], "CLUSTER ADDSLOTS 0"), "+OK");
     expect_part(node_ask(&nodes[1], "CLUSTER ADDSLOTS 1"), "+OK");
-    expect_part(try_meet(&nodes[0], &nodes[1]), "cluster-databases is ");
+    expect_part(try_meet(&nodes[0], &nodes[1]), "sharded databases is ");
     expect_part(node_ask(&nodes[1], "CLUSTER SET-DATABASES 20"), "+OK");
     nodes_meet(nodes, 2);
     nodes_stop(nodes, 2);

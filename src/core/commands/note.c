@@ -7,7 +7,8 @@
 
 #define SHARDED 1
 #define SET_AS_BITS 0
-#define SPREAD_MARK 1
+#define THRESHOLDS_MARK 1
+#define DATABASE_SETS_MARK 2
 /* A note's effect has at least so many bytes beside its text. */
 #define OVERHEAD_BYTES_MIN (sizeof(NOTE_CHANNEL) + 7)
 
@@ -75,19 +76,31 @@ static bool take_change(struct span *rest, struct note_change *change) {
            varint_read_span(rest, &change->name) && varint_read_span(rest, &change->user);
 }
 
-/* Reads the numbers of spread databases. Without them both are 1. */
-static bool take_spread(struct span *rest, struct note *note) {
-    uint64_t before = 1;
-    uint64_t after = 1;
-    if (rest->length > 0 && rest->bytes[0] == SPREAD_MARK) {
-        *rest = span_of(rest->bytes + 1, rest->length - 1);
-        if (!varint_read(rest, &before) || !varint_read(rest, &after)) {
-            return false;
-        }
+/* Consumes the next byte if it is this mark. */
+static bool take_mark(struct span *rest, char mark) {
+    if (rest->length == 0 || rest->bytes[0] != mark) {
+        return false;
     }
-    note->spread = (uint32_t)before;
-    note->spread_after = (uint32_t)after;
-    return before <= STORE_DATABASES_MAX && after <= STORE_DATABASES_MAX;
+    *rest = span_of(rest->bytes + 1, rest->length - 1);
+    return true;
+}
+
+/* Reads the sharded databases. A missing threshold, or one of 0, means database 0 alone. */
+static bool take_sharded(struct span *rest, struct note *note) {
+    if (take_mark(rest, DATABASE_SETS_MARK)) {
+        return database_set_read(rest, &note->sharded) &&
+               database_set_read(rest, &note->sharded_after);
+    }
+    uint64_t before = 0;
+    uint64_t after = 0;
+    if (take_mark(rest, THRESHOLDS_MARK) &&
+        (!varint_read(rest, &before) || !varint_read(rest, &after) ||
+         before > STORE_DATABASES_MAX || after > STORE_DATABASES_MAX)) {
+        return false;
+    }
+    database_set_fill(&note->sharded, before == 0 ? 1 : (uint32_t)before);
+    database_set_fill(&note->sharded_after, after == 0 ? 1 : (uint32_t)after);
+    return true;
 }
 
 /* The name of a kind of note that has no fields, or NULL for any other kind. */
@@ -114,7 +127,7 @@ bool note_read(const struct effect *effect, struct note *note) {
     }
     *note = (struct note){.kind = NOTE_SLOTS};
     if (effect->value.bytes[0] != NOTE_SLOTS || !take_set(&rest, &note->slots) ||
-        !take_set(&rest, &note->slots_after) || !take_spread(&rest, note)) {
+        !take_set(&rest, &note->slots_after) || !take_sharded(&rest, note)) {
         return false;
     }
     flip_slots(&note->slots_after, &note->slots);
@@ -152,6 +165,21 @@ static void put_change(struct buffer *out, const struct note_change *change) {
     }
 }
 
+/* Appends the sharded databases in the oldest encoding that can express them. */
+static void put_sharded(struct buffer *out, const struct note *note) {
+    const uint32_t before = database_set_threshold(&note->sharded);
+    const uint32_t after = database_set_threshold(&note->sharded_after);
+    if (before == 0 || after == 0) {
+        buffer_append_byte(out, DATABASE_SETS_MARK);
+        database_set_write(&note->sharded, out);
+        database_set_write(&note->sharded_after, out);
+    } else if (before > 1 || after > 1) {
+        buffer_append_byte(out, THRESHOLDS_MARK);
+        varint_append(out, before);
+        varint_append(out, after);
+    }
+}
+
 static struct effect effect_of(struct span text) {
     return (struct effect){
         .kind = EFFECT_MESSAGE,
@@ -173,11 +201,7 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
         flip_slots(&difference, &note->slots);
         put_set(room, &note->slots);
         put_set(room, &difference);
-        if (note->spread > 1 || note->spread_after > 1) {
-            buffer_append_byte(room, SPREAD_MARK);
-            varint_append(room, note->spread);
-            varint_append(room, note->spread_after);
-        }
+        put_sharded(room, note);
     }
     return effect_of(buffer_span(room));
 }
@@ -236,6 +260,20 @@ static void append_text(struct buffer *text, const char *name, struct span value
     option_quote(value, text);
 }
 
+/* Appends the sharded databases as put_sharded() stores them: as sets or as thresholds. */
+static void append_sharded(struct buffer *text, const struct note *note) {
+    const uint32_t before = database_set_threshold(&note->sharded);
+    const uint32_t after = database_set_threshold(&note->sharded_after);
+    if (before == 0 || after == 0) {
+        buffer_append_string(text, " sharded=");
+        database_set_format(&note->sharded, text);
+        buffer_append_string(text, " sharded_after=");
+        database_set_format(&note->sharded_after, text);
+    } else if (before > 1 || after > 1) {
+        buffer_format(text, " spread=%u spread_after=%u", before, after);
+    }
+}
+
 void note_append_fields(struct buffer *text, const struct note *note) {
     if (bare_name(note->kind) != NULL) {
         buffer_format(text, " %s", bare_name(note->kind));
@@ -244,9 +282,7 @@ void note_append_fields(struct buffer *text, const struct note *note) {
     if (note->kind == NOTE_SLOTS) {
         append_set(text, "slots", &note->slots);
         append_set(text, "slots_after", &note->slots_after);
-        if (note->spread > 1 || note->spread_after > 1) {
-            buffer_format(text, " spread=%u spread_after=%u", note->spread, note->spread_after);
-        }
+        append_sharded(text, note);
         return;
     }
     append_text(text, "command", note->change.command);

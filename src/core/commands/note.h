@@ -18,7 +18,8 @@
  *   change   keys, then the texts command, arguments, client, name and user
  *   part     as for change
  *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it;
- *            then the byte 1, `spread` and `spread_after`, unless both numbers are 1
+ *            then `sharded` and `sharded_after`, unless both are {0}: the byte 1 and their
+ *            thresholds if both have one, or else the byte 2 and both sets (database_set.h)
  *   undo     nothing
  *   padding  zeros
  *
@@ -31,6 +32,7 @@
 #define TARN_COMMANDS_NOTE_H
 
 #include "core/commands/effect_codec.h"
+#include "core/store/database_set.h"
 #include "core/store/slot_set.h"
 
 #define NOTE_CHANNEL "__tarn__:note"
@@ -67,8 +69,8 @@ struct note {
     struct note_change change;
     struct slot_set slots;
     struct slot_set slots_after; /* that the writer had from this note on: for its successor */
-    uint32_t spread;             /* cluster-databases, like `slots`; 0 counts as 1 */
-    uint32_t spread_after;
+    struct database_set sharded; /* the sharded databases, for the same period as `slots` */
+    struct database_set sharded_after;
 };
 
 /* Whether the effect is a note of any kind. */

@@ -27,7 +27,7 @@ uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, ui
     if (LIKELY(store->hidden == NULL) || found == NULL) {
         return SLOTS;
     }
-    if (database >= store->spread_databases) {
+    if (!store_is_sharded(store, database)) {
         return store_hides_whole(store, database) ? store_next_slot(store, database, slot) : SLOTS;
     }
     uint32_t index = slot < store->slot_first ? 0 : slot - store->slot_first;

@@ -22,13 +22,13 @@ static inline bool store_hides(const struct store *store, uint32_t database, uin
         return false;
     }
     const uint32_t index =
-        database < store->spread_databases ? slot - store->slot_first : store->slot_count;
+        store_is_sharded(store, database) ? slot - store->slot_first : store->slot_count;
     return (store->hidden[index / 64] >> index % 64 & 1) != 0;
 }
 
 /* Whether the database is a whole one, and hidden. */
 static inline bool store_hides_whole(const struct store *store, uint32_t database) {
-    return database >= store->spread_databases && store_hides(store, database, store->slot_first);
+    return !store_is_sharded(store, database) && store_hides(store, database, store->slot_first);
 }
 
 /* Return the first slot at or behind `slot` that has keys and is hidden, or visible; or SLOTS. */

@@ -13,6 +13,7 @@ struct keyspace *keyspace_new(const struct store_options *options, uint32_t stor
     keyspace->store_count = store_count;
     keyspace->database_count = database_count;
     keyspace->secret = seeds[0];
+    database_set_fill(&keyspace->sharded, STORE_DATABASES_MAX);
     for (uint32_t i = 0; i < store_count; i++) {
         uint32_t first = SLOTS * i / store_count;
         uint32_t next = SLOTS * (i + 1) / store_count;
@@ -48,11 +49,11 @@ void keyspace_use_pins(struct keyspace *keyspace) {
     }
 }
 
-void keyspace_spread(struct keyspace *keyspace, uint32_t databases) {
-    ASSERT(databases >= 1 && databases <= keyspace->database_count);
-    keyspace->spread_databases = databases;
+void keyspace_spread(struct keyspace *keyspace, const struct database_set *sharded) {
+    keyspace->is_in_cluster = true;
+    keyspace->sharded = *sharded;
     for (uint32_t i = 0; i < keyspace->store_count; i++) {
-        keyspace->stores[i]->spread_databases = databases;
+        keyspace->stores[i]->sharded = &keyspace->sharded;
     }
 }
 

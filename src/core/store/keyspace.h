@@ -14,16 +14,17 @@ struct keyspace {
     struct store *stores[KEYSPACE_STORES_MAX];
     uint32_t store_count;
     uint32_t database_count;
-    /* In a cluster, databases below this number are spread over the slots, and each other one lies
-     * whole on one shard. 0 without a cluster. It changes under a stop of all workers. */
-    uint32_t spread_databases;
+    bool is_in_cluster; /* keyspace_spread() has been called */
     /* Slots of which this node has all keys; NULL: all slots. Others belong to other nodes of the
      * cluster, or are on their way. It changes under a stop of all workers. */
     const struct slot_set *whole_slots;
     struct pins *pins; /* NULL without a cluster */
     uint64_t secret;
     atomic_uint_least64_t ready_keys; /* so far, of all stores: watch.h */
-    uint8_t owners[SLOTS];            /* index of the store that owns the slot */
+    /* The databases that are spread over the slots; all of them without a cluster. Every other one
+     * is stored on one shard. It changes under a stop of all workers. */
+    struct database_set sharded;
+    uint8_t owners[SLOTS]; /* index of the store that owns the slot */
     /* With several stores, each change of a slot outside of a stop raises its version. Any thread
      * may read it: node/worker/steps.h. */
     atomic_uint versions[SLOTS];
@@ -42,17 +43,22 @@ static inline struct store *keyspace_store(const struct keyspace *keyspace, uint
 /* Gives the keyspace and its stores their pins. For a node of a cluster, before it loads data. */
 void keyspace_use_pins(struct keyspace *keyspace);
 
-/* Sets spread_databases here and in all stores. Under a stop of all workers. */
-void keyspace_spread(struct keyspace *keyspace, uint32_t databases);
+/* Sets the sharded databases here and in all stores. Under a stop of all workers. */
+void keyspace_spread(struct keyspace *keyspace, const struct database_set *sharded);
 
 /* Whether the node is in a cluster that keeps all keys of the database on one shard. */
 static inline bool keyspace_keeps_whole(const struct keyspace *keyspace, uint32_t database) {
-    return keyspace->spread_databases != 0 && database >= keyspace->spread_databases;
+    return !database_set_has(&keyspace->sharded, database) && keyspace->is_in_cluster;
+}
+
+/* Whether cluster clients have no database above 0, as in Redis Cluster. */
+static inline bool keyspace_limits_to_database_0(const struct keyspace *keyspace) {
+    return keyspace->is_in_cluster && keyspace->sharded.end <= 1;
 }
 
 /* The end of the error for a client of the cluster's own port that names such a database. */
 #define KEYSPACE_WHOLE_HINT                                                                        \
-    ": this port only serves database numbers below cluster-databases. Connect to "                \
+    ": this port only serves sharded databases. Connect to "                                       \
     "cluster-standalone-port to use the others"
 
 /* Over all stores: for a caller for whom all their owners stand still. */

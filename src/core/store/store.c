@@ -51,7 +51,6 @@ struct store *store_new(const struct store_plan *plan) {
     store->slot_first = plan->slot_first;
     store->slot_count = plan->slot_count;
     store->database_count = plan->database_count;
-    store->spread_databases = plan->database_count;
     store->databases =
         memory_alloc_zeroed(2 * (size_t)plan->database_count * sizeof(struct database *));
     store->expiry_earliest_ms = STORE_NO_EARLIEST;
@@ -297,7 +296,7 @@ void store_elements_expire(struct store *store, uint32_t database_index, uint16_
 
 uint64_t store_flush(struct store *store, uint32_t database_index) {
     struct database *database = store->databases[database_index];
-    store->flush_count += database_index < store->spread_databases ||
+    store->flush_count += store_is_sharded(store, database_index) ||
                           database_index >= store->database_count ||
                           store_hides_whole(store, database_index);
     if (database == NULL) {

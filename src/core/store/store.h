@@ -24,6 +24,7 @@
 #include "base/heap.h"
 #include "base/random.h"
 #include "base/structures/table.h"
+#include "core/store/database_set.h"
 #include "core/store/entry.h"
 #include "core/store/hash/shapes.h"
 #include "core/store/libraries.h"
@@ -36,7 +37,6 @@
 
 #include <stdint.h>
 
-#define STORE_DATABASES_MAX 65536
 /* A value with more elements than this is freed by the graveyard. */
 #define STORE_FREE_AT_ONCE_MAX 64
 #define STORE_GROUP_SLOTS 128
@@ -116,7 +116,7 @@ struct store {
     uint32_t slot_first;
     uint32_t slot_count;
     uint32_t database_count;
-    uint32_t spread_databases;   /* those that go with their slots: spread_keys.h */
+    const struct database_set *sharded; /* borrowed; NULL means all. See spread_keys.h */
     struct database **databases; /* NULL: nothing was ever stored there; then as many, incoming */
     uint32_t change_count;
     uint32_t flush_count;       /* store_flush() so far, but for visible whole databases */
@@ -181,11 +181,16 @@ static inline bool store_owns(const struct store *store, uint16_t slot) {
     return slot - store->slot_first < store->slot_count;
 }
 
+/* Whether the database's keys belong to their own slots. Always true without a cluster. */
+static inline bool store_is_sharded(const struct store *store, uint32_t database) {
+    return store->sharded == NULL || database_set_has(store->sharded, database);
+}
+
 /* Whether a transaction over shards has pinned the keys of this database and slot. The keys of a
  * whole database belong to SLOT_ANCHOR. */
 static inline bool store_pins(const struct store *store, uint32_t database, uint32_t slot) {
     return pins_any(store->pins) &&
-           pins_has(store->pins, database < store->spread_databases ? (uint16_t)slot : SLOT_ANCHOR);
+           pins_has(store->pins, store_is_sharded(store, database) ? (uint16_t)slot : SLOT_ANCHOR);
 }
 
 /* The slot's table, or NULL when the database was never used. */

@@ -10,9 +10,9 @@
 
 struct key_choice {
     struct slot_set slots; /* of the keys' names */
-    /* In a cluster, 0 or cluster-databases. Unless it is 0, a key must also belong to one of
-     * `owning_slots`: by its name in a spread database, else to SLOT_ANCHOR. */
-    uint32_t spread_databases;
+    /* NULL, or a cluster's sharded databases. Unless it is NULL, a key must also belong to one of
+     * `owning_slots`: by its name in a sharded database, else to SLOT_ANCHOR. */
+    const struct database_set *sharded;
     struct slot_set owning_slots;
     uint32_t database; /* or KEY_CHOICE_ANY_DATABASE */
     bool has_pattern;
@@ -36,13 +36,13 @@ static inline bool key_choice_has_database(const struct key_choice *choice, uint
 /* The slot that the keys of this database and slot belong to. */
 static inline uint16_t key_choice_owning_slot(const struct key_choice *choice, uint32_t database,
                                               uint16_t slot) {
-    return choice->spread_databases != 0 && database >= choice->spread_databases ? SLOT_ANCHOR
-                                                                                 : slot;
+    return choice->sharded != NULL && !database_set_has(choice->sharded, database) ? SLOT_ANCHOR
+                                                                                   : slot;
 }
 
 /* The chosen slots as a cluster sees them. */
 static inline const struct slot_set *key_choice_owning_slots(const struct key_choice *choice) {
-    return choice->spread_databases != 0 ? &choice->owning_slots : &choice->slots;
+    return choice->sharded != NULL ? &choice->owning_slots : &choice->slots;
 }
 
 /* Whether the keys of this database and slot belong to a chosen slot. */

@@ -141,7 +141,7 @@ static void find_slots_in(struct moment *moment, struct span content) {
         if (note_read(&record.effect, &note) && note.kind == NOTE_SLOTS) {
             moment->has_slots = true;
             moment->slots = note.slots;
-            moment->spread_databases = note.spread;
+            moment->sharded = note.sharded;
         }
     }
 }

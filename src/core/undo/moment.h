@@ -8,6 +8,7 @@
 #ifndef TARN_PAST_MOMENT_H
 #define TARN_PAST_MOMENT_H
 
+#include "core/store/database_set.h"
 #include "core/store/slot_set.h"
 #include "core/undo/bases.h"
 
@@ -31,7 +32,7 @@ struct moment {
      * a note, the shard had the slots that it has at files->log_end. */
     bool has_slots;
     struct slot_set slots;
-    uint32_t spread_databases; /* of that note */
+    struct database_set sharded; /* of that note */
 };
 
 enum moment_status {

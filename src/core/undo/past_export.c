@@ -77,7 +77,7 @@ static bool remove_expired(struct export *export, struct store *store, uint32_t 
 static void remove_foreign(const struct export *export, struct store *store, uint32_t database) {
     const struct key_choice *choice = export->plan->choice;
     for (uint32_t slot = 0;
-         choice->spread_databases != 0 && (slot = store_next_slot(store, database, slot)) < SLOTS;
+         choice->sharded != NULL && (slot = store_next_slot(store, database, slot)) < SLOTS;
          slot++) {
         if (!key_choice_owns(choice, database, (uint16_t)slot)) {
             store_flush_slot(store, database, (uint16_t)slot);

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "base/units.h"
+#include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/member_file.h"
 #include "core/store/hidden_slots.h"
@@ -474,7 +475,7 @@ static void caches_follow(const struct cluster_seat *seat, const struct slot_set
     /* A move commits without this replica once its lease has told the primary of this map. */
     slot_set_remove_all(&lost, cluster_reads_under_lease(face) ? &face->staying : &face->whole);
     /* Keys of whole databases are tracked under any slot, and are valid while the anchor stays. */
-    if (slot_set_has(&lost, SLOT_ANCHOR) && face->map->used_databases > face->spread_databases) {
+    if (slot_set_has(&lost, SLOT_ANCHOR) && map_uses_unsharded(face->map)) {
         slot_set_fill(&lost);
     }
     struct slot_set others;
@@ -601,16 +602,25 @@ void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *fig
         *figures = seat->figures;
         figures->map_index = seat->peers_map->index;
         figures->nodes = seat->peers_map->nodes_count;
-        figures->spread_databases = seat->peers_map->spread_databases;
+        figures->sharded_prefix = seat->peers_map->sharded.prefix;
         figures->used_databases = seat->peers_map->used_databases;
         figures->is_anchored = seat->peers_map->is_anchored;
         mutex_unlock(&seat->mutex);
     }
 }
 
+void cluster_format_sharded(struct cluster_seat *seat, struct buffer *text) {
+    mutex_lock(&seat->mutex);
+    database_set_format(&seat->peers_map->sharded, text);
+    mutex_unlock(&seat->mutex);
+}
+
 uint64_t cluster_slot_keys(const struct server *server, uint16_t slot) {
     const struct store *store = keyspace_store(server->node.keyspace, slot);
-    return store_hides(store, 0, slot) ? 0 : store_spread_keys(store, slot);
+    uint32_t database = 0;
+    const bool is_visible = store_seek_database(store, DATABASES_SHARDED, &database) &&
+                            !store_hides(store, database, slot);
+    return is_visible ? store_spread_keys(store, slot) : 0;
 }
 
 /* ---- the page ---- */

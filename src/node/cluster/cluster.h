@@ -87,7 +87,7 @@ struct cluster_settings {
 struct cluster_figures {
     uint64_t map_index; /* these five are of the map that the workers see */
     uint32_t nodes;
-    uint32_t spread_databases;
+    uint32_t sharded_prefix; /* the lowest unsharded database */
     uint32_t used_databases;
     bool is_anchored;
     char leader[MAP_ID_TEXT_BYTES]; /* "": nobody is known to lead */
@@ -244,6 +244,8 @@ void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, 
 
 /* For INFO. Any thread; all zero without a cluster. */
 void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *figures);
+/* Appends the set of sharded databases as text. Any thread may call it. */
+void cluster_format_sharded(struct cluster_seat *seat, struct buffer *text);
 
 /* Keys that this node holds in the slot: on the slot's worker, or under a stop. */
 uint64_t cluster_slot_keys(const struct server *server, uint16_t slot);

@@ -47,6 +47,7 @@ static const struct {
     {"reset", plan_reset, 3},
     {"set-config-epoch", plan_set_epoch, 0},
     {"set-databases", plan_set_databases, 0},
+    {"set-sharded-databases", plan_set_sharded_databases, 0},
     {"setslot", plan_set_slot, 0},
 };
 
@@ -470,8 +471,13 @@ static const struct command cluster_subcommands[] = {
     {CHANGE("set-databases", 3, "count", "7.2.4",
             "Sets how many databases are distributed across shards (cluster-databases). Allowed "
             "only while one shard owns all slots."),
-     .flags = CHANGE_FLAGS, .features = FEATURES_ONE_SERVER, .session = change_command,
+     .flags = CHANGE_FLAGS, .find_features = plan_databases_level, .session = change_command,
      .complexity = BY_SLOTS},
+    {CHANGE("set-sharded-databases", -3, "databases [databases ...]", "7.2.4",
+            "Sets which databases are distributed across shards: numbers and ranges such as "
+            "0,2,5-9, or none. Allowed only while one shard owns all slots."),
+     .flags = CHANGE_FLAGS, .find_features = plan_sharded_databases_level,
+     .session = change_command, .complexity = BY_SLOTS},
     {CHANGE("setslot", -4, "slot <IMPORTING node-id|MIGRATING node-id|NODE node-id|STABLE>",
             "3.0.0", "Marks a slot as migrating or importing, or assigns it to a node."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},

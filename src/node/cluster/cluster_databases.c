@@ -3,6 +3,7 @@
 #include "base/logger.h"
 #include "base/numbers.h"
 #include "core/cluster/map/map_databases.h"
+#include "core/store/features.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/config/parts.h"
 #include "node/worker/tracking/tracking.h"
@@ -39,19 +40,29 @@ static void follow_lost_anchor(const struct cluster_seat *seat) {
     }
 }
 
+/* Makes the options report the cluster's set, and logs it if they described another one. */
+static void follow_options(struct cluster_options *options, const struct database_set *sharded) {
+    struct database_set configured;
+    cluster_options_get_sharded(options, &configured);
+    if (!database_set_equal(&configured, sharded)) {
+        struct buffer text = BUFFER_EMPTY;
+        database_set_format(sharded, &text);
+        buffer_append_string(&text, ") instead of this node's setting (");
+        database_set_format(&configured, &text);
+        log_notice("Using the cluster's sharded databases (%.*s).", (int)text.length, text.bytes);
+        buffer_free(&text);
+    }
+    cluster_options_set_sharded(options, sharded);
+}
+
 void cluster_databases_follow(struct cluster_seat *seat, const struct slot_set *before) {
     struct server *server = seat->server;
     ASSERT(node_is_stopped(&server->node));
     const struct map *map = seat->face.map;
     struct keyspace *keyspace = server->node.keyspace;
-    const uint32_t spread = map->spread_databases;
-    keyspace_spread(keyspace,
-                    spread < keyspace->database_count ? spread : keyspace->database_count);
-    if (server->options->cluster.databases != spread) {
-        log_notice("Using the cluster's setting of cluster-databases, %u, instead of this node's "
-                   "setting, %lld.",
-                   spread, (long long)server->options->cluster.databases);
-        server->options->cluster.databases = spread;
+    if (!keyspace->is_in_cluster || !database_set_equal(&keyspace->sharded, &map->sharded)) {
+        keyspace_spread(keyspace, &map->sharded);
+        follow_options(&server->options->cluster, &map->sharded);
     }
     if (slot_set_has(before, SLOT_ANCHOR) &&
         map->slots[SLOT_ANCHOR].owner != map->nodes[seat->face.myself].shard) {
@@ -61,7 +72,7 @@ void cluster_databases_follow(struct cluster_seat *seat, const struct slot_set *
 
 bool cluster_databases_suffice(const struct server *server, const struct map *map) {
     const uint32_t count = server->node.keyspace->database_count;
-    const uint32_t needed = map->nodes_count == 1 ? map->spread_databases : map->used_databases;
+    const uint32_t needed = map->nodes_count == 1 ? map->sharded.end : map->used_databases;
     if (count >= needed) {
         return true;
     }
@@ -93,22 +104,70 @@ bool plan_free_anchor(struct cluster_plan *plan) {
     return true;
 }
 
-void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
-    (void)args_count;
-    int64_t count;
-    if (!number_parse(args[2], &count) || count < 1) {
-        plan_refuse(plan, "value is not an integer or out of range");
-        return;
-    }
+/* Plans the change to this set, unless a node lacks one of its databases. hides_copies: use
+ * MAP_SHARDED even if the set has a threshold. */
+static void plan_sharded(struct cluster_plan *plan, const struct database_set *sharded,
+                         bool hides_copies) {
     const struct node *node = &plan->server->node;
-    if (count > node->keyspace->database_count) {
+    if (sharded->end > node->keyspace->database_count) {
         plan_refuse(plan, "This node has only %u databases", node->keyspace->database_count);
         return;
     }
-    if (databases_is_lacking(node->cluster, (uint32_t)count - 1, plan->error)) {
+    if (sharded->end > 0 && databases_is_lacking(node->cluster, sharded->end - 1, plan->error)) {
         return;
     }
-    struct map_change *change = plan_change_new(plan, MAP_SPREAD);
-    change->epoch = (uint64_t)count;
+    struct map_change *change = plan_change_new(plan, MAP_SHARDED);
+    change->databases = *sharded;
+    if (!hides_copies) {
+        map_change_set_sharded(change, sharded);
+    }
     plan_change(plan, change);
+}
+
+unsigned plan_databases_level(const struct span *args, uint32_t args_count) {
+    int64_t count;
+    const bool is_none = args_count > 2 && number_parse(args[2], &count) && count == 0;
+    return is_none ? FEATURES_SHARDING : FEATURES_ONE_SERVER;
+}
+
+void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
+    (void)args_count;
+    int64_t count;
+    if (!number_parse(args[2], &count) || count < 0 || count > STORE_DATABASES_MAX) {
+        plan_refuse(plan, "value is not an integer or out of range");
+        return;
+    }
+    struct database_set sharded;
+    database_set_fill(&sharded, (uint32_t)count);
+    plan_sharded(plan, &sharded, false);
+}
+
+unsigned plan_sharded_databases_level(const struct span *args, uint32_t args_count) {
+    struct database_set sharded;
+    return args_count > 2 && database_set_parse(&sharded, args + 2, args_count - 2)
+               ? map_sharded_level(&sharded)
+               : 0;
+}
+
+/* Only MAP_SHARDED can hide the copies on drained shards, so in that case even a set with a
+ * threshold needs its level. Admission sees only the arguments and cannot wait for it. */
+void plan_set_sharded_databases(struct cluster_plan *plan, const struct span *args,
+                                uint32_t args_count) {
+    struct database_set sharded;
+    if (!database_set_parse(&sharded, args + 2, args_count - 2)) {
+        plan_refuse(plan, "The sharded databases must be " DATABASE_SET_SYNTAX);
+        return;
+    }
+    const bool hides_copies =
+        map_unshards_copies(plan->map, &sharded) && map_rests_on_one_shard(plan->map);
+    const enum features_answer answer =
+        hides_copies ? features_ask(&plan->server->node.features, FEATURES_SHARDING, plan->error)
+                     : FEATURES_GRANTED;
+    if (answer == FEATURES_GRANTED) {
+        plan_sharded(plan, &sharded, hides_copies);
+    } else if (answer == FEATURES_WAIT) {
+        buffer_append_string(
+            plan->error,
+            "TRYAGAIN The cluster is enabling this command on all nodes for its first use");
+    }
 }

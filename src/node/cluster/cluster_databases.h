@@ -1,8 +1,9 @@
 /* Cluster databases: how a node follows the databases of its map
  * (core/cluster/map/map_databases.h).
  *
- * The option cluster-databases counts while a node is alone. From then on the map's number counts,
- * and CONFIG GET tells it: valkey-cli moves the keys of so many databases.
+ * The options cluster-sharded-databases and cluster-databases apply while a node is alone. After
+ * that the map's set applies, and CONFIG GET reports it, because valkey-cli migrates the keys of
+ * the databases below cluster-databases.
  *
  * Thread: under a stop of all workers.
  */

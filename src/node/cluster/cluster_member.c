@@ -39,6 +39,7 @@ struct answered {
 struct cluster_member {
     struct cluster_seat *seat;
     struct member *member;
+    struct database_set configured_sharded; /* from the options at startup */
     struct offload *raft_writer;
     struct loop_timer timer;
     uint64_t timer_ms; /* when it fires; 0: it does not run */
@@ -168,6 +169,7 @@ static bool outlet_await_offload(void *context, uint64_t wait_ms) {
 static struct member_plan plan_of(struct cluster_member *part,
                                   const struct cluster_settings *settings) {
     const struct cluster_options *options = &part->seat->server->options->cluster;
+    const bool is_configured = cluster_options_get_sharded(options, &part->configured_sharded);
     return (struct member_plan){
         .disk = &part->seat->disk,
         .seed = random_seed_draw(),
@@ -175,7 +177,7 @@ static struct member_plan plan_of(struct cluster_member *part,
         .settings = settings->member,
         .features = FEATURES_KNOWN,
         .databases = part->seat->server->node.keyspace->database_count,
-        .spread_databases = (uint32_t)options->databases,
+        .sharded = is_configured ? &part->configured_sharded : NULL,
         .peers = {.addresses = options->peers.items,
                   .count = options->peers.count,
                   .copies = (size_t)options->copies,
@@ -498,7 +500,10 @@ static void features_step(struct cluster_member *part) {
     part->features = features;
     struct buffer behind = BUFFER_EMPTY;
     struct features_limit limit = {.used = features.used, .known = features.known_by_group};
-    member_features_behind(part->member, FEATURES_ONE_SERVER, &behind);
+    /* Errors name the nodes that keep the cluster from its next level. */
+    const uint16_t next = (uint16_t)(features.known_by_group + 1);
+    member_features_behind(part->member, next > FEATURES_ONE_SERVER ? next : FEATURES_ONE_SERVER,
+                           &behind);
     snprintf(limit.behind, sizeof(limit.behind), "%.*s", (int)behind.length,
              behind.length == 0 ? "" : behind.bytes);
     features_limit(shared, FEATURES_OF_CLUSTER, &limit);

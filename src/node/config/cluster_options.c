@@ -45,6 +45,28 @@ static bool settle_databases(const struct option *row, void *place, struct buffe
     return true;
 }
 
+/* Parses the words of cluster-sharded-databases. Returns false if they are invalid or missing. */
+static bool parse_sharded(const struct option_list *list, struct database_set *sharded) {
+    struct span words[OPTION_ARGUMENTS_MAX];
+    ASSERT(list->count <= OPTION_ARGUMENTS_MAX);
+    for (size_t i = 0; i < list->count; i++) {
+        words[i] = span_of_string(list->items[i]);
+    }
+    return list->count > 0 && database_set_parse(sharded, words, list->count);
+}
+
+/* Accepts a set of databases, or an empty value. */
+static bool settle_sharded(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    const struct option_list *list = place;
+    struct database_set sharded;
+    const bool is_valid = list->count == 0 || parse_sharded(list, &sharded);
+    if (!is_valid) {
+        buffer_append_string(error, "The value must be " DATABASE_SET_SYNTAX);
+    }
+    return is_valid;
+}
+
 static bool settle_host_name(const struct option *row, void *place, struct buffer *error) {
     (void)row;
     char *const *name = place;
@@ -334,12 +356,17 @@ static const struct option rows[] = {
          "Allows reads while the cluster is down."),
     BOOL("cluster-allow-pubsubshard-when-down", allow_pubsubshard_when_down, 0, "yes",
          "Allows sharded Pub/Sub while the cluster is down."),
+    {ROW("cluster-sharded-databases", sharded_databases, OPTION_IMMUTABLE | OPTION_MULTI, "",
+         "Databases that are distributed across shards: numbers and ranges such as 0,2,5-9, or "
+         "none. If empty, cluster-databases applies. Every other database is unsharded: it is "
+         "stored entirely on the shard that owns slot 16383, and is available through "
+         "cluster-standalone-port. Most cluster clients need database 0 to be sharded. A joining "
+         "node adopts the cluster's set, which tarn-cluster databases shows and changes."),
+     .type = OPTION_LIST, .max = OPTION_ARGUMENTS_MAX, .settle = settle_sharded},
     {ROW("cluster-databases", databases, OPTION_IMMUTABLE, "1",
-         "Number of sharded databases, counted from database 0. Each higher database is unsharded: "
-         "it is stored entirely on the shard that owns slot 16383, and is available through "
-         "cluster-standalone-port. A joining node adopts the cluster's value, which CLUSTER "
-         "SET-DATABASES changes. Values above 65536 are treated as 65536."),
-     .type = OPTION_INTEGER, .min = 1, .max = INT32_MAX, .settle = settle_databases},
+         "Number of sharded databases, counted from database 0. With 0, no database is sharded. "
+         "Ignored if cluster-sharded-databases is set. Values above 65536 are treated as 65536."),
+     .type = OPTION_INTEGER, .min = 0, .max = INT32_MAX, .settle = settle_databases},
     BOOL("cluster-allow-cross-slot", allow_cross_slot, 0, "no",
          "Allows commands, transactions and scripts to use keys in different slots of the same "
          "shard. Such a request stops working if a slot migration puts its keys on different "
@@ -350,3 +377,28 @@ const struct option_table cluster_option_table = {
     .rows = rows,
     .count = sizeof(rows) / sizeof(rows[0]),
 };
+
+bool cluster_options_get_sharded(const struct cluster_options *options,
+                                 struct database_set *sharded) {
+    if (parse_sharded(&options->sharded_databases, sharded)) {
+        return true;
+    }
+    database_set_fill(sharded, (uint32_t)options->databases);
+    return options->databases != 1;
+}
+
+void cluster_options_set_sharded(struct cluster_options *options,
+                                 const struct database_set *sharded) {
+    options->databases = sharded->prefix;
+    if (options->sharded_databases.count == 0 && database_set_threshold(sharded) != 0) {
+        return;
+    }
+    static const struct option list_row = {.type = OPTION_LIST};
+    struct buffer text = BUFFER_EMPTY;
+    struct buffer error = BUFFER_EMPTY;
+    database_set_format(sharded, &text);
+    const bool is_set =
+        option_parse_text(&list_row, &options->sharded_databases, buffer_span(&text), &error);
+    ASSERT(is_set);
+    buffer_free(&text);
+}

@@ -18,9 +18,10 @@ struct cluster_options {
     bool ignore_overrides;
     int64_t node_timeout_ms;
     int64_t voters;
-    int64_t databases; /* that are spread. Once the node runs, the number in its map */
-    int64_t port;      /* for the other nodes; 0: CLUSTER_BUS_PORT_DISTANCE above the clients' */
-    char *secret;      /* "": there is none */
+    int64_t databases; /* this and the next: cluster_options_get_sharded() */
+    struct option_list sharded_databases;
+    int64_t port; /* for the other nodes; 0: CLUSTER_BUS_PORT_DISTANCE above the clients' */
+    char *secret; /* "": there is none */
     bool allow_unauthenticated_nodes;
     int64_t link_sendbuf_limit; /* 0: LINKS_WAITING_BYTES_MAX */
     char *announce_ip;          /* "": what others see */
@@ -59,5 +60,16 @@ struct cluster_options {
 };
 
 extern const struct option_table cluster_option_table;
+
+struct database_set;
+
+/* Computes the sharded databases from cluster-sharded-databases, or else from cluster-databases.
+ * Returns false if both options have their defaults. */
+bool cluster_options_get_sharded(const struct cluster_options *options,
+                                 struct database_set *sharded);
+/* Makes both options describe the set. cluster-sharded-databases stays empty if it is empty and
+ * cluster-databases suffices, so that earlier versions can read a rewritten config file. */
+void cluster_options_set_sharded(struct cluster_options *options,
+                                 const struct database_set *sharded);
 
 #endif

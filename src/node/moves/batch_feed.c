@@ -239,7 +239,7 @@ struct batch_feed *batch_feed_new(struct moves *moves, const struct slot_set *ba
     /* This keeps the log until the replicator next tells what it needs. */
     replication_log_start(replicator->server->replication, moves->log.log);
     feed->began_position = oplog_end_position(moves->log.log);
-    batch_log_init(&feed->log, moves->log.folder, &feed->batch, moves->view.map->spread_databases);
+    batch_log_init(&feed->log, moves->log.folder, &feed->batch, &moves->view.map->sharded);
     image_queue_init(&feed->images, replica_links_cutter(replicator->replica_links));
     feed->images.batch = &feed->batch;
     image_queue_begin(&feed->images, &feed->stored);

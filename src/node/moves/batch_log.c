@@ -3,12 +3,12 @@
 #include "core/commands/effect_codec.h"
 
 void batch_log_init(struct batch_log *log, const struct disk *folder, const struct slot_set *batch,
-                    uint32_t spread_databases) {
+                    const struct database_set *sharded) {
     memset(log, 0, sizeof(*log));
     memset(log->images, UINT8_MAX, sizeof(log->images));
     log->folder = folder;
     log->batch = batch;
-    log->spread_databases = spread_databases;
+    log->sharded = *sharded;
     log->position = UINT64_MAX;
 }
 
@@ -46,9 +46,11 @@ static bool changes_batch(const struct batch_log *log, const struct effect *effe
         return true;
     }
     if (effect->kind == EFFECT_DATABASE_SWAP) {
-        return number >> 32 < log->spread_databases || (uint32_t)number < log->spread_databases;
+        return database_set_has(&log->sharded, (uint32_t)(number >> 32)) ||
+               database_set_has(&log->sharded, (uint32_t)number);
     }
-    return effect->kind != EFFECT_DATABASE_FLUSH || number < log->spread_databases;
+    return effect->kind != EFFECT_DATABASE_FLUSH ||
+           database_set_has(&log->sharded, (uint32_t)number);
 }
 
 /* Looks at the frame's next effect. HAS_MORE: all is well. */
@@ -66,7 +68,8 @@ static enum batch_log_status take_effect(struct batch_log *log, struct buffer *e
     if (record.slot == EFFECT_NODE_SLOT) {
         return changes_batch(log, &record.effect) ? BATCH_LOG_FLUSHED : BATCH_LOG_HAS_MORE;
     }
-    const uint16_t owning = record.database < log->spread_databases ? record.slot : SLOT_ANCHOR;
+    const uint16_t owning =
+        database_set_has(&log->sharded, record.database) ? record.slot : SLOT_ANCHOR;
     if (slot_set_has(log->batch, owning) && log->images[record.slot] <= log->position) {
         buffer_append(entries, entry, (size_t)(rest->bytes - entry));
     }

@@ -11,6 +11,7 @@
 #define TARN_REPLICATOR_BATCH_LOG_H
 
 #include "core/oplog/reader.h"
+#include "core/store/database_set.h"
 #include "core/store/slot_set.h"
 
 /* A read ends once it has kept so many bytes, or has looked at so many. */
@@ -20,7 +21,7 @@
 struct batch_log {
     const struct disk *folder;
     const struct slot_set *batch; /* outlives the log */
-    uint32_t spread_databases;    /* the other databases go with SLOT_ANCHOR */
+    struct database_set sharded;  /* the other databases go with SLOT_ANCHOR */
     struct oplog_reader *reader;
     uint64_t position; /* the log before it has been read; UINT64_MAX: there is no image yet */
     struct oplog_frame frame; /* the one at that position, with what is left of its content */
@@ -36,7 +37,7 @@ enum batch_log_status {
 };
 
 void batch_log_init(struct batch_log *log, const struct disk *folder, const struct slot_set *batch,
-                    uint32_t spread_databases);
+                    const struct database_set *sharded);
 void batch_log_destroy(struct batch_log *log);
 
 /* The slot's image has what the log has before this position. */

@@ -2,6 +2,7 @@
  * core/moves/move_source.h. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 #include "node/moves/batch_feed.h"
 #include "node/moves/batch_pins.h"
 #include "node/moves/move_dial.h"
@@ -60,7 +61,7 @@ static void data_weigh(void *context, const struct slot_set *slots, uint64_t byt
  * version. */
 static bool uses_whole_databases(const struct outgoing *outgoing) {
     const struct map *map = outgoing->side.moves->view.map;
-    return outgoing->has_whole_keys || map->used_databases > map->spread_databases;
+    return outgoing->has_whole_keys || map_uses_unsharded(map);
 }
 
 /* Notes whether whole databases have keys. Under a stop. */

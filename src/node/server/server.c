@@ -103,9 +103,11 @@ uint32_t server_worker_count(const struct server_options *options) {
     return count < OPTIONS_WORKERS_MAX ? count : OPTIONS_WORKERS_MAX;
 }
 
-/* As in Valkey, cluster-databases gives a node that many databases, whatever `databases` says. */
+/* As in Valkey, a node has all databases that it is configured to shard, whatever `databases` says. */
 static uint32_t database_count(const struct options *options) {
-    const int64_t spread = options->cluster.enabled ? options->cluster.databases : 1;
+    struct database_set sharded;
+    cluster_options_get_sharded(&options->cluster, &sharded);
+    const int64_t spread = options->cluster.enabled ? sharded.end : 1;
     return (uint32_t)(spread > options->server.databases ? spread : options->server.databases);
 }
 

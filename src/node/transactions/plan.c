@@ -190,7 +190,8 @@ struct plan_part *plan_part_of_shard(const struct plan *plan, uint16_t shard) {
 }
 
 struct plan_part *plan_part_of_key(const struct plan *plan, uint32_t database, struct span key) {
-    const uint16_t slot = database >= plan->map->spread_databases ? SLOT_ANCHOR : slot_of_key(key);
+    const uint16_t slot =
+        database_set_has(&plan->map->sharded, database) ? slot_of_key(key) : SLOT_ANCHOR;
     return plan_part_of_shard(plan, plan->map->slots[slot].owner);
 }
 

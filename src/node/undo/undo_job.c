@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_moves.h"
 #include "node/worker/cluster.h"
 #include "node/worker/notes.h"
@@ -57,9 +58,9 @@ static void read_node(struct undo_job *job) {
     } else {
         const struct map *map = node->cluster->map;
         map_add_slots(map, map->nodes[node->cluster->myself].shard, &job->owned);
-        job->spread_databases = map->spread_databases;
-        job->has_whole_databases = map->used_databases > map->spread_databases ||
-                                   atomic_load(&node->features.allowed) >= FEATURES_ONE_SERVER;
+        job->sharded = map->sharded;
+        job->has_whole_databases =
+            map_uses_unsharded(map) || atomic_load(&node->features.allowed) >= FEATURES_ONE_SERVER;
     }
 }
 

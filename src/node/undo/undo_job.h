@@ -41,9 +41,9 @@ struct undo_job {
     /* The node when the job began. */
     struct store_options options;
     struct slot_set owned;
-    uint32_t spread_databases; /* cluster-databases; 0 without a cluster */
-    bool has_whole_databases;  /* they may have had keys at some time */
-    struct slot_set whole;     /* node/worker/notes.h */
+    struct database_set sharded; /* the sharded databases; unused without a cluster */
+    bool has_whole_databases;    /* they may have had keys at some time */
+    struct slot_set whole;       /* node/worker/notes.h */
     uint64_t log_end;
     uint64_t demotions;
     bool compresses;

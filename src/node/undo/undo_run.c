@@ -99,12 +99,16 @@ static void show_moment(struct run *run, const struct slot_set *slots) {
  * other slots than now, which does not matter only if this shard had all slots. */
 static bool check_spread(struct run *run) {
     const struct moment *moment = &run->moment;
-    if (!moment->has_slots || moment->spread_databases == run->job->spread_databases ||
+    if (!moment->has_slots || database_set_equal(&moment->sharded, &run->job->sharded) ||
         slot_set_is_empty(&moment->slots) || slot_set_count(&moment->slots) == SLOTS) {
         return true;
     }
-    undo_job_fail(run->job, "cluster-databases was %u at that point in time, but is now %u",
-                  moment->spread_databases, run->job->spread_databases);
+    struct buffer text = BUFFER_EMPTY;
+    database_set_format(&moment->sharded, &text);
+    buffer_append_string(&text, " at that point in time, but is now ");
+    database_set_format(&run->job->sharded, &text);
+    undo_job_fail(run->job, "the set of sharded databases was %.*s", (int)text.length, text.bytes);
+    buffer_free(&text);
     return false;
 }
 
@@ -196,7 +200,13 @@ static void choose_names(struct run *run, struct slot_set *slots) {
 
 /* Whether the job may be about keys of whole databases. */
 static bool wants_whole_databases(const struct undo_job *job) {
-    return job->has_whole_databases && job->request.choice.database >= job->spread_databases;
+    return job->has_whole_databases &&
+           !database_set_has(&job->sharded, job->request.choice.database);
+}
+
+/* Returns the sharded databases for the job's key choice, or NULL without a cluster. */
+static const struct database_set *sharded_of(const struct undo_job *job) {
+    return job->server->node.cluster == NULL ? NULL : &job->sharded;
 }
 
 /* Takes the slots out of the choice whose past is not known here, or that are not here now. The
@@ -225,7 +235,7 @@ static void choose(struct run *run) {
     }
     slot_set_remove_all(&job->left, chosen);
     job->slots_total = slot_set_count(chosen);
-    job->request.choice.spread_databases = job->spread_databases;
+    job->request.choice.sharded = sharded_of(job);
     job->request.choice.owning_slots = *chosen;
     if (wants_anchor && slot_set_has(chosen, SLOT_ANCHOR)) {
         slot_set_add_all(chosen, &named);
@@ -270,7 +280,7 @@ static void send_marks(struct run *run) {
     if (request->keys_count > 0) {
         choose_names(run, &named);
     }
-    request->choice.spread_databases = run->job->spread_databases;
+    request->choice.sharded = sharded_of(run->job);
     request->choice.owning_slots = request->choice.slots;
     if (find_newer(run)) {
         undo_newer_send(run->newer);

@@ -16,6 +16,9 @@
 #define ANCHOR_IS_MARKED                                                                           \
     "TRYAGAIN Unsharded databases are read-only while slot 16383 is being migrated with CLUSTER "  \
     "SETSLOT"
+#define DATABASE_0_IS_UNSHARDED                                                                    \
+    "ERR Database 0 is unsharded, so cluster clients cannot use it. Connect a standalone client "  \
+    "to cluster-standalone-port, or select a sharded database (cluster-sharded-databases)"
 #define MOVES_DURING_REHASHING "TRYAGAIN Multiple keys request during rehashing of slot"
 
 void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
@@ -23,9 +26,9 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
     cluster->map = map_borrow(map);
     cluster->map_version += map != before;
     cluster->myself = myself;
-    cluster->spread_databases = map->spread_databases;
+    cluster->sharded = map->sharded;
     if (before == NULL) {
-        cluster->noted_databases = map->spread_databases;
+        cluster->noted_databases = map->sharded;
     }
     cluster->is_primary = map_primary_of(map, myself) == myself;
     struct slot_set whole = {.bits = {0}};
@@ -87,6 +90,7 @@ struct inquiry {
     uint32_t database;             /* of the name that is looked at */
     bool has_spread_key;           /* a key is in a spread database */
     bool has_whole_key;            /* a key is in a whole database */
+    bool has_whole_0_key;          /* a key is in database 0, which is whole */
     bool fills_whole;              /* a whole database may get a new key */
     bool changes_database;         /* MOVE or COPY takes a key to another database */
     bool has_waited;               /* it was admitted before, and is blocked since */
@@ -181,6 +185,7 @@ static void look_at_slot(struct inquiry *inquiry, struct span name, uint16_t slo
 static void look_at_anchor(struct inquiry *inquiry, struct span name) {
     if (!inquiry->is_counting) {
         inquiry->has_whole_key = true;
+        inquiry->has_whole_0_key |= inquiry->database == 0;
         look_at_slot(inquiry, name, SLOT_ANCHOR);
     }
 }
@@ -549,6 +554,13 @@ static bool fills_closed_database(const struct inquiry *inquiry) {
            !databases_are_open(inquiry->cluster);
 }
 
+/* Whether a cluster client uses an unsharded database 0. The client routes by key, so MOVED 16383
+ * would send it in circles. SELECT keeps such clients out of the other unsharded databases. */
+static bool is_barred_from_database_0(const struct inquiry *inquiry) {
+    return UNLIKELY(inquiry->has_whole_0_key) &&
+           !connection_sees_all_databases(inquiry->connection);
+}
+
 /* ---- requests ---- */
 
 enum cluster_admission cluster_admit(struct worker *worker, const struct connection *connection,
@@ -573,6 +585,10 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
     }
     if (inquiry.names == 0) {
         return CLUSTER_SERVED;
+    }
+    if (is_barred_from_database_0(&inquiry)) {
+        buffer_append_string(error, DATABASE_0_IS_UNSHARDED);
+        return CLUSTER_REFUSED;
     }
     /* As in Redis, that nobody serves the first key comes before what the others are. */
     if (crosses_too_much(&inquiry, cluster) &&
@@ -706,6 +722,9 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     if (inquiry.names == 0) {
         return NULL;
     }
+    if (is_barred_from_database_0(&inquiry)) {
+        return DATABASE_0_IS_UNSHARDED;
+    }
     const struct cluster *cluster = worker->node->cluster;
     if (crosses_too_much(&inquiry, cluster)) {
         if (may_cross_slots(cluster, connection)) {
@@ -778,6 +797,10 @@ static void redirect_blocked(const struct cluster *cluster, struct connection *c
     inquiry.has_waited = true;
     uint16_t target = MAP_NOBODY;
     look_at_all(&inquiry);
+    if (is_barred_from_database_0(&inquiry)) {
+        blocking_end(connection, DATABASE_0_IS_UNSHARDED);
+        return;
+    }
     if (inquiry.crosses_shards) {
         blocking_end(connection, crossing_error(&inquiry));
         return;

@@ -22,13 +22,13 @@ struct read_leases;
 struct script_evidence;
 
 struct cluster {
-    struct map *map; /* borrowed */
-    uint16_t myself; /* in it */
-    bool is_primary; /* of its shard, as the map has it */
-    uint32_t quorum; /* of the cluster's promise: replies wait for so many members at least */
-    uint32_t spread_databases; /* cluster-databases. Each other database lies whole on one shard */
-    bool serves_whole;         /* whole databases are served like plain slots */
-    bool shares_config;        /* cluster-shared-config */
+    struct map *map;    /* borrowed */
+    uint16_t myself;    /* in it */
+    bool is_primary;    /* of its shard, as the map has it */
+    uint32_t quorum;    /* of the cluster's promise: replies wait for so many members at least */
+    bool serves_whole;  /* whole databases are served like plain slots */
+    bool shares_config; /* cluster-shared-config */
+    struct database_set sharded; /* a copy of map->sharded, which saves requests an indirection */
     struct anchor anchor;
     struct slot_set plain;  /* slots that it serves to anybody while state.is_ok: see
                               cluster_serves() */
@@ -60,7 +60,7 @@ struct cluster {
     struct script_evidence *evidence;  /* script_evidence.h */
     /* For slots notes: notes.h. */
     struct slot_set noted;                /* what the next note is to say */
-    uint32_t noted_databases;             /* likewise, of spread_databases */
+    struct database_set noted_databases;  /* likewise, of `sharded` */
     atomic_bool is_noted;                 /* the log has been found or made to agree with it */
     struct slot_set importing;            /* by hand, at the last look */
     atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
@@ -72,7 +72,7 @@ struct cluster {
 
 /* Whether all keys of the database are on the shard that owns SLOT_ANCHOR. */
 static inline bool cluster_keeps_whole(const struct cluster *cluster, uint32_t database) {
-    return database >= cluster->spread_databases;
+    return !database_set_has(&cluster->sharded, database);
 }
 
 /* The slot whose owner has the keys of this database and slot. */
@@ -139,7 +139,7 @@ static inline bool cluster_serves(const struct cluster *cluster,
                                   const struct request *request) {
     return request_has_one_key(request) && cluster->state.is_ok &&
            (UNLIKELY(cluster_keeps_whole(cluster, connection->database))
-                ? cluster->serves_whole
+                ? cluster->serves_whole && connection_sees_all_databases(connection)
                 : slot_set_has(&cluster->plain, request->first_slot));
 }
 

@@ -5,7 +5,7 @@
 
 /* ---- what commands name ---- */
 
-/* Reads the number of a database. False: the connection cannot use such a database. */
+/* Reads the number of a database. False: the connection cannot select such a database. */
 static bool parse(const struct connection *connection, struct span text, uint32_t *database) {
     const struct keyspace *keyspace = connection->home->node->keyspace;
     int64_t number;
@@ -13,7 +13,8 @@ static bool parse(const struct connection *connection, struct span text, uint32_
         return false;
     }
     *database = (uint32_t)number;
-    return !keyspace_keeps_whole(keyspace, *database) || connection_sees_all_databases(connection);
+    return *database == 0 || !keyspace_keeps_whole(keyspace, *database) ||
+           connection_sees_all_databases(connection);
 }
 
 uint32_t databases_named(const struct connection *connection, const struct queued_command *command,
@@ -86,12 +87,11 @@ bool databases_are_open(const struct cluster *cluster) {
 void databases_look(struct worker *worker) {
     const struct store *store = worker_store(worker);
     uint32_t count = store->database_count;
-    while (count > store->spread_databases && store_keys(store, count - 1) == 0) {
+    while (count > 0 && (store_keys(store, count - 1) == 0 || store_is_sharded(store, count - 1))) {
         count--;
     }
-    const uint32_t filled = count > store->spread_databases ? count : 1;
     atomic_store(&worker->node->cluster->anchor.filled_databases[worker->index],
-                 node_has_flag(worker->node, NODE_IS_LOADING) ? 0 : filled);
+                 node_has_flag(worker->node, NODE_IS_LOADING) ? 0 : 1 + count);
 }
 
 bool databases_read_filled(const struct anchor *anchor, uint32_t store_count, uint32_t *filled) {
@@ -101,7 +101,7 @@ bool databases_read_filled(const struct anchor *anchor, uint32_t store_count, ui
         if (count == 0) {
             return false;
         }
-        *filled = count > *filled ? count : *filled;
+        *filled = count - 1 > *filled ? count - 1 : *filled;
     }
     return true;
 }

@@ -25,7 +25,7 @@ struct worker;
 
 /* What workers and the cluster's thread tell each other. */
 struct anchor {
-    /* By store: the databases up to the highest whole one with keys, at least 1. 0: the store's
+    /* By store: 1 + the number of databases up to the highest whole one with keys. 0: the store's
      * worker has not looked yet. */
     atomic_uint filled_databases[KEYSPACE_STORES_MAX];
     atomic_uint least_databases; /* from the cluster's thread: each node has so many; or 0 */

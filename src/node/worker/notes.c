@@ -275,8 +275,8 @@ void notes_write_slots(struct node *node) {
     const struct note note = {.kind = NOTE_SLOTS,
                               .slots = cluster->noted,
                               .slots_after = cluster->whole,
-                              .spread = cluster->noted_databases,
-                              .spread_after = cluster->spread_databases};
+                              .sharded = cluster->noted_databases,
+                              .sharded_after = cluster->sharded};
     effect_write(&batch.bytes, &(struct effect_record){.effect = note_effect(&note, &room),
                                                        .slot = EFFECT_NODE_SLOT});
     atomic_store(&node->cluster->noted_position,
@@ -287,8 +287,9 @@ void notes_write_slots(struct node *node) {
 }
 
 /* Sets what the next slots note is to say. */
-static void set_noted(struct cluster *cluster, const struct slot_set *slots, uint32_t databases) {
-    cluster->noted_databases = databases;
+static void set_noted(struct cluster *cluster, const struct slot_set *slots,
+                      const struct database_set *databases) {
+    cluster->noted_databases = *databases;
     cluster->noted = *slots;
     atomic_store(&cluster->is_noted, true);
 }
@@ -300,7 +301,7 @@ void notes_trust_map(const struct node *node, bool is_log_empty) {
     }
     atomic_store(&node->cluster->is_drained, false);
     if (is_log_empty || atomic_load(&node->cluster->is_noted)) {
-        set_noted(node->cluster, &node->cluster->whole, node->cluster->spread_databases);
+        set_noted(node->cluster, &node->cluster->whole, &node->cluster->sharded);
     }
 }
 
@@ -330,16 +331,16 @@ void notes_follow_map(struct node *node, struct cluster *cluster, const struct s
         return;
     }
     if (follow_imports(cluster) || memcmp(&cluster->noted, &cluster->whole, SLOT_SET_BYTES) != 0 ||
-        cluster->noted_databases != cluster->spread_databases) {
+        !database_set_equal(&cluster->noted_databases, &cluster->sharded)) {
         notes_write_slots(node);
     }
-    set_noted(cluster, &cluster->whole, cluster->spread_databases);
+    set_noted(cluster, &cluster->whole, &cluster->sharded);
 }
 
 void notes_learn(const struct node *node, const struct effect *effect) {
     struct note note;
     if (node->cluster != NULL && note_read(effect, &note) && note.kind == NOTE_SLOTS) {
-        set_noted(node->cluster, &note.slots_after, note.spread_after);
+        set_noted(node->cluster, &note.slots_after, &note.sharded_after);
         atomic_store(&node->cluster->is_drained, slot_set_is_empty(&note.slots_after));
     }
 }

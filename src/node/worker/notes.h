@@ -8,7 +8,7 @@
  * Slots notes go into any log of a cluster's primary, since a replica may keep it. An undo deletes
  * all keys of a slot that a note wrongly says the shard had. So in doubt a note leaves a slot out.
  *
- *  1. When the whole slots or the number of spread databases change, the stop that shows the map
+ *  1. When the whole slots or the set of sharded databases change, the stop that shows the map
  *     writes a note with the former ones.
  *  2. A note stands behind the data of a move before the target says that it is ready, and where a
  *     classic import begins.

@@ -26,7 +26,7 @@ struct map *map_new(const unsigned char group[MAP_ID_BYTES]) {
     memset(map->slots, 0xff, sizeof(map->slots)); /* all four fields MAP_NOBODY */
     atomic_init(&map->references, 1);
     memcpy(map->group, group, MAP_ID_BYTES);
-    map->spread_databases = 1;
+    database_set_fill(&map->sharded, 1);
     map->used_databases = 1;
     return map;
 }

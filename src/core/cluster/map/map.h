@@ -29,6 +29,7 @@
 #include "base/buffer.h"
 #include "core/cluster/map/id_index.h"
 #include "core/cluster/map/map_listing.h"
+#include "core/store/database_set.h"
 #include "core/store/slot_set.h"
 
 #include <stdatomic.h>
@@ -144,9 +145,9 @@ struct map {
      * such a slot in another shard than its owner are a copy that a move has left. */
     struct slot_set moved;
     /* map_databases.h */
-    uint32_t spread_databases; /* cluster-databases */
-    uint32_t used_databases;   /* each node must have so many */
-    bool is_anchored;          /* whole databases have keys, so only a move takes SLOT_ANCHOR */
+    struct database_set sharded; /* cluster-sharded-databases */
+    uint32_t used_databases;     /* each node must have so many */
+    bool is_anchored;            /* whole databases have keys, so only a move takes SLOT_ANCHOR */
     struct map_lookup lookup;
     struct map_slot slots[SLOTS];
 };

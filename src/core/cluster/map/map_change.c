@@ -19,6 +19,7 @@ enum field {
     FIELD_MOVE = 128,
     FIELD_PORTS = 256,
     FIELD_LISTING = 512,
+    FIELD_DATABASES = 1024,
 };
 
 static const uint16_t fields_of[] = {
@@ -51,6 +52,7 @@ static const uint16_t fields_of[] = {
     [MAP_NODE_PORTS] = FIELD_NODE | FIELD_PORTS,
     [MAP_NODE_LISTING] = FIELD_NODE | FIELD_LISTING,
     [MAP_EXPECT] = FIELD_PEER | FIELD_EPOCH,
+    [MAP_SHARDED] = FIELD_DATABASES,
 };
 
 #define KINDS (sizeof(fields_of) / sizeof(fields_of[0]))
@@ -112,6 +114,9 @@ void map_change_write(const struct map_change *change, struct buffer *out) {
     if ((fields & FIELD_LISTING) != 0) {
         map_listing_write(&change->listing, out);
     }
+    if ((fields & FIELD_DATABASES) != 0) {
+        database_set_write(&change->databases, out);
+    }
     out->bytes[start] = (char)change->kind;
     bytes_store_u32(out->bytes + start + 1, (uint32_t)(out->length - start - HEAD_BYTES));
 }
@@ -170,6 +175,7 @@ static bool read_fields(struct span body, unsigned fields, struct map_change *ch
            ((fields & FIELD_MOVE) == 0 || take_move(&body, &change->move)) &&
            ((fields & FIELD_PORTS) == 0 || map_ports_read(&body, &change->ports)) &&
            ((fields & FIELD_LISTING) == 0 || map_listing_read(&body, &change->listing)) &&
+           ((fields & FIELD_DATABASES) == 0 || database_set_read(&body, &change->databases)) &&
            body.length == 0 && change->slot < SLOTS;
 }
 
@@ -884,6 +890,17 @@ static bool apply_move_commit(struct application *apply) {
 
 /* ---- databases ---- */
 
+void map_change_set_sharded(struct map_change *change, const struct database_set *sharded) {
+    change->epoch = database_set_threshold(sharded);
+    change->kind = change->epoch != 0 ? MAP_SPREAD : MAP_SHARDED;
+    change->databases = *sharded;
+}
+
+/* Replaces the set of sharded databases. */
+static bool apply_sharded(struct application *apply) {
+    return map_databases_shard(apply->map, &apply->change->databases, apply->report);
+}
+
 /* Sets the number of spread databases. */
 static bool apply_spread(struct application *apply) {
     return map_databases_spread(apply->map, apply->change->epoch, apply->report);
@@ -918,7 +935,7 @@ static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_MOVE_CANCEL] = apply_move,        [MAP_RESERVE] = apply_reserve,
     [MAP_SPREAD] = apply_spread,           [MAP_ANCHOR] = apply_anchor,
     [MAP_NODE_PORTS] = apply_node_ports,   [MAP_NODE_LISTING] = apply_node_listing,
-    [MAP_EXPECT] = apply_expect,
+    [MAP_EXPECT] = apply_expect,           [MAP_SHARDED] = apply_sharded,
 };
 
 static bool has_gaps(const struct map *map) {

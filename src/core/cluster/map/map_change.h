@@ -17,6 +17,7 @@
  *                rate 8, error (length 1 before it): struct map_move_change
  *   ports  12    map_ports_write()
  *   listing 12   map_listing_write()
+ *   databases    database_set_write()
  *
  *   KIND  NAME          FIELDS
  *   1     node_add      node, peer (its new shard's id), facts
@@ -53,10 +54,11 @@
  *   50    node_ports    node, ports: its standalone and Sentinel ports
  *   56    node_listing  node, listing: its entry in cluster-peers
  *   57    expect        peer (a group), epoch (an index): the entry is void for any other map
+ *   64    sharded       databases: the set of sharded databases
  *
  * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
  * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS, those from 48 on
- * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS.
+ * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS, those from 64 on FEATURES_SHARDING.
  */
 #ifndef TARN_MAP_MAP_CHANGE_H
 #define TARN_MAP_MAP_CHANGE_H
@@ -96,6 +98,7 @@ enum map_change_kind {
     MAP_NODE_PORTS = 50,
     MAP_NODE_LISTING = 56,
     MAP_EXPECT = 57,
+    MAP_SHARDED = 64,
 };
 
 struct map_change {
@@ -110,7 +113,11 @@ struct map_change {
     struct map_move_change move;
     struct map_ports ports;
     struct map_listing listing;
+    struct database_set databases;
 };
+
+/* Makes `change` set the sharded databases, using the oldest kind that can express the set. */
+void map_change_set_sharded(struct map_change *change, const struct database_set *sharded);
 
 void map_change_write(const struct map_change *change, struct buffer *out);
 /* Takes one from the front. False: there is none that is whole and known. */

@@ -1,16 +1,17 @@
-/* Databases in the map: how many are spread over the slots, and whether the others have keys.
+/* Databases in the map: which are sharded over the slots, and whether the others have keys.
  *
- * Each database from map.spread_databases on lies whole on the owner of SLOT_ANCHOR. The map is
+ * Each database that is not in map.sharded lies whole on the owner of SLOT_ANCHOR. The map is
  * anchored while such a database has keys. The anchor's primary proposes both this and its end
  * (core/cluster/member/member_databases.c).
  *
  * Invariants
- *  1. spread_databases changes only while no key of another shard can be affected.
+ *  1. map.sharded changes only while no key of another shard can be affected.
  *  2. In an anchored map the anchor gets another owner only by a move, or if its owner has failed.
- *  3. used_databases is at least spread_databases, and no database from there on has keys for long.
+ *  3. used_databases is at least 1 and above every sharded database. No database from there on has
+ *     keys for long.
  *
- * All this needs the level FEATURES_ONE_SERVER. It is not in the map's bytes; the group's state has
- * it behind those (core/cluster/member/member_state.h).
+ * map_databases_level() gives the feature level that these fields need. They are stored after the
+ * map's bytes, in the group's state (core/cluster/member/member_state.h).
  */
 #ifndef TARN_MAP_MAP_DATABASES_H
 #define TARN_MAP_MAP_DATABASES_H
@@ -27,10 +28,19 @@ static inline bool map_keeps_slot(const struct map *map, uint16_t slot) {
     return map->is_anchored && slot == SLOT_ANCHOR;
 }
 
-/* Whether the map has nothing that needs FEATURES_ONE_SERVER. */
-static inline bool map_has_one_database(const struct map *map) {
-    return map->used_databases == 1;
+/* Returns the feature level that is needed to store the map's databases. */
+uint16_t map_databases_level(const struct map *map);
+/* Returns the feature level that is needed to propose this set of sharded databases. */
+uint16_t map_sharded_level(const struct database_set *sharded);
+
+/* Whether an unsharded database is among those that the cluster may have used. */
+static inline bool map_uses_unsharded(const struct map *map) {
+    return map->used_databases > map->sharded.prefix;
 }
+
+/* Whether changing to this set would unshard a database of which a drained shard may still have
+ * hidden copies. */
+bool map_unshards_copies(const struct map *map, const struct database_set *sharded);
 
 /* Returns how many databases each node of the cluster must have. Without slots it has no keys. */
 static inline uint32_t map_needed_databases(const struct map *map) {
@@ -40,7 +50,8 @@ static inline uint32_t map_needed_databases(const struct map *map) {
 /* Whether one shard owns all slots, and none of them is on its way to another shard. */
 bool map_rests_on_one_shard(const struct map *map);
 
-/* Bytes: spread_databases 4, used_databases 4, is_anchored 1. */
+/* Bytes: the threshold of map.sharded 4, used_databases 4, is_anchored 1. If the threshold is 0,
+ * the set follows (core/store/database_set.h). */
 void map_databases_write(const struct map *map, struct buffer *out);
 /* Takes them from the front. False: the bytes are too few, or do not fit the map. */
 bool map_databases_read(struct map *map, struct span *bytes);
@@ -49,12 +60,16 @@ bool map_databases_read(struct map *map, struct span *bytes);
  *
  * False: the change is refused, and the report has the error. */
 
-/* Sets the number of spread databases. */
+/* Replaces the set of sharded databases. */
+bool map_databases_shard(struct map *map, const struct database_set *sharded,
+                         struct buffer *report);
+/* Shards the databases below `count`. Earlier versions apply this change too, so it follows their
+ * rule and is also refused if map_unshards_copies(). */
 bool map_databases_spread(struct map *map, uint64_t count, struct buffer *report);
 /* Notes that whole databases below `count` have keys. */
 bool map_databases_anchor(struct map *map, uint64_t count, struct buffer *report);
 /* Sets the databases of `merged`, which has the shards of two maps. A cluster without slots takes
- * the other one's number. Two clusters with slots must agree. */
+ * the other one's set. Two clusters with slots must agree. */
 bool map_databases_merge(struct map *merged, const struct map *one, const struct map *other,
                          struct buffer *report);
 

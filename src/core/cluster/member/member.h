@@ -192,7 +192,8 @@ struct member_plan {
     struct member_settings settings;
     uint16_t features;  /* that this node knows: FEATURES_KNOWN; 0: it is as version 0.1.0 was */
     uint32_t databases; /* that this node has; 0: it does not tell */
-    uint32_t spread_databases; /* cluster-databases, for a group of its own; 0 counts as 1 */
+    /* The configured sharded databases, for a group of its own; or NULL. Must outlive the member. */
+    const struct database_set *sharded;
     struct member_peers_plan peers;
     bool shares_config; /* cluster-shared-config */
     struct member_outlet outlet;

@@ -1,4 +1,3 @@
-#include "base/memory.h"
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/member/member_core.h"
 #include "core/store/features.h"
@@ -6,7 +5,7 @@
 /* What a node does about the databases of its group (core/cluster/map/map_databases.h).
  *
  *  - Each hello tells how many databases a node has. A group takes no node that has too few.
- *  - A node that starts alone in its group proposes its option cluster-databases.
+ *  - A node that starts alone in its group proposes its configured sharded databases.
  *  - The anchor's primary keeps the map informed of whether whole databases have keys. */
 
 /* ---- how many the nodes have ---- */
@@ -59,37 +58,42 @@ static void propose_done(struct member *member, uint64_t ticket, const char *err
     member->is_databases_proposed = false;
 }
 
-/* Proposes a change with a number of databases, or first the level that it needs. A count of 0
- * releases the anchor. Returns whether the change itself was proposed. */
-static bool propose(struct member *member, enum map_change_kind kind, uint32_t count) {
-    if (member->state.features < FEATURES_ONE_SERVER) {
-        member_features_propose(member, FEATURES_ONE_SERVER);
+/* Proposes the change, or first the level that it needs. Returns whether the change itself was
+ * proposed. */
+static bool propose(struct member *member, const struct map_change *change, uint16_t level) {
+    if (member->state.features < level) {
+        member_features_propose(member, level);
         return false;
     }
     struct buffer changes = BUFFER_EMPTY;
-    struct map_change *change = memory_alloc_zeroed(sizeof(*change));
-    change->kind = kind;
-    change->epoch = count;
-    change->flag = count != 0;
-    memcpy(change->node, member->file.id.bytes, MAP_ID_BYTES);
     map_change_write(change, &changes);
-    memory_free(change);
     member->is_databases_proposed = true;
     member_propose_changes(member, &changes, propose_done, 0);
     return true;
 }
 
-/* Proposes the option, once, if the node is alone. The default of 1 changes nothing: so a start
- * without the option does not undo CLUSTER SET-DATABASES. Returns whether it has proposed. */
+/* Proposes that unsharded databases below `count` have keys. A count of 0 releases the anchor. */
+static bool propose_anchor(struct member *member, uint32_t count) {
+    struct map_change change = {.kind = MAP_ANCHOR, .epoch = count, .flag = count != 0};
+    memcpy(change.node, member->file.id.bytes, MAP_ID_BYTES);
+    return propose(member, &change, FEATURES_ONE_SERVER);
+}
+
+/* Proposes the configured set, once, if the node is alone. The default set applies only to a node
+ * without slots, so that a restart with it does not undo a change made by command. Returns whether
+ * it has proposed. */
 static bool offer_spread(struct member *member) {
     const struct map *map = member->state.map;
-    const uint32_t wish = member->plan.spread_databases;
-    if (member->has_offered_spread || map->nodes_count > 1 || wish <= 1 ||
-        wish == map->spread_databases) {
+    const struct database_set *wish = member->plan.sharded;
+    if (member->has_offered_spread || map->nodes_count > 1 || wish == NULL ||
+        (database_set_threshold(wish) == 1 && map->slots_owned > 0) ||
+        database_set_equal(wish, &map->sharded)) {
         member->has_offered_spread = true;
         return false;
     }
-    member->has_offered_spread = propose(member, MAP_SPREAD, wish);
+    struct map_change change = {.epoch = 0};
+    map_change_set_sharded(&change, wish);
+    member->has_offered_spread = propose(member, &change, map_sharded_level(wish));
     return true;
 }
 
@@ -98,15 +102,15 @@ static bool offer_spread(struct member *member) {
 static bool follow_keys(struct member *member, uint32_t filled, uint64_t now_ms) {
     const struct map *map = member->state.map;
     const bool is_owner = map_slot_owner(map, SLOT_ANCHOR) == member_me(member);
-    const bool is_filled = filled > map->spread_databases;
+    const bool is_filled = filled > 0 && !database_set_has(&map->sharded, filled - 1);
     if (!is_owner || is_filled || !map->is_anchored || member->filled_ms == 0) {
         member->filled_ms = now_ms;
     }
     if (is_owner && is_filled && (!map->is_anchored || filled > map->used_databases)) {
-        propose(member, MAP_ANCHOR, filled);
+        propose_anchor(member, filled);
         return true;
     }
-    return now_ms - member->filled_ms >= MEMBER_ANCHOR_IDLE_MS && propose(member, MAP_ANCHOR, 0);
+    return now_ms - member->filled_ms >= MEMBER_ANCHOR_IDLE_MS && propose_anchor(member, 0);
 }
 
 void member_databases_tell(struct member *member, uint32_t filled, uint64_t now_ms) {

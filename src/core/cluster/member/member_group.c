@@ -1,4 +1,5 @@
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/member_core.h"
 #include "core/store/features.h"
@@ -238,9 +239,9 @@ static struct map *map_alone(const struct member *member, const struct raft_id *
     ASSERT(map != NULL);
     memcpy(map->shards[0].granted, member->start.bytes, MAP_ID_BYTES);
     map->shards[0].quorum = member->plan.settings.quorum == 0 ? 1 : member->plan.settings.quorum;
-    if (member->plan.spread_databases > 1) {
-        map->spread_databases = member->plan.spread_databases;
-        map->used_databases = member->plan.spread_databases;
+    if (member->plan.sharded != NULL) {
+        const bool is_set = map_databases_shard(map, member->plan.sharded, &report);
+        ASSERT(is_set);
     }
     map_return(empty);
     buffer_free(&entry);
@@ -273,9 +274,7 @@ void member_group_found_alone(struct member *member, bool is_new_id) {
     if (member->peers.count > 0 && old != NULL && (!map_is_vacant(old) || map_marks_removal(old))) {
         memcpy(state.map->removed[state.map->removed_count++], old->group, MAP_ID_BYTES);
     }
-    if (member->plan.spread_databases > 1) {
-        state.features = FEATURES_ONE_SERVER;
-    }
+    state.features = map_databases_level(state.map);
     member_overrides_keep(member, &state);
     member_state_write(&state, &bytes);
     member_state_free(&state);

@@ -247,7 +247,7 @@ static bool apply_changes(struct member_state *state, uint64_t index,
         map_return(next);
         return refuse(report, MEMBER_PORTS_NOT_AGREED);
     }
-    if (next != NULL && state->features < FEATURES_ONE_SERVER && !map_has_one_database(next)) {
+    if (next != NULL && state->features < map_databases_level(next)) {
         map_return(next);
         return refuse(report, MEMBER_DATABASES_NOT_AGREED);
     }
@@ -524,7 +524,8 @@ bool member_state_read(struct member_state *state, struct span bytes) {
     }
     if (reading.map != NULL && reading.features >= FEATURES_ONE_SERVER) {
         take_ports(&fields, reading.map);
-        fields.is_bad = fields.is_bad || !map_databases_read(reading.map, &fields.rest);
+        fields.is_bad = fields.is_bad || !map_databases_read(reading.map, &fields.rest) ||
+                        reading.features < map_databases_level(reading.map);
     }
     if (reading.features >= FEATURES_OVERRIDES) {
         overrides_take(&fields, &reading.overrides);

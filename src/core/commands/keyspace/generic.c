@@ -356,10 +356,10 @@ static bool move_key(struct call *call, uint32_t database) {
     return true;
 }
 
-/* With a single spread database, the cluster's own port refuses MOVE as Redis does. */
+/* Without a sharded database above 0, the cluster's own port refuses MOVE as Redis does. */
 static void move(struct call *call) {
     uint32_t database;
-    if (call->environment->keyspace->spread_databases == 1 && !call->sees_all_databases) {
+    if (keyspace_limits_to_database_0(call->environment->keyspace) && !call->sees_all_databases) {
         reply_error(call->reply, "ERR MOVE is not allowed in cluster mode" KEYSPACE_WHOLE_HINT);
         return;
     }

@@ -173,7 +173,7 @@ static void flushall(struct call *call) {
 
 /* Both numbers are read before either is looked at: Redis' order of errors. */
 static void swapdb(struct call *call) {
-    if (call->environment->keyspace->spread_databases != 0 && !call->sees_all_databases) {
+    if (call->environment->keyspace->is_in_cluster && !call->sees_all_databases) {
         reply_error(call->reply, "ERR SWAPDB is not allowed in cluster mode");
         return;
     }

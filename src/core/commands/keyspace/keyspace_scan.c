@@ -486,7 +486,7 @@ bool scan_cursor_parse_spread(struct span text, struct cluster_cursor *cursor) {
 static void scan_as_one_server(struct call *call, const struct scan_options *options) {
     struct cluster_cursor cursor;
     scan_cursor_parse_spread(call->args[1], &cursor);
-    const bool is_spread = call->database < call->environment->keyspace->spread_databases;
+    const bool is_spread = !keyspace_keeps_whole(call->environment->keyspace, call->database);
     const uint64_t own = fingerprint(call) >> 1 & FINGERPRINT_MASK;
     struct walk walk = {
         .slot = cursor.slot,

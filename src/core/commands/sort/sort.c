@@ -48,7 +48,7 @@ static uint32_t option_words(struct span option) {
  * they must be in the slot of the sorted key. An import has all keys of its source. */
 static bool is_in_reach(const struct call *call, const struct sort_pattern *pattern) {
     const struct keyspace *keyspace = call->environment->keyspace;
-    if (keyspace->spread_databases == 0 || !pattern->has_star || call->is_of_primary ||
+    if (!keyspace->is_in_cluster || !pattern->has_star || call->is_of_primary ||
         keyspace_keeps_whole(keyspace, call->database)) {
         return true;
     }

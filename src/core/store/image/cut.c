@@ -434,9 +434,8 @@ static void slot_begin(struct cut *cut) {
     cut->table_next = 0;
     cut->is_inside = true;
     cut->has_slot_record = false;
-    const struct database_range range =
-        store_batch_databases(store, cut->plan.batch, (uint16_t)cut->slot);
-    for (uint32_t i = range.first; i < range.end; i++) {
+    const unsigned kinds = store_batch_kinds(cut->plan.batch, (uint16_t)cut->slot);
+    for (uint32_t i = 0; store_seek_database(store, kinds, &i); i++) {
         struct table *table = store_table(store, i, (uint16_t)cut->slot);
         if (table != NULL && table->element_count > 0) {
             table_add(cut, i, store->databases[i], table);

@@ -70,10 +70,10 @@ static void entry_visit(const struct entry *entry, void *context) {
 
 uint64_t digest_batch_slot(const struct store *store, const struct slot_set *batch, uint16_t slot,
                            uint64_t seed) {
-    const struct database_range range = store_batch_databases(store, batch, slot);
-    struct slot_sum sum = {.seed = seed, .database = range.first};
+    const unsigned kinds = store_batch_kinds(batch, slot);
+    struct slot_sum sum = {.seed = seed};
     struct cold_pass pass = {.store = store, .visit = entry_visit, .context = &sum};
-    for (; sum.database < range.end; sum.database++) {
+    for (; store_seek_database(store, kinds, &sum.database); sum.database++) {
         cold_pass_add(&pass, store_table(store, sum.database, slot));
         cold_pass_finish(&pass);
     }

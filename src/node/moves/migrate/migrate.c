@@ -5,6 +5,7 @@
 #include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/store/spread_keys.h"
 #include "node/worker/slots/pin_waits.h"
 
 #include <string.h>
@@ -392,7 +393,8 @@ static void keep_leftovers_of(struct migrate *migrate, uint32_t database, uint16
 
 void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
     const struct store *store = keyspace_store(migrate->node->keyspace, slot);
-    for (uint32_t database = 0; database < store->spread_databases; database++) {
+    for (uint32_t database = 0; store_seek_database(store, DATABASES_SHARDED, &database);
+         database++) {
         const struct table *table = store_table(store, database, slot);
         if (table != NULL && table->element_count > 0) {
             keep_leftovers_of(migrate, database, slot);

@@ -356,7 +356,12 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cluster_topology_index", cluster.map_index);
     info_unsigned(info, "tarn_cluster_links", cluster.links);
     info_unsigned(info, "tarn_cluster_messages_unknown", cluster.unknown_messages);
-    info_unsigned(info, "tarn_cluster_databases", cluster.spread_databases);
+    info_unsigned(info, "tarn_cluster_databases", cluster.sharded_prefix);
+    struct buffer sharded = BUFFER_EMPTY;
+    cluster_format_sharded(server->seat, &sharded);
+    buffer_append_byte(&sharded, '\0');
+    info_text(info, "tarn_cluster_sharded_databases", sharded.bytes);
+    buffer_free(&sharded);
     info_unsigned(info, "tarn_cluster_databases_used", cluster.used_databases);
     info_bool(info, "tarn_cluster_is_anchored", cluster.is_anchored);
     info_bool(info, "tarn_cluster_config_differs", cluster.has_other_config);

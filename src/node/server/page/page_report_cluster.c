@@ -135,7 +135,12 @@ void page_report_cluster(const struct page_viewer *viewer, const struct page_let
         write_letters(map, letters, out);
         write_owners(map, out);
         write_marked(map, out);
-        json_number(out, "spread_databases", map->spread_databases);
+        json_number(out, "spread_databases", map->sharded.prefix);
+        struct buffer sharded = BUFFER_EMPTY;
+        database_set_format(&map->sharded, &sharded);
+        buffer_append_byte(&sharded, '\0');
+        json_text(out, "sharded_databases", sharded.bytes);
+        buffer_free(&sharded);
         json_bool(out, "is_anchored", map->is_anchored);
     }
     if (page_viewer_may(viewer, "cluster|getslotmigrations")) {

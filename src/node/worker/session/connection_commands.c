@@ -46,7 +46,7 @@ static void quit_command(struct session *session) {
 }
 
 /* At a cluster's own port the errors begin as those of Redis, or with several spread databases as
- * those of Valkey. */
+ * those of Valkey. Database 0 can always be selected, because every connection starts in it. */
 static void select_command(struct session *session) {
     int64_t database = 0;
     if (!session_integer(session, 1, &database, NULL)) {
@@ -59,7 +59,7 @@ static void select_command(struct session *session) {
     }
     const struct keyspace *keyspace = session_node(session)->keyspace;
     const bool sees_all = connection_sees_all_databases(session->connection);
-    if (keyspace->spread_databases == 1 && !sees_all && database != 0) {
+    if (keyspace_limits_to_database_0(keyspace) && !sees_all && database != 0) {
         reply_error(session->reply,
                     "ERR SELECT is not allowed in cluster mode" KEYSPACE_WHOLE_HINT);
         return;
@@ -68,7 +68,7 @@ static void select_command(struct session *session) {
         reply_error(session->reply, "ERR DB index is out of range");
         return;
     }
-    if (keyspace_keeps_whole(keyspace, (uint32_t)database) && !sees_all) {
+    if (keyspace_keeps_whole(keyspace, (uint32_t)database) && !sees_all && database != 0) {
         reply_error(session->reply, "ERR DB index is out of range" KEYSPACE_WHOLE_HINT);
         return;
     }

@@ -162,8 +162,8 @@ static void delete_one(struct lane *lane, uint32_t database) {
 static bool find_filled_database(const struct lane *lane, uint32_t *database) {
     const struct store *store = worker_store(lane->task.worker);
     const uint16_t slot = (uint16_t)lane->slot;
-    const struct database_range range = store_batch_databases(store, &lane->work->slots, slot);
-    for (*database = range.first; *database < range.end; ++*database) {
+    const unsigned kinds = store_batch_kinds(&lane->work->slots, slot);
+    for (*database = 0; store_seek_database(store, kinds, database); ++*database) {
         const struct table *table = store_table(store, *database, slot);
         if (table != NULL && table->element_count > 0) {
             return true;

@@ -65,7 +65,9 @@ static uint64_t delete_keys(struct worker *worker, uint32_t database, uint16_t s
 
 void moved_slots_empty(struct node *node, uint16_t slot) {
     uint64_t count = 0;
-    for (uint32_t database = 0; database < node->keyspace->spread_databases; database++) {
+    const struct store *store = keyspace_store(node->keyspace, slot);
+    for (uint32_t database = 0; store_seek_database(store, DATABASES_SHARDED, &database);
+         database++) {
         count += delete_keys(node->workers[0], database, slot, UINT64_MAX);
     }
     if (count > 0) {
@@ -74,8 +76,8 @@ void moved_slots_empty(struct node *node, uint16_t slot) {
 }
 
 void moved_slots_empty_whole(struct node *node) {
-    const struct keyspace *keyspace = node->keyspace;
-    for (uint32_t i = keyspace->spread_databases; i < keyspace->database_count; i++) {
+    const struct store *store = keyspace_store(node->keyspace, SLOT_ANCHOR);
+    for (uint32_t i = 0; store_seek_database(store, DATABASES_UNSHARDED, &i); i++) {
         for (uint16_t slot = 0; slot < SLOTS; slot++) {
             if (delete_keys(node->workers[0], i, slot, UINT64_MAX) > 0) {
                 gate_append(node->workers[0]);

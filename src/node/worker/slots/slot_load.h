@@ -57,7 +57,7 @@ static inline void slot_load_count(const struct worker *worker, const struct slo
         return;
     }
     if (UNLIKELY(known == NULL || known->first_key == 0 || known->has_blocks || run->is_timed ||
-                 run->database != 0)) {
+                 keyspace_keeps_whole(worker->node->keyspace, run->database))) {
         slot_load_count_rarely(worker, run);
     } else {
         slot_load_add(worker->node, known->first_slot, known->bytes, run->written_bytes);

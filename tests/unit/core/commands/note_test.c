@@ -42,6 +42,8 @@ END_TEST
 
 START_TEST(slots_take_a_few_bytes_in_runs_and_never_more_than_their_bits) {
     struct note note = {.kind = NOTE_SLOTS};
+    database_set_fill(&note.sharded, 1);
+    note.sharded_after = note.sharded;
     ck_assert_uint_eq(expect_line(&note, "note slots=none slots_after=none\n"), 3);
     slot_set_fill(&note.slots);
     slot_set_fill(&note.slots_after);
@@ -54,16 +56,38 @@ START_TEST(slots_take_a_few_bytes_in_runs_and_never_more_than_their_bits) {
 END_TEST
 
 START_TEST(slots_note_tells_the_spread_databases_unless_there_is_one) {
-    struct note note = {.kind = NOTE_SLOTS, .spread = 1, .spread_after = 1};
+    struct note note = {.kind = NOTE_SLOTS};
+    database_set_fill(&note.sharded, 1);
+    note.sharded_after = note.sharded;
     ck_assert_uint_eq(expect_line(&note, "note slots=none slots_after=none\n"), 3);
-    note.spread_after = 300;
+    database_set_fill(&note.sharded_after, 300);
     struct buffer room = BUFFER_EMPTY;
     struct note read;
     struct effect effect = note_effect(&note, &room);
-    ck_assert(note_read(&effect, &read) && read.spread == 1 && read.spread_after == 300);
+    ck_assert(note_read(&effect, &read) && read.sharded.end == 1 &&
+              read.sharded_after.prefix == 300);
+    ck_assert_mem_eq(effect.value.bytes + 3, "\x01\x01\xac\x02", 4); /* the released encoding */
     effect.value.length--;
     ck_assert(!note_read(&effect, &read));
     buffer_free(&room);
+}
+END_TEST
+
+START_TEST(slots_note_keeps_sets_without_a_threshold) {
+    struct note note = {.kind = NOTE_SLOTS};
+    const struct span list = span_of_string("1,300");
+    ck_assert(database_set_parse(&note.sharded_after, &list, 1));
+    struct buffer room = BUFFER_EMPTY;
+    struct buffer text = BUFFER_EMPTY;
+    struct effect effect = note_effect(&note, &room);
+    ck_assert(note_read(&effect, &note));
+    note_append_fields(&text, &note);
+    buffer_append_byte(&text, '\0');
+    ck_assert_str_eq(text.bytes, " slots=none slots_after=none sharded=none sharded_after=1,300");
+    effect.value.length--;
+    ck_assert(!note_read(&effect, &note));
+    buffer_free(&room);
+    buffer_free(&text);
 }
 END_TEST
 
@@ -104,6 +128,7 @@ int main(void) {
         change_note_keeps_all_of_its_fields,
         slots_take_a_few_bytes_in_runs_and_never_more_than_their_bits,
         slots_note_tells_the_spread_databases_unless_there_is_one,
+        slots_note_keeps_sets_without_a_threshold,
         other_messages_unknown_kinds_and_runs_beyond_the_slots_are_not_read,
         arguments_are_few_short_and_printable,
     };

@@ -90,7 +90,9 @@ START_TEST(keys_of_whole_databases_in_a_hidden_slot_show_and_expire) {
     open_with_hidden_keys(&fixture);
     struct store *store = fixture.store;
     const uint16_t slot = slot_of_key(span_of_string("a"));
-    store->spread_databases = 2;
+    static struct database_set sharded;
+    database_set_fill(&sharded, 2);
+    store->sharded = &sharded;
     store_fixture_put(&fixture, 1, "{a}", fixture.now_ms + LIFE_MS);
     const uint64_t digest = digest_slot(store, slot, 1);
     store_fixture_put(&fixture, 2, "{a}", fixture.now_ms + LIFE_MS);
@@ -116,7 +118,9 @@ START_TEST(the_anchor_hides_the_whole_databases_in_all_slots) {
     store_fixture_open(&fixture);
     struct store *store = fixture.store;
     const uint16_t slot = slot_of_key(span_of_string("a"));
-    store->spread_databases = 1;
+    static struct database_set sharded;
+    database_set_fill(&sharded, 1);
+    store->sharded = &sharded;
     store_fixture_put(&fixture, 1, "a", fixture.now_ms + LIFE_MS);
     const uint64_t digest = digest_slot(store, slot, 1);
     store_fixture_put(&fixture, 0, "a", fixture.now_ms + LIFE_MS);

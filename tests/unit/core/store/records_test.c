@@ -266,7 +266,9 @@ END_TEST
 START_TEST(only_the_anchor_pins_the_keys_of_whole_databases) {
     struct store_fixture fixture;
     open_with_pinned_keys(&fixture);
-    fixture.store->spread_databases = 1;
+    static struct database_set sharded;
+    database_set_fill(&sharded, 1);
+    fixture.store->sharded = &sharded;
     store_fixture_put(&fixture, 1, "{a}", fixture.now_ms + LIFE_MS);
     expire_for_a_while(&fixture);
     ck_assert_uint_eq(store_keys(fixture.store, 1), 0);

@@ -32,7 +32,9 @@ static struct fixture *open_fixture(void) {
     ck_assert_ptr_nonnull(fixture->oplog);
     slot_set_add(&fixture->batch, 1);
     slot_set_add(&fixture->batch, 2);
-    batch_log_init(&fixture->log, &fixture->disk, &fixture->batch, 2);
+    struct database_set sharded;
+    database_set_fill(&sharded, 2);
+    batch_log_init(&fixture->log, &fixture->disk, &fixture->batch, &sharded);
     return fixture;
 }
 

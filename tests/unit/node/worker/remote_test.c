@@ -55,8 +55,7 @@ static void begin(enum client_face face) {
         maps_slots(MAP_SLOTS_ADD, 'a', SLOTS / 2, SLOTS - 1),
     };
     ck_assert(maps_apply_all(changes, UNIT_COUNT(changes)));
-    cluster = (struct cluster){
-        .state = {.is_ok = true}, .lease_until_ms = UINT64_MAX, .spread_databases = 1};
+    cluster = (struct cluster){.state = {.is_ok = true}, .lease_until_ms = UINT64_MAX};
     cluster_set_map(&cluster, maps.map, maps_find('a'));
     memset(&above, 0, sizeof(above));
     list_init(&above.departing);

@@ -126,7 +126,7 @@ export function slotsSection(model, view, cluster) {
     const moving = [...(cluster.marked ?? []), ...(cluster.moves ?? []).flatMap((move) => move.left ?? [])];
     const axis = element("p.axis", {}, element("span", {}, "0"),
         element("span", {}, moving.length > 0 && "dotted slots are migrating"),
-        element("span", {}, `${SLOTS - 1}${cluster.is_anchored ? `, with unsharded databases ${cluster.spread_databases} and up` : ""}`));
+        element("span", {}, `${SLOTS - 1}${cluster.is_anchored ? `, with the unsharded databases (sharded: ${cluster.sharded_databases})` : ""}`));
     if (model.self.report?.slots === undefined) {
         return section("slots", "Slots", undefined, drawBand(model, moving), axis, forbidden("CLUSTER SLOT-STATS"));
     }

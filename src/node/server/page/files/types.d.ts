@@ -116,6 +116,8 @@ interface ClusterReport {
     marked?: SlotRange[];
     /** The databases from this number on lie whole on the shard of the last slot. */
     spread_databases?: number;
+    /** Numbers and ranges, such as "0,2-3", or "none". */
+    sharded_databases?: string;
     /** Whole databases have keys. */
     is_anchored?: boolean;
     moves?: Move[];

@@ -103,7 +103,7 @@ START_TEST(the_number_changes_only_while_one_shard_has_all_keys) {
     ck_assert(!maps_apply(spread_of(2))); /* b may still have copies. */
     ck_assert(maps_apply(maps_change(MAP_NODE_REMOVE, 'b')) && maps_apply(spread_of(2)));
     ck_assert(maps.map->is_anchored);
-    ck_assert_uint_eq(maps.map->spread_databases, 2);
+    ck_assert_uint_eq(maps.map->sharded.end, 2);
     ck_assert_uint_eq(maps.map->used_databases, 4);
 }
 END_TEST
@@ -121,7 +121,7 @@ static struct map *lone_map(char node, uint32_t spread, uint32_t slot) {
 /* Merges and frees the two maps. Returns the number of spread databases, or 0 for a refusal. */
 static uint32_t merged_spread(struct map *one, struct map *other) {
     struct map *merged = map_merge(one, 99, other, &maps.report);
-    const uint32_t spread = merged == NULL ? 0 : merged->spread_databases;
+    const uint32_t spread = merged == NULL ? 0 : merged->sharded.end;
     map_return(merged);
     map_return(one);
     map_return(other);
@@ -164,11 +164,68 @@ START_TEST(the_group_keeps_the_databases_once_it_has_agreed_on_their_level) {
     ck_assert(!member_state_read(&read, span_of(bytes.bytes, bytes.length - 1)));
     ck_assert(member_state_read(&read, buffer_span(&bytes)));
     ck_assert(read.map->is_anchored);
-    ck_assert_uint_eq(read.map->spread_databases, 1);
+    ck_assert_uint_eq(read.map->sharded.end, 1);
     ck_assert_uint_eq(read.map->used_databases, 7);
     member_state_free(&read);
     member_state_free(&state);
     buffer_free(&bytes);
+}
+END_TEST
+
+/* Returns the change that shards exactly these databases. */
+static struct map_change sharded_of(const char *text) {
+    struct map_change change = {.kind = MAP_SHARDED};
+    const struct span list = span_of_string(text);
+    ck_assert(database_set_parse(&change.databases, &list, 1));
+    return change;
+}
+
+START_TEST(unsharding_hides_the_copies_on_a_drained_shard) {
+    maps_fill();
+    ck_assert(!maps_apply(sharded_of("1")));
+    ck_assert(maps_apply(maps_pair(MAP_SLOT_OWNER, 'a', 'a', SLOT_ANCHOR)));
+    const enum map_change_kind steps[] = {MAP_MOVE_BEGIN, MAP_MOVE_COMMIT};
+    for (size_t i = 0; i < UNIT_COUNT(steps); i++) {
+        struct map_change change = move_of(steps[i], SLOTS / 2);
+        slot_set_remove(&change.slots, SLOT_ANCHOR);
+        ck_assert(maps_apply(change));
+    }
+    ck_assert(!slot_set_has(&maps.map->moved, SLOT_ANCHOR) && maps_apply(sharded_of("1")));
+    ck_assert(slot_set_has(&maps.map->moved, SLOT_ANCHOR) && maps.map->is_anchored);
+    ck_assert(maps_apply(anchor_of('a', 1)) && !maps_apply(anchor_of('a', 2)));
+}
+END_TEST
+
+/* Returns a new map of one node without slots that shards these databases. */
+static struct map *vacant_map(char node, const char *sharded) {
+    map_return(lone_map(node, 1, SLOTS));
+    ck_assert(maps_apply(sharded_of(sharded)));
+    return map_borrow(maps.map);
+}
+
+START_TEST(a_set_overrides_only_the_default_of_a_cluster_without_slots) {
+    ck_assert_uint_eq(merged_spread(vacant_map('a', "0"), vacant_map('b', "4")), 5);
+    ck_assert_uint_eq(merged_spread(vacant_map('a', "4"), vacant_map('b', "0")), 5);
+    ck_assert_uint_eq(merged_spread(vacant_map('a', "4"), vacant_map('b', "0-4")), 0);
+    ck_assert_uint_eq(merged_spread(vacant_map('a', "4"), lone_map('b', 1, 0)), 1);
+}
+END_TEST
+
+START_TEST(a_set_without_a_threshold_needs_its_level_and_is_stored) {
+    const char *const sets[] = {"none", "1", "0,65535"};
+    for (size_t i = 0; i < UNIT_COUNT(sets); i++) {
+        const struct map_change change = sharded_of(sets[i]);
+        struct member_state state = {.map = lone_map('a', 1, 0), .features = FEATURES_PEERS};
+        ck_assert_int_eq(apply_entry(&state, change), MEMBER_REFUSED);
+        state.features = FEATURES_SHARDING;
+        ck_assert_int_eq(apply_entry(&state, change), MEMBER_APPLIED);
+        struct buffer bytes = BUFFER_EMPTY;
+        member_state_write(&state, &bytes);
+        ck_assert(member_state_read(&state, buffer_span(&bytes)));
+        ck_assert(database_set_equal(&state.map->sharded, &change.databases));
+        member_state_free(&state);
+        buffer_free(&bytes);
+    }
 }
 END_TEST
 
@@ -182,6 +239,9 @@ int main(void) {
         the_number_changes_only_while_one_shard_has_all_keys,
         a_cluster_without_slots_takes_the_number_of_the_other,
         the_group_keeps_the_databases_once_it_has_agreed_on_their_level,
+        unsharding_hides_the_copies_on_a_drained_shard,
+        a_set_overrides_only_the_default_of_a_cluster_without_slots,
+        a_set_without_a_threshold_needs_its_level_and_is_stored,
     };
     return unit_run(maps_suite("map_databases", tests, UNIT_COUNT(tests)));
 }
