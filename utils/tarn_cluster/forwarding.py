@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Dict, Iterator, List, NamedTuple
+from typing import Dict, Iterator, List, NamedTuple, Tuple
 
 from .cluster import Cluster
 from .effort import size_text
@@ -11,6 +11,7 @@ from .trouble import Finding, Trouble, either
 
 CLIENTS = {STANDALONE: "Addresses for standalone clients", SENTINEL: "Addresses for Sentinel clients"}
 LINKS_MAX = 12                  # lines of `status`
+CLIENTS_MAX = 5                 # likewise
 NO_PORTS = ("Only cluster-aware clients can use this cluster. To support other clients, start the nodes with "
             "cluster-standalone-port and, optionally, sentinel-port: see docs/one-server.md")
 # A failover ends an open transaction well within this time.
@@ -76,6 +77,39 @@ def traffic_lines(cluster: Cluster) -> List[str]:
     if len(links) > LINKS_MAX:
         lines.append(f"  and {count_text(len(links) - LINKS_MAX, 'more link')}; use --json to list all")
     return lines
+
+
+class OrderingLoss(NamedTuple):
+    """The time that an application has lost to strict ordering across shards in the last ten minutes."""
+
+    name: str
+    library: str
+    host: str
+    waits: int
+    lost_usec: int
+
+
+def ordering_losses(cluster: Cluster) -> List[OrderingLoss]:
+    """Each client's loss summed over its entry nodes, largest first. Nodes omit trivial losses."""
+    sums: Dict[Tuple[str, str, str], Tuple[int, int]] = {}
+    for node in cluster.nodes.values():
+        for line in node.lines("tarn_forward_ordering_client"):
+            client = (line["name"], line["library"], line["host"])
+            waits, lost_usec = sums.get(client, (0, 0))
+            sums[client] = (waits + int(line["waits"]), lost_usec + int(line["lost_usec"]))
+    return sorted((OrderingLoss(*client, *cost) for client, cost in sums.items()), key=lambda loss: -loss.lost_usec)
+
+
+def ordering_lines(cluster: Cluster) -> List[str]:
+    """The clients that lose the most time to strict ordering, and the remedy. Empty if there are none."""
+    lines = [f"  {loss.name or 'unnamed client'}{f' ({loss.library})' if loss.library else ''} at {loss.host}: "
+             f"{loss.lost_usec / 1e6:,.1f} s in {count_text(loss.waits, 'round trip')}"
+             for loss in ordering_losses(cluster)[:CLIENTS_MAX]]
+    if not lines:
+        return []
+    return ["Time that pipelines lost to strict ordering across shards in the last 10 minutes:", *lines,
+            "  To avoid this, use relaxed order (CLIENT RELAXED ON or cluster-relaxed yes), wrap the pipeline in MULTI, "
+            "or use an unsharded database: see docs/transactions.md"]
 
 
 def troubles(cluster: Cluster) -> Iterator[Finding]:

@@ -19,7 +19,7 @@ from rich.text import Text
 from .cluster import Cluster
 from .effort import Amount, progress_text, size_text
 from .findings import Finding, findings, job_text, not_survived, totals, weaknesses
-from .forwarding import peers, port_lines, traffic_lines
+from .forwarding import ordering_lines, ordering_losses, peers, port_lines, traffic_lines
 from .node import count_text, database_keys, slot_ranges
 from .plan import SLOTS, Move
 from .versions import version_lines, version_notes, version_of
@@ -74,7 +74,8 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     for node in cluster.nodes.values():
         if node.problem:
             console.print(node.problem, soft_wrap=True)
-    for text in (*version_lines(cluster), *database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster)):
+    for text in (*version_lines(cluster), *database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster),
+                 *ordering_lines(cluster)):
         console.print(text, soft_wrap=True)
     for job in cluster.running_jobs:
         console.print(f"In progress: {job_text(cluster, job)}, {job.slots_left:,} left"
@@ -195,6 +196,7 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
         **totals(cluster),
         "databases": databases(cluster),
         "forwarding": [peer._asdict() for peer in peers(cluster)],
+        "ordering_losses": [loss._asdict() for loss in ordering_losses(cluster)],
         "not_survived": not_survived(cluster),
         "findings": [finding._asdict() for finding in found],
         "notes": version_notes(cluster),

@@ -321,14 +321,19 @@ static void slot_stats_command(struct session *session) {
 
 /* ---- the connection ---- */
 
-/* Without a cluster only READONLY has a meaning, and only after CLIENT CAPA redirect. */
+/* Runs READONLY, READWRITE or ASKING. Outside cluster mode, the first two require CLIENT CAPA
+ * redirect or cluster-standalone-replica-reads. */
 static void set_flag(struct session *session, unsigned flag, bool is_on) {
     struct connection *connection = session->connection;
     bool needs_cluster = flag != CONNECTION_READONLY || !connection->follows_redirects;
-    if (needs_cluster && seat_of(session) == NULL) {
+    const bool chooses_replicas = flag == CONNECTION_READONLY &&
+                                  connection->face == FACE_STANDALONE &&
+                                  (connection->flags & CONNECTION_IN_SCRIPT) == 0 &&
+                                  session_node(session)->options->standalone_replica_reads;
+    if (needs_cluster && !chooses_replicas && seat_of(session) == NULL) {
         return;
     }
-    is_on &= !connection_sees_one_server(connection); /* Its reads stay those of a primary. */
+    is_on &= chooses_replicas || !connection_sees_one_server(connection);
     connection->flags = is_on ? connection->flags | flag : connection->flags & ~flag;
     reply_ok(session->reply);
 }

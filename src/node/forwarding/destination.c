@@ -265,5 +265,7 @@ enum queued_place destination_of_queued(const struct command_entry *entry) {
     const bool subscribes = (row->rules & RULE_WHILE_SUBSCRIBED) != 0;
     const bool is_of_client = entry->parent != NULL && (row->flags & COMMAND_NO_SCRIPT) != 0 &&
                               (row->categories & CATEGORY_CONNECTION) != 0;
-    return subscribes || is_of_client ? QUEUED_AT_FRONT : QUEUED_AT_OWNER;
+    const bool chooses_replicas = row->arity == 1 && (strcmp(entry->full_name, "readonly") == 0 ||
+                                                      strcmp(entry->full_name, "readwrite") == 0);
+    return subscribes || is_of_client || chooses_replicas ? QUEUED_AT_FRONT : QUEUED_AT_OWNER;
 }

@@ -70,6 +70,7 @@ struct forward_link {
     struct node_greeting greeting;
     struct replica_identity identity; /* borrowed from the options for each step of the dial */
     int64_t rests_until_ms;           /* monotonic: no dial before then */
+    int64_t avoided_until_ms;         /* steady_ms: no replica reads before then */
     struct outage outage;
     bool is_late;   /* the node has missed a fanout's time limit, and has sent nothing since */
     bool was_up;    /* since the last dial */

@@ -1,5 +1,6 @@
 #include "node/forwarding/forward_tally.h"
 
+#include "base/memory.h"
 #include "node/forwarding/forward_link.h"
 
 _Static_assert(FORWARD_TALLY_TROUBLE_BYTES == FORWARD_LINK_TROUBLE_BYTES, "no trouble is cut");
@@ -83,6 +84,11 @@ void forward_tally_add(struct forward_tally *tally, const struct worker *worker)
     tally->transactions += forwarding->figures.transactions;
     tally->crossings += forwarding->figures.crossings;
     tally->served_requests += forwarding->figures.served;
+    tally->fallbacks += forwarding->figures.fallbacks;
+    if (forwarding->ordering_losses != NULL) {
+        ordering_losses_collect(forwarding->ordering_losses, worker->steady_ms,
+                                &tally->ordering_losses);
+    }
     LIST_FOR_EACH(at, &forwarding->links) {
         const struct forward_link *link = LIST_ENTRY(at, struct forward_link, link);
         if (link->twin == NULL && link->is_dialled) {
@@ -103,6 +109,8 @@ void forward_tally_merge(struct forward_tally *tally, const struct forward_tally
     tally->served_requests += other->served_requests;
     tally->served_links += other->served_links;
     tally->served_tunnels += other->served_tunnels;
+    tally->fallbacks += other->fallbacks;
+    buffer_append_span(&tally->ordering_losses, buffer_span(&other->ordering_losses));
     size_t count = 0;
     const struct forward_peer *peers = forward_tally_peers(other, &count);
     for (size_t i = 0; i < count; i++) {
@@ -112,6 +120,7 @@ void forward_tally_merge(struct forward_tally *tally, const struct forward_tally
 
 void forward_tally_free(struct forward_tally *tally) {
     buffer_free(&tally->peers);
+    buffer_free(&tally->ordering_losses);
 }
 
 const char *forward_peer_state_name(enum forward_peer_state state) {
@@ -130,6 +139,8 @@ void forward_tally_reset(struct worker *worker) {
         return;
     }
     forwarding->figures = (struct forwarding_figures){.retries = 0};
+    memory_free(forwarding->ordering_losses);
+    forwarding->ordering_losses = NULL;
     LIST_FOR_EACH(at, &forwarding->links) {
         LIST_ENTRY(at, struct forward_link, link)->figures =
             (struct forward_link_figures){.requests = 0};

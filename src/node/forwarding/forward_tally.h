@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "core/cluster/map/map.h"
+#include "core/forwarding/ordering_losses.h"
 
 struct worker;
 
@@ -45,11 +46,13 @@ struct forward_tally {
     /* As a front: struct forwarding_figures has the meanings. */
     uint64_t retries;
     uint64_t timeouts;
+    uint64_t fallbacks;
     uint64_t closed_clients;
     uint64_t transactions;
     uint64_t crossings;
     struct forward_traffic traffic; /* the sum of the peers */
     struct buffer peers;            /* of struct forward_peer, one for each node, by rising id */
+    struct buffer ordering_losses;  /* for ordering_losses_rank() */
 
     /* As an owner. */
     uint64_t served_requests;
@@ -61,7 +64,7 @@ struct forward_tally {
 void forward_tally_add(struct forward_tally *tally, const struct worker *worker);
 /* Adds another tally. */
 void forward_tally_merge(struct forward_tally *tally, const struct forward_tally *other);
-/* Frees the rows of the peers. */
+/* Frees the rows of the peers and clients. */
 void forward_tally_free(struct forward_tally *tally);
 
 /* Returns the rows of the peers, and sets their number. */

@@ -8,6 +8,7 @@
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/overdue.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/forwarding/standing.h"
 #include "node/forwarding/window.h"
 #include "node/worker/access/startup_logins.h"
@@ -75,6 +76,7 @@ void forwarder_free(struct connection *connection) {
     }
     list_remove(&forwarder->backpressure.link);
     loop_timer_stop(connection->home->loop, &forwarder->timeout_timer);
+    ordering_meter_flush(connection);
     written_shards_free(&forwarder->written);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
@@ -86,6 +88,7 @@ void forwarder_free(struct connection *connection) {
 
 void forwarder_sweep(struct connection *connection) {
     struct forwarder *forwarder = connection->forwarder;
+    ordering_meter_flush(connection);
     for (struct list *link = forwarder->inlets.next; link != &forwarder->inlets;) {
         struct inlet *inlet = LIST_ENTRY(link, struct inlet, link);
         link = link->next;
@@ -122,7 +125,8 @@ bool forwarder_allows(const struct worker *worker, const struct connection *conn
         return true;
     }
     const struct destination destination = destination_of(worker, connection, request);
-    return runs_here(worker, connection, request, &destination);
+    return runs_here(worker, connection, request, &destination) ||
+           replica_reads_run_here(worker, connection, request, &destination);
 }
 
 /* A request that the front runs or queues itself. Tunnels get the client's settings anew after any
@@ -163,7 +167,9 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         return REMOTE_RUNS_HERE; /* Admission refuses the request, or suspends it. */
     }
     const struct destination destination = destination_of(worker, connection, request);
-    const bool is_here = runs_here(worker, connection, request, &destination);
+    const bool is_here = runs_here(worker, connection, request, &destination) ||
+                         (replica_reads_are_wanted(connection) &&
+                          replica_reads_run_here(worker, connection, request, &destination));
     const bool is_local =
         is_here ||
         ((destination.kind == DESTINATION_FRONT || request_is_queued(connection, request)) &&
@@ -265,6 +271,11 @@ void forwarder_explain(const struct forward_link *link, const char *subject, str
 
 bool forwarder_pause(struct connection *connection, struct forward_link *link) {
     struct worker *worker = connection->home;
+    if (connection->forwarder->attempt.skips_pause) {
+        connection->forwarder->attempt.skips_pause = false;
+        forwarder_go_on(connection);
+        return true;
+    }
     const int64_t pause_ms = flight_pause_ms(&(struct flight_failure){
         .of_request = &connection->forwarder->attempt.outage,
         .of_node = link == NULL ? &worker->forwarding->of_nobody : &link->outage,
@@ -358,6 +369,9 @@ static void landed(struct inlet *inlet, enum flight_refusal refusal) {
     struct connection *connection = inlet->connection;
     struct attempt *attempt = &connection->forwarder->attempt;
     window_adapt(connection, &inlet->result);
+    if (connection->forwarder->ordering.started_us != 0) {
+        ordering_meter_stop(&connection->forwarder->ordering, refusal == FLIGHT_NOT_REFUSED);
+    }
     if (LIKELY(refusal == FLIGHT_NOT_REFUSED) || refusal == FLIGHT_OVER_BUDGET) {
         forwarder_go_on(connection);
         return;
@@ -387,6 +401,7 @@ static void landed(struct inlet *inlet, enum flight_refusal refusal) {
 static void lost(struct inlet *inlet, enum inlet_loss loss) {
     struct connection *connection = inlet->connection;
     connection->forwarder->attempt.refusal = FLIGHT_NOT_REFUSED;
+    ordering_meter_stop(&connection->forwarder->ordering, false);
     if (loss == INLET_MAY_RETRY) {
         window_adapt(connection, &inlet->result);
         forwarder_try_again(connection, inlet->to);
@@ -475,7 +490,7 @@ static bool flies_alone(const struct request *request) {
 
 /* Returns how many requests of the window, from the next one on, can go to the shard in one
  * flight. Requests and their arguments may move. */
-static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard) {
+static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard, bool is_replica) {
     struct connection *connection = inlet->connection;
     const struct worker *worker = connection->home;
     const uint32_t most = inlet->to->mux.has_budgets ? WINDOW_REQUESTS_MAX : WINDOW_REQUESTS_MIN;
@@ -488,7 +503,12 @@ static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard) {
             break;
         }
         const struct destination destination = destination_of(worker, connection, request);
-        if (destination.kind != DESTINATION_SHARD || destination.shard != shard ||
+        if (destination.kind == DESTINATION_SHARD && destination.shard != shard) {
+            ordering_meter_start(connection, request);
+            break;
+        }
+        if (destination.kind != DESTINATION_SHARD ||
+            (is_replica && !replica_reads_suit(connection, request)) ||
             runs_here(worker, connection, request, &destination)) {
             break;
         }
@@ -524,9 +544,10 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     const struct worker *worker = connection->home;
     const struct attempt *attempt = &connection->forwarder->attempt;
     const bool is_caching = (connection->flags & CONNECTION_CACHING) != 0;
-    const bool is_alone =
-        mode != 0 || attempt->needs_scripts || is_caching || flies_alone(next_request(connection));
-    const uint32_t count = is_alone ? 1 : count_stretch(inlet, destination->shard);
+    const bool is_alone = (mode & TUNNEL_ASKING) != 0 || attempt->needs_scripts || is_caching ||
+                          flies_alone(next_request(connection));
+    const uint32_t count =
+        is_alone ? 1 : count_stretch(inlet, destination->shard, (mode & TUNNEL_REPLICA) != 0);
     const struct request *request = next_request(connection);
     const struct queued_command command = request_command(connection, request);
     inlet_begin(inlet, &listener, attempt->needs_scripts ? mode | TUNNEL_NO_SCRIPT : mode);
@@ -603,8 +624,11 @@ void forwarder_depart(struct connection *connection) {
     }
     const uint16_t importer = map->slots[destination.slot].migrating_to;
     const bool asks = attempt->refusal == FLIGHT_ASK && importer != MAP_NOBODY;
-    struct forward_link *link = forward_link_to(
-        worker->forwarding, asks ? importer : map->shards[destination.shard].primary);
+    const struct read_route route =
+        asks ? (struct read_route){forward_link_to(worker->forwarding, importer), TUNNEL_ASKING}
+             : replica_reads_route(connection, destination.shard,
+                                   replica_reads_suit(connection, request));
+    struct forward_link *link = route.link;
     struct inlet *inlet =
         connection->closes || dismissal_gives_up(link) ? NULL : inlet_to(connection, link);
     if (UNLIKELY(inlet == NULL)) {
@@ -612,6 +636,6 @@ void forwarder_depart(struct connection *connection) {
     } else if (UNLIKELY(is_exec(request)) && forwarded_exec_has_lost_watch(inlet)) {
         forwarder_go_on(connection);
     } else {
-        send_flight(inlet, &destination, asks ? TUNNEL_ASKING : 0);
+        send_flight(inlet, &destination, route.mode);
     }
 }

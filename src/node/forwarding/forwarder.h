@@ -22,6 +22,7 @@
 
 #include "node/forwarding/backpressure.h"
 #include "node/forwarding/forwarding.h"
+#include "node/forwarding/ordering_meter.h"
 #include "node/forwarding/written_shards.h"
 
 struct forward_link;
@@ -34,6 +35,8 @@ struct attempt {
     enum flight_refusal refusal; /* of the last try that did not lack a script */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
     bool needs_pins;             /* a read over shards has seen a key change */
+    bool needs_primary;          /* a replica has failed to serve it */
+    bool skips_pause;            /* that happened in the last try */
     bool has_waited;             /* it has blocked at an owner ... */
     int64_t wait_due_ms;         /* ... until this time, monotonic; 0: without end ... */
     struct buffer note;          /* ... and with this call_waiting.note */
@@ -56,6 +59,8 @@ struct forwarder {
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
     bool is_dismissed;         /* a request has failed, and the client must go: dismissal.h */
     struct written_shards written;
+    int64_t wrote_ms; /* steady_ms of the reply to the last forwarded write */
+    struct ordering_meter ordering;
     struct backpressure backpressure;
 };
 

@@ -47,6 +47,7 @@ void forwarding_free(struct worker *worker) {
     loop_timer_stop(worker->loop, &forwarding->check_timer);
     worker->node->cross_shard->release(forwarding);
     reply_free(&forwarding->requests);
+    memory_free(forwarding->ordering_losses);
     memory_free(forwarding->input);
     memory_free(forwarding);
     worker->forwarding = NULL;

@@ -21,6 +21,7 @@ struct forward_link;
 struct forwarding_figures {
     uint64_t retries;        /* flights that were refused or lost, and routed anew */
     uint64_t timeouts;       /* requests that were answered with an error, since nobody ran them */
+    uint64_t fallbacks;      /* flights to replicas that were repeated at the primary */
     uint64_t closed_clients; /* for a write with an unknown outcome */
     uint64_t transactions;   /* atomic requests over several shards that have succeeded */
     uint64_t crossings;      /* requests that were refused for keys of several shards */
@@ -69,11 +70,12 @@ struct forwarding {
     struct scratch *scratch;
     struct resolver_relay *resolver_relay; /* of worker 0, while it answers a question */
 
-    struct list rdb_relays; /* rdb_relay.h */
-    struct list outlets;    /* that have input for their connection: outlet.h */
-    struct reply requests;  /* room in which a flight is put together */
-    char *input;            /* room into which links are read */
-    bool is_over;           /* the worker is being freed */
+    struct list rdb_relays;                  /* rdb_relay.h */
+    struct list outlets;                     /* that have input for their connection: outlet.h */
+    struct reply requests;                   /* room in which a flight is put together */
+    char *input;                             /* room into which links are read */
+    bool is_over;                            /* the worker is being freed */
+    struct ordering_losses *ordering_losses; /* NULL until needed: ordering_meter.h */
     struct forwarding_figures figures;
 };
 

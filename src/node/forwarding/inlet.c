@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
@@ -272,8 +273,11 @@ static bool take_whole(struct inlet *inlet, const struct reply *reply) {
     if (UNLIKELY(flight_has_landed(&inlet->flight))) {
         return false;
     }
-    const enum flight_refusal refusal =
+    enum flight_refusal refusal =
         text[0] == FLIGHT_REFUSAL_TYPE ? (enum flight_refusal)text[1] : FLIGHT_NOT_REFUSED;
+    if (inlet_reads_replica(inlet)) {
+        refusal = replica_reads_take_reply(inlet, reply, refusal);
+    }
     if (flight_is_writing(&inlet->flight) && refusal == FLIGHT_NOT_REFUSED) {
         written_shards_note(inlet);
     }
@@ -299,6 +303,10 @@ static void ended(struct tunnel *tunnel, enum mux_frame frame) {
     struct inlet *inlet = LIST_ENTRY(tunnel, struct inlet, tunnel);
     if (!flight_has_landed(&inlet->flight) && !inlet->to->forwarding->is_over) {
         const bool is_harmless = flight_lose(&inlet->flight) || !inlet->to->was_up;
+        if (inlet_reads_replica(inlet)) {
+            replica_reads_fall_back(inlet, REPLICA_READS_LOST_MS);
+            frame = MUX_BREAK; /* Only a primary may disconnect the client. */
+        }
         inlet->listener->lost(inlet, frame == MUX_CLOSE ? INLET_IS_CLOSED
                                      : is_harmless      ? INLET_MAY_RETRY
                                                         : INLET_IS_UNKNOWN);
@@ -344,6 +352,7 @@ static void take(struct tunnel *tunnel, struct span bytes) {
     struct inlet *inlet = LIST_ENTRY(tunnel, struct inlet, tunnel);
     struct connection *connection = inlet->connection;
     const size_t flight_bytes = flight_has_landed(&inlet->flight) ? 0 : bytes.length;
+    inlet->quiet_since_ms = 0;
     transit_set_undeclared(connection->home, true);
     while (bytes.length > 0 && !connection->closes) {
         struct reply reply;

@@ -5,6 +5,7 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/outlet_wishes.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/forwarding/tunnel_words.h"
 #include "node/worker/access/login.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -114,6 +115,7 @@ static bool take_go(const struct word *word) {
     outlet->budget_end = 0;
     word->connection->remote.resumed = NULL;
     word->connection->remote.only_counts = (mode & TUNNEL_COUNTS) != 0;
+    set_flag(word->connection, CONNECTION_READONLY, (mode & TUNNEL_REPLICA) != 0);
     set_flag(word->connection, CONNECTION_BULK_SHARE, (mode & TUNNEL_BULK) != 0);
     return is_right;
 }
@@ -272,7 +274,7 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
     if (request->is_for_node) {
         return true;
     }
-    if (!forwarding_is_fit(worker)) {
+    if (!forwarding_is_fit(worker) && !replica_reads_may_serve(worker, mode)) {
         return false;
     }
     if (UNLIKELY((mode & TUNNEL_EXPECTS) != 0)) {

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/replica_reads.h"
 
 /* The time for a healthy owner to report a timeout or a failover by itself. */
 #define OWNER_GRACE_MS 200
@@ -11,7 +12,7 @@
 /* Whether the inlet has a flight for a primary, but its node is not a primary any more. */
 static bool awaits_former_primary(const struct inlet *inlet) {
     if (flight_has_landed(&inlet->flight) || overdue_is_exempt(inlet) ||
-        (inlet->mode & TUNNEL_ANY_NODE) != 0) {
+        (inlet->mode & (TUNNEL_ANY_NODE | TUNNEL_REPLICA)) != 0) {
         return false;
     }
     const struct map *map = inlet->to->forwarding->map;
@@ -153,7 +154,9 @@ static void check_connection(struct connection *connection, int64_t now_ms) {
     for (struct list *link = inlets->next; link != inlets;) {
         struct inlet *inlet = LIST_ENTRY(link, struct inlet, link);
         link = link->next;
-        if (is_in_flight(inlet) && !overdue_is_exempt(inlet)) {
+        if (is_in_flight(inlet) && inlet_reads_replica(inlet)) {
+            replica_reads_check_stall(inlet, now_ms);
+        } else if (is_in_flight(inlet) && !overdue_is_exempt(inlet)) {
             check_flight(inlet, now_ms);
         }
     }

@@ -104,6 +104,8 @@ enum tunnel_mode {
     TUNNEL_BULK = 1 << 15,
     /* CONFIG SET commits overrides. An entry node sends this bit only to itself. */
     TUNNEL_COMMITS = 1 << 14,
+    TUNNEL_REPLICA = 1 << 20, /* a replica may serve these reads: replica_reads.h */
+    TUNNEL_LEASED = 1 << 21,  /* with TUNNEL_REPLICA: only under a read lease */
     /* Version 0.2.0 ignores the next three bits. */
     TUNNEL_SHARE = 1 << 22, /* INFO, SLOWLOG and CLIENT report this node's share of the cluster */
     TUNNEL_UNLOGGED = 1 << 23, /* the request stays out of the slow log */

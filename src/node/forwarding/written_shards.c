@@ -39,6 +39,7 @@ static void note(struct written_shards *written, const struct map *map, uint16_t
 void written_shards_note(struct inlet *inlet) {
     const struct map *map = inlet->to->forwarding->map;
     const uint64_t version = inlet->to->forwarding->map_version;
+    inlet->connection->forwarder->wrote_ms = inlet->connection->home->steady_ms;
     if (UNLIKELY(inlet->written_version != version) && (inlet->mode & TUNNEL_ANY_NODE) == 0) {
         inlet->written_version = version;
         note(&inlet->connection->forwarder->written, map, map_find(map, inlet->to->node));

@@ -7,6 +7,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/link_watch.h"
 #include "node/forwarding/overdue.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/transactions/awaiting.h"
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
@@ -21,6 +22,7 @@
 /* What the front knows of one part's shard during a try. */
 struct leg {
     uint32_t inlet; /* its number; 0: no step has been sent */
+    unsigned mode;  /* enum tunnel_mode */
     enum coordinator_step step;
     uint32_t replies;          /* to that step so far */
     bool has_failed;           /* one of them has said so */
@@ -204,6 +206,15 @@ static struct inlet *inlet_of(struct crossing *crossing, uint32_t index) {
         return inlet_find(crossing->connection, leg->inlet);
     }
     struct forward_link *link = link_of(crossing, index);
+    const struct request_list *list = crossing->connection->requests;
+    if (replica_reads_suit(crossing->connection, &list->items[list->next]) &&
+        crossing->coordinator.way == COORDINATOR_READS) {
+        /* All parts of such a read are sent in the tick that planned them. */
+        const struct read_route route =
+            replica_reads_route(crossing->connection, crossing->plan.parts[index].shard, true);
+        link = route.link;
+        leg->mode = route.mode;
+    }
     struct inlet *inlet = link == NULL ? NULL : inlet_to(crossing->connection, link);
     leg->inlet = inlet == NULL ? 0 : inlet->number;
     return inlet;
@@ -248,7 +259,7 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
         report(crossing, index, COORDINATOR_HAS_FAILED);
         return;
     }
-    inlet_begin(inlet, &listener, 0);
+    inlet_begin(inlet, &listener, leg->mode);
     inlet->has_watches |= crossing->coordinator.way == COORDINATOR_WATCHES;
     if (step == COORDINATOR_CHECK) {
         step_begin_part(inlet, crossing->uses_watches);

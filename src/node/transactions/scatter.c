@@ -4,6 +4,7 @@
 #include "core/commands/note.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/forwarding/window.h"
 #include "node/transactions/plan.h"
 #include "node/worker/dispatch.h"
@@ -23,7 +24,8 @@ struct share {
 
 /* The shares that one shard gets in a round, and has not answered yet. */
 struct leg {
-    uint32_t inlet; /* its number; 0: no flight */
+    struct read_route route; /* valid while the round is being sent */
+    uint32_t inlet;          /* its number; 0: no flight */
     uint32_t first;
     uint32_t last;
     uint32_t count;
@@ -49,6 +51,7 @@ struct scatter {
     enum inlet_loss loss;        /* the worst one so far */
     bool has_failed;             /* the last round has left one of its shares open */
     bool is_over_budget;         /* a flight of that round has used up its reply budget */
+    bool suits_replicas;         /* replica_reads_suit() holds for all requests */
     bool is_bulk;                /* the only request is a write of many keys: TUNNEL_BULK */
     bool goes_singly;            /* MIGRATE is moving a slot, so each round has one share */
     bool asks;                   /* and goes to the importer of that share's slot */
@@ -147,10 +150,13 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
     struct scatter *scatter = memory_alloc_zeroed(sizeof(*scatter));
     scatter->shares = memory_alloc(count * sizeof(*scatter->shares));
     scatter->is_bulk = is_bulk;
+    scatter->suits_replicas = true;
     scatter->cuts = memory_alloc(end * sizeof(*scatter->cuts));
     reply_init(&scatter->answers, connection->reply.protocol);
     for (uint32_t i = list->next; i < end; i++) {
         add_shares(scatter, connection, i);
+        scatter->suits_replicas =
+            scatter->suits_replicas && replica_reads_suit(connection, &list->items[i]);
     }
     remote_operation_begin(connection, &scatter->operation, &operation_kind);
     connection->is_diverted = true;
@@ -272,13 +278,12 @@ static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) 
  * by their part of its `shares_count` shares. */
 static void send_leg(struct connection *connection, struct leg *leg, uint32_t shares_count) {
     struct scatter *scatter = scatter_of(connection);
-    struct inlet *inlet = inlet_to(connection, link_of(connection, &scatter->shares[leg->first]));
+    struct inlet *inlet = inlet_to(connection, leg->route.link);
     if (inlet == NULL) {
         scatter->has_failed = true;
         return;
     }
-    inlet_begin(inlet, &listener,
-                (scatter->asks ? TUNNEL_ASKING : 0U) | (scatter->is_bulk ? TUNNEL_BULK : 0U));
+    inlet_begin(inlet, &listener, leg->route.mode | (scatter->is_bulk ? TUNNEL_BULK : 0U));
     if (scatter->round.sent > WINDOW_REQUESTS_MIN) {
         inlet_add_budget(
             inlet, (size_t)((uint64_t)window_reply_bytes(connection) * leg->count / shares_count));
@@ -311,8 +316,11 @@ static uint32_t fill_legs(struct connection *connection) {
         const struct share *share = &scatter->shares[i];
         const uint16_t shard = map->slots[share->slot].owner;
         struct leg *leg = share->is_answered || shard == MAP_NOBODY ? NULL : &scatter->legs[shard];
-        if (leg != NULL && leg->count == 0 && !link_of(connection, share)->mux.has_budgets) {
-            size = WINDOW_REQUESTS_MIN;
+        if (leg != NULL && leg->count == 0) {
+            leg->route = scatter->asks
+                             ? (struct read_route){link_of(connection, share), TUNNEL_ASKING}
+                             : replica_reads_route(connection, shard, scatter->suits_replicas);
+            size = leg->route.link->mux.has_budgets ? size : WINDOW_REQUESTS_MIN;
         }
         if (share->request - scatter->round_first >= size) {
             break;

@@ -35,6 +35,20 @@ static void append_peer(struct buffer *info, const struct forward_peer *peer,
     append_value(info, peer->trouble);
 }
 
+/* Appends a line for each of the clients that lose the most time to strict ordering. */
+static void append_ordering_losses(struct buffer *info, const struct forward_tally *tally) {
+    struct ordering_loss top[ORDERING_REPORTED_MAX];
+    const size_t count = ordering_losses_rank(buffer_span(&tally->ordering_losses), top);
+    for (size_t i = 0; i < count; i++) {
+        buffer_format(info, "tarn_forward_ordering_client%zu:name=", i);
+        append_value(info, top[i].client.name);
+        buffer_append_string(info, ",library=");
+        append_value(info, top[i].client.library);
+        buffer_format(info, ",host=%s,waits=%" PRIu64 ",lost_usec=%" PRIu64 "\r\n",
+                      top[i].client.host, top[i].cost.waits, top[i].cost.lost_us);
+    }
+}
+
 void info_forwarding(struct buffer *info, struct server *server, const struct tally *tally) {
     const struct forward_tally *all = &tally->forwarding;
     info_unsigned(info, "tarn_forward_requests", all->traffic.requests);
@@ -46,6 +60,7 @@ void info_forwarding(struct buffer *info, struct server *server, const struct ta
     info_unsigned(info, "tarn_forward_tunnels", all->traffic.tunnels);
     info_unsigned(info, "tarn_forward_retries", all->retries);
     info_unsigned(info, "tarn_forward_timeouts", all->timeouts);
+    info_unsigned(info, "tarn_forward_replica_fallbacks", all->fallbacks);
     info_unsigned(info, "tarn_forward_closed_clients", all->closed_clients);
     info_unsigned(info, "tarn_forward_transactions", all->transactions);
     info_unsigned(info, "tarn_forward_cross_shard_errors", all->crossings);
@@ -57,6 +72,7 @@ void info_forwarding(struct buffer *info, struct server *server, const struct ta
     info_unsigned(info, "tarn_forward_prepared", atomic_load(&pins->prepared_count));
     info_unsigned(info, "tarn_forward_prepared_age_ms",
                   (uint64_t)atomic_load(&pins->prepared_age_ms));
+    append_ordering_losses(info, all);
 
     const struct map *map = server->node.cluster->map;
     size_t count = 0;

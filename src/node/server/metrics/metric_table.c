@@ -645,6 +645,9 @@ const struct metric metric_table[] = {
     {COUNTER("tarn_forward_retries_total",
              "Times a request was rerouted, for example during a failover or slot migration."),
      .field = "tarn_forward_retries", PANEL("Forwarding retries", "ops")},
+    {COUNTER("tarn_forward_replica_fallbacks_total",
+             "Times a replica failed to serve forwarded reads, which then went to the primary."),
+     .field = "tarn_forward_replica_fallbacks"},
     {COUNTER("tarn_forward_timeouts_total",
              "Forwarded requests that failed because cluster-forward-timeout expired or the target "
              "node refused the connection."),

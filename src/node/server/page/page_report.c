@@ -142,6 +142,24 @@ static void write_forwarding(const struct survey *survey, struct buffer *out) {
     json_close(out, ']');
 }
 
+/* Writes the clients that lose the most time to strict ordering. */
+static void write_ordering_losses(const struct survey *survey, struct buffer *out) {
+    struct ordering_loss top[ORDERING_REPORTED_MAX];
+    const size_t count =
+        ordering_losses_rank(buffer_span(&survey->tally.forwarding.ordering_losses), top);
+    json_open(out, "ordering_losses", '[');
+    for (size_t i = 0; i < count; i++) {
+        json_open(out, NULL, '{');
+        json_text(out, "name", top[i].client.name);
+        json_text(out, "library", top[i].client.library);
+        json_text(out, "host", top[i].client.host);
+        json_number(out, "waits", top[i].cost.waits);
+        json_number(out, "lost_us", top[i].cost.lost_us);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
 /* Writes the changes of the period that the samples cover. A browser asks for many samples at
  * first, and then gets the older changes too. */
 static void write_changes(const struct page_viewer *viewer, uint32_t samples, struct buffer *out) {
@@ -191,6 +209,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         write_replicas(viewer->server->replication, out);
         write_hot_keys(viewer, out);
         write_forwarding(survey, out);
+        write_ordering_losses(survey, out);
         write_changes(viewer, samples, out);
     }
     if (survey->map != NULL && page_viewer_may(viewer, "cluster|slot-stats")) {

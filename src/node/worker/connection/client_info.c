@@ -24,7 +24,10 @@ void client_info_flags(const struct connection *connection, bool has_lost,
         {(connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0, 'c'},
         {connection->closes, 'A'},
         {(connection->flags & CONNECTION_UNIX) != 0, 'U'},
-        {(connection->flags & CONNECTION_READONLY) != 0, 'r'},
+        {(connection->flags & CONNECTION_READONLY) != 0 &&
+             (connection->face != FACE_STANDALONE ||
+              connection->home->node->options->standalone_replica_reads),
+         'r'},
         {(connection->flags & CONNECTION_NO_EVICT) != 0, 'e'},
         {(connection->flags & CONNECTION_NO_TOUCH) != 0, 'T'},
     };

@@ -26,6 +26,7 @@ static void adopt(struct worker *worker, struct post *post) {
     struct connection *connection = worker_adopt(worker, &adoption->transport, adoption->is_unix);
     connection->face = adoption->face.face;
     connection->poses_as_replica = adoption->face.poses_as_replica;
+    connection->flags |= connection->poses_as_replica ? CONNECTION_READONLY : 0;
     if (adoption->candidates_max != 0) {
         link_candidate_begin(connection, adoption->candidates_max);
     }

@@ -6,6 +6,7 @@ import { sampleAt, sum } from "./model.js";
 import { icon, link, remark, section, table } from "./parts.js";
 
 const ROWS_MAX = 12;
+const CLIENTS_MAX = 5;
 
 /**
  * A link that is down is dialled again by the next request, so only a refusal needs a person.
@@ -49,4 +50,30 @@ export function forwardingSection(model, members) {
             ["Mean round trip", ".number"],
         ], [rows.slice(0, ROWS_MAX).map(({ front, peer }) => peerRow(model, front, peer))]),
         rows.length > ROWS_MAX && remark(`${format.several(rows.length - ROWS_MAX, "more link")}: choose a node.`));
+}
+
+/**
+ * The clients that lose the most time to strict ordering, summed over their entry nodes. Nodes omit trivial losses.
+ * @param {Member[]} members
+ */
+export function orderingSection(members) {
+    /** @type {Map<string, OrderingLoss>} */
+    const clients = new Map();
+    for (const loss of members.flatMap((member) => member.report?.ordering_losses ?? [])) {
+        const key = JSON.stringify([loss.name, loss.library, loss.host]);
+        const { waits, lost_us } = clients.get(key) ?? { waits: 0, lost_us: 0 };
+        clients.set(key, { ...loss, waits: waits + loss.waits, lost_us: lost_us + loss.lost_us });
+    }
+    const rows = [...clients.values()].sort((one, other) => other.lost_us - one.lost_us).slice(0, CLIENTS_MAX)
+        .map((loss) => [
+            [
+                element("span.address", {}, format.readable(loss.name) || "unnamed client"),
+                element("span.quiet.under", {}, format.readable(loss.library)),
+            ],
+            format.readable(loss.host), format.count(loss.waits), format.duration(loss.lost_us),
+        ]);
+    return rows.length > 0 && section("ordering", "Pipelines slowed by strict ordering", "last 10 minutes",
+        table([["Client", ""], ["Address", ""], ["Round trips", ".number.wide"], ["Time lost", ".number"]], [rows]),
+        remark("Each change of shard in these pipelines costs a round trip. Use relaxed order (CLIENT RELAXED ON or "
+            + "cluster-relaxed yes), wrap the pipeline in MULTI, or use an unsharded database."));
 }

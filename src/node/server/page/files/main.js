@@ -5,7 +5,7 @@ import { chartsSection, firstPeriod } from "./charts.js";
 import { element, update } from "./dom.js";
 import { eventsSection } from "./events.js";
 import * as format from "./format.js";
-import { forwardingSection } from "./forwarding.js";
+import { forwardingSection, orderingSection } from "./forwarding.js";
 import { healthSection, judge } from "./health.js";
 import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
@@ -52,6 +52,7 @@ function sections(shown) {
         element("div", {}, coldSection(shown, members)),
         element("div", {}, cluster && movesSection(shown, view, cluster)),
         element("div", {}, forwardingSection(shown, members)),
+        element("div", {}, orderingSection(members)),
         element("div.pair", {}, hotKeysSection(members), slowSection(shown, members)),
     ];
 }

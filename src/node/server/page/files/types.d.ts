@@ -23,6 +23,7 @@ interface NodeReport {
     slow?: SlowCommand[];
     /** Missing, as all that follows, in the report of an earlier version. */
     forwarding?: ForwardPeer[];
+    ordering_losses?: OrderingLoss[];
     disk?: Disk;
     /** When the snapshot was written. 0: there is none. */
     snapshot_ms?: number;
@@ -62,6 +63,15 @@ interface EventRow {
     kind: NodeEvent["kind"] | NodeChange["kind"];
     text: string;
     detail: string;
+}
+
+/** The time that an application has recently lost to strict ordering across shards. */
+interface OrderingLoss {
+    name: string;
+    library: string;
+    host: string;
+    waits: number;
+    lost_us: number;
 }
 
 /** A node to which requests were forwarded. The figures count from the start. */
