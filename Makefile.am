@@ -163,6 +163,7 @@ clustertooldir = $(bindir)/../share/tarn/tarn_cluster
 dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup.py \
 	utils/tarn_cluster/balance_board.py utils/tarn_cluster/balance_plan.py \
 	utils/tarn_cluster/balance_trade.py \
+	utils/tarn_cluster/database_set.py utils/tarn_cluster/database_verbs.py \
 	utils/tarn_cluster/cluster.py utils/tarn_cluster/command_line.py utils/tarn_cluster/effort.py \
 	utils/tarn_cluster/atomic_move.py utils/tarn_cluster/findings.py utils/tarn_cluster/jobs.py \
 	utils/tarn_cluster/forwarding.py utils/tarn_cluster/suggestion.py \

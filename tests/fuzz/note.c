@@ -1,10 +1,26 @@
 /* The text of a note from outside: whatever is read is written as a note that reads the same, and
- * is shown as printable text. */
+ * is shown as printable text. The input is also tried as the text of a set of databases. */
 #include "core/commands/note.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 
+/* Checks that a valid set of databases parses the same after it has been formatted. */
+static void check_database_set(struct span input) {
+    struct database_set set;
+    struct database_set again;
+    if (!database_set_parse(&set, &input, 1)) {
+        return;
+    }
+    struct buffer text = BUFFER_EMPTY;
+    database_set_format(&set, &text);
+    const struct span formatted = buffer_span(&text);
+    const bool is_parsed = database_set_parse(&again, &formatted, 1);
+    ASSERT(is_parsed && database_set_equal(&set, &again) && set.prefix == again.prefix);
+    buffer_free(&text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
+    check_database_set(span_of(bytes, length));
     const struct effect effect = {.kind = EFFECT_MESSAGE,
                                   .field = span_of_string(NOTE_CHANNEL),
                                   .value = span_of(bytes, length),

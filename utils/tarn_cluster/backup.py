@@ -18,6 +18,7 @@ from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple
 
 from .backup_config import SavedConfig, read_config
 from .cluster import Cluster, read_again
+from .database_set import DatabaseSet, databases_text, from_threshold, parse_databases, threshold_of
 from .effort import Amount
 from .link import NodeError
 from .node import Node, parse_slots, slot_ranges
@@ -27,6 +28,7 @@ from .versions import version_of
 DESCRIPTION = "cluster.json"
 CONFIG = "config.json"          # users and overrides
 FORMAT = 1
+FORMAT_WITH_SET = 2             # earlier tools would skip keys, because "spread_databases" cannot express the set
 LANES = 4                       # shards that are fetched at once
 LAG_BYTES_MAX = 1 << 20         # a replica that is further behind is not asked
 NOTE = "Each file is a consistent snapshot of one shard. The snapshots were taken at different times."
@@ -130,8 +132,11 @@ class Backup:
         if failures:
             raise failures[0]
         shards = [job.result() for job in jobs]
-        text = json.dumps({"format": FORMAT, "started": started, "ended": _now(), **self._conclude(),
-                           "spread_databases": self.cluster.spread_databases,
+        sharded = self.cluster.sharded_databases
+        text = json.dumps({"format": FORMAT if sharded is None or threshold_of(sharded) else FORMAT_WITH_SET,
+                           "started": started, "ended": _now(), **self._conclude(),
+                           "spread_databases": threshold_of(sharded),
+                           "sharded_databases": None if sharded is None else databases_text(sharded),
                            "used_databases": self.cluster.used_databases,
                            "nodes": len(self.cluster.nodes), "shards": shards}, indent=2)
         self._write_file(DESCRIPTION, text, 0o666)
@@ -223,7 +228,7 @@ class Shard(NamedTuple):
     keys: int                   # about
     version: str
     slots: Tuple[int, ...] = () # that the shard owned; none: not known
-    spread_databases: Optional[int] = None  # the others lay whole on the anchor's shard; None: all were spread
+    sharded_databases: Optional[DatabaseSet] = None     # the others were on the anchor's shard; None: all were sharded
     used_databases: int = 1
 
 
@@ -235,13 +240,14 @@ def read_backup(folder: str) -> Tuple[str, List[Shard]]:
             return when, [Shard(os.path.abspath(folder), os.path.getsize(folder), "", 0, "")]
         with open(os.path.join(folder, DESCRIPTION), encoding="utf-8") as file:
             facts = json.load(file)
-        if facts["format"] != FORMAT:
+        if facts["format"] not in (FORMAT, FORMAT_WITH_SET):
             raise NodeError(f"the backup in {folder} was created by a newer tarn-cluster: upgrade tarn-cluster to "
                             "restore it")
+        sharded = parse_databases(str(facts["sharded_databases"])) if facts["format"] == FORMAT_WITH_SET else \
+            from_threshold(int(facts.get("spread_databases") or 0))
         shards = [Shard(os.path.join(os.path.abspath(folder), os.path.basename(row["file"])), int(row["bytes"]),
                         str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
-                        parse_slots(row["slots"]), int(facts.get("spread_databases") or 0) or None,
-                        int(facts.get("used_databases", 1)))
+                        parse_slots(row["slots"]), sharded, int(facts.get("used_databases", 1)))
                   for row in facts["shards"]]
         return f"{facts['moment']} (point-in-time backup)" if "moment" in facts else str(facts["started"]), shards
     except FileNotFoundError as error:

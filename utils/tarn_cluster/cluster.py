@@ -8,6 +8,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
+from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError
 from .node import Node, database_keys, is_replacement, owners_of, parse_info, parse_peers, parse_zones, read_nodes
@@ -87,9 +88,14 @@ class Cluster:
                 and node.id == (job.target if node.dialect.asks_target else job.source)]
 
     @property
-    def spread_databases(self) -> Optional[int]:
-        """cluster-databases of Tarn; None if no node has whole databases."""
-        return max((node.spread_databases or 0 for node in self.nodes.values()), default=0) or None
+    def sharded_databases(self) -> Optional[DatabaseSet]:
+        """The sharded databases in the newest topology, or None if no node supports unsharded databases."""
+        nodes = [node for node in self.nodes.values() if node.sharded_databases is not None]
+        return max(nodes, key=lambda node: node.number("tarn_cluster_topology_index")).sharded_databases if nodes else None
+
+    def is_sharded(self, database: int) -> bool:
+        """Whether the keys of this database go with their slots."""
+        return is_sharded(self.sharded_databases, database)
 
     @property
     def used_databases(self) -> int:

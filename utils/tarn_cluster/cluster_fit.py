@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import List, Set
 
+from .database_set import databases_text
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION
 from .link import NodeError
@@ -41,13 +42,22 @@ def check_no_fence_override(source: Side) -> None:
 
 def check_databases(source: Side, target: Side) -> None:
     """Refuses keys in a database that the target lacks. Between two clusters, the database must also be sharded."""
-    highest = max((number for found in source.each(source.primaries, source.databases) for number in found), default=0)
+    used = frozenset(number for found in source.each(source.primaries, source.databases) for number in found)
+    sharded = target.cluster.sharded_databases
+    if sharded is not None and not source.cluster.is_single:
+        # Cluster clients may write to database 0 at any time.
+        if missing := (used | {0}) - sharded:
+            raise NodeError(f"The {source.title} uses database {databases_text(missing)}, which the {target.title} must shard. "
+                            f"Create it with cluster-sharded-databases {databases_text(sharded | missing)}, or run "
+                            + target.cluster.suggest("databases", "--shard", databases_text(missing)))
+        return
+    highest = max(used, default=0)
     for node in target.nodes if highest else []:
         if source.cluster.is_single or target.cluster.is_single:
             if highest >= int(target.server(node).option("databases")):
                 raise NodeError(f"Database {highest} contains keys, so {node.address} must be restarted with databases "
                                 f"{highest + 1} or more")
-        elif highest >= (node.spread_databases or int(target.server(node).option("cluster-databases") or 1)):
+        elif highest >= int(target.server(node).option("cluster-databases") or 1):
             raise NodeError(f"Database {highest} contains keys, so {node.address} needs cluster-databases "
                             f"{highest + 1}. Tarn and Valkey 9 support this option")
 

@@ -11,6 +11,7 @@ import redis  # type: ignore[import]
 from .tls import Tls
 
 CONNECT_SECONDS_MAX = 3.0
+CAPA_DATABASES = ("CLIENT", "CAPA", "databases")    # gives access to unsharded databases at a cluster's main port
 ANSWER_SECONDS_MAX = 10.0
 LOCAL_HOST = "127.0.0.1"
 USUAL_PORT = 6379
@@ -236,19 +237,25 @@ class DatabaseLink(Link):
     """A link whose commands run in one database, which may be a whole one of a Tarn cluster."""
 
     def __init__(self, address: Address, access: Access, database: int,
-                 answer_seconds_max: float = ANSWER_SECONDS_MAX) -> None:
+                 answer_seconds_max: float = ANSWER_SECONDS_MAX, *, is_unsharded: bool = False) -> None:
+        """Database 0 needs no setup commands, unless it `is_unsharded`."""
         super().__init__(address, access, answer_seconds_max)
         self.database = database
+        self._is_unsharded = is_unsharded
         self._is_selected = False
 
     def ask_each(self, commands: Sequence[Sequence[Word]]) -> List[Any]:
         """Selects the database on a new connection. No command is sent before that has worked."""
         if self.database and not self._is_selected:
             # Other servers refuse or ignore the capability.
-            answer = super().ask_each([("CLIENT", "CAPA", "databases"), ("SELECT", self.database)])[1]
+            answer = super().ask_each([CAPA_DATABASES, ("SELECT", self.database)])[1]
             if isinstance(answer, Refusal):
                 raise self._refusal(("SELECT", self.database), answer)
-            self._is_selected = True
+        elif self._is_unsharded and not self._is_selected:
+            answer = super().ask_each([CAPA_DATABASES])[0]
+            if isinstance(answer, Refusal):
+                raise self._refusal(CAPA_DATABASES, answer)
+        self._is_selected = True
         return super().ask_each(commands)
 
     def close(self) -> None:

@@ -6,9 +6,10 @@ import os
 import sys
 from typing import Optional, Sequence, Tuple
 
-from . import settings_options, sizing, tls, undo_options
+from . import database_verbs, settings_options, sizing, tls, undo_options
 from .backup_verbs import BackupRun
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
+from .database_set import parse_databases
 from .link import Address
 from .node import parse_slots
 from .recovery import RecoveryRun
@@ -96,6 +97,9 @@ def new_parser() -> Parser:
     create.add_argument("--replicas", type=checked(_count), default=0, help="number of replicas per primary (default: 0)")
     create.add_argument("--zones", action="store_true",
                         help="fail if two nodes of a shard would be in the same availability zone")
+    create.add_argument("--sharded-databases", type=checked(parse_databases), metavar="LIST",
+                        help="shard these databases, such as 0,2-5, or 'none' (default: as configured on the nodes)")
+    database_verbs.add_options(verb("databases", "show or change which databases are sharded"))
 
     add = verb("add", "add a node and migrate its share of the slots to it", moves)
     add.add_argument("address", type=checked(Address.parse), metavar="HOST:PORT")
@@ -175,6 +179,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
     is_about_settings = bool(words) and words[0] in settings_options.ACTIONS
     args = settings_options.parse(parser, words) if is_about_settings else parser.parse_args(words)
     undo_options.check_options(parser, args)
+    if args.verb == "databases":
+        database_verbs.check_options(parser, args)
 
     def plan() -> int:
         try:
@@ -191,6 +197,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
                              keeps_password=args.verb == "recover")
         if args.verb == "recover":
             return RecoveryRun(args, new_console(), access).recover()
+        if args.verb == "databases":
+            return database_verbs.DatabasesRun(args, new_console(), access).databases()
         if is_about_settings:
             return int(getattr(SettingsRun(args, new_console(), access), args.verb)())
         if args.verb in ("backup", "restore") and not args.at:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
-from typing import Callable, Container, Dict, Iterable, List, Sequence, Tuple
+from typing import Callable, Container, Dict, Iterable, List, Optional, Sequence, Tuple
 
 from .cluster import Cluster, read_cluster
+from .database_set import INFO_FIELD, DatabaseSet, databases_text, sharded_in, threshold_of
 from .jobs import find_dialect
 from .layout import Place, neediest_shard
 from .link import Access, Address, Link, LoadingError, NodeError, Refusal, ip_address
@@ -86,6 +87,45 @@ def is_begun(shards: Sequence[Sequence[Newcomer]]) -> bool:
 
 def _slots_of(shard: int, count: int) -> Tuple[int, ...]:
     return tuple(range(SLOTS * shard // count, SLOTS * (shard + 1) // count))
+
+
+def read_sharded(link: Link) -> Optional[DatabaseSet]:
+    """Returns the sharded databases in a node's topology, or None if it has no unsharded databases."""
+    return sharded_in(parse_info(link.text("INFO", "cluster")))
+
+
+def set_sharded(link: Link, wanted: DatabaseSet) -> None:
+    """Sets the sharded databases of the node's cluster. An earlier version accepts only a threshold."""
+    if INFO_FIELD in parse_info(link.text("INFO", "cluster")):
+        words = ("CLUSTER", "SET-SHARDED-DATABASES", databases_text(wanted))
+    elif threshold := threshold_of(wanted):
+        words = ("CLUSTER", "SET-DATABASES", str(threshold))
+    else:
+        raise NodeError(f"{link.address} runs a version that can shard only the databases 0 to N: upgrade it first")
+
+    def is_accepted() -> bool:
+        answer = link.ask_each([words])[0]
+        if isinstance(answer, Refusal) and not str(answer).startswith("TRYAGAIN"):
+            raise NodeError(f"{link.address} rejected {' '.join(words)}: {answer}")
+        return not isinstance(answer, Refusal)
+    wait_until("the cluster accepts the sharded databases", is_accepted)
+
+
+def choose_sharded(nodes: Iterable[Newcomer], wanted: Optional[DatabaseSet]) -> Optional[DatabaseSet]:
+    """Returns the set that a new cluster will shard, or None for the default. Without `wanted`, the nodes' options
+    decide, by the rule that the servers use when they meet."""
+    found = {node.place.address: read_sharded(node.link) for node in nodes}
+    if wanted is not None:
+        for address, sharded in found.items():
+            if sharded is None:
+                raise NodeError(f"{address} does not support --sharded-databases")
+        return wanted
+    chosen = {sharded: address for address, sharded in found.items() if sharded is not None and sharded != {0}}
+    if len(chosen) > 1 and not all(map(threshold_of, chosen)):
+        raise NodeError("the nodes are configured to shard different databases ("
+                        + "; ".join(f"{address}: {databases_text(sharded)}" for sharded, address in chosen.items())
+                        + "): choose a set with --sharded-databases")
+    return max(chosen, key=len) if chosen else None
 
 
 def create(shards: Sequence[Sequence[Newcomer]]) -> None:

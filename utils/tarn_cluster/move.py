@@ -14,6 +14,7 @@ from contextlib import closing
 from typing import Deque, Iterable, List, NamedTuple, Sequence, Tuple
 
 from .cluster import Cluster
+from .database_set import is_sharded, sharded_in
 from .effort import Amount
 from .link import DatabaseLink, Link, NodeError, Refusal, Word
 from .members import settle
@@ -179,10 +180,10 @@ def _groups(cluster: Cluster, moves: Iterable[Move]) -> Deque[Group]:
 
 
 def spread_with_keys(link: Link) -> List[int]:
-    """The databases of the node that go with their slots, and may have keys. Database 0 is always among them."""
+    """The databases of the node that go with their slots, and may have keys. A sharded database 0 is always included."""
     info = {**parse_info(link.text("INFO", "cluster")), **parse_info(link.text("INFO", "keyspace"))}
-    end = int(info.get("tarn_cluster_databases", 0))
-    return sorted({0, *(number for number in database_keys(info) if not end or number < end)})
+    sharded = sharded_in(info)
+    return [number for number in sorted({0, *database_keys(info)}) if is_sharded(sharded, number)]
 
 
 def set_slots(link: Link, node: Node, slots: Iterable[int], *state: str) -> None:

@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Dict, FrozenSet, Iterable, List, Optional, Sequence, Set, Tuple
 
+from .database_set import DatabaseSet, is_sharded, sharded_in
 from .jobs import Dialect, Job
 from .layout import Place
 from .link import Address, Link, NodeError, Refusal
@@ -86,16 +87,16 @@ class Node:  # pylint: disable=too-many-instance-attributes
         return sum(database_keys(self.info).values())
 
     @property
-    def spread_databases(self) -> Optional[int]:
-        """The databases below this number go with their slots, and the others lie whole on the anchor's shard.
-        None: the server has no whole databases, so all that it has are spread."""
-        return self.number("tarn_cluster_databases") or None
+    def sharded_databases(self) -> Optional[DatabaseSet]:
+        """The databases whose keys go with their slots. The others are stored on the anchor's shard.
+        None: the server has no unsharded databases."""
+        return sharded_in(self.info)
 
     @property
     def whole_keys(self) -> Dict[int, int]:
         """The number of keys in each whole database that has some."""
-        first = self.spread_databases
-        return {number: keys for number, keys in database_keys(self.info).items() if first and number >= first}
+        sharded = self.sharded_databases
+        return {number: keys for number, keys in database_keys(self.info).items() if not is_sharded(sharded, number)}
 
     @property
     def is_tarn(self) -> bool:

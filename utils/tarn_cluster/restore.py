@@ -10,6 +10,7 @@ from typing import Callable, FrozenSet, List, NamedTuple, Optional, Sequence, Se
 
 from .backup import Shard
 from .cluster import Cluster
+from .database_set import is_sharded
 from .effort import Amount
 from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError
 from .node import count_text, owners_of, parse_info, read_nodes
@@ -56,7 +57,7 @@ class Restore:
         self._access = cluster.access
         self._addresses = {node.id: node.address for node in cluster.nodes.values() if not node.failed}
         self._owners = cluster.owners
-        self._spread_databases = cluster.spread_databases
+        self._sharded_databases = cluster.sharded_databases
         self._has_functions = False
         self._is_tarn = all(node.is_tarn and node.dialect for node in cluster.nodes.values() if not node.failed)
         self._lock = threading.RLock()
@@ -88,7 +89,7 @@ class Restore:
 
     def _is_whole(self, database: int) -> bool:
         """Whether the cluster keeps the database on the anchor's shard."""
-        return self._spread_databases is not None and database >= self._spread_databases
+        return not is_sharded(self._sharded_databases, database)
 
     def _is_selected(self, database: int, slot: int) -> bool:
         """Whether --slots includes these keys. The target's unsharded databases belong to the anchor slot."""
@@ -101,7 +102,7 @@ class Restore:
 
     def _link(self, address: Address, database: int) -> Link:
         """A connection to a node, in that database."""
-        return DatabaseLink(address, self._access, database, PATIENCE_SECONDS)
+        return DatabaseLink(address, self._access, database, PATIENCE_SECONDS, is_unsharded=self._is_whole(database))
 
     def _why_no_database(self, database: int) -> str:
         """The cluster's refusal of a database; empty if the cluster has that database."""
@@ -112,7 +113,7 @@ class Restore:
                 except RefusedError as error:
                     return str(error)
             return ""
-        return self._patiently(ask) if database else ""
+        return self._patiently(ask) if database or self._is_whole(database) else ""
 
     def _patiently(self, work: Callable[[], Value]) -> Value:
         """Repeats the work while a node does not answer, because a replica may take over."""

@@ -12,6 +12,7 @@ from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
 from .backup import Shard
 from .cluster import Cluster
+from .database_set import is_sharded
 from .link import Address, NodeError, Refusal
 from .node import count_text, printable
 from .plan import ANCHOR, SLOTS
@@ -91,7 +92,7 @@ class BatchRestore(Restore):
     def _suits_set(self, address: Address) -> bool:
         """Whether small strings should go to this primary as SET and MSET. The user may be allowed only RESTORE.
         One existing key fails a whole MSETNX, so a node with keys is faster with RESTORE."""
-        with closing(Wire(address, self._access)) as wire:
+        with closing(Wire(address, self._access, is_unsharded=self._is_whole(0))) as wire:
             keys, begun = wire.ask_each([("DBSIZE",), ("MULTI",)])
             if isinstance(begun, Refusal) or (keys != 0 and not self._wishes.replaces):
                 return False
@@ -143,7 +144,7 @@ class BatchRestore(Restore):
         """Returns the node for a batch, or None if its keys are left out."""
         group, slot = source.groups[batch.group]
         shard = source.shard
-        was_whole = shard.spread_databases and batch.database >= shard.spread_databases
+        was_whole = not is_sharded(shard.sharded_databases, batch.database)
         if not (ANCHOR in shard.slots if was_whole else group.is_of_shard) or not self._is_selected(batch.database, slot):
             return None
         with self._lock:
@@ -181,7 +182,7 @@ class BatchRestore(Restore):
         """Sends a batch once. Returns the commands that must be sent again, and a reason."""
         try:
             if address not in wires:
-                wires[address] = BatchWire(address, self._access)
+                wires[address] = BatchWire(address, self._access, is_unsharded=self._is_whole(0))
             replies = wires[address].exchange(batch)
         except NodeError as error:
             if address in wires:

@@ -13,6 +13,7 @@ from contextlib import closing
 from typing import Collection, Dict, Iterable, List, Mapping, Optional, Sequence, Set, Tuple
 
 from .backup import Shard
+from .database_set import is_sharded
 from .link import Address, Link, NodeError, Refusal, Word
 from .local_server import LocalServer
 from .node import count_text, database_keys, parse_info
@@ -89,7 +90,7 @@ class ServerRestore(Restore):
     def _restore_database(self, server: LocalServer, shard: Shard, size: int) -> None:
         """Sends the loaded file's keys of the database under way, or notes why the cluster cannot take them."""
         slots = set(shard.slots or range(SLOTS))
-        if shard.spread_databases and self._database >= shard.spread_databases:
+        if not is_sharded(shard.sharded_databases, self._database):
             slots = set(range(SLOTS)) if ANCHOR in slots else set()
         slots = {slot for slot in slots if self._is_selected(self._database, slot)}
         if not slots or self.stop.is_set():

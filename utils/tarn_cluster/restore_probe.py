@@ -11,8 +11,9 @@ from contextlib import closing
 from typing import List, Sequence
 
 from .cluster import Cluster
-from .link import NodeError, Refusal
+from .link import DatabaseLink, NodeError, Refusal
 from .node import Node, printable
+from .plan import ANCHOR
 from .rdb_batches import Sample
 from .restore import PATIENCE_SECONDS, slot_of
 
@@ -25,9 +26,11 @@ class Probe:
 
     def __init__(self, cluster: Cluster) -> None:
         primaries = [node for node in cluster.nodes.values() if node.slots]
+        is_unsharded = not cluster.is_sharded(0)    # then only the anchor's primary serves the probes
         versions = {tuple(node.info.get(name) for name in ("redis_version", "tarn_version", "tarn_commit")): node
-                    for node in primaries}
-        self._links = [(cluster.link(node, PATIENCE_SECONDS), _unused_key(node)) for node in versions.values()]
+                    for node in primaries if not is_unsharded or ANCHOR in node.slots}
+        self._links = [(DatabaseLink(node.address, cluster.access, 0, PATIENCE_SECONDS, is_unsharded=is_unsharded),
+                        _unused_key(node)) for node in versions.values()]
         self._limits: List[int] = []
         for node in primaries:
             with closing(cluster.link(node)) as link:

@@ -17,6 +17,7 @@ from rich.table import Table
 from rich.text import Text
 
 from .cluster import Cluster
+from .database_set import databases_text
 from .effort import Amount, progress_text, size_text
 from .findings import Finding, findings, job_text, not_survived, totals, weaknesses
 from .forwarding import ordering_lines, ordering_losses, peers, port_lines, traffic_lines
@@ -25,6 +26,7 @@ from .plan import SLOTS, Move
 from .versions import version_lines, version_notes, version_of
 
 CELL_SLOTS = 64
+DATABASE_0_IS_UNSHARDED = "Cluster clients cannot use database 0. Connect standalone clients to cluster-standalone-port."
 ROW_CELLS = 64
 MARGIN = 7                      # signs before the cells of a row
 MARKS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
@@ -113,12 +115,19 @@ def databases(cluster: Cluster) -> List[Dict[str, Any]]:
             for number in sorted(keys)]
 
 
+def database_line(row: Dict[str, Any]) -> str:
+    """Describes one row of databases()."""
+    return (f"Database {row['db']}: {count_text(row['keys'], 'key')}, "
+            + (f"unsharded, on {row['whole_at']}" if row["whole_at"] else "sharded"))
+
+
 def database_lines(cluster: Cluster) -> List[str]:
-    """A line for each database with keys, unless that is only database 0."""
-    rows = databases(cluster)
-    return [f"Database {row['db']}: {count_text(row['keys'], 'key')}, "
-            + (f"unsharded, on {row['whole_at']}" if row["whole_at"] else "sharded")
-            for row in rows] if any(row["db"] for row in rows) else []
+    """The sharded set unless it is the default, and each database with keys unless that is only a sharded database 0."""
+    rows, sharded = databases(cluster), cluster.sharded_databases
+    lines = [] if sharded is None or sharded == {0} else [f"Sharded databases: {databases_text(sharded)}"]
+    if any(row["db"] or row["whole_at"] for row in rows):
+        lines += map(database_line, rows)
+    return lines if cluster.is_sharded(0) else [*lines, DATABASE_0_IS_UNSHARDED]
 
 
 def nodes_table(cluster: Cluster, console: Console) -> Table:
@@ -195,6 +204,7 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
     return {
         **totals(cluster),
         "databases": databases(cluster),
+        "sharded_databases": None if cluster.sharded_databases is None else sorted(cluster.sharded_databases),
         "forwarding": [peer._asdict() for peer in peers(cluster)],
         "ordering_losses": [loss._asdict() for loss in ordering_losses(cluster)],
         "not_survived": not_survived(cluster),

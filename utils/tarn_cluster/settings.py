@@ -25,7 +25,7 @@ _OWN_OPTION = re.compile(r"""
   | (.*-)?dir | .*file | .*filename | .*dirname | tls-.* | syslog-.*                                  # its files
   | workers | io-threads.* | .*cpulist | daemonize | supervised | log-direct | protected-mode         # its machine
   | replicaof | .*-priority | .*-no-failover | cluster-rebalance-weight                               # its role
-  | requirepass | cluster-databases             # a part of the default user, and of the cluster's map
+  | requirepass | cluster-(sharded-)?databases  # a part of the default user, and of the cluster's map
   | cluster-(shared-config | ignore-overrides | peers | copies | bootstrap)                           # set at startup
   | .*slave.* | .*ziplist.* | lua-time-limit | primaryauth | primaryuser | commandlog-.*execution-.*  # second names
 """, re.VERBOSE)

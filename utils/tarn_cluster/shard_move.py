@@ -104,8 +104,9 @@ class ShardMove(ClusterMove):
             lines.append(f"The Sentinels of '{self.sentinels.name}' then direct their clients to "
                          f"{next(iter(self._entries.values()))}.")
         elif not self._is_back and not any(node.ports for node in self.tarn.nodes):
-            lines.append("No node has a cluster-standalone-port. Applications need one unless they use a cluster client "
-                         "and only database 0.")
+            lines.append("No node has a cluster-standalone-port. Applications need one" + (
+                " unless they use a cluster client and only database 0." if self.tarn.cluster.is_sharded(0)
+                else ", because database 0 is unsharded."))
         return "\n".join(lines)
 
     def _deletion_text(self, keys: int) -> str:

@@ -11,6 +11,7 @@ from .cluster import READERS, Cluster, read_cluster
 from .fence import Fence, Stage
 from .link import Access, Address, Link, NodeError, Word
 from .node import Node, database_keys, parse_info, parse_nodes
+from .plan import ANCHOR
 from .restore import slot_of
 from .server_move import Server
 from .wire import Wire
@@ -83,7 +84,7 @@ class Side:
     def wire(self, node: Node, database: int = 0) -> Wire:
         """The connection for keys."""
         if node.id not in self._wires:
-            self._wires[node.id] = Wire(node.address, self.cluster.access)
+            self._wires[node.id] = Wire(node.address, self.cluster.access, is_unsharded=not self.cluster.is_sharded(0))
         return self._wires[node.id].select(database)
 
     def each(self, nodes: Iterable[Node], work: Callable[[Node], Value]) -> List[Value]:
@@ -193,6 +194,7 @@ class Side:
     def route(self, batch: Batch) -> List[Batch]:
         """Splits keys of the other cluster by their owners in this one."""
         parts: Dict[str, List[bytes]] = {}
+        is_sharded = self.cluster.is_sharded(batch.database)
         for key in batch.keys:
-            parts.setdefault(self._owners[slot_of(key)], []).append(key)
+            parts.setdefault(self._owners[slot_of(key) if is_sharded else ANCHOR], []).append(key)
         return [Batch(self.cluster.nodes[owner], batch.database, keys) for owner, keys in parts.items()]

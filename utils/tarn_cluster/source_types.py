@@ -6,6 +6,7 @@ from collections import Counter
 from contextlib import closing
 from typing import Dict, Iterator, List, Optional, Set, Tuple
 
+from .database_set import is_sharded, sharded_in
 from .link import DatabaseLink, Link, NodeError, Refusal, RefusedError
 from .node import count_text, database_keys, parse_info, printable
 
@@ -78,8 +79,10 @@ def _keys_beyond(source: Link, taken: Set[bytes]) -> List[str]:
     """Looks at all keys. Returns a line for each type that is not taken."""
     counts: Counter[bytes] = Counter()
     examples: Dict[bytes, str] = {}
-    for database in sorted(database_keys(parse_info(source.text("INFO", "keyspace")))):
-        with closing(DatabaseLink(source.address, source.access, database)) as link:
+    info = parse_info(source.text("INFO"))
+    for database in sorted(database_keys(info)):
+        is_unsharded = not is_sharded(sharded_in(info), database)
+        with closing(DatabaseLink(source.address, source.access, database, is_unsharded=is_unsharded)) as link:
             for name, count, key in _scan_types(link):
                 if name not in taken:
                     counts[name] += count

@@ -192,10 +192,10 @@ class UndoRun:
         """The keys and the moment that the options name."""
         slots = self._shard_slots()
         cluster = self.shards.cluster
-        first_whole = None if self.shards.is_single else cluster.spread_databases
-        if self.args.db and not self.shards.is_single and first_whole is None:
+        sharded = None if self.shards.is_single else cluster.sharded_databases
+        if self.args.db and not self.shards.is_single and sharded is None:
             raise NodeError("this cluster runs a version that supports only database 0")
-        if first_whole is not None and self.args.db is not None and self.args.db >= first_whole:
+        if sharded is not None and self.args.db is not None and self.args.db not in sharded:
             slots &= {ANCHOR}
             if not slots:
                 raise NodeError(f"database {self.args.db} is unsharded and is stored on another shard, the owner of "
@@ -204,8 +204,8 @@ class UndoRun:
         if self.args.keys:
             names = list(read_keys(self.args.keys))
             keys = _by_slot(names, slots)
-            last = cluster.used_databases - 1 if self.args.db is None else self.args.db
-            if first_whole is not None and last >= first_whole and ANCHOR in slots:
+            chosen = range(cluster.used_databases) if self.args.db is None else [self.args.db]
+            if sharded is not None and not sharded.issuperset(chosen) and ANCHOR in slots:
                 keys[ANCHOR] = names    # any of them may be in a whole database
         choice = Choice(slots if keys is None else frozenset(keys), self.args.db,
                         os.fsencode(self.args.match) if self.args.match else None, keys)

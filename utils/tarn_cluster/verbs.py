@@ -14,6 +14,7 @@ from . import heal, plan, quorums
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
+from .database_set import databases_text
 from .effort import amount_of, measure_echo, plan_text
 from .findings import findings, growth_notes, of_settings
 from .findings_membership import LONE_NODE_WARNING, outsider_finding
@@ -21,7 +22,8 @@ from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
 from .layout import Place, shards_of
 from .link import Access, Address, NodeError
-from .members import create, forget, is_begun, new_nodes, replicate, settle, shard_for, wait_for_copies
+from .members import (choose_sharded, create, forget, is_begun, new_nodes, replicate, set_sharded, settle, shard_for,
+                      wait_for_copies)
 from .move import Mover
 from .node import Node, count_text, slot_ranges
 from .screen import as_json, show_moves, show_status, watch
@@ -186,10 +188,16 @@ class Run:
                 raise NodeError("two nodes of this shard would be in the same zone; check the availability-zone option "
                                 "of each node")
         new = [[nodes[place] for place in shard] for shard in shards]
+        sharded = choose_sharded(nodes.values(), self.args.sharded_databases)
+        if sharded is not None:
+            self.say(f"Sharded databases: {databases_text(sharded)}")
         if is_begun(new):
             self.say("Resuming an interrupted attempt to create a cluster from these nodes.")
         if not agreed(self.args):
             return 0
+        if self.args.sharded_databases is not None:
+            for node in nodes.values():
+                set_sharded(node.link, self.args.sharded_databases)
         create(new)
         cluster = read_settings(read_cluster(self.args.address[0], self.access))
         show_status(self.console, cluster, slot_load(cluster, cluster))

@@ -7,7 +7,7 @@ import io
 import socket
 from typing import Any, Iterator, List, Optional, Sequence
 
-from .link import CONNECT_SECONDS_MAX, Access, Address, NodeError, Refusal, RefusedError, Word
+from .link import CAPA_DATABASES, CONNECT_SECONDS_MAX, Access, Address, NodeError, Refusal, RefusedError, Word
 
 SILENCE_SECONDS_MAX = 60.0
 READ_BYTES = 1 << 16
@@ -24,7 +24,8 @@ def encode(*words: Word) -> bytes:
 class Wire:
     """One connection in RESP2. It never connects again, so a restart of the node is an error."""
 
-    def __init__(self, address: Address, access: Access) -> None:
+    def __init__(self, address: Address, access: Access, is_unsharded: bool = False) -> None:
+        """Connects in database 0, which needs a capability if it `is_unsharded`."""
         self.address = address
         self.read_bytes = self.sent_bytes = 0
         self._database = 0
@@ -36,6 +37,8 @@ class Wire:
         self._stream = io.BufferedReader(self._socket.makefile("rb", 0), READ_BYTES)
         if access.password:
             self.ask("AUTH", access.user or "default", access.password)
+        if is_unsharded:
+            self.ask_each([CAPA_DATABASES])
 
     def set_timeout(self, seconds: Optional[float]) -> None:
         """Sets how long the node may be silent. None is for ever."""
@@ -44,7 +47,7 @@ class Wire:
     def select(self, database: int) -> Wire:
         """Selects a database, which may be a whole one of Tarn. Returns this connection."""
         if database != self._database:
-            self.ask_each([("CLIENT", "CAPA", "databases")])
+            self.ask_each([CAPA_DATABASES])
             self.ask("SELECT", database)
             self._database = database
         return self

@@ -60,6 +60,10 @@ static const char *find_obstacle(const struct cluster_seat *seat,
     if (!slot_set_is_empty(&moving)) {
         return "ERR CLUSTER FOLLOW is not allowed while slots of this shard are being migrated";
     }
+    if (cluster_keeps_whole(&seat->face, 0) && map->slots[SLOT_ANCHOR].owner != shard) {
+        return "ERR CLUSTER FOLLOW requires this shard to own slot 16383, because database 0 is "
+               "unsharded";
+    }
     if (source->ports.tls != 0 && !tls_options_are_on(&seat->server->options->tls)) {
         return "ERR This node has no TLS certificates loaded: set tls-port or tls-replication";
     }
