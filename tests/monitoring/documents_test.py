@@ -57,6 +57,7 @@ HEALTHY = {
     "tarn_cluster_config_differs": "0+0",
     'tarn_slots_moving{direction="out"}': "0+0",
     "tarn_shard_slots": "5000+0",
+    "tarn_cluster_script_failures_total": "5+0",
     "tarn_forward_timeouts_total": "5+0",
     "tarn_prepared_transaction_age_seconds": "1+0",
 }
@@ -103,6 +104,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnClusterWeakness": ('tarn_cluster_weaknesses{kind="single_copy"}', "1+0"),
     "TarnConfigDiffers": ("tarn_cluster_config_differs", "1+0"),
     "TarnMoveStuck": ('tarn_slots_moving{direction="out"}', "10+0"),
+    "TarnScriptsCrossShards": ("tarn_cluster_script_failures_total", "5+1"),
     "TarnForwardingFails": ("tarn_forward_timeouts_total", "5+1"),
     "TarnTransactionStuck": ("tarn_prepared_transaction_age_seconds", "0+60"),
 }

@@ -23,6 +23,7 @@ static const struct mighty_command {
     {"cluster|follow", "replicaof cluster|replicate", true, 0},
     {"cluster|override", "cluster|failover cluster|reset", true, 0},
     {"cluster|rebalance", SLOT_MOVERS, true, 0},
+    {"cluster|unsafe-scripts", SLOT_MOVERS, true, 0},
     {"cluster|migrateslots", SLOT_MOVERS, true, 0},
     {"cluster|set-databases", SLOT_MOVERS, true, 0},
     {"cluster|cancelslotmigrations", SLOT_MOVERS, true, 0},

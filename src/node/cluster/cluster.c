@@ -19,6 +19,7 @@
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
+#include "node/cluster/cluster_scripts.h"
 #include "node/cluster/sentinel.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
@@ -912,6 +913,7 @@ void cluster_options_changed(struct server *server) {
         return;
     }
     state_settle(seat);
+    cluster_scripts_configure(seat);
     replica_configure(server->replica);
     struct cluster_settings settings;
     cluster_settings_read(seat, &settings);

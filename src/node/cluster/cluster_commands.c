@@ -6,6 +6,7 @@
 #include "node/cluster/cluster_follow.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_plans.h"
+#include "node/cluster/cluster_scripts.h"
 #include "node/cluster/cluster_slot_stats.h"
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
@@ -225,6 +226,13 @@ static void rebalance_command(struct session *session) {
     const struct cluster_seat *seat = seat_of(session);
     if (seat != NULL) {
         cluster_member_reply_balance(seat->member, session->reply);
+    }
+}
+
+/* Lists or resets the scripts that are unsafe to shard. */
+static void unsafe_scripts_command(struct session *session) {
+    if (seat_of(session) != NULL) {
+        cluster_scripts_command(session);
     }
 }
 
@@ -505,6 +513,11 @@ static const struct command cluster_subcommands[] = {
               "Lists the open cross-shard transactions that involve this shard."),
      .flags = COMMAND_STALE | COMMAND_ALL_WORKERS,
      .complexity = "O(N) where N is the number of open transactions", .tips = changing_tips},
+    {MAP_QUESTION("unsafe-scripts", -2, unsafe_scripts_command, "[RESET]", "7.2.4",
+                  "Lists the recent scripts and functions that need their database on one shard. "
+                  "RESET makes all nodes forget them until they run again."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_SCRIPT, .complexity = "O(1)",
+     .tips = changing_tips},
     {0},
 };
 

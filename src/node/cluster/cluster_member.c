@@ -13,6 +13,7 @@
 #include "node/cluster/cluster_databases.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
+#include "node/cluster/cluster_scripts.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
 
@@ -53,6 +54,7 @@ struct cluster_member {
     struct raft_id self;
     struct cluster_links *links;
     struct cluster_balance *balance;
+    struct cluster_scripts *scripts;
     struct cluster_connectivity connectivity;
     bool has_ports;                /* the member must announce other ports */
     struct member_target *targets; /* room for all that there can be */
@@ -549,6 +551,7 @@ void cluster_member_step(struct cluster_member *part) {
     }
     features_step(part);
     databases_step(part);
+    cluster_scripts_step(part->scripts, part->member, now_ms(part));
     cluster_balance_step(part->balance, part->member, now_ms(part));
     publications_step(part);
     if (part->has_ports) {
@@ -666,6 +669,7 @@ void cluster_member_close(struct cluster_member *part) {
     }
     offload_free(part->raft_writer);
     cluster_balance_free(part->balance);
+    cluster_scripts_close(part->scripts);
     memory_free(part->targets);
     memory_free(part);
 }
@@ -682,6 +686,7 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
     features_limit(&seat->server->node.features, FEATURES_OF_CLUSTER,
                    &(struct features_limit){.known = FEATURES_KNOWN});
     part->balance = cluster_balance_new(seat);
+    part->scripts = cluster_scripts_open(seat);
     part->targets = memory_alloc(MEMBER_TARGETS_MAX * sizeof(*part->targets));
     part->links = cluster_links_new(&(struct cluster_links_plan){
         .loop = seat->loop,

@@ -51,6 +51,7 @@ struct cluster_options {
     int64_t rebalance_moves;
     int64_t rebalance_rate; /* bytes per second; 0: no limit */
     int64_t rebalance_period_ms;
+    int64_t unsafe_scripts_window_seconds;
     bool require_full_coverage;
     bool allow_reads_when_down;
     bool allow_pubsubshard_when_down;

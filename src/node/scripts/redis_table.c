@@ -162,6 +162,7 @@ static bool execute(struct script_run *run, const struct span *args, uint32_t ar
         .allows_cross_slot =
             (run->flags & (SCRIPT_HAS_FLAGS | SCRIPT_ALLOW_CROSS_SLOT)) != SCRIPT_HAS_FLAGS,
         .slot = &run->slot,
+        .footprint = run->footprint,
     };
     if (!admission_for_script(worker, connection, &command, &admission)) {
         return true;

@@ -4,6 +4,7 @@
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/script_evidence.h"
 
 struct scripts *scripts_new(void) {
     struct scripts *scripts = memory_alloc_zeroed(sizeof(*scripts));
@@ -171,32 +172,51 @@ static bool is_moved(struct session *session, const struct script_run *run) {
     return is_moved;
 }
 
-void scripts_run(struct session *session, struct machine *machine, struct script_run *run,
-                 bool by_ro) {
-    run->worker = session->worker;
-    run->connection = session->connection;
-    const struct cluster *cluster = session_node(session)->cluster;
-    run->slot =
-        cluster != NULL && run->keys_count > 0
-            ? cluster_owning_slot(cluster, session->connection->database, slot_of_key(run->keys[0]))
-            : -1;
+/* Runs a script whose slot is known, unless it may not begin now. Returns whether it ran to its end. */
+static bool run_admitted(struct session *session, struct machine *machine, struct script_run *run,
+                         bool by_ro) {
     run->is_read_only = by_ro || (run->flags & SCRIPT_NO_WRITES) != 0;
     if (UNLIKELY(is_moved(session, run))) {
-        return;
+        return false;
     }
     const char *refusal = scripts_refusal(run, by_ro);
     if (UNLIKELY(refusal != NULL)) {
         reply_error(session->reply, refusal);
-        return;
+        return false;
     }
     if (!isolation_begin(session, run)) {
-        return;
+        return false;
     }
     machine_run(machine, run);
     isolation_end(session, run);
     /* An error that a command inside has counted makes the script fail, and is no second one. */
     session->is_no_error = run->is_no_error;
     session->worker->executor.statistics[session->command->number].failed += run->is_no_error;
+    return run->retry == SCRIPT_NO_RETRY;
+}
+
+void scripts_run(struct session *session, struct machine *machine, struct script_run *run,
+                 bool by_ro) {
+    run->worker = session->worker;
+    run->connection = session->connection;
+    run->slot = -1;
+    const struct cluster *cluster = session_node(session)->cluster;
+    if (cluster == NULL) {
+        run_admitted(session, machine, run, by_ro);
+        return;
+    }
+    const uint32_t database = run->connection->database;
+    struct script_footprint footprint;
+    script_footprint_begin(&footprint, run->connection, database, run->keys, run->keys_count);
+    if (run->keys_count > 0) {
+        run->slot = cluster_owning_slot(cluster, database, footprint.slot);
+    }
+    run->footprint = &footprint;
+    if (run_admitted(session, machine, run, by_ro) && footprint.count > 0) {
+        script_evidence_record(run->worker, &footprint, span_of_string(run->name),
+                               run->is_function);
+    }
+    run->footprint = NULL;
 }
 
 bool scripts_may_flush(const struct session *session) {

@@ -346,6 +346,7 @@ void option_changes_register(struct server *server) {
         {"cluster-rebalance-rate", change_cluster},
         {"cluster-rebalance-period", change_cluster},
         {"cluster-rebalance-weight", change_cluster},
+        {"cluster-unsafe-scripts-window", change_cluster},
         {"cluster-require-full-coverage", change_cluster},
         {"cluster-replica-no-failover", change_cluster},
         {"cluster-replica-reads", change_cluster},

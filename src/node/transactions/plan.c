@@ -4,6 +4,7 @@
 #include "node/forwarding/inlet.h"
 #include "node/worker/databases.h"
 #include "node/worker/route.h"
+#include "node/worker/script_evidence.h"
 
 #define SCRIPT_CROSSES_SHARDS                                                                      \
     "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, "   \
@@ -330,6 +331,8 @@ static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
     const struct cut *cut = cut_of(command->command);
     if (cut == NULL && (row->rules & RULE_RUNS_SCRIPT) != 0) {
         plan->error = SCRIPT_CROSSES_SHARDS;
+        script_evidence_record_refusal(plan->connection->home, plan->connection, planned->database,
+                                       command);
     } else if (cut == NULL && needs_all_slots(plan, planned)) {
         plan->error = NEEDS_ONE_SHARD;
     } else if (cut == NULL && row->session != NULL) {

@@ -938,11 +938,9 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
         return false;
     }
     struct buffer text = BUFFER_EMPTY;
-    const char *error =
-        worker->node->cluster == NULL
-            ? NULL
-            : cluster_refuses_script(worker, connection, command, script->allows_cross_slot,
-                                     script->slot, &text);
+    const char *error = worker->node->cluster == NULL
+                            ? NULL
+                            : cluster_refuses_script(worker, connection, command, script, &text);
     if (UNLIKELY(error != NULL)) {
         admission_reject(worker, connection, command->command, error);
         buffer_free(&text);

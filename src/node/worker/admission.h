@@ -136,7 +136,8 @@ struct script_admission {
     bool has_written; /* then it is not broken off for the state of the node */
     bool allows_oom;
     bool allows_cross_slot;
-    int32_t *slot; /* in a cluster: of all its keys so far, or -1 */
+    int32_t *slot;                      /* in a cluster: of all its keys so far, or -1 */
+    struct script_footprint *footprint; /* in a cluster */
 };
 
 /* Makes room for a script's write. Returns true if the write must be refused for lack of memory.

@@ -5,10 +5,12 @@
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/commands/keyspace/keyspace_scan.h"
+#include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/route.h"
+#include "node/worker/script_evidence.h"
 #include "node/worker/session/transactions.h"
 
 #define KEYS_AT_ONCE 64
@@ -109,6 +111,7 @@ struct inquiry {
     struct redirect_keys keys;                   /* if is_counting */
     void (*visit)(void *context, uint16_t slot); /* if set, it gets each slot; nothing is noted */
     void *context;
+    struct script_footprint *footprint; /* if set, it gets each key */
 };
 
 /* Begins an inquiry about a command of the connection, in the connection's database. */
@@ -192,13 +195,21 @@ static void look_at_anchor(struct inquiry *inquiry, struct span name) {
 
 /* Notes the slot that a key belongs to; in the second pass, counts the key. */
 static void look_at_key(struct inquiry *inquiry, struct span key) {
+    struct script_footprint *footprint = inquiry->footprint;
     if (is_in_whole_database(inquiry)) {
         look_at_anchor(inquiry, key);
+        if (footprint != NULL && !script_footprint_covers(footprint, inquiry->database)) {
+            script_footprint_note_key(footprint, inquiry->database, key, slot_of_key(key));
+        }
     } else if (inquiry->is_counting) {
         count_key(inquiry, key);
     } else {
+        const uint16_t slot = slot_of_key(key);
         inquiry->has_spread_key = true;
-        look_at_slot(inquiry, key, slot_of_key(key));
+        look_at_slot(inquiry, key, slot);
+        if (footprint != NULL) {
+            script_footprint_note_key(footprint, inquiry->database, key, slot);
+        }
     }
 }
 
@@ -593,6 +604,10 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
     /* As in Redis, that nobody serves the first key comes before what the others are. */
     if (crosses_too_much(&inquiry, cluster) &&
         map_slot_owner(cluster->map, inquiry.slot) != MAP_NOBODY) {
+        if ((command.command->command->rules & RULE_RUNS_SCRIPT) != 0 &&
+            may_cross_slots(cluster, connection)) {
+            script_evidence_record_refusal(worker, connection, inquiry.database, &command);
+        }
         buffer_append_string(error, crossing_error(&inquiry));
         return CLUSTER_REFUSED;
     }
@@ -710,23 +725,23 @@ bool cluster_moves_script(const struct connection *connection, uint16_t slot,
     return true;
 }
 
-const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
-                                   const struct queued_command *command, bool allows_cross_slot,
-                                   int32_t *slot, struct buffer *text) {
-    struct inquiry inquiry = inquiry_of(worker, connection, command);
-    look_at_all(&inquiry);
-    if (UNLIKELY(spans_shards(&inquiry))) {
+/* Returns why a script may not make the call that the inquiry has looked at, or NULL. */
+static const char *refusal_of_call(struct inquiry *inquiry, const struct script_admission *script,
+                                   struct buffer *text) {
+    const struct connection *connection = inquiry->connection;
+    const struct queued_command *command = inquiry->command;
+    if (UNLIKELY(spans_shards(inquiry))) {
         const bool flushes_all = (command->command->command->rules & RULE_FLUSHES_ALL) != 0;
         return flushes_all ? SCRIPT_FLUSHES_SHARDS : SCRIPT_SPANS_SHARDS;
     }
-    if (inquiry.names == 0) {
+    if (inquiry->names == 0) {
         return NULL;
     }
-    if (is_barred_from_database_0(&inquiry)) {
+    if (is_barred_from_database_0(inquiry)) {
         return DATABASE_0_IS_UNSHARDED;
     }
-    const struct cluster *cluster = worker->node->cluster;
-    if (crosses_too_much(&inquiry, cluster)) {
+    const struct cluster *cluster = inquiry->cluster;
+    if (crosses_too_much(inquiry, cluster)) {
         if (may_cross_slots(cluster, connection)) {
             /* Several slots are allowed, but not several shards. */
             return not_local_error(connection);
@@ -738,11 +753,11 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
         buffer_append_byte(text, '\0');
         return text->bytes;
     }
-    if (transfers_while_moving(&inquiry, cluster)) {
+    if (transfers_while_moving(inquiry, cluster)) {
         return MOVES_DURING_REHASHING;
     }
     uint16_t target = MAP_NOBODY;
-    switch (is_for_owner(&inquiry, cluster) ? REDIRECT_NONE : decide(&inquiry, cluster, &target)) {
+    switch (is_for_owner(inquiry, cluster) ? REDIRECT_NONE : decide(inquiry, cluster, &target)) {
     case REDIRECT_NONE:
         break;
     case REDIRECT_DOWN:
@@ -762,19 +777,52 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     default:
         return not_local_error(connection);
     }
-    if (fills_closed_database(&inquiry)) {
+    if (fills_closed_database(inquiry)) {
         return ANCHOR_IS_MARKED;
     }
     /* The slot of the script's declared keys was admitted under the lease already. In a tunnel
      * that covers the whole shard: node/forwarding/replica_reads.h. */
-    if (*slot != inquiry.slot && connection->face != FACE_TUNNEL &&
-        needs_read_lease(&inquiry, cluster) && !take_read_lease(&inquiry, cluster)) {
+    if (*script->slot != inquiry->slot && connection->face != FACE_TUNNEL &&
+        needs_read_lease(inquiry, cluster) && !take_read_lease(inquiry, cluster)) {
         return SCRIPT_IS_NOT_LOCAL;
     }
-    bool is_another = *slot >= 0 && *slot != inquiry.slot;
-    *slot = inquiry.slot;
-    bool may_cross = allows_cross_slot || may_cross_slots(cluster, connection);
+    bool is_another = *script->slot >= 0 && *script->slot != inquiry->slot;
+    *script->slot = inquiry->slot;
+    bool may_cross = script->allows_cross_slot || may_cross_slots(cluster, connection);
     return is_another && !may_cross ? SCRIPT_CROSSES_SLOTS : NULL;
+}
+
+/* Whether a script's call needs a shard other than this node's. */
+static bool needs_other_shard(const struct inquiry *inquiry) {
+    const struct cluster *cluster = inquiry->cluster;
+    const uint16_t owner = cluster->map->slots[inquiry->slot].owner;
+    if (inquiry->crosses_slots && !may_cross_slots(cluster, inquiry->connection)) {
+        return false;
+    }
+    return spans_shards(inquiry) || inquiry->crosses_shards ||
+           (inquiry->names > 0 && owner != MAP_NOBODY &&
+            owner != cluster->map->nodes[cluster->myself].shard);
+}
+
+const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
+                                   const struct queued_command *command,
+                                   const struct script_admission *script, struct buffer *text) {
+    struct script_footprint *footprint = script->footprint;
+    const uint32_t access_count = footprint->count;
+    struct inquiry inquiry = inquiry_of(worker, connection, command);
+    inquiry.footprint = footprint;
+    look_at_all(&inquiry);
+    script_footprint_note_command(footprint, command);
+    const char *refusal = refusal_of_call(&inquiry, script, text);
+    if (LIKELY(refusal == NULL)) {
+        return NULL;
+    }
+    if (needs_other_shard(&inquiry)) {
+        footprint->has_failed = true;
+    } else {
+        footprint->count = access_count; /* The call fails with any number of shards. */
+    }
+    return refusal;
 }
 
 /* ---- blocked commands ---- */

@@ -404,6 +404,7 @@ void member_link_up(struct member *member, const struct raft_id *id, const char 
         }
         node->is_linked = true;
         node->is_pulse_stale = true;
+        node->scripts_sent.repeat_ms = 0;
         member_route_end(member, node);
         node->is_dead = false;
         node->told_ms = 0;
@@ -468,6 +469,9 @@ static void own_received(struct member *member, struct member_node *node,
         break;
     case MEMBER_OVERRIDES:
         member_overrides_received(member, node, message->bytes);
+        break;
+    case MEMBER_SCRIPTS:
+        member_scripts_received(member, message->bytes);
         break;
     case MEMBER_WHERE:
     case MEMBER_ADDRESSES:

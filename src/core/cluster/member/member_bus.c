@@ -104,6 +104,7 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_FIGURES:
     case MEMBER_PROFILE:
     case MEMBER_OVERRIDES:
+    case MEMBER_SCRIPTS:
         fields_put_span(out, message->bytes);
         break;
     case MEMBER_WELCOME:
@@ -278,6 +279,7 @@ static void take_content(struct fields *fields, unsigned version, struct member_
     case MEMBER_FIGURES:
     case MEMBER_PROFILE:
     case MEMBER_OVERRIDES:
+    case MEMBER_SCRIPTS:
         message->bytes = fields_take_span(fields);
         break;
     case MEMBER_WELCOME:
@@ -348,7 +350,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_OVERRIDES);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_SCRIPTS);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

@@ -46,6 +46,7 @@
  *                        receiver's name 8, cluster 20. Only for nodes that know FEATURES_PEERS
  *   29    peer status    the same, in answer to a query
  *   30    overrides      length 4, bytes of member_overrides.h
+ *   31    scripts        length 4, bytes of unsafe_scripts.h. Needs FEATURES_SHARDING
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
  * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
@@ -97,6 +98,7 @@ enum member_message_kind {
     MEMBER_PEER_QUERY = 28,
     MEMBER_PEER_STATUS = 29,
     MEMBER_OVERRIDES = 30,
+    MEMBER_SCRIPTS = 31,
 };
 
 struct member_hello {

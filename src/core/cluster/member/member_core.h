@@ -12,6 +12,7 @@
 #include "core/cluster/member/member_bus.h"
 #include "core/cluster/member/member_file.h"
 #include "core/cluster/member/member_overrides.h"
+#include "core/cluster/member/member_scripts.h"
 #include "core/cluster/member/peers/member_peers.h"
 #include "core/cluster/member/weakness.h"
 #include "core/cluster/raft/raft_member.h"
@@ -89,6 +90,7 @@ struct member_node {
     uint64_t overrides_applied;     /* the version that the node has reported */
     uint64_t overrides_awaited; /* it waits for this node to apply that version; 0: it does not */
     struct peer_contact contact;
+    struct member_scripts_sent scripts_sent;
     /* As a member of the own shard, while this node is its primary. */
     uint64_t granted_until_ms;
     bool is_joining;          /* perhaps it is in the in-sync set: a proposal is on its way */
@@ -276,6 +278,7 @@ struct member {
     uint64_t unmarked_index;       /* ... and index has no migrating or importing slot */
     struct member_balance balance;
     struct member_profiles profiles;
+    struct member_scripts scripts;
     struct member_overrides overrides;
     struct member_peers peers;
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */

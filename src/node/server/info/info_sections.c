@@ -17,6 +17,7 @@
 #include "node/server/memory_limit.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/hot/read_leases.h"
+#include "node/worker/script_evidence.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -365,6 +366,10 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cluster_databases_used", cluster.used_databases);
     info_bool(info, "tarn_cluster_is_anchored", cluster.is_anchored);
     info_bool(info, "tarn_cluster_config_differs", cluster.has_other_config);
+    const struct script_evidence *evidence = server->seat->face.evidence;
+    info_unsigned(info, "tarn_cluster_unsafe_scripts", atomic_load(&evidence->at_risk_count));
+    info_unsigned(info, "tarn_cluster_failing_scripts", atomic_load(&evidence->failing_count));
+    info_unsigned(info, "tarn_cluster_script_failures", atomic_load(&evidence->failures));
     info_moves(info, server);
     struct read_leases *leases = read_leases_of(&server->node);
     if (leases != NULL) {

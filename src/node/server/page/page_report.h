@@ -12,6 +12,7 @@
  *   nodes, owners of slots, events  CLUSTER NODES
  *   load of slots                   CLUSTER SLOT-STATS
  *   moves                           CLUSTER GETSLOTMIGRATIONS
+ *   unsafe scripts                  CLUSTER UNSAFE-SCRIPTS; sample keys as for hot keys
  *
  * Thread: the listener's.
  */

@@ -1,8 +1,12 @@
 /* The report of the cluster, as this node sees it. */
 #include "node/server/page/page_report.h"
 
+#include "base/io/clock.h"
+#include "base/memory.h"
 #include "core/cluster/map/map_moves.h"
+#include "node/config/parts.h"
 #include "node/server/page/json.h"
+#include "node/worker/script_evidence.h"
 
 static void write_id(struct buffer *out, const char *name, const unsigned char id[MAP_ID_BYTES]) {
     char text[MAP_ID_TEXT_BYTES];
@@ -124,12 +128,53 @@ static void write_health(const struct survey *survey, struct buffer *out) {
     json_bytes(out, "weaknesses", survey_field(survey, "tarn_cluster_weaknesses"));
 }
 
+/* Writes one unsafe script. A truncated sample key is marked by true. */
+static void write_script(const struct unsafe_script *script, bool is_failing, struct buffer *out) {
+    json_open(out, NULL, '{');
+    json_text(out, "name", script->name);
+    json_number(out, "database", script->access.database);
+    json_bool(out, "is_failing", is_failing);
+    json_open(out, "keys", '[');
+    for (size_t i = 0; i < script->access.key_count; i++) {
+        const struct unsafe_key *key = &script->access.keys[i];
+        json_open(out, NULL, '[');
+        json_bytes(out, NULL, span_of(key->bytes, key->length));
+        json_bool(out, NULL, key->is_truncated);
+        json_close(out, ']');
+    }
+    json_close(out, ']');
+    json_close(out, '}');
+}
+
+/* Writes how many scripts are at risk and failing, and lists them if the viewer may see them. */
+static void write_scripts(const struct page_viewer *viewer, struct buffer *out) {
+    struct script_evidence *evidence = viewer->server->node.cluster->evidence;
+    json_number(out, "unsafe_scripts", atomic_load(&evidence->at_risk_count));
+    json_number(out, "failing_scripts", atomic_load(&evidence->failing_count));
+    if (!page_viewer_may(viewer, "cluster|unsafe-scripts")) {
+        return;
+    }
+    const struct map *map = viewer->survey->map;
+    const uint64_t now_ms = (uint64_t)clock_wall_ms();
+    struct unsafe_scripts *table = script_evidence_read(evidence, viewer->user);
+    json_open(out, "scripts", '[');
+    for (size_t i = 0; i < table->count; i++) {
+        const struct unsafe_script *script = &table->items[i];
+        if (unsafe_script_is_at_risk(script, map)) {
+            write_script(script, unsafe_script_is_failing(script, map, now_ms), out);
+        }
+    }
+    json_close(out, ']');
+    memory_free(table);
+}
+
 void page_report_cluster(const struct page_viewer *viewer, const struct page_letters *letters,
                          struct buffer *out) {
     const struct map *map = viewer->survey->map;
     json_open(out, NULL, '{');
     json_text(out, "kind", "cluster");
     write_health(viewer->survey, out);
+    write_scripts(viewer, out);
     if (page_viewer_may(viewer, "cluster|nodes")) {
         write_nodes(viewer->survey, out);
         write_letters(map, letters, out);

@@ -18,6 +18,8 @@
 /* The largest size of a report without its list of moves. */
 #define REPORT_HEAD_BYTES (32 + BALANCE_SENTENCE_BYTES)
 
+_Static_assert(sizeof(BALANCER_AWAITS_DECISION) <= BALANCE_SENTENCE_BYTES, "it is one sentence");
+
 struct balancer {
     struct balance_settings settings;
     enum balance_state state;
@@ -120,7 +122,8 @@ void balancer_bar(struct balancer *balancer, const struct map *map, const enum b
 }
 
 /* Takes the barred shards and their slots out of the problem. A shard of weight 0 is still drained.
- * Returns one of the shards that were taken out, or MAP_NOBODY. */
+ * Returns one of the shards that were taken out, or MAP_NOBODY. A shard that waits for the
+ * operator's decision takes precedence. */
 static uint16_t leave_out_barred(struct balancer *balancer) {
     struct balance_problem *problem = &balancer->problem;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
@@ -134,7 +137,9 @@ static uint16_t leave_out_barred(struct balancer *balancer) {
     for (uint16_t shard = 0; shard < problem->holder_count; shard++) {
         if (balancer->bars[shard] != BALANCER_NOT_BARRED && problem->holders[shard].weight > 0) {
             problem->holders[shard].weight = 0;
-            barred = shard;
+            if (barred == MAP_NOBODY || balancer->bars[barred] != BALANCER_BREAKS_SCRIPTS) {
+                barred = shard;
+            }
         }
     }
     return barred;
@@ -144,6 +149,10 @@ static uint16_t leave_out_barred(struct balancer *balancer) {
 static void wait_for_shard(struct balancer *balancer, const struct map *map, uint16_t shard) {
     const struct map_facts *facts = &map->nodes[map->shards[shard].primary].facts;
     balancer->uneven_periods = 0;
+    if (balancer->bars[shard] == BALANCER_BREAKS_SCRIPTS) {
+        enter(balancer, BALANCE_IS_WAITING, BALANCER_AWAITS_DECISION);
+        return;
+    }
     enter(balancer, BALANCE_IS_WAITING,
           "No slots are migrated to primary %s:%u because it lacks %s", map_facts_host(facts),
           map_facts_port(facts, false),

@@ -45,8 +45,15 @@ enum balancer_bar {
     BALANCER_NOT_BARRED,
     BALANCER_LACKS_USER,
     BALANCER_LACKS_QUORUM,
-    BALANCER_IS_SPARE
+    BALANCER_IS_SPARE,
+    BALANCER_BREAKS_SCRIPTS, /* it would be the second shard with slots: member_scripts.h */
 };
+
+/* The status while a shard has that last bar. */
+#define BALANCER_AWAITS_DECISION                                                                   \
+    "No slots are migrated to a second shard because scripts would fail. To list them: "           \
+    "tarn-cluster scripts. Then either unshard their database (tarn-cluster databases --unshard "  \
+    "DB), or accept the failures (tarn-cluster rebalance)"
 
 /* Tells for each shard of the map whether it is barred. A change ends the plan. */
 void balancer_bar(struct balancer *balancer, const struct map *map, const enum balancer_bar *bars);

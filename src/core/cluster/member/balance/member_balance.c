@@ -12,12 +12,18 @@ _Static_assert(BALANCE_FIGURES_BYTES_MAX <= RAFT_MESSAGE_BODY_BYTES_MAX, "figure
 
 /* ---- each node ---- */
 
+/* Keeps the leader's report. Every node logs when the balancer starts to wait for the operator. */
 static void take_report(struct member *member, struct span bytes) {
     struct member_balance *balance = &member->balance;
     struct balance_report report;
     if (!balance_report_read(bytes, &report)) {
         return;
     }
+    const bool awaits_decision = strcmp(report.sentence, BALANCER_AWAITS_DECISION) == 0;
+    if (awaits_decision && !balance->awaits_decision) {
+        member_say(member, MEMBER_WARNING, "Balancer: %s.", report.sentence);
+    }
+    balance->awaits_decision = awaits_decision;
     buffer_free(&balance->report);
     buffer_append_span(&balance->report, bytes);
     balance->mode = report.mode;
@@ -59,6 +65,7 @@ void member_figures_tell(struct member *member, const struct balance_figure *slo
         take_figures(member, &member->file.id, buffer_span(&bytes));
     } else if (node != NULL && node->features.known >= FEATURES_MOVES) {
         member_profile_send(member); /* The leader must know the users before it plans. */
+        member_scripts_send(member, true);
         member_send(member, &leader,
                     &(struct member_message){.kind = MEMBER_FIGURES, .bytes = buffer_span(&bytes)});
     }
@@ -92,8 +99,8 @@ static void send_reports(struct member *member) {
     buffer_free(&bytes);
 }
 
-/* Tells the balancer which primaries are spares, or lack a user or replicas for their write
- * quorum. */
+/* Tells the balancer which primaries are spares, lack a user or replicas for their write quorum, or
+ * would break scripts by getting slots. */
 static void bar_shards(struct member *member) {
     const struct map *map = member->state.map;
     uint16_t living_counts[MAP_NODES_MAX] = {0};
@@ -103,6 +110,7 @@ static void bar_shards(struct member *member) {
         }
     }
     enum balancer_bar bars[MAP_NODES_MAX] = {BALANCER_NOT_BARRED};
+    const bool is_held = member_scripts_hold_balancer(member);
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         if (member_node_at(member, map->shards[shard].primary)->verdict.lacks_user) {
             bars[shard] = BALANCER_LACKS_USER;
@@ -110,6 +118,8 @@ static void bar_shards(struct member *member) {
             bars[shard] = BALANCER_IS_SPARE;
         } else if (living_counts[shard] > 0 && living_counts[shard] < map->shards[shard].quorum) {
             bars[shard] = BALANCER_LACKS_QUORUM;
+        } else if (is_held && map->shards[shard].slots == 0) {
+            bars[shard] = BALANCER_BREAKS_SCRIPTS;
         }
     }
     balancer_bar(member->balance.balancer, map, bars);

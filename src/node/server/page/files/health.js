@@ -13,6 +13,7 @@ const MEMORY_WARNING_SHARE = 0.9;
 const UNGUARDED_WARNING_SHARE = 0.75;
 const DISK_FREE_SHARE = 0.1;
 const NAMES_MAX = 8;
+const SCRIPTS_MAX = 3;
 const LEVELS = ["danger", "warning", "note", "good"];
 
 // The weaknesses of core/cluster/member/weakness.h that harm clients already.
@@ -165,6 +166,37 @@ function weaknesses(cluster) {
 }
 
 /**
+ * Names the first scripts with their sample keys, and the remedy.
+ * @param {UnsafeScript[]} scripts
+ */
+function scriptsText(scripts) {
+    const sentences = scripts.slice(0, SCRIPTS_MAX).map(({ name, database, keys }) => {
+        const samples = keys.map(([key, isTruncated]) => `"${format.readable(key)}${isTruncated ? "…" : ""}"`).join(", ");
+        return `${name} in database ${database}${samples && ` uses ${samples}`}. `;
+    });
+    return `${sentences.join("")}Use an unsharded database or a common hash tag. Run tarn-cluster scripts for the steps.`;
+}
+
+/**
+ * Reports scripts that fail across shards, or that would fail once an empty shard gets slots.
+ * @param {Model} model
+ * @param {ClusterReport} cluster
+ * @returns {Finding[]}
+ */
+function scriptFindings(model, cluster) {
+    const scripts = cluster.scripts ?? [];
+    if (cluster.failing_scripts > 0) {
+        const title = `${format.several(cluster.failing_scripts, "script")} failed across shards in the last hour`;
+        return [{ level: "warning", title, text: scriptsText(scripts.filter((script) => script.is_failing)) }];
+    }
+    if (cluster.unsafe_scripts > 0 && model.shards.some((shard) => shard.ranges.length === 0)) {
+        const title = `${format.several(cluster.unsafe_scripts, "script")} can fail if another shard gets slots`;
+        return [{ level: "note", title, text: scriptsText(scripts) }];
+    }
+    return [];
+}
+
+/**
  * @param {Model} model
  * @param {ClusterReport} cluster
  */
@@ -176,6 +208,7 @@ function clusterFindings(model, cluster) {
         ...about({ level: "warning", title: "A node cannot be reached", text: "The cluster has not marked it as failed yet." },
             others.filter(({ facts }) => !facts?.has_failed && !facts?.is_reached)),
         ...weaknesses(cluster),
+        ...scriptFindings(model, cluster),
         ...about({
             level: "note",
             title: "A node reports no metrics",

@@ -131,6 +131,17 @@ interface ClusterReport {
     /** Whole databases have keys. */
     is_anchored?: boolean;
     moves?: Move[];
+    /** The number of scripts that can fail across shards, and of those that recently did. */
+    unsafe_scripts: number;
+    failing_scripts: number;
+    scripts?: UnsafeScript[];
+}
+
+interface UnsafeScript {
+    name: string;
+    database: number;
+    is_failing: boolean;
+    keys: [name: string, isTruncated: boolean][];
 }
 
 interface MapNode {
