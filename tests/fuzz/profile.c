@@ -1,11 +1,29 @@
-/* The profile that a node sends to the leader: it survives a round trip, and equals itself. */
+/* What a node sends to the leader: its profile, and its unsafe scripts. Both survive a round trip,
+ * and a profile equals itself. */
 #include "core/cluster/member/profile.h"
 
 #include "base/memory.h"
+#include "core/cluster/member/unsafe_scripts.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 
+/* A table that was merged from any valid input can be encoded and read again. */
+static void check_scripts(struct span bytes) {
+    struct unsafe_scripts input;
+    if (!unsafe_scripts_read(&input, bytes)) {
+        return;
+    }
+    struct unsafe_scripts merged = {0};
+    struct buffer out = BUFFER_EMPTY;
+    unsafe_scripts_merge(&merged, &input, (struct unsafe_window){.length_ms = UINT64_MAX});
+    unsafe_scripts_write(&merged, &out);
+    const bool is_valid = unsafe_scripts_read(&input, buffer_span(&out));
+    ASSERT(is_valid && input.count == merged.count);
+    buffer_free(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
+    check_scripts(span_of(bytes, length));
     struct profile *profile = profile_read(span_of(bytes, length));
     if (profile == NULL) {
         return 0;

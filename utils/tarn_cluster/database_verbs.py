@@ -16,6 +16,7 @@ from .members import set_sharded, wait_until
 from .node import Node, count_text
 from .plan import ANCHOR
 from .screen import DATABASE_0_IS_UNSHARDED, database_line, databases
+from .unsafe_scripts import sharding_warnings
 from .verbs import Run
 
 
@@ -78,6 +79,8 @@ class DatabasesRun(Run):
         if wanted - current:
             self.say(f"Sharding {databases_text(wanted - current)}: once a second shard owns slots, scripts fail if they use "
                      "keys of several shards.")
+            for line in sharding_warnings(cluster, wanted - current):
+                self.say(line)
         if current - wanted:
             self.say(f"Unsharding {databases_text(current - wanted)}: the keys stay on one shard, and cluster clients can no "
                      "longer use them.")

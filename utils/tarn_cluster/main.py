@@ -89,6 +89,10 @@ def new_parser() -> Parser:
     status.add_argument("--watch", action="store_true", help="refresh every two seconds")
     status.add_argument("--json", action="store_true", help="print the output as JSON")
     verb("check", "list problems and how to fix them; exit with code 0 if there are none", common)
+    scripts = verb("scripts", "list the scripts and functions that are unsafe to shard, and the remedy")
+    action = scripts.add_mutually_exclusive_group()
+    action.add_argument("--json", action="store_true", help="print the output as JSON")
+    action.add_argument("--reset", action="store_true", help="forget these scripts until they run again")
     for name, noun in (("config", "options"), ("users", "users")):
         settings_options.describe(verb(name, f"show which {noun} differ between nodes, or change them on all nodes"), name)
 

@@ -23,6 +23,7 @@ from .findings import Finding, findings, job_text, not_survived, totals, weaknes
 from .forwarding import ordering_lines, ordering_losses, peers, port_lines, traffic_lines
 from .node import count_text, database_keys, slot_ranges
 from .plan import SLOTS, Move
+from .unsafe_scripts import status_lines as script_lines
 from .versions import version_lines, version_notes, version_of
 
 CELL_SLOTS = 64
@@ -100,6 +101,8 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
         console.print("No single node, host or zone has the only copy of a slot")
     for text in weaknesses(cluster):
         console.print(text)
+    for text in script_lines(cluster):
+        console.print(text, soft_wrap=True)
 
 
 def databases(cluster: Cluster) -> List[Dict[str, Any]]:

@@ -10,7 +10,7 @@ from typing import List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
-from . import heal, plan, quorums
+from . import heal, plan, quorums, unsafe_scripts
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
@@ -99,14 +99,35 @@ class Run:
     def check(self) -> int:
         """Lists the problems that need attention. Notes do not affect the exit code."""
         cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
-        for note in (*version_notes(cluster), *growth_notes(cluster), *lowered_quorum_notes(cluster)):
+        script_notes = unsafe_scripts.check_notes(cluster)
+        for note in (*version_notes(cluster), *growth_notes(cluster), *lowered_quorum_notes(cluster), *script_notes):
             self.say(note)
         found = findings(cluster)
         for finding in found:
             self.say(f"{finding.text}\n    {finding.command}")
         if not found:
-            self.say("All is well.")
+            self.say("No other problems were found." if script_notes else "All is well.")
         return NOT_WELL if found else 0
+
+    def scripts(self) -> int:
+        """Lists the scripts that are unsafe to shard, or forgets them."""
+        cluster = self.read_nodes()
+        if not unsafe_scripts.recording_nodes(cluster):
+            raise NodeError("the nodes of this cluster do not record unsafe scripts: this needs a newer version of Tarn")
+        if self.args.reset:
+            self.say("The cluster forgets all unsafe scripts until they run again. If the balancer is waiting because of "
+                     "them, it starts to migrate slots.")
+            if agreed(self.args):
+                unsafe_scripts.reset(cluster)
+            return 0
+        scripts = unsafe_scripts.read(cluster)
+        if scripts is None:
+            raise NodeError(f"cannot read the unsafe scripts. {unsafe_scripts.NO_PERMISSION}")
+        if self.args.json:
+            print(json.dumps([script._asdict() for script in scripts], indent=2))
+        else:
+            self.say("\n".join(unsafe_scripts.report(cluster, scripts)))
+        return 0
 
     # ---- moving slots ----
 
@@ -221,10 +242,13 @@ class Run:
 
     def _add_peers(self, joiners: Sequence[Joiner]) -> int:
         """Admits nodes with cluster-peers. The cluster chooses their shards, so no slots are migrated."""
+        cluster = self.read_nodes()
         for joiner in joiners:
             self.say(f"{joiner.node.address} {'joins' if joiner.is_new else 'is in'} the cluster.")
         self.say("With cluster-peers, the cluster places new nodes: they fill shards that lack copies, and then form new "
-                 "shards. To give a new shard its slots: " + self.read_nodes().suggest("rebalance"))
+                 "shards. To give a new shard its slots: " + cluster.suggest("rebalance"))
+        for line in unsafe_scripts.growth_warnings(cluster):
+            self.say(line)
         if agreed(self.args):
             for joiner in joiners:
                 joiner.admit(self.read_nodes())
@@ -458,6 +482,9 @@ class Run:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
         for line in quorums.move_warnings(cluster, moves):
             self.say(line + (" Use --with-replica HOST:PORT to add a replica first." if self.args.verb == "add" else ""))
+        # A joining node is already part of `cluster`, but the remedy must name only current members.
+        for line in unsafe_scripts.growth_warnings(self.read_nodes()) if unsafe_scripts.may_break(cluster, moves) else ():
+            self.say(line)
         return agreed(self.args)
 
     def _why_not_atomic(self, cluster: Cluster) -> str:

@@ -1,5 +1,6 @@
 #include "base/memory.h"
 #include "core/cluster/member/balance/balancer.h"
+#include "core/cluster/member/member_scripts.h"
 #include "core/cluster/member/profile.h"
 #include "core/store/features.h"
 #include "tests/simulation/cluster_balancing.h"
@@ -262,6 +263,67 @@ START_TEST(an_older_node_is_sent_nothing_and_is_named) {
 }
 END_TEST
 
+/* ---- unsafe scripts ---- */
+
+/* Gives all running nodes this window, and lets them send their tables. */
+static void exchange_scripts(uint64_t window_ms) {
+    for (size_t i = 0; i < world->count; i++) {
+        struct unsafe_scripts local = {0};
+        if (node(i)->member != NULL) {
+            member_scripts_exchange(node(i)->member, &local, window_ms);
+            member_scripts_send(node(i)->member, false);
+        }
+    }
+}
+
+/* One of three shards owns slots, and a node that does not lead has seen an unsafe script. */
+static void begin_with_script(uint32_t database, bool has_peers) {
+    make_world(3);
+    form(1);
+    if (has_peers) {
+        member_want_features(node(0)->member, FEATURES_PEERS, world_clock(node(0)));
+        AWAIT(member_features(node(0)->member).used == FEATURES_PEERS);
+        struct map_change change = {.kind = MAP_NODE_LISTING,
+                                    .listing = {.name = 1, .peers = 3, .copies = 1}};
+        memcpy(change.node, node(0)->id.bytes, MAP_ID_BYTES);
+        world_propose(node(0), &change, 1, TICKET);
+        ck_assert_str_eq(await(), "");
+    }
+    struct unsafe_scripts local = {
+        .count = 1, .items = {{.access.database = database, .seen_ms = world->now_ms}}};
+    member_scripts_exchange(node(world_leader(world) == node(1) ? 2 : 1)->member, &local,
+                            UINT32_MAX);
+    exchange_scripts(UINT32_MAX);
+    balancing_configure(model, BALANCE_AUTO);
+}
+
+START_TEST(an_unsafe_script_holds_the_second_shard_until_it_expires) {
+    begin_with_script(0, true);
+    AWAIT_BALANCER(says(BALANCER_AWAITS_DECISION));
+    /* The leader restarts with an empty table. */
+    struct node *leader = world_leader(world);
+    world_stop(leader, false);
+    world_start(leader);
+    exchange_scripts(UINT32_MAX);
+    balancing_pass(model, PERIODS(20));
+    ck_assert(says(BALANCER_AWAITS_DECISION));
+    ck_assert_uint_eq(model->moves, 0);
+    ck_assert_uint_lt(member_features(leader->member).used, FEATURES_SHARDING);
+    exchange_scripts(PERIODS(20));
+    AWAIT_BALANCER(slots_of(1) > 0 && slots_of(2) > 0);
+    finish();
+}
+END_TEST
+
+START_TEST(scripts_hold_nothing_without_peers_or_in_an_unsharded_database) {
+    for (uint32_t database = 0; database < 2; database++) {
+        begin_with_script(database, database == 1);
+        AWAIT_BALANCER(slots_of(1) > 0);
+        finish();
+    }
+}
+END_TEST
+
 /* ---- users ---- */
 
 /* The node has the first COUNT users of one list. */
@@ -373,6 +435,8 @@ int main(void) {
         a_cancelled_move_does_not_come_back_soon,
         nothing_moves_while_a_primary_with_slots_is_lost,
         an_older_node_is_sent_nothing_and_is_named,
+        an_unsafe_script_holds_the_second_shard_until_it_expires,
+        scripts_hold_nothing_without_peers_or_in_an_unsharded_database,
         a_primary_that_is_known_to_lack_a_user_gets_no_slots,
         a_shard_whose_only_replica_was_removed_gets_a_spare_one,
         a_shard_that_never_had_a_replica_gets_one_only_with_auto,
