@@ -3,8 +3,8 @@
  * Six real nodes run with a write quorum, read leases, several workers and TLS (soak_fleet.h). Each
  * round goes through these steps:
  *
- *   1. Clients begin at every node (soak_clients.h, soak_accounts.h). Slots move, and options
- *      change (soak_operators.h).
+ *   1. Clients begin at every node (soak_clients.h, soak_accounts.h, soak_pipelines.h). Slots
+ *      move, and options change (soak_operators.h).
  *   2. The faults of the round's plan begin (soak_plan.h). Under a single failure, all clients must
  *      make progress (soak_progress.h).
  *   3. The faults end. The same must hold now, and the move must end.
@@ -17,6 +17,7 @@
  */
 #include "tests/integration/soak_accounts.h"
 #include "tests/integration/soak_operators.h"
+#include "tests/integration/soak_pipelines.h"
 #include "tests/integration/soak_progress.h"
 #include "tests/integration/soak_scenarios.h"
 #include "tests/integration/variables.h"
@@ -49,6 +50,7 @@ struct cast {
     struct soak_actor caches[SOAK_NODES];
     struct soak_actor tellers[SOAK_NODES];
     struct soak_chain chains[SOAK_NODES];
+    struct soak_pipelines pipelines;
     struct soak_actor mover;
     struct soak_actor tuner;
 };
@@ -84,6 +86,8 @@ static void clients_start(struct soak *soak, struct soak_round *round, struct ca
         }
         actor_start(&cast->chains[node].actor, actor_draw(soak, round, node), soak_chain_main);
     }
+    actor_start(&cast->pipelines.writer, actor_draw(soak, round, 0), soak_series_main);
+    actor_start(&cast->pipelines.reader, actor_draw(soak, round, 0), soak_pipeline_main);
 }
 
 /* Waits until each client has finished its current request. */
@@ -99,6 +103,8 @@ static void clients_stop(struct soak_round *round, const struct cast *cast) {
         }
         pthread_join(cast->chains[node].actor.thread, NULL);
     }
+    pthread_join(cast->pipelines.writer.thread, NULL);
+    pthread_join(cast->pipelines.reader.thread, NULL);
 }
 
 /* ---- what must happen while the clients run ---- */
@@ -256,6 +262,7 @@ static void round_play(struct soak *soak, struct soak_round *round, struct cast 
     clients_start(soak, round, cast);
     soak_expect_progress(round, "before the faults", 0);
     expect_all_features(round);
+    eventually_int(cast->pipelines.checked_reads, >, 0);
     actor_start(&cast->mover, actor_draw(soak, round, 0), soak_mover_main);
     actor_start(&cast->tuner, actor_draw(soak, round, 0), soak_tuner_main);
     faults_begin(soak, round);

@@ -7,6 +7,7 @@
 #include "core/commands/json/json_effects.h"
 #include "core/commands/log_export.h"
 #include "core/commands/stream/stream_effects.h"
+#include "core/store/change_journal.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_drill.h"
 #include "core/store/features.h"
@@ -134,6 +135,9 @@ static int64_t key_move(struct place *place, const struct effect *effect) {
     }
     store_add(store, target.database, target.slot, target.hash, entry);
     watch_touch(&store->watches, target.database, target.key, WATCH_ALL);
+    if (store->journal != NULL) {
+        change_journal_add(store->journal, change_journal_key(target.database, target.hash));
+    }
     place->cell = NULL;
     return 1;
 }
@@ -625,6 +629,9 @@ int64_t effect_apply(struct place *place, const struct effect *effect) {
     if (UNLIKELY(watch_table_is_used(&place->store->watches)) && !effect_keeps_value(effect)) {
         watch_touch(&place->store->watches, place->database, place->key, touch_of(effect, is_new));
     }
+    if (UNLIKELY(place->store->journal != NULL)) {
+        change_journal_add(place->store->journal, change_journal_key(place->database, place->hash));
+    }
     return outcome;
 }
 
@@ -735,6 +742,7 @@ uint64_t effect_apply_to_database(struct store *store, const struct effect *effe
         }
         return 0;
     }
+    change_journal_add_all(store->journal);
     if (effect->kind == EFFECT_DATABASE_FLUSH) {
         uint32_t database = (uint32_t)effect->number;
         watch_touch_database(&store->watches, database, exists, store);

@@ -73,6 +73,14 @@ void executor_correct_error(struct executor *executor, struct span text, int64_t
     }
 }
 
+void executor_uncount_error(struct executor *executor, struct span text) {
+    executor->error_replies--;
+    for (uint32_t i = 0; i < executor->errors_count; i++) {
+        executor->errors[i].count -=
+            span_equal(span_of_string(executor->errors[i].code), code_of(text));
+    }
+}
+
 void executor_count_failure(struct executor *executor, struct command_statistics *statistics,
                             const struct reply *reply, size_t reply_at) {
     const char *line = reply->buffer.bytes + reply_at + 1;

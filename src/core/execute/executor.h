@@ -153,6 +153,8 @@ static inline int64_t executor_end(struct executor *executor, const struct comma
 
 /* An error reply was written, "-CODE ...": counts it. text is without the dash. */
 void executor_count_error(struct executor *executor, struct span text);
+/* Reverses the latest executor_count_error(), which had the same text. */
+void executor_uncount_error(struct executor *executor, struct span text);
 /* Adds `change` to the corrections for such an error. */
 void executor_correct_error(struct executor *executor, struct span text, int64_t change);
 

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/store/change_journal.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_drill.h"
 #include "core/store/hash/expiring_value.h"
@@ -113,6 +114,7 @@ void store_free(struct store *store) {
     shapes_free(&store->shapes);
     heap_free_all(&store->heap);
     memory_free(store->eviction_pool);
+    memory_free(store->journal);
     memory_free(store->slot_bytes);
     memory_free(store->hidden);
     memory_free(store->databases);
@@ -413,6 +415,7 @@ static bool is_in_slot(uint32_t database, struct span key, void *context) {
 
 void store_take_incoming(struct store *store, uint16_t slot) {
     store_raise_version(store, slot);
+    change_journal_add_all(store->journal);
     if (slot == 0) {
         libraries_take(&store->libraries, &store->incoming_libraries);
     }

@@ -128,6 +128,7 @@ struct store {
     struct expiry_pace paces[EXPIRY_WALKS];
     struct eviction_pool *eviction_pool; /* NULL until the first eviction */
     struct watch_table watches;
+    struct change_journal *journal; /* NULL until the first optimistic read */
     struct tracked_keys tracked;
     struct list graveyard;
     struct cut *open_cut;          /* that is inside a slot of this store, or NULL: see cut.h */

@@ -570,6 +570,13 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     connection_move(connection, CONNECTION_REMOTE_WAITING, &worker->forwarding->waiting);
 }
 
+/* Whether the next request is a pipelined read that has not been ruled out for a read stretch. */
+static bool may_begin_stretch(const struct connection *connection) {
+    return connection->requests->next + 1 < connection->requests->count &&
+           (next_request(connection)->command->command->flags & COMMAND_READONLY) != 0 &&
+           connection->commands >= connection->forwarder->pace.resumes_at;
+}
+
 void forwarder_depart(struct connection *connection) {
     struct worker *worker = connection->home;
     const struct remote_operation *operation = connection->remote.operation;
@@ -605,7 +612,8 @@ void forwarder_depart(struct connection *connection) {
         fanout_start(connection, destination.fanout);
         return;
     }
-    if (UNLIKELY(destination.kind == DESTINATION_SHARDS || connection_is_relaxed(connection)) &&
+    if (UNLIKELY(destination.kind == DESTINATION_SHARDS || connection_is_relaxed(connection) ||
+                 may_begin_stretch(connection)) &&
         worker->node->cross_shard->begin(connection, &destination)) {
         return;
     }

@@ -20,6 +20,7 @@
 #ifndef TARN_FORWARDING_FORWARDER_H
 #define TARN_FORWARDING_FORWARDER_H
 
+#include "core/transactions/read_stretch.h"
 #include "node/forwarding/backpressure.h"
 #include "node/forwarding/forwarding.h"
 #include "node/forwarding/ordering_meter.h"
@@ -58,6 +59,7 @@ struct forwarder {
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
     bool is_dismissed;         /* a request has failed, and the client must go: dismissal.h */
+    struct stretch_pace pace;
     struct written_shards written;
     int64_t wrote_ms; /* steady_ms of the reply to the last forwarded write */
     struct ordering_meter ordering;

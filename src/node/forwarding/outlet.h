@@ -39,6 +39,7 @@ struct outlet {
     bool is_recalled;                /* the next request is refused: overdue.h */
     bool uses_tls;                   /* the client does, at its front */
     struct participant *participant; /* NULL until the first step of a transaction over shards */
+    struct optimistic_reads *reads;  /* of a read stretch in progress, or NULL */
     char *missing_user;              /* that the front has named, or NULL */
     struct buffer messages;          /* for the entry node: returned_messages.h */
     struct remote_wait resumed;      /* valid while remote_client.resumed points to it */

@@ -125,6 +125,9 @@ bool standing_hides_command(const struct connection *connection,
                             const struct command_entry *entry) {
     if (connection->face == FACE_TUNNEL) {
         const struct request_list *list = connection->requests;
+        if ((connection->flags & CONNECTION_OPTIMISTIC) != 0) {
+            return true; /* The entry node shows the read after it has been validated. */
+        }
         if (list != NULL && list->next < list->count && list->items[list->next].is_step) {
             /* The front shows a request over shards. Only a script is shown where it runs. */
             return (connection->flags & CONNECTION_IN_SCRIPT) == 0 &&

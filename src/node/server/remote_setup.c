@@ -4,6 +4,7 @@
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/standing.h"
 #include "node/transactions/cross_shard.h"
+#include "node/transactions/optimistic_reads.h"
 #include "node/transactions/participant.h"
 #include "node/transactions/resolver.h"
 
@@ -64,6 +65,8 @@ static const struct remote_functions functions = {
     .step_stores = participant_stores,
     .step_has_slot = participant_has_slot,
     .run_step = participant_run,
+    .begin_read = optimistic_read_begin,
+    .end_read = optimistic_read_end,
 };
 
 void remote_setup(struct node *node) {

@@ -3,7 +3,9 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/crossing.h"
+#include "node/transactions/optimistic_reads.h"
 #include "node/transactions/participant.h"
+#include "node/transactions/pipelined_reads.h"
 #include "node/transactions/resolver.h"
 #include "node/transactions/scatter.h"
 #include "node/transactions/scratch.h"
@@ -11,9 +13,12 @@
 
 /* ---- on the entry node ---- */
 
-/* Begins a scatter if the client allows one, or else a transaction if the request needs one. */
+/* Begins a scatter or a read stretch if possible, or else a transaction if the request needs one. */
 static bool begin(struct connection *connection, const struct destination *destination) {
     if (connection_is_relaxed(connection) && scatter_begin(connection, destination)) {
+        return true;
+    }
+    if (pipelined_reads_begin(connection)) {
         return true;
     }
     if (destination->kind != DESTINATION_SHARDS) {
@@ -83,7 +88,14 @@ static bool take_word(struct connection *connection, struct request *request,
         return participant_take_step(connection, request);
     }
     *outcome = REMOTE_DONE;
-    return take_silent_word(connection, request);
+    return take_silent_word(connection, request) ||
+           optimistic_reads_take_word(connection, request, outcome);
+}
+
+/* Releases what the tunnel holds for a transaction or a read stretch. */
+static void close_outlet(struct connection *connection) {
+    optimistic_reads_finish(connection);
+    participant_free(connection);
 }
 
 struct remote_step cross_shard_describe_step(const struct connection *connection) {
@@ -115,7 +127,7 @@ const struct cross_shard_functions cross_shard_functions = {
     .begin = begin,
     .take_word = take_word,
     .queue = participant_queue,
-    .close_outlet = participant_free,
+    .close_outlet = close_outlet,
     .depart = resolver_step,
     .cron = cron,
     .release = release,

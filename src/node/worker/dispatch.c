@@ -772,10 +772,14 @@ static inline void end_reply(struct worker *worker, struct connection *connectio
                              struct reply_mark mark) {
     const unsigned unusual = CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP |
                              CONNECTION_REPLY_SKIP_NEXT | CONNECTION_PUSHED | CONNECTION_QUORUM |
-                             CONNECTION_ASKING | CONNECTION_CACHING | CONNECTION_WAITED;
+                             CONNECTION_ASKING | CONNECTION_CACHING | CONNECTION_WAITED |
+                             CONNECTION_OPTIMISTIC;
     if (UNLIKELY((connection->flags & unusual) != 0)) {
         if ((connection->flags & CONNECTION_WAITED) != 0) {
             waits_end_hold(worker, connection);
+        }
+        if ((connection->flags & CONNECTION_OPTIMISTIC) != 0) {
+            worker->node->remote->end_read(worker, connection, mark);
         }
         apply_reply_mode(worker, connection, mark);
     }
@@ -858,6 +862,9 @@ enum dispatch_outcome dispatch_request(struct worker *worker, struct connection 
                                        const struct route *route) {
     if (UNLIKELY(worker->is_late)) {
         worker_read_clock(worker);
+    }
+    if (UNLIKELY((connection->flags & CONNECTION_OPTIMISTIC) != 0)) {
+        worker->node->remote->begin_read(worker, connection);
     }
     connection->last_command = request->command;
     if (LIKELY(route->kind == ROUTE_HERE && !connection_in_multi(connection) &&

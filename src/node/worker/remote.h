@@ -179,6 +179,11 @@ struct remote_functions {
     /* Whether a step is running that holds the lock of the slot. */
     bool (*step_has_slot)(const struct connection *connection, uint16_t slot);
     void (*run_step)(struct session *session);
+
+    /* With CONNECTION_OPTIMISTIC: called before a request is dispatched, and when its reply is
+     * complete. The second function may replace the reply. */
+    void (*begin_read)(struct worker *worker, struct connection *connection);
+    void (*end_read)(struct worker *worker, struct connection *connection, struct reply_mark mark);
 };
 
 /* ---- for the worker ---- */

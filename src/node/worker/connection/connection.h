@@ -148,9 +148,10 @@ enum connection_flag {
     CONNECTION_RESTRICTED = 1 << 23,    /* its user has rules that must be checked: login.h */
     CONNECTION_ASKING = 1 << 24,        /* the next command was sent here by ASK */
     CONNECTION_READONLY = 1 << 25,      /* it reads from replicas of a cluster, too */
-    CONNECTION_SERVED = 1 << 26,  /* its output answers as a primary: the lease is to be checked */
-    CONNECTION_WAITED = 1 << 27,  /* its next request has been held: waits.h */
-    CONNECTION_CACHING = 1 << 29, /* CLIENT CACHING holds for the next command */
+    CONNECTION_SERVED = 1 << 26, /* its output answers as a primary: the lease is to be checked */
+    CONNECTION_WAITED = 1 << 27, /* its next request has been held: waits.h */
+    CONNECTION_OPTIMISTIC = 1 << 28, /* a tunnel whose reads will be validated: remote.h */
+    CONNECTION_CACHING = 1 << 29,    /* CLIENT CACHING holds for the next command */
     /* The request is this shard's part of a large cross-shard write by a CLIENT RELAXED client. It
      * is marked in the WAL even if this part is small, so that `undo` finds all parts: notes.h. */
     CONNECTION_BULK_SHARE = 1 << 30,
