@@ -311,7 +311,9 @@ static void adopt_received(struct member *member, const struct member_node *node
         ask_answer(member, ask, MEMBER_ADOPTED, "");
         return;
     }
-    if (member_features_clash(member, node)) {
+    /* The merge raises this group to the other's level, so every member must know that level. */
+    if (member_features_clash(member, node) ||
+        node->features.used > member_features(member).known_by_group) {
         ask_answer(member, ask, MEMBER_ADOPT_REFUSED, MEMBER_FEATURES_CLASH);
         return;
     }

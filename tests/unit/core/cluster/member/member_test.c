@@ -1450,6 +1450,26 @@ START_TEST(a_node_that_does_not_know_what_a_cluster_writes_stays_out_until_it_is
 }
 END_TEST
 
+START_TEST(a_joining_node_cannot_raise_the_level_above_what_a_member_knows) {
+    begin(3, 1);
+    for (size_t i = 0; i < 3; i++) {
+        world_stop(&world->nodes[i], false);
+        world->nodes[i].features = i == 0 ? 1 : 2;
+        world_start(&world->nodes[i]);
+    }
+    pass_ms(1000);
+    world_meet(&world->nodes[1], &world->nodes[0], TICKET);
+    ck_assert_str_eq(await(), "");
+    struct node *newcomer = &world->nodes[2];
+    member_want_features(newcomer->member, 2, world_clock(newcomer));
+    AWAIT(features_of(newcomer) == 2);
+    world_meet(newcomer, &world->nodes[1], TICKET);
+    ck_assert_str_eq(await(), MEMBER_FEATURES_CLASH);
+    ck_assert_uint_eq(features_of(&world->nodes[1]), 0);
+    end();
+}
+END_TEST
+
 START_TEST(a_cluster_that_is_merged_brings_what_it_writes_along) {
     begin(4, 1);
     upgrade(&world->nodes[0]);
@@ -1540,6 +1560,7 @@ int main(void) {
         each_node_hears_whose_disk_is_full_or_fails,
         what_is_new_is_written_once_all_nodes_know_it_and_from_then_on,
         a_node_that_does_not_know_what_a_cluster_writes_stays_out_until_it_is_upgraded,
+        a_joining_node_cannot_raise_the_level_above_what_a_member_knows,
         a_cluster_that_is_merged_brings_what_it_writes_along,
     };
     return unit_run(unit_suite("member", tests, UNIT_COUNT(tests)));
