@@ -79,6 +79,9 @@ static const struct {
     {"+cluster -cluster|setslot -cluster|migration", "CLUSTER REBALANCE", false},
     {"+cluster -cluster|replicate", "CLUSTER FOLLOW NO ONE", false},
     {"+cluster -cluster|setslot -cluster|migration", "CLUSTER SET-DATABASES 2", false},
+    {"+cluster -cluster|setslot -cluster|migration", "CLUSTER SET-SHARDED-DATABASES 1", false},
+    {"+cluster -cluster|set-databases", "CLUSTER SET-SHARDED-DATABASES 1", false},
+    {"+cluster", "CLUSTER SET-SHARDED-DATABASES 1", true},
 };
 
 START_TEST(a_rule_for_many_commands_grants_no_more_power_than_in_redis) {

@@ -26,6 +26,7 @@ static const struct mighty_command {
     {"cluster|unsafe-scripts", SLOT_MOVERS, true, 0},
     {"cluster|migrateslots", SLOT_MOVERS, true, 0},
     {"cluster|set-databases", SLOT_MOVERS, true, 0},
+    {"cluster|set-sharded-databases", "cluster|set-databases", true, 0}, /* after that row */
     {"cluster|cancelslotmigrations", SLOT_MOVERS, true, 0},
 };
 

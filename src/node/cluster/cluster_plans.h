@@ -16,7 +16,7 @@ void plan_override(struct cluster_plan *plan, const struct span *args, uint32_t 
 void plan_bump_epoch(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 void plan_set_epoch(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 
-/* CLUSTER SET-DATABASES. */
+/* CLUSTER SET-DATABASES and SET-SHARDED-DATABASES. */
 void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 void plan_set_sharded_databases(struct cluster_plan *plan, const struct span *args,
                                 uint32_t args_count);
