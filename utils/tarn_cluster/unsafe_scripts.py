@@ -8,7 +8,7 @@ from typing import Any, Collection, Dict, List, NamedTuple, Optional, Sequence, 
 
 from .cluster import READERS, Cluster
 from .link import NodeError
-from .node import Node, count_text, printable
+from .node import Node, count_text, named, printable
 from .plan import ANCHOR, Move
 from .times import moment_text
 
@@ -203,9 +203,12 @@ def _remedy(cluster: Cluster, scripts: Sequence[Script]) -> List[str]:
 def _unshard_steps(cluster: Cluster, databases: str) -> List[str]:
     """The commands that unshard databases. With several shards, all slots must first return to one of them. The
     other primaries must not become replicas meanwhile, or they could not take slots again."""
-    text = f"To keep these scripts working, unshard database {databases}. Its clients must then use the standalone port."
-    steps = [cluster.suggest("databases", "--unshard", databases)]
     owners = _owners(cluster)
+    text = (f"To keep these scripts working, unshard database {databases}"
+            f"{'' if len(owners) > 1 else ' before a second shard gets slots'}. Its clients must then use the standalone port.")
+    if outdated := [node.address for node in cluster.nodes.values() if not node.problem and AT_RISK not in node.info]:
+        text += f" Upgrade {named(outdated)} first."
+    steps = [cluster.suggest("databases", "--unshard", databases)]
     if len(owners) > 1:
         text += f" These steps need enough memory on the shard of {owners[0].address} for all of the cluster's data."
         weights = [f"--weight={shard[0].address}=0" for shard in cluster.shards

@@ -279,15 +279,18 @@ static void exchange_scripts(uint64_t window_ms) {
 /* One of three shards owns slots, and a node that does not lead has seen an unsafe script. */
 static void begin_with_script(uint32_t database, bool has_peers) {
     make_world(3);
+    for (size_t i = 0; i < world->count; i++) {
+        node(i)->features = FEATURES_SHARDING;
+    }
     form(1);
-    if (has_peers) {
-        member_want_features(node(0)->member, FEATURES_PEERS, world_clock(node(0)));
-        AWAIT(member_features(node(0)->member).used == FEATURES_PEERS);
-        struct map_change change = {.kind = MAP_NODE_LISTING,
-                                    .listing = {.name = 1, .peers = 3, .copies = 1}};
-        memcpy(change.node, node(0)->id.bytes, MAP_ID_BYTES);
-        world_propose(node(0), &change, 1, TICKET);
-        ck_assert_str_eq(await(), "");
+    static char address[] = "10.0.0.0:7000";
+    static char *const addresses[] = {address};
+    for (size_t i = 0; has_peers && i < world->count; i++) {
+        world_stop(node(i), false);
+        node(i)->peers =
+            (struct member_peers_plan){.addresses = addresses, .count = 1, .copies = 1};
+        world_start(node(i));
+        pass_ms(2500);
     }
     struct unsafe_scripts local = {
         .count = 1, .items = {{.access.database = database, .seen_ms = world->now_ms}}};
