@@ -219,6 +219,14 @@ groups:
         annotations:
           summary: "The ACL users or critical options of {{ $labels.instance }} differ from the rest of its cluster."
           description: "On {{ $labels.instance }}. See TarnConfigDiffers in docs/operations.md."
+      - alert: TarnScriptsCrossShards
+        expr: "increase(tarn_cluster_script_failures_total[15m]) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Scripts are failing because they need keys on several shards. Run tarn-cluster scripts for the remedy."
+          description: "On {{ $labels.instance }}. See TarnScriptsCrossShards in docs/operations.md."
       - alert: TarnMoveStuck
         expr: "tarn_slots_moving{direction=\"out\"} > 0 and changes(tarn_slots_moving[30m]) == 0 and on (job, instance) changes(tarn_shard_slots[30m]) == 0"
         for: 30m
