@@ -131,7 +131,7 @@ static void info_as_primary(const struct sentinel_view *view, void *context) {
     append_history(view, info);
 }
 
-/* The section "Replication" at a replica port. Its reads are the primary's, so it never lags. */
+/* The section "Replication" at a replica port. The port serves all shards, so it shows no lag. */
 static void info_as_replica(const struct sentinel_view *view, void *context) {
     struct buffer *info = context;
     const uint16_t primary = followed_node(view);

@@ -185,15 +185,25 @@ enum flight_refusal replica_reads_take_reply(struct inlet *inlet, const struct r
     return refusal;
 }
 
+/* Whether an unanswered request of the flight is a script. Operations send none to replicas. */
+static bool awaits_script(const struct inlet *inlet) {
+    const struct connection *connection = inlet->connection;
+    const struct request *requests = &connection->requests->items[connection->requests->next];
+    for (uint32_t i = 0; connection->remote.operation == NULL && i < inlet->flight.requests; i++) {
+        if ((requests[i].command->command->rules & RULE_RUNS_SCRIPT) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A long script looks like a stall, and repeating it would block the primary. So a script waits for
  * the failure detector. */
 void replica_reads_check_stall(struct inlet *inlet, int64_t now_ms) {
-    const struct request_list *list = inlet->connection->requests;
-    const bool is_script =
-        (list->items[list->next].command->command->rules & RULE_RUNS_SCRIPT) != 0;
-    if (inlet->quiet_since_ms == 0 || inlet->tunnel.is_paused || (is_script && inlet->to->was_up)) {
+    if (inlet->quiet_since_ms == 0 || inlet->tunnel.is_paused) {
         inlet->quiet_since_ms = now_ms;
-    } else if (now_ms - inlet->quiet_since_ms >= REPLICA_READS_STALL_MS) {
+    } else if (now_ms - inlet->quiet_since_ms >= REPLICA_READS_STALL_MS &&
+               !(inlet->to->was_up && awaits_script(inlet))) {
         overdue_cut(inlet);
     }
 }

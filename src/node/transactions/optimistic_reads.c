@@ -5,6 +5,7 @@
 #include "core/store/hash/expiring_value.h"
 #include "core/transactions/read_set.h"
 #include "node/forwarding/outlet.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/dispatch.h"
 
@@ -183,16 +184,22 @@ static void begin(struct connection *connection, struct span flags) {
 /* Whether no other node can have accepted a write to the slot. */
 static bool serves(const void *context, uint16_t slot) {
     const struct cluster *cluster = context;
-    return slot_set_has(&cluster->plain, slot) &&
+    return slot_set_has(cluster->is_primary ? &cluster->plain : &cluster->staying, slot) &&
            !(cluster_holds_slots(cluster) && cluster->holds.levels[slot] == SLOT_HOLD_ALL);
 }
 
 /* Returns how many of the first `count` reads are valid, or READ_SET_WAITS. After a topology change
- * none is, because a slot or the primary role may have left and returned. */
-static uint32_t count_valid(const struct worker *worker, struct optimistic_reads *reads,
+ * none is, because a slot or the primary role may have left and returned. Replica reads
+ * without a lease promise no order, so they are always valid. */
+static uint32_t count_valid(const struct worker *worker, const struct outlet *outlet,
                             uint32_t count) {
     const struct node *node = worker->node;
-    if (!forwarding_is_fit(worker) || reads->map_version != node->cluster->map_version) {
+    struct optimistic_reads *reads = outlet->reads;
+    if ((outlet->mode & (TUNNEL_REPLICA | TUNNEL_LEASED)) == TUNNEL_REPLICA) {
+        return count;
+    }
+    if (!(forwarding_is_fit(worker) || replica_reads_may_serve(worker, outlet->mode)) ||
+        reads->map_version != node->cluster->map_version) {
         return 0;
     }
     return read_set_validate(
@@ -211,7 +218,7 @@ static uint32_t count_valid(const struct worker *worker, struct optimistic_reads
 static enum remote_outcome validate(struct connection *connection, uint32_t count) {
     struct worker *worker = connection->home;
     struct optimistic_reads *reads = connection->outlet->reads;
-    const uint32_t valid_count = count_valid(worker, reads, count);
+    const uint32_t valid_count = count_valid(worker, connection->outlet, count);
     connection->flags &= ~(unsigned)CONNECTION_OPTIMISTIC;
     if (valid_count == READ_SET_WAITS) {
         if (reads->wait_until_ms == 0) {
@@ -224,7 +231,9 @@ static enum remote_outcome validate(struct connection *connection, uint32_t coun
     }
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     reads->valid_count = valid_count;
-    connection->flags |= valid_count > 0 ? CONNECTION_SERVED : 0; /* The reply needs the lease. */
+    if (valid_count > 0 && worker->node->cluster->is_primary) {
+        connection->flags |= CONNECTION_SERVED; /* The reply needs the lease. */
+    }
     reply_integer(&connection->reply, valid_count);
     dispatch_end_reply(worker, connection, mark);
     return REMOTE_DONE;

@@ -4,6 +4,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/link_watch.h"
 #include "node/forwarding/overdue.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/forwarding/window.h"
 #include "node/transactions/optimistic_reads.h"
 #include "node/transactions/plan.h"
@@ -132,15 +133,16 @@ static const struct inlet_listener listener = {.reply = take_reply, .landed = la
 
 /* Sends the leg's reads. Returns false if its link is down. */
 static bool send_reads(struct connection *connection, struct stretch_plan *plan, uint32_t index) {
-    struct forwarding *forwarding = connection->home->forwarding;
     struct planned_leg *leg = &plan->legs[index];
-    struct inlet *inlet = inlet_to(
-        connection, forward_link_to(forwarding, forwarding->map->shards[leg->shard].primary));
+    const struct read_route route =
+        replica_reads_route(connection, leg->shard, plan->suits_replicas);
+    /* The route differs from the planned one if a read lease has just ended. */
+    struct inlet *inlet = route.link->mux.has_budgets ? inlet_to(connection, route.link) : NULL;
     if (inlet == NULL) {
         return false;
     }
     leg->inlet = inlet->number;
-    inlet_begin(inlet, &listener, 0);
+    inlet_begin(inlet, &listener, route.mode);
     inlet_add_budget(inlet, window_reply_bytes(connection) / plan->stretch.legs_count);
     reply_bulk(inlet_add_word(inlet, TUNNEL_OPTIMISTIC, 1), buffer_span(&leg->flags));
     stretch_plan_add_reads(plan, index, inlet);

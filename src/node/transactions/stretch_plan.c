@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "node/forwarding/link_watch.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/forwarding/window.h"
 #include "node/transactions/plan.h"
 
@@ -20,6 +21,7 @@ struct planned_command {
 struct survey {
     struct connection *connection;
     const struct map *map;
+    bool suits_replicas;
     uint16_t legs[MAP_NODES_MAX]; /* by shard: SHARD_IS_*, or its leg plus one */
     /* The latest request. */
     enum merge merge;
@@ -32,15 +34,17 @@ struct survey {
 /* Prepares a pass. Only the part of the arrays that is in use gets initialized. */
 static void survey_init(struct survey *survey, struct connection *connection) {
     survey->connection = connection;
+    survey->suits_replicas =
+        replica_reads_suit(connection, &connection->requests->items[connection->requests->next]);
     survey->map = connection->home->forwarding->map;
     memset(survey->legs, SHARD_IS_UNSEEN, survey->map->shards_count * sizeof(survey->legs[0]));
 }
 
-/* Whether the shard's primary is responding, and is recent enough to validate reads. */
+/* Whether the shard's chosen node is responding, and is recent enough to validate reads. */
 static bool can_reach(struct survey *survey, uint16_t shard) {
     if (shard != MAP_NOBODY && UNLIKELY(survey->legs[shard] == SHARD_IS_UNSEEN)) {
-        const struct forward_link *link = forward_link_to(survey->connection->home->forwarding,
-                                                          survey->map->shards[shard].primary);
+        const struct forward_link *link =
+            replica_reads_route(survey->connection, shard, survey->suits_replicas).link;
         if (!link->mux.has_budgets || link_is_suspect(link)) {
             return false;
         }
@@ -87,6 +91,7 @@ static bool survey_command(struct survey *survey, uint32_t index) {
     const struct request *request = window_request(connection, connection->requests->next + index);
     if (request == NULL || request->command == NULL || !is_repeatable(request->command) ||
         request->args_count > STRETCH_ARGS_MAX ||
+        (survey->suits_replicas && !replica_reads_suit(connection, request)) ||
         !admission_lets_leave(connection->home, connection, request)) {
         return false;
     }
@@ -135,6 +140,7 @@ static uint16_t leg_of(struct stretch_plan *plan, struct survey *survey, uint16_
 void stretch_plan_make(struct stretch_plan *plan, struct connection *connection) {
     struct survey survey;
     survey_init(&survey, connection);
+    plan->suits_replicas = survey.suits_replicas;
     for (uint32_t index = 0; survey_command(&survey, index); index++) {
         struct planned_command command = {
             .merge = survey.merge, .first = (uint32_t)(plan->key_legs.length / sizeof(uint16_t))};

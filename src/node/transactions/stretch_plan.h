@@ -26,6 +26,7 @@ struct planned_leg {
 struct stretch_plan {
     struct read_stretch stretch;
     struct planned_leg *legs; /* parallel to stretch.legs */
+    bool suits_replicas;      /* replica_reads_suit() holds for all commands */
     struct buffer commands;
     struct buffer key_legs; /* uint16_t: the leg of each key of the commands that span shards */
 };
