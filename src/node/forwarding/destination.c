@@ -68,7 +68,10 @@ bool destination_finds_keys(const struct connection *connection, uint32_t databa
     }
     const struct map *map = cluster->map;
     const uint16_t shard = map->slots[slot_of_key(command->args[1])].owner;
-    bool finds = false;
+    /* With a destination on another shard, SORT runs on the coordinator, which has no keys. */
+    uint32_t keys[2];
+    bool finds = command_keys(row, command->args, command->args_count, keys, 2) == 2 &&
+                 map->slots[slot_of_key(command->args[keys[1]])].owner != shard;
     for (uint32_t i = 2; i < command->args_count; i++) {
         const struct sort_pattern pattern = sort_pattern_parse(command->args[i]);
         uint16_t slot = 0;
