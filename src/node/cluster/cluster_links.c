@@ -486,8 +486,7 @@ static void link_frame(struct link *link, const struct bus_frame *frame) {
     if (frame->kind == BUS_PING) {
         return;
     }
-    enum traffic_type type = cluster_traffic_type(frame->kind, frame->body);
-    atomic_fetch_add(&links->traffic->received[type], 1);
+    cluster_traffic_count(links->traffic->received, frame->kind, frame->body);
     if (link->is_up &&
         !links->outlet.receive(links->outlet.context, &link->peer, frame->kind, frame->body)) {
         link_end(link, "the peer sent a message that this version cannot decode", true);
@@ -586,7 +585,7 @@ void cluster_links_send(struct cluster_links *links, const struct raft_id *id, e
                         struct span body) {
     struct link *link = find(links, id);
     if (link != NULL && !link->is_ending) {
-        atomic_fetch_add(&links->traffic->sent[cluster_traffic_type(kind, body)], 1);
+        cluster_traffic_count(links->traffic->sent, kind, body);
         frame_send(link, kind, body);
     }
 }

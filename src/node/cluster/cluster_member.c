@@ -283,6 +283,9 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
         return member_receive(part->member, id, body, now_ms(part));
     case BUS_PUBLICATION:
         return publication_receive(part, id, body);
+    case BUS_PUBLICATIONS:
+        return map_find(member_map(part->member), id->bytes) == MAP_NOBODY ||
+               cluster_publications_receive_batch(part->seat->publications, id, body);
     case BUS_PUBLICATION_NUMBER:
         cluster_publications_receive_number(part->seat->publications, id, body);
         return true;

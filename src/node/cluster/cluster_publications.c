@@ -41,11 +41,13 @@ struct cluster_publications {
     uint64_t overtaken; /* messages that were dropped for their order, and not logged yet */
     struct buffer sending;
     struct buffer frame;
+    struct buffer batch;
     int64_t told_ms;
     atomic_uint_least64_t lost; /* not told yet */
 
     struct mutex mutex; /* of what follows */
     struct buffer waiting;
+    bool is_woken; /* the cluster thread has been woken for these messages */
 };
 
 struct cluster_publications *cluster_publications_new(struct node *node) {
@@ -74,6 +76,7 @@ void cluster_publications_free(struct cluster_publications *publications) {
     bus_order_free(&publications->order);
     buffer_free(&publications->sending);
     buffer_free(&publications->frame);
+    buffer_free(&publications->batch);
     buffer_free(&publications->waiting);
     mutex_destroy(&publications->mutex);
     memory_free(publications);
@@ -104,6 +107,14 @@ static struct span message_take(struct span *bytes, bool *is_sharded) {
     return span_of(start, header.length);
 }
 
+/* Whether the running request is followed by another one of the same stretch of PUBLISH. */
+static bool publishes_more(const struct worker *worker) {
+    const struct request_list *list = worker->running == NULL ? NULL : worker->running->requests;
+    return list != NULL && list->next + 1 < list->count && list->items[list->next + 1].is_counted;
+}
+
+/* A stretch wakes the cluster thread once per batch, because each wake-up writes to all nodes. If a
+ * stretch is cut short, the thread's timer sends the rest. */
 void cluster_publish_message(struct worker *worker, bool is_sharded, struct span channel,
                              struct span text) {
     struct cluster_seat *seat = worker->node->server->seat;
@@ -112,12 +123,15 @@ void cluster_publish_message(struct worker *worker, bool is_sharded, struct span
         return;
     }
     mutex_lock(&publications->mutex);
-    bool was_empty = publications->waiting.length == 0;
     bool is_put = message_put(&publications->waiting, is_sharded, channel, text);
+    bool wakes = !publications->is_woken &&
+                 (publications->waiting.length >= BUS_BATCH_BYTES_MAX || !publishes_more(worker));
+    publications->is_woken |= wakes;
     mutex_unlock(&publications->mutex);
     if (!is_put) {
         atomic_fetch_add(&publications->lost, 1);
-    } else if (was_empty) {
+    }
+    if (wakes) {
         loop_wake(seat->loop);
     }
 }
@@ -130,29 +144,52 @@ struct receivers {
     int64_t now_ms;
 };
 
-/* Sends all pieces of a message to one node: over its link, or through relays. */
-static void pieces_send(struct cluster_publications *publications,
-                        const struct receivers *receivers, uint16_t node,
-                        struct bus_relayed message) {
+/* How messages reach one node. */
+struct receiver {
+    uint16_t node;
+    struct raft_id id;
+    bool is_relayed;
+    bool takes_batches;
+};
+
+/* Sends the batch, unless it is empty. */
+static void batch_send(struct cluster_publications *publications, const struct receivers *receivers,
+                       const struct raft_id *target) {
+    if (publications->batch.length != 0) {
+        cluster_links_send(receivers->links, target, BUS_PUBLICATIONS,
+                           buffer_span(&publications->batch));
+        buffer_clear(&publications->batch);
+    }
+}
+
+/* Adds a message to a node's batch, or sends its pieces over the node's link or through relays. */
+static void message_send(struct cluster_publications *publications,
+                         const struct receivers *receivers, const struct receiver *receiver,
+                         struct bus_relayed message) {
     struct buffer *frame = &publications->frame;
-    struct raft_id target;
-    memcpy(target.bytes, receivers->map->nodes[node].id, MAP_ID_BYTES);
-    if (member_is_relayed(receivers->member, &target)) {
+    const struct raft_id *target = &receiver->id;
+    const uint16_t node = receiver->node;
+    if (receiver->is_relayed) {
         publications->number_due_ms[node] = 0;
         while (bus_publication_next_relayed(&message, frame)) {
-            member_relay(receivers->member, &target, BUS_PUBLICATION, buffer_span(frame));
+            member_relay(receivers->member, target, BUS_PUBLICATION, buffer_span(frame));
         }
         return;
     }
     if (receivers->now_ms >= publications->number_due_ms[node]) {
         char number[sizeof(message.number)];
         bytes_store_u64(number, message.number);
-        cluster_links_send(receivers->links, &target, BUS_PUBLICATION_NUMBER,
+        cluster_links_send(receivers->links, target, BUS_PUBLICATION_NUMBER,
                            span_of(number, sizeof(number)));
         publications->number_due_ms[node] = receivers->now_ms + NUMBER_PERIOD_MS;
     }
+    if (receiver->takes_batches &&
+        bus_batch_add(&publications->batch, message.whole, message.is_sharded)) {
+        return;
+    }
+    batch_send(publications, receivers, target);
     while (bus_publication_next(&message.whole, message.is_sharded, frame)) {
-        cluster_links_send(receivers->links, &target, BUS_PUBLICATION, buffer_span(frame));
+        cluster_links_send(receivers->links, target, BUS_PUBLICATION, buffer_span(frame));
     }
 }
 
@@ -164,22 +201,30 @@ static uint16_t owner_of(const struct map *map, struct span whole) {
     return map->slots[slot_of_key(publication.channel)].owner;
 }
 
-/* Sends the next message of `rest` to each other node of the map. A message of a shard channel goes
- * to this shard, to the channel's, and to each node with a standalone port. */
-static void message_send(struct cluster_publications *publications,
-                         const struct receivers *receivers, struct span *rest) {
+/* Sends messages to one node, and returns the number of the last one. A message of a shard channel
+ * goes only to this shard, to the channel's, and to nodes with a standalone port. */
+static uint64_t messages_send(struct cluster_publications *publications,
+                              const struct receivers *receivers, uint16_t index, struct span rest) {
     const struct map *map = receivers->map;
-    struct bus_relayed message = {.number = ++publications->number};
-    message.whole = message_take(rest, &message.is_sharded);
-    const uint16_t owner = message.is_sharded ? owner_of(map, message.whole) : MAP_NOBODY;
-    for (uint16_t i = 0; i < map->nodes_count; i++) {
-        const struct map_node *node = &map->nodes[i];
-        if (i != receivers->myself &&
-            (!message.is_sharded || node->shard == map->nodes[receivers->myself].shard ||
-             node->shard == owner || (node->ports.standalone | node->ports.standalone_tls) != 0)) {
-            pieces_send(publications, receivers, i, message);
+    const struct map_node *node = &map->nodes[index];
+    const bool takes_all =
+        (node->ports.standalone | node->ports.standalone_tls) != 0 ||
+        (receivers->myself != MAP_NOBODY && node->shard == map->nodes[receivers->myself].shard);
+    struct receiver receiver = {.node = index};
+    memcpy(receiver.id.bytes, node->id, MAP_ID_BYTES);
+    receiver.is_relayed = member_is_relayed(receivers->member, &receiver.id);
+    receiver.takes_batches =
+        member_features_of_link(receivers->member, &receiver.id) >= FEATURES_SHARDING;
+    struct bus_relayed message = {.number = publications->number};
+    while (rest.length > 0) {
+        message.number++;
+        message.whole = message_take(&rest, &message.is_sharded);
+        if (!message.is_sharded || takes_all || node->shard == owner_of(map, message.whole)) {
+            message_send(publications, receivers, &receiver, message);
         }
     }
+    batch_send(publications, receivers, &receiver.id);
+    return message.number;
 }
 
 /* Logs the messages that were dropped, at most once per TELL_MS. */
@@ -209,11 +254,15 @@ void cluster_publications_send(struct cluster_publications *publications,
     mutex_lock(&publications->mutex);
     struct buffer taken = publications->waiting;
     publications->waiting = publications->sending;
+    publications->is_woken = false;
     mutex_unlock(&publications->mutex);
-    struct span rest = buffer_span(&taken);
-    while (rest.length > 0) {
-        message_send(publications, &receivers, &rest);
+    uint64_t number = publications->number;
+    for (uint16_t i = 0; taken.length != 0 && i < receivers.map->nodes_count; i++) {
+        if (i != receivers.myself) {
+            number = messages_send(publications, &receivers, i, buffer_span(&taken));
+        }
     }
+    publications->number = number;
     buffer_clear(&taken);
     if (taken.capacity > BUS_BODY_BYTES_MAX) {
         buffer_free(&taken);
@@ -317,6 +366,19 @@ bool cluster_publications_receive(struct cluster_publications *publications,
         deliver(publications, &publication);
     }
     return true;
+}
+
+bool cluster_publications_receive_batch(struct cluster_publications *publications,
+                                        const struct raft_id *source, struct span batch) {
+    if (pubsub_next_worker(publications->node, 0) == publications->node->worker_count) {
+        return true;
+    }
+    for (struct span body; bus_batch_take(&batch, &body);) {
+        if (!cluster_publications_receive(publications, source, body)) {
+            return false;
+        }
+    }
+    return batch.length == 0;
 }
 
 void cluster_publications_deliver(struct cluster_publications *publications) {

@@ -43,6 +43,9 @@ void cluster_publications_send(struct cluster_publications *publications,
 /* A frame of a node of the map has come. False: it is none that an honest node sends. */
 bool cluster_publications_receive(struct cluster_publications *publications,
                                   const struct raft_id *source, struct span body);
+/* The same for a BUS_PUBLICATIONS frame. */
+bool cluster_publications_receive_batch(struct cluster_publications *publications,
+                                        const struct raft_id *source, struct span batch);
 /* The same for a frame that has come through relays. */
 void cluster_publications_receive_relayed(struct cluster_publications *publications,
                                           const struct raft_id *source, struct span body);

@@ -41,6 +41,21 @@ enum traffic_type cluster_traffic_type(enum bus_kind kind, struct span body) {
     }
 }
 
+void cluster_traffic_count(atomic_uint_least64_t counts[TRAFFIC_TYPES], enum bus_kind kind,
+                           struct span body) {
+    if (kind != BUS_PUBLICATIONS) {
+        atomic_fetch_add(&counts[cluster_traffic_type(kind, body)], 1);
+        return;
+    }
+    uint64_t all = 0;
+    uint64_t sharded = 0;
+    for (struct span message; bus_batch_take(&body, &message); all++) {
+        sharded += bus_publication_is_sharded(message);
+    }
+    atomic_fetch_add(&counts[TRAFFIC_PUBLISH], all - sharded);
+    atomic_fetch_add(&counts[TRAFFIC_PUBLISH_SHARD], sharded);
+}
+
 /* Appends CLUSTER INFO's counts of sent or of received messages: by type, then their sum. */
 static void append_counts(const atomic_uint_least64_t counts[TRAFFIC_TYPES], const char *direction,
                           struct buffer *text) {

@@ -38,6 +38,10 @@ struct cluster_traffic {
 /* Tells under which of Redis' message types CLUSTER INFO counts this frame. */
 enum traffic_type cluster_traffic_type(enum bus_kind kind, struct span body);
 
+/* Adds the messages of a frame to cluster_traffic.sent or cluster_traffic.received. */
+void cluster_traffic_count(atomic_uint_least64_t counts[TRAFFIC_TYPES], enum bus_kind kind,
+                           struct span body);
+
 /* Appends the last lines of CLUSTER INFO. As in Redis, a type without messages has no line. */
 void cluster_traffic_append(const struct cluster_traffic *traffic, struct buffer *text);
 

@@ -60,6 +60,7 @@ enum bus_kind {
     BUS_PAGE = 4,               /* a message of node/server/page/page_message.h */
     BUS_FORWARDING = 5,         /* a message of reachability.h; earlier versions skip it */
     BUS_PUBLICATION_NUMBER = 6, /* bus_order.h; earlier versions skip it */
+    BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h; needs FEATURES_SHARDING */
 };
 
 struct bus_link;

@@ -47,6 +47,26 @@ bool bus_publication_next(struct span *whole, bool is_sharded, struct buffer *bo
     return true;
 }
 
+bool bus_batch_add(struct buffer *batch, struct span whole, bool is_sharded) {
+    const size_t bytes = sizeof(uint32_t) + 1 + whole.length;
+    if (batch->length + bytes > BUS_BATCH_BYTES_MAX) {
+        return false;
+    }
+    char *place = buffer_reserve(batch, bytes);
+    bytes_store_u32(place, (uint32_t)whole.length + 1);
+    place[sizeof(uint32_t)] = is_sharded ? FLAG_SHARDED : 0;
+    memcpy(place + sizeof(uint32_t) + 1, whole.bytes, whole.length);
+    buffer_commit(batch, bytes);
+    return true;
+}
+
+bool bus_batch_take(struct span *batch, struct span *body) {
+    struct fields fields = {.rest = *batch};
+    *body = fields_take_span(&fields);
+    *batch = fields.is_bad ? *batch : fields.rest;
+    return !fields.is_bad;
+}
+
 bool bus_publication_next_relayed(struct bus_relayed *message, struct buffer *body) {
     struct span rest =
         span_of(message->whole.bytes + message->offset, message->whole.length - message->offset);

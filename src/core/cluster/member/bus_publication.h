@@ -6,6 +6,9 @@
  *   0       1     flags: 1: of SPUBLISH, 2: another piece of this message follows
  *   1       ...   a piece of: length of the channel 4, channel, text
  *
+ * A BUS_PUBLICATIONS frame is a batch of such bodies, each after its length in 4 bytes. Small
+ * messages travel in batches, because authenticating a frame costs more than publishing a message.
+ *
  * On the way through relays (member_routes.c) any piece may be lost. There a body begins with the
  * number of its message 8, and the offset of its piece 4. A message that lacks a piece is dropped.
  */
@@ -16,6 +19,8 @@
 
 /* Of a whole message: 4 + channel + text. */
 #define BUS_PUBLICATION_BYTES_MAX ((size_t)32 * 1024 * 1024)
+/* Of the messages in one batch, with their headers. */
+#define BUS_BATCH_BYTES_MAX ((size_t)64 * 1024)
 /* Nodes of which a message has come in part. */
 #define BUS_PARTS_MAX 64
 
@@ -28,6 +33,11 @@ static inline size_t bus_publication_bytes(struct span channel, struct span text
 void bus_publication_write(struct buffer *out, struct span channel, struct span text);
 /* Takes a piece from the whole, as the body of a frame. False: nothing is left of it. */
 bool bus_publication_next(struct span *whole, bool is_sharded, struct buffer *body);
+
+/* Appends a message to a batch. Returns false if it does not fit. */
+bool bus_batch_add(struct buffer *batch, struct span whole, bool is_sharded);
+/* Takes the next body from a batch. Returns false at the end; remaining bytes then mean damage. */
+bool bus_batch_take(struct span *batch, struct span *body);
 
 /* A message on its way through relays. */
 struct bus_relayed {

@@ -428,6 +428,8 @@ struct member_features {
     uint16_t used;           /* its group may write them */
 };
 struct member_features member_features(const struct member *member);
+/* Returns the level that a node has announced on its current link, or 0. */
+uint16_t member_features_of_link(const struct member *member, const struct raft_id *id);
 /* Appends the addresses of the map's nodes that do not know this level, or have not said so yet. */
 void member_features_behind(const struct member *member, uint16_t features, struct buffer *names);
 

@@ -39,6 +39,11 @@ struct member_features member_features(const struct member *member) {
     };
 }
 
+uint16_t member_features_of_link(const struct member *member, const struct raft_id *id) {
+    const struct member_node *node = member_node_find(member, id);
+    return node != NULL && node->has_current_features ? node->features.known : 0;
+}
+
 /* Whether the node is a member that runs a version below the group's level. */
 static bool is_outdated(const struct member *member, const struct member_node *node) {
     return node->features.known < member->state.features && node->has_current_features &&
