@@ -120,6 +120,7 @@ struct call {
     bool is_confined;        /* its user may not read keys that no argument names: SORT */
     bool sees_all_databases; /* in a cluster: its client may name whole databases, too */
     bool sees_one_server;    /* in a cluster: its client takes the cluster for one server */
+    bool is_preview;         /* computes its result, but changes nothing: keyspace/preview.h */
     enum dialect dialect;
     /* Client tracking. */
     bool has_changed_all;  /* observer.changed has been told so */

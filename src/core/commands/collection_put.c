@@ -1,6 +1,7 @@
 #include "core/commands/collection.h"
 
 #include "core/commands/arguments.h"
+#include "core/commands/keyspace/preview.h"
 #include "core/store/slot_memory.h"
 #include "core/store/value.h"
 
@@ -9,7 +10,7 @@
 
 void collection_build(const struct call *call, struct span key, enum value_type type,
                       struct builder *builder) {
-    uint16_t slot = slot_of_key(key);
+    uint16_t slot = call->is_preview ? preview_slot(call) : slot_of_key(key);
     struct store *store = call_store(call, slot);
     store_charge(store, slot);
     builder_open(builder, store, type);
@@ -53,6 +54,13 @@ static void put(struct call *call, struct place *place, struct builder *builder,
 size_t collection_put(struct call *call, struct span key, struct builder *builder,
                       enum event event) {
     size_t count = builder->type->count(table_cell_element(builder->cell));
+    if (UNLIKELY(call->is_preview)) {
+        if (count != 0) {
+            preview_keep(call, table_cell_element(builder->cell), event);
+        }
+        collection_drop(builder);
+        return count;
+    }
     struct place place;
     call_place(call, key, &place);
     if (count != 0) {

@@ -33,6 +33,7 @@ struct call_wait {
     uint32_t keys_count;  /* ... and how many they are */
     int64_t timeout_ms;   /* 0: without end; of the first run */
     int64_t again_ms;     /* the command runs again after about so long; 0: only for a ready key */
+    uint64_t group_hash;  /* identifies the consumer group of a cross-shard XREADGROUP, or is 0 */
 };
 
 /* Of the runs of one COMMAND_BLOCKING command. */

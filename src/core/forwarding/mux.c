@@ -139,6 +139,12 @@ void mux_send_messages(struct tunnel *tunnel, struct span batch) {
     mux->room_bytes -= batch.length < mux->room_bytes ? batch.length : mux->room_bytes;
 }
 
+void mux_send_vacancy(struct mux *mux, enum vacancy_message message) {
+    if (message != VACANCY_SILENCE) {
+        send_word(mux, MUX_PONG, message);
+    }
+}
+
 void mux_ping(struct mux *mux) {
     send_word(mux, MUX_PING, 0);
 }
@@ -247,6 +253,8 @@ static bool take_header(struct mux *mux) {
             take_announcement(mux);
         } else if (id == MUX_BUDGETS_ID) {
             mux->has_budgets = true;
+        } else {
+            mux_send_vacancy(mux, vacancy_receive(&mux->vacancy, id));
         }
         return true;
     }

@@ -26,6 +26,7 @@
 
 #include "base/buffer.h"
 #include "base/list.h"
+#include "core/forwarding/vacancy.h"
 
 #define MUX_HEADER_BYTES 8
 #define MUX_FRAME_BYTES_MAX ((size_t)64 * 1024)
@@ -95,6 +96,7 @@ struct mux {
     uint32_t tunnels_count;
     bool has_extensions; /* the peer has announced them */
     bool has_budgets;    /* the owner has announced that it enforces reply budgets */
+    struct vacancy vacancy;
     struct buffer batch; /* the messages that are being received */
 
     /* The frame that is being received. */
@@ -121,6 +123,8 @@ void mux_close(struct tunnel *tunnel, enum mux_frame frame);
 void mux_set_paused(struct tunnel *tunnel, bool is_paused);
 /* On an owner with has_extensions: sends a batch of messages ahead of the tunnel's later bytes. */
 void mux_send_messages(struct tunnel *tunnel, struct span batch);
+/* Sends the message, unless it is VACANCY_SILENCE. */
+void mux_send_vacancy(struct mux *mux, enum vacancy_message message);
 /* Asks the peer for a sign of life. */
 void mux_ping(struct mux *mux);
 

@@ -365,6 +365,11 @@ void fanout_end(struct fanout *fanout) {
     leave(fanout);
 }
 
+void fanout_run_here(struct fanout *fanout) {
+    ASSERT(!fanout->has_reply);
+    leave(fanout);
+}
+
 void fanout_end_with(struct fanout *fanout, const struct question *question) {
     reply_append(fanout_reply(fanout), &question->answer);
     fanout_end(fanout);

@@ -117,6 +117,8 @@ bool fanout_pause(struct fanout *fanout, struct question *question);
 struct reply *fanout_reply(struct fanout *fanout);
 /* Ends the request, and frees the fanout. */
 void fanout_end(struct fanout *fanout);
+/* Frees the fanout without a reply. The caller has marked the request to run on this node. */
+void fanout_run_here(struct fanout *fanout);
 /* Ends the request with the question's answer. */
 void fanout_end_with(struct fanout *fanout, const struct question *question);
 /* Ends the request for a question without an answer: with an error that names the node if the

@@ -14,8 +14,10 @@ extern const struct fanout_kind fanout_randomkey;
 /* fanout_info.c: INFO with the section "keyspace". */
 extern const struct fanout_kind fanout_info;
 
+/* fanout_publish.c: PUBLISH and SPUBLISH. */
+extern const struct fanout_kind fanout_publish;
+
 /* fanout_pubsub.c */
-extern const struct fanout_kind fanout_publish;  /* and SPUBLISH */
 extern const struct fanout_kind fanout_channels; /* and SHARDCHANNELS */
 extern const struct fanout_kind fanout_numsub;   /* and SHARDNUMSUB */
 extern const struct fanout_kind fanout_numpat;

@@ -1,4 +1,4 @@
-/* PUBSUB and the count of PUBLISH over all nodes. A subscription lives at its client's front, and
+/* PUBSUB over all nodes. A subscription lives at its client's front, and
  * messages travel on the cluster's bus. So the other nodes are only asked for numbers and names. A
  * node that does not answer promptly is left out. */
 #include "node/forwarding/fanout_kinds.h"
@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-enum stage { STAGE_NEW, STAGE_ASKED_ALL, STAGE_PUBLISHED };
+enum stage { STAGE_NEW, STAGE_ASKED_ALL };
 
 /* Takes one step towards the answers of all nodes. The front's own question is the first one. True:
  * the front has answered with no error, and no other node is waited for. */
@@ -32,57 +32,6 @@ static bool gather(struct fanout *fanout, unsigned mode) {
         fanout_fail(fanout, front);
     }
     return false;
-}
-
-/* ---- PUBLISH ---- */
-
-/* Asks the other nodes how many subscribers would get a message. The text stays here. Returns
- * whether a question is under way. */
-static bool ask_for_counts(struct fanout *fanout) {
-    const struct queued_command command = fanout_command(fanout);
-    struct span args[] = {command.args[0], command.args[1], span_of("", 0)};
-    fanout->due_ms = fanout->began_ms + FANOUT_PROMPT_MS;
-    fanout_add_other_nodes(fanout);
-    return fanout_ask(
-        fanout, &(struct queued_command){.command = command.command, .args = args, .args_count = 3},
-        TUNNEL_ANY_NODE | TUNNEL_COUNTS);
-}
-
-/* Counts first, and publishes then. The other order would miss a subscriber that leaves as soon as
- * it has its message. */
-static void publish_step(struct fanout *fanout) {
-    const struct queued_command command = fanout_command(fanout);
-    if (fanout->stage == STAGE_NEW) {
-        fanout->stage = STAGE_ASKED_ALL;
-        if (ask_for_counts(fanout)) {
-            return;
-        }
-    }
-    if (fanout->stage == STAGE_ASKED_ALL) {
-        fanout->stage = STAGE_PUBLISHED;
-        fanout->due_ms = 0;
-        fanout_add_node(fanout, fanout->connection->home->node->cluster->myself);
-        struct inlet *inlet =
-            fanout_begin(fanout, &fanout->questions[fanout->questions_count - 1], TUNNEL_ANY_NODE);
-        if (inlet != NULL) {
-            inlet_add_request(inlet, &command, true);
-            inlet_send(inlet);
-            return;
-        }
-    }
-    const struct question *front = &fanout->questions[fanout->questions_count - 1];
-    if (front->state != QUESTION_ANSWERED) {
-        fanout_fail(fanout, front);
-    } else if (!question_has_value(front)) {
-        fanout_end_with(fanout, front);
-    } else {
-        int64_t receivers = 0;
-        for (const struct question *question = fanout->questions; question <= front; question++) {
-            receivers += question_take_number(question, &(struct reply_mark){.at = 0});
-        }
-        reply_integer(fanout_reply(fanout), receivers);
-        fanout_end(fanout);
-    }
 }
 
 /* ---- names ---- */
@@ -169,7 +118,6 @@ static void numsub_step(struct fanout *fanout) {
     fanout_end(fanout);
 }
 
-const struct fanout_kind fanout_publish = {.step = publish_step};
 const struct fanout_kind fanout_channels = {.step = channels_step};
 const struct fanout_kind fanout_numsub = {.step = numsub_step};
 const struct fanout_kind fanout_numpat = {.step = numpat_step};

@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/link_vacancy.h"
 #include "node/forwarding/link_watch.h"
 #include "node/forwarding/outlet.h"
 
@@ -37,6 +38,7 @@ static struct forward_link *link_new(struct forwarding *forwarding, bool is_dial
 static void shut(struct forward_link *link) {
     link->state = LINK_DOWN;
     mux_free(&link->mux);
+    link_vacancy_step(link);
     link->mux.out = &link->unsent;
     buffer_free(&link->unsent);
     node_greeting_free(&link->greeting);
@@ -408,6 +410,7 @@ void forward_links_write(struct forwarding *forwarding) {
                 loop_wake(forwarding->worker->loop);
             }
         } else if (link->state == LINK_GREETING || link->state == LINK_UP) {
+            link_vacancy_step(link);
             write_socket(link);
         }
     }

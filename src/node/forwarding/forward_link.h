@@ -62,7 +62,8 @@ struct forward_link {
     int64_t spoke_ms;          /* steady_ms of this end's last bytes */
 
     /* Of an accepted link. */
-    char *user; /* whose rights it has; NULL: the peer has proved the secret */
+    char *user;    /* whose rights it has; NULL: the peer has proved the secret */
+    bool is_bound; /* it counts in node_counters.vacancy_promises */
 
     /* Of a dialled link. */
     unsigned char node[MAP_ID_BYTES];

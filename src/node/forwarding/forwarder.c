@@ -58,6 +58,7 @@ static void set_blocked(struct connection *connection, struct inlet *inlet) {
 static void end_attempt(struct connection *connection) {
     struct attempt *attempt = &connection->forwarder->attempt;
     set_blocked(connection, NULL);
+    attempt_queue_leave(connection);
     buffer_free(&attempt->note);
     buffer_free(&attempt->marks);
     buffer_free(&attempt->cause);
@@ -158,6 +159,10 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         connection->remote.operation != NULL) {
         connection_move(connection, CONNECTION_DEPARTING, &worker->forwarding->departing);
         return REMOTE_TAKEN;
+    }
+    if (request->is_counted) {
+        request->is_for_node = true;
+        return REMOTE_RUNS_HERE;
     }
     if (!admission_lets_leave(worker, connection, request)) {
         if (is_bound_to_entry_node(connection, request)) {

@@ -21,6 +21,7 @@
 #define TARN_FORWARDING_FORWARDER_H
 
 #include "core/transactions/read_stretch.h"
+#include "node/forwarding/attempt_queue.h"
 #include "node/forwarding/backpressure.h"
 #include "node/forwarding/forwarding.h"
 #include "node/forwarding/ordering_meter.h"
@@ -32,6 +33,7 @@ struct standing;
 
 /* What is known of the client's next request from its earlier tries. */
 struct attempt {
+    struct attempt_place place;
     struct outage outage;
     enum flight_refusal refusal; /* of the last try that did not lack a script */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */

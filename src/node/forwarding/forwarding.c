@@ -49,6 +49,7 @@ void forwarding_free(struct worker *worker) {
     reply_free(&forwarding->requests);
     memory_free(forwarding->ordering_losses);
     memory_free(forwarding->input);
+    memory_free(forwarding->attempt_queues);
     memory_free(forwarding);
     worker->forwarding = NULL;
 }

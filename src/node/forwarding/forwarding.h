@@ -68,6 +68,7 @@ struct forwarding {
     const struct command_entry *echo;
     struct command_entry carriage[CARRIAGE_COMMANDS]; /* likewise zeroed */
     struct scratch *scratch;
+    struct attempt_queue *attempt_queues;  /* attempt_queue.h; NULL until they are needed */
     struct resolver_relay *resolver_relay; /* of worker 0, while it answers a question */
 
     struct list rdb_relays;                  /* rdb_relay.h */

@@ -41,20 +41,26 @@ static struct awaiting *awaiting_of(const struct connection *connection) {
 
 /* ---- what a command waits for ---- */
 
-/* Reads BLOCK of XREAD or XREADGROUP, which do not run without their streams. */
+/* Reads BLOCK and GROUP of XREAD or XREADGROUP, which do not run without their streams. */
 static bool read_streams(const struct queued_command *command, struct wanted *wanted) {
     const struct command *row = command->command->command;
     const int count = command_keys(row, command->args, command->args_count, &wanted->first_key, 1);
     bool blocks = false;
+    bool claims = false;
+    struct span group = span_of(NULL, 0);
     wanted->type = VALUE_STREAM;
     wanted->keys_count = (uint32_t)count;
     for (uint32_t i = 1; count > 0 && i + 2 < wanted->first_key; i++) {
         if (span_is(command->args[i], "block")) {
             blocks = number_parse(command->args[++i], &wanted->timeout_ms);
         } else if (span_is(command->args[i], "group")) {
+            group = command->args[i + 1];
             i += 2;
+        } else {
+            claims |= span_is(command->args[i], "claim");
         }
     }
+    wanted->group = claims ? span_of(NULL, 0) : group;
     return blocks;
 }
 
@@ -76,8 +82,9 @@ bool awaiting_is_wanted(const struct connection *connection, const struct queued
                 &(struct scratch_run){connection, command, connection->database, &reply, &waiting});
     scratch_end(scratch);
     reply_free(&reply);
-    *wanted = (struct wanted){waiting.wanted.type, waiting.wanted.first_key,
-                              waiting.wanted.keys_count, waiting.wanted.timeout_ms};
+    *wanted =
+        (struct wanted){waiting.wanted.type, waiting.wanted.first_key, waiting.wanted.keys_count,
+                        waiting.wanted.timeout_ms, span_of(NULL, 0)};
     return waiting.is_wanted;
 }
 
@@ -186,6 +193,20 @@ static bool send_wait(struct connection *connection, const struct wanted *wanted
     return is_free;
 }
 
+/* Appends a key's mark for carry-await: the consumer group if possible, or else `last_id`. */
+static void add_mark(const struct node *node, const struct wanted *wanted, struct span last_id,
+                     struct reply *out) {
+    if (wanted->group.bytes == NULL || atomic_load(&node->features.known) < FEATURES_SHARDING) {
+        reply_bulk(out, last_id);
+        return;
+    }
+    struct buffer mark = BUFFER_EMPTY;
+    buffer_append_byte(&mark, CARRIAGE_GROUP_MARK);
+    buffer_append_span(&mark, wanted->group);
+    reply_bulk(out, buffer_span(&mark));
+    buffer_free(&mark);
+}
+
 /* Sorts the keys by their shards, and sends each shard its wait. */
 static void send_waits(struct connection *connection, const struct wanted *wanted,
                        struct span marks) {
@@ -210,7 +231,7 @@ static void send_waits(struct connection *connection, const struct wanted *wante
             continue;
         }
         reply_bulk(&by_shard[shard].keys, keys[i]);
-        reply_bulk(&by_shard[shard].marks, mark);
+        add_mark(connection->home->node, wanted, mark, &by_shard[shard].marks);
         by_shard[shard].count++;
     }
     for (uint16_t shard = 0; shard < cluster->map->shards_count; shard++) {

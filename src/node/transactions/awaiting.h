@@ -5,8 +5,8 @@
  *
  * The wait takes nothing (carry-await, core/commands/keyspace/carriage.h). Only a try does, and
  * under pins on all keys. So the command takes one element, once, from the first of its keys that
- * has one. A shard that has ended the wait serves no later waiter of a list or sorted set until the
- * try is over (node/worker/waiter.h). A client that has not waited may still be quicker, and then
+ * has one. A shard that has ended the wait serves no later waiter of a list, sorted set or consumer
+ * group until the try is over (node/worker/waiter.h). A client that has not waited may still be quicker, and then
  * the command waits on.
  *
  * Thread: the connection's home.
@@ -22,6 +22,7 @@ struct wanted {
     uint32_t first_key;
     uint32_t keys_count;
     int64_t timeout_ms; /* 0: without end */
+    struct span group;  /* only new entries for this consumer group matter; or without bytes */
 };
 
 /* Whether the connection's command may wait, and for what. False also if its arguments are

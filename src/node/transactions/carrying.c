@@ -1,8 +1,7 @@
 #include "node/transactions/carrying.h"
 
 #include "base/memory.h"
-#include "core/commands/keyspace/carriage.h"
-#include "node/transactions/mentions.h"
+#include "node/transactions/narrowing.h"
 #include "node/transactions/scratch.h"
 #include "node/worker/tracking/trackers.h"
 
@@ -11,66 +10,6 @@
     "CROSSSLOT A cross-shard command uses a key that is modified by a script or SWAPDB in the "    \
     "same transaction. Give the keys a common hash tag, or use an unsharded database"
 #define HAS_TOTALS "CROSSSLOT MAXCOUNT and MAXSIZE need all streams on one shard"
-
-/* How a command is carried out. */
-enum way {
-    WAY_CUT,   /* by plan_cut() */
-    WAY_FLUSH, /* likewise, and it runs in the scratch for the commands behind it */
-    WAY_SCRATCH,
-    WAY_FIRST_KEY,
-    WAY_STREAMS,
-};
-
-/* A key that is fetched. */
-struct fetch {
-    uint32_t key; /* in mentions */
-    enum carriage_view view;
-    struct span argument;
-    struct span group; /* of XREADGROUP, which must exist; or without bytes */
-    bool is_for_scratch;
-    bool is_only_moved;  /* all commands that name the key move one element, as LMOVE does */
-    uint32_t pops_count; /* of these commands, those that take an element from the key */
-    /* The answers. */
-    struct buffer effects;
-    bool lacks_group;
-};
-
-struct carrying {
-    struct plan *plan;
-    struct mentions mentions;
-    enum way *ways;     /* by command */
-    uint32_t *fetch_of; /* by mention: its fetch */
-    struct buffer fetches;
-    size_t asked_count;    /* of the fetches: those that the shards have been asked for ... */
-    size_t answered_count; /* ... and have answered */
-    size_t bytes;          /* of all answers */
-    bool finds_keys;       /* a command reads keys that it does not name */
-    bool tracks_reads;     /* the client may cache the reply of the command in the scratch */
-    struct buffer marks;
-    struct span first_marks;
-
-    /* The items of the key that the scratch has changed last. */
-    struct buffer items;
-    struct buffer items_key;
-    uint32_t items_database;
-    bool items_write;
-};
-
-static size_t fetches_count(const struct carrying *carrying) {
-    return carrying->fetches.length / sizeof(struct fetch);
-}
-
-static struct fetch *fetch_at(const struct carrying *carrying, size_t index) {
-    return (struct fetch *)(void *)carrying->fetches.bytes + index;
-}
-
-static const struct command *row_of(const struct plan_command *planned) {
-    return planned->command.command->command;
-}
-
-static bool is_named(const struct plan_command *planned, const char *name) {
-    return strcmp(row_of(planned)->name, name) == 0;
-}
 
 /* ---- ways and views ---- */
 
@@ -195,7 +134,8 @@ static void choose_earlier_ways(struct carrying *carrying) {
 
 /* Adds a fetch of the whole value, and returns it. */
 static struct fetch *add_fetch(struct carrying *carrying, uint32_t key) {
-    const struct fetch fetch = {.key = key, .view = CARRIAGE_WHOLE, .argument = span_of("", 0)};
+    const struct fetch fetch = {
+        .key = key, .view = CARRIAGE_WHOLE, .argument = span_of("", 0), .is_due = true};
     buffer_append(&carrying->fetches, &fetch, sizeof(fetch));
     return fetch_at(carrying, fetches_count(carrying) - 1);
 }
@@ -235,11 +175,15 @@ static void list_fetches(struct carrying *carrying) {
              way >= WAY_SCRATCH && i < mentions->first[command + 1]; i++) {
             const struct mention *mention = &mentions->items[i];
             if (way == WAY_SCRATCH && in_scratch[mention->key] != 0) {
-                widen_view(planned, mention, fetch_at(carrying, in_scratch[mention->key] - 1));
+                carrying->fetch_of[i] = in_scratch[mention->key] - 1;
+                struct fetch *earlier = fetch_at(carrying, carrying->fetch_of[i]);
+                earlier->is_shared |= earlier->command != command;
+                widen_view(planned, mention, earlier);
                 continue;
             }
             carrying->fetch_of[i] = (uint32_t)fetches_count(carrying);
             struct fetch *fetch = add_fetch(carrying, mention->key);
+            fetch->command = command;
             if (way != WAY_SCRATCH || !carrying->finds_keys) {
                 choose_view(planned, way, mention, fetch);
                 fetch->is_only_moved = moves_one_element(planned);
@@ -289,6 +233,7 @@ struct carrying *carrying_new(struct plan *plan) {
     choose_own_ways(carrying);
     choose_earlier_ways(carrying);
     list_fetches(carrying);
+    narrowing_begin(carrying);
     for (uint32_t command = 0; command < plan->commands_count; command++) {
         const struct plan_command *planned = &plan->commands[command];
         for (uint32_t i = mentions->first[command];
@@ -312,6 +257,8 @@ void carrying_free(struct carrying *carrying) {
     }
     for (size_t i = 0; i < fetches_count(carrying); i++) {
         buffer_free(&fetch_at(carrying, i)->effects);
+        buffer_free(&fetch_at(carrying, i)->request);
+        buffer_free(&fetch_at(carrying, i)->error);
     }
     mentions_free(&carrying->mentions);
     buffer_free(&carrying->fetches);
@@ -325,13 +272,27 @@ void carrying_free(struct carrying *carrying) {
 
 /* ---- looks ---- */
 
-/* Makes the parts of a look at the keys that have not been fetched. */
+/* Whether any view has yet to be fetched. */
+static bool needs_look(const struct carrying *carrying) {
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        if (fetch_at(carrying, i)->is_due) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Makes the parts of a look at the views that are due. */
 static void ask(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
     const int64_t limit = plan->connection->home->node->options->cluster_copy_limit;
     plan_clear_parts(plan);
-    for (; carrying->asked_count < fetches_count(carrying); carrying->asked_count++) {
-        const struct fetch *fetch = fetch_at(carrying, carrying->asked_count);
+    carrying->has_looked = true;
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        const struct fetch *fetch = fetch_at(carrying, i);
+        if (!fetch->is_due) {
+            continue;
+        }
         const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
         struct plan_piece piece = {.part = plan_part_of_key(plan, key.database, key.key),
                                    .database = key.database,
@@ -365,17 +326,24 @@ static void ask(struct carrying *carrying) {
 static bool take_answers(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
     bool is_whole = true;
-    for (; carrying->answered_count < carrying->asked_count; carrying->answered_count++) {
-        struct fetch *fetch = fetch_at(carrying, carrying->answered_count);
-        const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
-        struct plan_part *part = plan_part_of_key(plan, key.database, key.key);
-        is_whole &= plan_take_string(part, &fetch->effects) == '$';
-        carrying->bytes +=
-            fetch->view == CARRIAGE_WHOLE || fetch->pops_count > 1 ? fetch->effects.length : 0;
-        fetch->lacks_group = fetch->group.bytes != NULL && plan_take_string(part, NULL) == '-';
+    size_t bytes = 0;
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        struct fetch *fetch = fetch_at(carrying, i);
+        if (fetch->is_due) {
+            const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
+            struct plan_part *part = plan_part_of_key(plan, key.database, key.key);
+            fetch->is_due = false;
+            buffer_clear(&fetch->effects);
+            is_whole &=
+                plan_take_string(part, &fetch->effects) == '$' && narrowing_take_header(fetch);
+            fetch->lacks_group = fetch->group.bytes != NULL && plan_take_string(part, NULL) == '-';
+        }
+        if (fetch->view == CARRIAGE_WHOLE || fetch->view == CARRIAGE_SUBSET ||
+            fetch->view == CARRIAGE_PREVIEW || fetch->pops_count > 1) {
+            bytes += fetch->effects.length;
+        }
     }
-    return is_whole &&
-           carrying->bytes <= (uint64_t)plan->connection->home->node->options->cluster_copy_limit;
+    return is_whole && bytes <= (uint64_t)plan->connection->home->node->options->cluster_copy_limit;
 }
 
 /* ---- the final parts ---- */
@@ -553,7 +521,8 @@ static bool make_parts(struct carrying *carrying) {
     for (uint32_t i = 0; i < plan->commands_count && is_loaded; i++) {
         struct plan_command *planned = &plan->commands[i];
         const enum way way = carrying->ways[i];
-        if (way == WAY_SCRATCH || way == WAY_FLUSH) {
+        if (way == WAY_SCRATCH || way == WAY_FLUSH || way == WAY_INTERSECTION ||
+            way == WAY_DIFFERENCE || way == WAY_IF_FREE) {
             reply_clear(&planned->fixed);
             planned->merge = MERGE_FIXED;
             carrying->tracks_reads = tracker_if_on(plan->connection) != NULL &&
@@ -568,7 +537,11 @@ static bool make_parts(struct carrying *carrying) {
             add_on_first_key(carrying, i);
         } else if (way == WAY_STREAMS) {
             add_on_streams(carrying, i);
-        } else if (way != WAY_SCRATCH) {
+        } else if (way == WAY_PREVIEW || way == WAY_EACH_KEY) {
+            carrying->tracks_reads = false;
+            narrowing_finish(carrying, scratch, i);
+            flush_items(carrying);
+        } else if (way == WAY_CUT || way == WAY_FLUSH) {
             plan_cut(plan, planned);
         }
     }
@@ -578,15 +551,20 @@ static bool make_parts(struct carrying *carrying) {
 
 enum carrying_outcome carrying_step(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
-    if (!take_answers(carrying)) {
-        plan->error = CARRIAGE_TOO_LARGE;
-    } else if (carrying->asked_count == fetches_count(carrying) && !make_parts(carrying)) {
+    if (carrying->has_looked) {
+        if (!take_answers(carrying)) {
+            plan->error = CARRIAGE_TOO_LARGE;
+            return CARRYING_REFUSES;
+        }
+        narrowing_continue(carrying);
+    }
+    if (!needs_look(carrying) && !make_parts(carrying)) {
         plan->error = NO_MEMORY;
     }
     if (plan->error != NULL) {
         return CARRYING_REFUSES;
     }
-    if (carrying->asked_count == fetches_count(carrying)) {
+    if (!needs_look(carrying)) {
         return CARRYING_IS_DONE;
     }
     ask(carrying);

@@ -10,7 +10,7 @@
  * element along, whatever the lists' lengths are. A key that MULTI has written before is copied
  * whole, unless only such moves name the key. Those earlier commands run in the scratch, too. All
  * views together are at most cluster-copy-limit. SORT with patterns finds its keys while it runs,
- * so it takes further looks.
+ * so it takes further looks. So do some of the commands in narrowing.h.
  *
  * Lifecycle: carrying_new(); carrying_step() whenever the shards have answered; carrying_free().
  * Thread: the connection's home.

@@ -678,8 +678,10 @@ static void advance(struct connection *connection) {
         connection_move(connection, CONNECTION_SENDING, NULL);
     }
     if (crossing->coordinator.phase == COORDINATOR_SUCCEEDED) {
+        attempt_queue_advance(connection);
         succeed(crossing);
     } else if (coordinator_has_ended(&crossing->coordinator)) {
+        attempt_queue_advance(connection);
         fail(crossing);
     } else {
         connection_move(connection, CONNECTION_REMOTE_WAITING,
@@ -688,10 +690,17 @@ static void advance(struct connection *connection) {
 }
 
 void crossing_begin(struct connection *connection) {
-    if (connection->forwarder->attempt.has_waited) {
+    const struct attempt *attempt = &connection->forwarder->attempt;
+    const bool was_delayed = attempt->has_waited || attempt->place.queue != NULL;
+    if (!attempt_queue_admit(connection)) {
+        return;
+    }
+    if (was_delayed) {
         connection_close_if_left(connection); /* An element that it took would be lost. */
     }
     if (!connection->closes && begin(connection)) {
         advance(connection);
+    } else {
+        attempt_queue_advance(connection);
     }
 }

@@ -18,16 +18,23 @@ struct cut {
     const char *name;
     uint32_t step; /* arguments for each key; 0: each shard gets the whole command */
     enum merge merge;
-    const char *piece; /* the command that the shards run, if that is another one */
+    const char *piece; /* what the shards run, for a command that only a plan can cut */
 };
 
 static const struct cut cuts[] = {
-    {"mget", 1, MERGE_VALUES, NULL},    {"mset", 2, MERGE_FIRST, NULL},
-    {"del", 1, MERGE_SUM, NULL},        {"unlink", 1, MERGE_SUM, NULL},
-    {"exists", 1, MERGE_SUM, NULL},     {"touch", 1, MERGE_SUM, NULL},
-    {"flushall", 0, MERGE_FIRST, NULL}, {"flushdb", 0, MERGE_FIRST, NULL},
-    {"dbsize", 0, MERGE_SUM, NULL},     {"keys", 0, MERGE_NAMES, NULL},
-    {"randomkey", 0, MERGE_ANY, NULL},  {"watch", 1, MERGE_FIXED, "exists"},
+    {"json.mget", 1, MERGE_VALUES, "json.mget"},
+    {"mget", 1, MERGE_VALUES, NULL},
+    {"mset", 2, MERGE_FIRST, NULL},
+    {"del", 1, MERGE_SUM, NULL},
+    {"unlink", 1, MERGE_SUM, NULL},
+    {"exists", 1, MERGE_SUM, NULL},
+    {"touch", 1, MERGE_SUM, NULL},
+    {"flushall", 0, MERGE_FIRST, NULL},
+    {"flushdb", 0, MERGE_FIRST, NULL},
+    {"dbsize", 0, MERGE_SUM, NULL},
+    {"keys", 0, MERGE_NAMES, NULL},
+    {"randomkey", 0, MERGE_ANY, NULL},
+    {"watch", 1, MERGE_FIXED, "exists"},
 };
 
 /* ---- the shards of a request ---- */
@@ -290,12 +297,18 @@ static void add_whole(struct plan *plan, struct plan_command *planned, struct pl
     }
 }
 
-/* Gives each shard the command with its own keys, which begin at the first argument. */
+uint32_t plan_keys_end(const struct queued_command *command) {
+    return command->args_count + 1 - (uint32_t)-command->command->command->keys[0].last;
+}
+
+/* Gives each shard the command with its own keys, which begin at the first argument, and with any
+ * arguments after the keys. */
 static void add_by_key(struct plan *plan, struct plan_command *planned, const struct cut *cut) {
     const struct queued_command *command = &planned->command;
     uint32_t *counts = memory_alloc_zeroed(plan->parts_count * sizeof(*counts));
     uint16_t *parts = memory_alloc(command->args_count * sizeof(*parts));
-    for (uint32_t i = 1; i < command->args_count; i += cut->step) {
+    const uint32_t end = plan_keys_end(command);
+    for (uint32_t i = 1; i < end; i += cut->step) {
         parts[i] =
             (uint16_t)(plan_part_of_key(plan, planned->database, command->args[i]) - plan->parts);
         counts[parts[i]] += cut->step;
@@ -303,12 +316,17 @@ static void add_by_key(struct plan *plan, struct plan_command *planned, const st
     for (uint32_t i = 0; i < plan->parts_count; i++) {
         if (counts[i] != 0) {
             struct plan_piece piece = piece_of(plan, planned, &plan->parts[i]);
-            piece.args_count = 1 + counts[i];
+            piece.args_count = 1 + counts[i] + command->args_count - end;
             reply_bulk_string(plan_add(plan, &piece), cut->piece != NULL ? cut->piece : cut->name);
         }
     }
-    for (uint32_t i = 1; i < command->args_count; i++) {
+    for (uint32_t i = 1; i < end; i++) {
         inlet_add_argument(&plan->parts[parts[i - (i - 1) % cut->step]].commands, command, i);
+    }
+    for (uint32_t part = 0; part < plan->parts_count; part++) {
+        for (uint32_t i = end; counts[part] != 0 && i < command->args_count; i++) {
+            inlet_add_argument(&plan->parts[part].commands, command, i);
+        }
     }
     memory_free(parts);
     memory_free(counts);

@@ -3,7 +3,7 @@
  *
  *   command                         cut                    reply
  *   all keys on one shard           not at all             that shard's
- *   MGET                            by key                 the values, in the order of the keys
+ *   MGET, JSON.MGET                 by key                 the values, in the order of the keys
  *   EXISTS, TOUCH, DEL, UNLINK      by key                 the sum
  *   MSET, WATCH                     by key                 OK
  *   FLUSHALL, FLUSHDB               a copy for each shard  OK
@@ -23,7 +23,7 @@
 
 enum merge {
     MERGE_FRONT, /* the front runs the command */
-    MERGE_FIRST, /* the first error of its pieces, or else the first piece's reply */
+    MERGE_FIRST, /* the first error of its pieces, or else nil, or else the first reply */
     MERGE_VALUES,
     MERGE_SUM,
     MERGE_NAMES,
@@ -85,6 +85,9 @@ void plan_free(struct plan *plan);
 
 /* Whether the command is MGET, MSET, DEL or their like, and how it is cut then. */
 bool plan_finds_key_cut(const struct command *row, struct key_cut *cut);
+
+/* For a command that is cut by key: the index after its last key, or key and value. */
+uint32_t plan_keys_end(const struct queued_command *command);
 
 /* The part of the shard that has this key. */
 struct plan_part *plan_part_of_key(const struct plan *plan, uint32_t database, struct span key);

@@ -109,8 +109,9 @@ static void merge_values(const struct plan *plan, const struct plan_command *pla
             plan_take_line(pieces[i].answers, &pieces[i].begin);
         }
     }
-    reply_array(out, command->args_count - 1);
-    for (uint32_t i = 1; i < command->args_count; i++) {
+    const uint32_t end = plan_keys_end(command);
+    reply_array(out, end - 1);
+    for (uint32_t i = 1; i < end; i++) {
         struct piece *piece =
             &pieces[plan_part_of_key(plan, planned->database, command->args[i]) - plan->parts];
         piece->end = reply_skip(piece->answers, piece->begin);
@@ -161,7 +162,9 @@ void plan_merge(struct plan *plan, const struct plan_command *planned, struct re
         }
         const bool is_drawn = planned->merge == MERGE_ANY && is_name(&piece) &&
                               random_below(&plan->connection->home->random, ++names) == 0;
-        if (i == 0 ||
+        const bool replaces_ok = i != 0 && first_byte_of(&chosen) == '+' &&
+                                 (first_byte_of(&piece) == '$' || first_byte_of(&piece) == '_');
+        if (i == 0 || replaces_ok ||
             (first_byte_of(&chosen) != '-' && (first_byte_of(&piece) == '-' || is_drawn))) {
             chosen = piece;
         }

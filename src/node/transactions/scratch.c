@@ -130,6 +130,13 @@ bool scratch_load(struct scratch *scratch, struct span effects) {
     return status == EFFECT_READ_END;
 }
 
+const struct entry *scratch_find(const struct scratch *scratch, struct scratch_key key) {
+    const struct store *store = store_of(scratch);
+    const struct table_cell *cell =
+        store_find(store, key.database, slot_of_key(key.key), store_hash(store, key.key), key.key);
+    return cell == NULL ? NULL : table_cell_element(*cell);
+}
+
 void scratch_run(struct scratch *scratch, const struct scratch_run *run) {
     struct call call = {
         .environment = &scratch->environment,

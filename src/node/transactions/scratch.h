@@ -40,6 +40,8 @@ struct scratch_listener {
 struct scratch *scratch_begin(struct worker *worker, const struct scratch_listener *listener);
 /* Applies the effects of a view. False: they are damaged, or there is no memory for them. */
 bool scratch_load(struct scratch *scratch, struct span effects);
+/* Returns the entry of a key that has been loaded, or NULL. */
+const struct entry *scratch_find(const struct scratch *scratch, struct scratch_key key);
 
 struct scratch_run {
     const struct connection *connection; /* whose command it is */

@@ -20,6 +20,7 @@ void features_limit(struct features *features, enum features_side side,
     features->limits[side] = *limit;
     if (side == FEATURES_OF_CLUSTER) {
         atomic_store(&features->agreed, limit->used);
+        atomic_store(&features->known, limit->known);
     }
     /* The node is in another cluster now. */
     if (side == FEATURES_OF_CLUSTER && limit->used < atomic_load(&features->allowed)) {

@@ -180,6 +180,9 @@ struct node_counters {
     atomic_uint_least32_t monitors;             /* connections in MONITOR mode */
     atomic_uint_least64_t monitor_workers;      /* bits of the workers that are their home */
     atomic_uint_least64_t subscriber_workers;   /* bits of the workers with any topic: pubsub.h */
+    atomic_uint_least64_t client_topics;        /* topics with clients, summed over the workers */
+    atomic_int_least64_t unsubscribed_ms;       /* steady_ms when that count last fell to 0 */
+    atomic_uint_least32_t vacancy_promises;     /* links whose peer relies on that count being 0 */
     atomic_uint_least64_t evicted_clients;      /* closed for maxmemory-clients */
     atomic_uint_least64_t clients_over_output;  /* closed for client-output-buffer-limit */
     atomic_uint_least64_t clients_over_query;   /* and for client-query-buffer-limit */

@@ -11,6 +11,9 @@
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/waiter.h"
 
+/* Further consumer groups of one stream wake all of their cross-shard readers at once. */
+#define SKIPPED_GROUPS_MAX 64
+
 /* ---- one command ---- */
 
 /* Answers a waiting XREADGROUP with ASK if its key has gone while the slot is being moved to
@@ -114,26 +117,27 @@ static const struct waiter_key *first_filled(const struct worker *worker,
     return ready;
 }
 
-/* Runs the waiting command for a ready key, unless another worker does. Returns whether the waiter
- * has been answered and keeps its places. */
+/* Runs the waiting command for a ready key, unless another worker does. Returns whether its
+ * competitors must wait: it keeps its places, or has found nothing for its consumer group. */
 static bool serve(struct worker *worker, struct waiter *waiter, const struct waiter_key *key) {
-    bool keeps_places = false;
+    bool holds_back = false;
     if (!waiter_take(waiter)) {
         return false;
     }
     waiter->waiting.sees_all = (waiter->owners & ~worker->locks.usable) == 0;
     if (!run(worker, waiter, first_filled(worker, waiter, key))) {
+        holds_back = key->group_hash != 0;
         waiter_go_on(worker, waiter);
     } else if (waiter_end(worker, waiter)) {
         waiter->is_served = true;
-        keeps_places = atomic_load(&waiter->keeps_places);
+        holds_back = atomic_load(&waiter->keeps_places);
         if (waiter->home == worker) {
             waiter_give(waiter);
         } else {
             list_push_back(&worker->served, &waiter->link);
         }
     }
-    return keeps_places;
+    return holds_back;
 }
 
 /* ---- one key ---- */
@@ -154,24 +158,67 @@ static bool sees_one_moment(struct worker *worker, const struct waiter *waiter) 
            applying_is_caught_up(worker->node, waiter->owners);
 }
 
+/* The consumer groups whose cross-shard readers are skipped in the rest of a queue. */
+struct skipped_groups {
+    uint64_t hashes[SKIPPED_GROUPS_MAX];
+    uint32_t count;
+};
+
+static bool is_skipped(const struct skipped_groups *groups, uint64_t hash) {
+    for (uint32_t i = 0; i < groups->count; i++) {
+        if (groups->hashes[i] == hash) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Skips a group's later readers. Returns false for a waiter without a group, which competes with
+ * the whole queue. */
+static bool skip_group(struct skipped_groups *groups, uint64_t hash) {
+    if (hash != 0 && groups->count < SKIPPED_GROUPS_MAX) {
+        groups->hashes[groups->count++] = hash;
+    }
+    return hash != 0;
+}
+
+/* Whether a transaction has locked the key's slot, so that no waiter of its queue can be served. */
+static bool is_locked(const struct node *node, const struct waiter_key *key) {
+    return node->cluster != NULL && pins_any(node->keyspace->pins) &&
+           pins_has(node->keyspace->pins,
+                    cluster_owning_slot(node->cluster, key->waiter->database, key->slot));
+}
+
 /* Serves the key's queue. False: a command in it needs a store that is busy, or behind. */
 static bool serve_key(struct worker *worker, struct worker *owner, const struct watch *watch) {
+    struct skipped_groups skipped;
+    skipped.count = 0;
     for (struct list *link = watch->queue.next; link != &watch->queue;) {
+        struct waiter_key *key = LIST_ENTRY(link, struct waiter_key, place.link);
+        const uint64_t group_hash = key->group_hash;
+        link = link->next;
+        if (UNLIKELY(is_skipped(&skipped, group_hash))) {
+            continue;
+        }
         const struct entry *entry = value_of(worker, worker_store(owner), watch);
         if (entry == NULL && watch->removals == 0) {
             break; /* Nothing is left for those behind. */
         }
-        struct waiter_key *key = LIST_ENTRY(link, struct waiter_key, place.link);
         struct waiter *waiter = key->waiter;
-        link = link->next;
         if (!is_ready_for(key, entry)) {
             continue;
         }
         if (UNLIKELY(atomic_load(&waiter->keeps_places))) {
+            if (skip_group(&skipped, group_hash)) {
+                continue;
+            }
             break; /* The key becomes ready again when the waiter gives its places up. */
         }
         if (UNLIKELY(!admission_may_serve(worker, waiter->database, &waiter->blocked.command))) {
             owner->has_passed_over = true;
+            if (is_locked(worker->node, key)) {
+                break;
+            }
             continue;
         }
         locks_try(worker, waiter->others);
@@ -186,7 +233,7 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
             owner->has_passed_over = true;
             continue;
         }
-        if (UNLIKELY(serve(worker, waiter, key))) {
+        if (UNLIKELY(serve(worker, waiter, key)) && !skip_group(&skipped, group_hash)) {
             break;
         }
     }

@@ -302,9 +302,10 @@ static void fill(struct waiter *waiter, struct connection *connection,
     waiter->type = wanted->type;
     waiter->waiting = *waiting;
     atomic_store(&waiter->look_us, DEADLINE_NEVER);
-    /* A stream's readers are all served at once, since XREAD takes nothing from the others. */
-    atomic_store(&waiter->may_keep_places, carriage_has(waiter->blocked.command.command->command) &&
-                                               wanted->type != VALUE_STREAM);
+    /* Clients of XREAD are all served at once, since they take nothing from each other. */
+    atomic_store(&waiter->may_keep_places,
+                 carriage_has(waiter->blocked.command.command->command) &&
+                     (wanted->type != VALUE_STREAM || wanted->group_hash != 0));
     plan_look(waiter);
     waiter->keys_count = wanted->keys_count;
     list_init(&waiter->link);
@@ -314,6 +315,7 @@ static void fill(struct waiter *waiter, struct connection *connection,
         list_init(&key->place.link);
         key->place.minds_removal = wanted->minds_removal;
         key->waiter = waiter;
+        key->group_hash = wanted->group_hash;
         key->argument = wanted->first_key + i;
         key->slot = slot_of_key(waiter->blocked.command.args[key->argument]);
     }

@@ -16,7 +16,8 @@
  *     when to run again. Then the timer at home asks the owners of its keys to serve it.
  *  5. A wait over several shards takes nothing itself: its answer tells the front to come for the
  *     element (node/transactions/awaiting.h). Until then the waiter keeps its places in the queues,
- *     and no waiter behind these places is served.
+ *     and no waiter behind these places is served. In a stream, this holds back only the
+ *     cross-shard readers of the same consumer group.
  */
 #ifndef TARN_WORKER_WAITER_H
 #define TARN_WORKER_WAITER_H
@@ -36,6 +37,7 @@ enum waiter_state {
 struct waiter_key {
     struct watch_place place;
     struct waiter *waiter;
+    uint64_t group_hash; /* call_wait.group_hash */
     uint32_t argument;
     uint16_t slot;
 };

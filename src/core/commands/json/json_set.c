@@ -252,7 +252,7 @@ static void mset(struct call *call) {
     }
     if (is_planned) {
         bool is_whole = true;
-        for (size_t i = 0; i < count; i++) {
+        for (size_t i = 0; i < count && !call->is_preview; i++) {
             is_whole &= emit_triple(&update, call->args[1 + i * TRIPLE], bounds + i);
             drop_expiry_as_valkey(&update, call->args[2 + i * TRIPLE]);
         }

@@ -1,6 +1,9 @@
 #include "core/commands/keyspace/carriage.h"
 
+#include "base/varint.h"
+#include "core/commands/collection.h"
 #include "core/commands/effect_codec.h"
+#include "core/commands/keyspace/preview.h"
 #include "core/commands/stream/stream_effects.h"
 #include "core/commands/value_needs.h"
 #include "core/commands/wait.h"
@@ -14,9 +17,24 @@
 /* A value takes at most about so many times more memory than its payload has bytes. */
 #define MEMORY_PER_PAYLOAD 8
 
+/* A probe includes a set of so many members, or another value of about so many bytes. */
+#define PROBE_MEMBERS_MAX 256
+#define PROBE_BYTES_MAX 4096
+
 #define AWAIT_FIRST_KEY 3
 
 /* ---- views ---- */
+
+size_t carriage_members_count(const struct entry *entry) {
+    const bool is_set = entry != NULL && (value_type_of(entry) == VALUE_SET ||
+                                          value_type_of(entry) == VALUE_SORTED_SET);
+    return is_set ? value_elements(entry) : 0;
+}
+
+void carriage_write_string(struct buffer *out, struct span string) {
+    varint_append(out, string.length);
+    buffer_append_span(out, string);
+}
 
 void carriage_write_effect(struct buffer *out, const struct place *place,
                            const struct effect *effect) {
@@ -114,21 +132,88 @@ static struct span mark_of(const struct entry *entry, char text[STREAM_ID_TEXT_B
                                                           : (struct stream_id){0}));
 }
 
-/* Appends a view of the value at the place. False: it is above the limit. */
-static bool write_view(struct call *call, struct place *place, struct buffer *out) {
+/* A subset that is being built. */
+struct subset {
+    struct builder builder;
+    uint64_t missing_count;
+};
+
+/* Adds a member to a subset that is not full. */
+static void add_to_subset(struct span name, struct span value, void *context) {
+    struct subset *subset = context;
+    if (subset->missing_count > 0) {
+        subset->missing_count -= builder_add(&subset->builder, name, value) == VALUE_DECODED;
+    }
+}
+
+/* Appends the subset of a set or sorted set that the call's argument describes. */
+static void write_subset(const struct call *call, struct place *place, struct buffer *out) {
     const struct entry *entry = place_entry(place);
-    const enum carriage_view view =
-        call->args[2].length == 1 ? (enum carriage_view)call->args[2].bytes[0] : CARRIAGE_STUB;
     const enum value_type type = value_type_of(entry);
+    struct span names = call->args[3];
+    struct subset subset;
+    if (!varint_read(&names, &subset.missing_count) || subset.missing_count == 0) {
+        return;
+    }
+    collection_build(call, place->key, type, &subset.builder);
+    subset.builder.type->unpack(place->store, &subset.builder.cell); /* Packs are slow to fill. */
+    for (struct span name; varint_read_span(&names, &name);) {
+        char bytes[SCORE_BYTES_MAX];
+        double score = 0;
+        if (type == VALUE_SET ? set_value_has(place->store, entry, name)
+                              : sorted_value_score(place->store, entry, name, &score)) {
+            add_to_subset(name, type == VALUE_SET ? span_of(NULL, 0) : score_write(bytes, score),
+                          &subset);
+        }
+    }
+    uint64_t position = 0;
+    do {
+        position = type_of(entry)->walk(entry, position, add_to_subset, &subset);
+    } while (position != 0 && subset.missing_count > 0);
+    carriage_write_value(out, place, table_cell_element(subset.builder.cell));
+    collection_drop(&subset.builder);
+}
+
+/* Returns a low estimate of the size of the whole view. */
+static size_t least_bytes_of(struct place *place) {
+    const struct entry *entry = place_entry(place);
+    if (value_type_of(entry) == VALUE_STRING) {
+        return value_string_length(entry);
+    }
+    return type_of(entry)->encoded_bytes_max != NULL
+               ? value_encoded_bytes_max(entry)
+               : value_memory_bytes(place->store, entry, SAMPLED_ELEMENTS) / MEMORY_PER_PAYLOAD;
+}
+
+/* Appends the header of a probe, and returns the view that must follow it. */
+static enum carriage_view write_probe(struct place *place, struct buffer *out) {
+    const size_t count = carriage_members_count(place_entry(place));
+    const bool is_small =
+        place->cell == NULL ||
+        (count != 0 ? count <= PROBE_MEMBERS_MAX : least_bytes_of(place) <= PROBE_BYTES_MAX);
+    varint_append(out, count);
+    varint_append(out, is_small);
+    return is_small ? CARRIAGE_WHOLE : CARRIAGE_STUB;
+}
+
+/* Appends a view of the value at the place. False: it is above the limit, or invalid. */
+static bool write_view(struct call *call, struct place *place, enum carriage_view view,
+                       struct buffer *out) {
+    const struct entry *entry = place_entry(place);
     uint64_t limit = 0;
     uint64_t count = 0;
     number_parse_unsigned(call->args[4], &limit);
+    if (view == CARRIAGE_PREVIEW) {
+        /* The margin is for an error message. The coordinator applies the exact limit. */
+        return preview_run(call, place, call->args[3], out) &&
+               out->length <= limit + PROBE_BYTES_MAX;
+    }
+    if (entry == NULL) {
+        return true;
+    }
+    const enum value_type type = value_type_of(entry);
     if (view == CARRIAGE_WHOLE) {
-        const size_t least_bytes =
-            type == VALUE_STRING ? value_string_length(entry)
-            : type_of(entry)->encoded_bytes_max != NULL
-                ? value_encoded_bytes_max(entry)
-                : value_memory_bytes(place->store, entry, SAMPLED_ELEMENTS) / MEMORY_PER_PAYLOAD;
+        const size_t least_bytes = least_bytes_of(place);
         if (least_bytes <= limit) {
             carriage_write_value(out, place, entry);
         }
@@ -139,6 +224,8 @@ static bool write_view(struct call *call, struct place *place, struct buffer *ou
         write_end(out, place, view == CARRIAGE_LAST, count, count == 1 ? SIZE_MAX : limit);
     } else if (view == CARRIAGE_MEMBER && type == VALUE_SET) {
         write_member(out, place, call->args[3]);
+    } else if (view == CARRIAGE_SUBSET && carriage_members_count(entry) != 0) {
+        write_subset(call, place, out);
     } else {
         write_stub(out, place, entry);
     }
@@ -150,22 +237,27 @@ static bool write_view(struct call *call, struct place *place, struct buffer *ou
     return count <= 1 || out->length <= limit;
 }
 
-/* carry-fetch key view argument limit. Only the whole view counts as a read of the key. */
+/* carry-fetch key view argument limit. Whole views and subsets count as reads of the key. */
 static void fetch(struct call *call) {
-    const char view = call->args[2].length == 1 ? call->args[2].bytes[0] : '\0';
+    enum carriage_view view =
+        call->args[2].length == 1 ? (enum carriage_view)call->args[2].bytes[0] : CARRIAGE_STUB;
     struct buffer effects = BUFFER_EMPTY;
     struct place place;
     char mark[STREAM_ID_TEXT_BYTES_MAX];
     if (view != CARRIAGE_TRACK) {
         call->reader = 0;
     }
-    if (view == CARRIAGE_WHOLE) {
+    if (view == CARRIAGE_PROBE) {
+        call_place(call, call->args[1], &place);
+        view = write_probe(&place, &effects);
+    }
+    if (view == CARRIAGE_WHOLE || view == CARRIAGE_SUBSET) {
         call_read(call, call->args[1]);
     }
     call_place(call, call->args[1], &place);
     if (view == CARRIAGE_MARK) {
         reply_bulk(call->reply, mark_of(place_entry(&place), mark));
-    } else if (view == CARRIAGE_TRACK || place.cell == NULL || write_view(call, &place, &effects)) {
+    } else if (view == CARRIAGE_TRACK || write_view(call, &place, view, &effects)) {
         reply_bulk(call->reply, buffer_span(&effects));
     } else {
         reply_error(call->reply, CARRIAGE_TOO_LARGE);
@@ -223,6 +315,29 @@ static void apply(struct call *call) {
 
 /* ---- waiting ---- */
 
+static bool is_group_mark(struct span mark) {
+    return mark.length != 0 && mark.bytes[0] == CARRIAGE_GROUP_MARK;
+}
+
+/* Whether a reader of the stream should try again. The entry may be NULL or of another type. */
+static bool has_news(const struct call *call, const struct entry *entry, struct span mark) {
+    if (!is_group_mark(mark)) {
+        char text[STREAM_ID_TEXT_BYTES_MAX];
+        /* A stream may have been removed, or have lost a group, with the same last id. */
+        const bool is_woken = call_may_wait(call) && call->waiting->ready_key != 0;
+        return is_woken || !span_equal(mark_of(entry, text), mark);
+    }
+    if (entry == NULL || value_type_of(entry) != VALUE_STREAM) {
+        return true;
+    }
+    const struct stream_value *stream = stream_of(entry);
+    const struct stream_group *group =
+        stream_find_group(stream, span_of(mark.bytes + 1, mark.length - 1));
+    struct stream_id last;
+    return group == NULL ||
+           (entries_last(&stream->entries, &last) && stream_id_compare(last, group->last_id) > 0);
+}
+
 /* carry-await type timeout-ms key ... mark ... */
 static void await(struct call *call) {
     const uint32_t count = (call->args_count - AWAIT_FIRST_KEY) / 2;
@@ -232,23 +347,22 @@ static void await(struct call *call) {
         return;
     }
     for (uint32_t i = AWAIT_FIRST_KEY; i < AWAIT_FIRST_KEY + count; i++) {
-        char mark[STREAM_ID_TEXT_BYTES_MAX];
         struct place place;
         if (!call_looks_at(call, i)) {
             continue;
         }
         call_place(call, call->args[i], &place);
         const struct entry *entry = place_entry(&place);
-        /* A stream may have been removed, or have lost a group, with the same last id. */
-        const bool is_woken = call_may_wait(call) && call->waiting->ready_key != 0;
-        if (type == VALUE_STREAM
-                ? is_woken || !span_equal(mark_of(entry, mark), call->args[i + count])
-                : entry != NULL) {
+        if (type == VALUE_STREAM ? has_news(call, entry, call->args[i + count]) : entry != NULL) {
             reply_ok(call->reply);
             return;
         }
     }
+    const struct span mark = call->args[call->args_count - 1];
+    const uint64_t group_hash =
+        is_group_mark(mark) ? hash_bytes(mark, call->environment->keyspace->secret) | 1 : 0;
     call_wait(call, &(struct call_wait){.type = (enum value_type)type,
+                                        .group_hash = group_hash,
                                         .minds_removal = type == VALUE_STREAM,
                                         .first_key = AWAIT_FIRST_KEY,
                                         .keys_count = count,

@@ -18,12 +18,23 @@
  *   mark   -              no effects, but the text of a stream's last id; "0-0" for anything else
  *   track  -              nothing. Only this view has the key tracked for the client's cache
  *
+ * These views need FEATURES_SHARDING. Numbers are varints, and strings follow their lengths.
+ *
+ *   probe   -              carriage_members_count(); then 1 and the whole view of a small value, or
+ *                          0 and the stub
+ *   subset  size, members  those of the members that a set or sorted set has, and any others of its
+ *                          members up to that size
+ *   preview request        the answer of preview.h
+ *
  * An item is CARRIAGE_EFFECT and an entry of core/commands/effect_codec.h, or CARRIAGE_EVENT and
  * one byte of enum event.
  *
  * carry-await has a mark for each key. A stream has something when its last id is another one than
  * the mark, or when a change of the stream wakes the command. A key of any other type has something
  * when it exists. The reply is OK, or nil when the time is over.
+ *
+ * With FEATURES_SHARDING, a mark can be CARRIAGE_GROUP_MARK and the name of a consumer group. The
+ * stream then has something when that group has undelivered entries or no longer exists.
  */
 #ifndef TARN_COMMANDS_CARRIAGE_H
 #define TARN_COMMANDS_CARRIAGE_H
@@ -47,7 +58,12 @@ enum carriage_view {
     CARRIAGE_MEMBER = 'm',
     CARRIAGE_MARK = 'k',
     CARRIAGE_TRACK = 't',
+    CARRIAGE_PROBE = 'p',
+    CARRIAGE_SUBSET = 'u',
+    CARRIAGE_PREVIEW = 'v',
 };
+
+#define CARRIAGE_GROUP_MARK '>'
 
 enum carriage_item { CARRIAGE_EFFECT = 'E', CARRIAGE_EVENT = 'N' };
 
@@ -59,6 +75,10 @@ static inline bool carriage_has(const struct command *command) {
            command == &carriage_commands[2];
 }
 
+/* Returns the size of a set or sorted set, and 0 for any other entry or NULL. */
+size_t carriage_members_count(const struct entry *entry);
+/* Appends a string as varint_read_span() reads it. */
+void carriage_write_string(struct buffer *out, struct span string);
 /* Appends the entry of an effect on the key at the place, with its value. */
 void carriage_write_effect(struct buffer *out, const struct place *place,
                            const struct effect *effect);

@@ -217,12 +217,22 @@ static struct network_result write_next(struct connection *connection, size_t *w
     return result;
 }
 
+/* Whether the client is a subscriber that some entry node would not count yet:
+ * node/forwarding/link_vacancy.h. */
+static bool is_uncounted(const struct connection *connection) {
+    return UNLIKELY(connection->subscriptions != NULL) &&
+           atomic_load(&connection->home->node->counters.vacancy_promises) != 0 &&
+           connection->face != FACE_TUNNEL && connection->face != FACE_SENTINEL &&
+           pubsub_subscriptions(connection) != 0;
+}
+
 void connection_write(struct connection *connection) {
     /* An answer that is still being gathered from worker to worker must stay whole. */
     if (connection->is_away || connection->gather.store_count != 0) {
         return;
     }
-    if (!connection->is_writable || UNLIKELY(connection->remote.holds_output)) {
+    if (!connection->is_writable || UNLIKELY(connection->remote.holds_output) ||
+        is_uncounted(connection)) {
         put_aside(connection);
         return;
     }

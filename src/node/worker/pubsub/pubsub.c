@@ -202,6 +202,28 @@ static struct pubsub *pubsub_of(const struct connection *connection) {
     return *own;
 }
 
+/* Counts a topic's first client. Wakes the workers if they have promises of vacancy to revoke. */
+static void add_client_topic(struct pubsub *pubsub, enum pubsub_kind kind) {
+    struct node *node = pubsub->worker->node;
+    pubsub->client_topics[kind]++;
+    if (pubsub == pubsub->worker->pubsub &&
+        atomic_fetch_add(&node->counters.client_topics, 1) == 0 &&
+        atomic_load(&node->counters.vacancy_promises) != 0) {
+        for (uint32_t i = 0; i < node->worker_count; i++) {
+            loop_wake(node->workers[i]->loop);
+        }
+    }
+}
+
+/* Notes that a topic's last client has left. */
+static void remove_client_topic(struct pubsub *pubsub, enum pubsub_kind kind) {
+    struct node_counters *counters = &pubsub->worker->node->counters;
+    pubsub->client_topics[kind]--;
+    if (pubsub == pubsub->worker->pubsub && atomic_fetch_sub(&counters->client_topics, 1) == 1) {
+        atomic_store(&counters->unsubscribed_ms, pubsub->worker->steady_ms);
+    }
+}
+
 enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_kind kind,
                                      struct span name) {
     struct pubsub *pubsub = pubsub_of(connection);
@@ -227,8 +249,8 @@ enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_
     subscriptions->bytes += subscription_bytes(topic);
     connection_limit_reply(connection);
     add(pubsub, &pubsub->subscriptions, &subscription_elements, subscription);
-    if (connection->face != FACE_TUNNEL) {
-        pubsub->client_topics[kind] += topic->clients_count++ == 0;
+    if (connection->face != FACE_TUNNEL && topic->clients_count++ == 0) {
+        add_client_topic(pubsub, kind);
     }
     const struct remote_event event = {.kind = REMOTE_TOPIC_CHANGED,
                                        .topic = {.name = name, .kind = kind, .is_added = true}};
@@ -246,8 +268,8 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
     connection->subscriptions->counts[topic->kind]--;
     connection->subscriptions->bytes -= subscription_bytes(topic);
     connection_limit_reply(connection);
-    if (connection->face != FACE_TUNNEL) {
-        pubsub->client_topics[topic->kind] -= --topic->clients_count == 0;
+    if (connection->face != FACE_TUNNEL && --topic->clients_count == 0) {
+        remove_client_topic(pubsub, topic->kind);
     }
     const struct remote_event event = {.kind = REMOTE_TOPIC_CHANGED,
                                        .topic = {.name = span_of(topic->name, topic->length),

@@ -106,6 +106,14 @@ static void sunsubscribe_command(struct session *session) {
 
 /* ---- publishing: one part per worker that has subscribers ---- */
 
+/* Returns the subscribers on other nodes that have been counted for the running request. */
+static uint32_t remote_receivers(const struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    const bool is_request =
+        connection->face == FACE_STANDALONE && (connection->flags & CONNECTION_IN_GROUP) == 0;
+    return is_request ? list->items[list->next].remote_receivers : 0;
+}
+
 /* Runs one worker's part of PUBLISH or SPUBLISH. The last part passes the message on. */
 static void publish(struct session *session, enum pubsub_kind kind) {
     struct gather *gather = session->gather;
@@ -129,7 +137,8 @@ static void publish(struct session *session, enum pubsub_kind kind) {
         } else if (!node_is_led(node)) {
             pubsub_tell_replicas(session->worker, kind, session->args[1], session->args[2]);
         }
-        reply_integer(session->reply, (int64_t)gather->count);
+        reply_integer(session->reply,
+                      (int64_t)gather->count + remote_receivers(session->connection));
     }
 }
 

@@ -1,0 +1,79 @@
+/* The state that carrying.c and narrowing.c share. */
+#ifndef TARN_TRANSACTIONS_CARRYING_PARTS_H
+#define TARN_TRANSACTIONS_CARRYING_PARTS_H
+
+#include "core/commands/keyspace/carriage.h"
+#include "node/transactions/mentions.h"
+
+/* How a command is carried out. */
+enum way {
+    WAY_CUT,   /* by plan_cut() */
+    WAY_FLUSH, /* likewise, and it runs in the scratch for the commands behind it */
+    WAY_SCRATCH,
+    WAY_FIRST_KEY,
+    WAY_STREAMS,
+    /* narrowing.h replaces WAY_SCRATCH by these. The first three still run in the scratch. */
+    WAY_INTERSECTION,
+    WAY_DIFFERENCE,
+    WAY_IF_FREE,
+    WAY_PREVIEW,
+    WAY_EACH_KEY,
+};
+
+/* A key that is fetched. */
+struct fetch {
+    uint32_t key; /* in mentions */
+    enum carriage_view view;
+    struct span argument;
+    struct buffer request; /* holds an argument that is not part of the command */
+    struct span group;     /* of XREADGROUP, which must exist; or without bytes */
+    bool is_due;           /* the next look, or the one in progress, fetches the view */
+    bool is_for_scratch;
+    uint32_t command;    /* the first one that names the key */
+    bool is_shared;      /* another command in the scratch names the key, too */
+    bool is_only_moved;  /* all commands that name the key move one element, as LMOVE does */
+    uint32_t pops_count; /* of these commands, those that take an element from the key */
+    /* The answers. */
+    struct buffer effects;
+    bool lacks_group;
+    uint64_t members_count; /* from a probe */
+    struct buffer error;    /* from a preview, as is the next field */
+    char event;
+};
+
+struct carrying {
+    struct plan *plan;
+    struct mentions mentions;
+    enum way *ways;     /* by command */
+    uint32_t *fetch_of; /* by mention: its fetch */
+    struct buffer fetches;
+    bool has_looked;
+    bool finds_keys;   /* a command reads keys that it does not name */
+    bool tracks_reads; /* the client may cache the reply of the command in the scratch */
+    struct buffer marks;
+    struct span first_marks;
+
+    /* The items of the key that the scratch has changed last. */
+    struct buffer items;
+    struct buffer items_key;
+    uint32_t items_database;
+    bool items_write;
+};
+
+static inline size_t fetches_count(const struct carrying *carrying) {
+    return carrying->fetches.length / sizeof(struct fetch);
+}
+
+static inline struct fetch *fetch_at(const struct carrying *carrying, size_t index) {
+    return (struct fetch *)(void *)carrying->fetches.bytes + index;
+}
+
+static inline const struct command *row_of(const struct plan_command *planned) {
+    return planned->command.command->command;
+}
+
+static inline bool is_named(const struct plan_command *planned, const char *name) {
+    return strcmp(row_of(planned)->name, name) == 0;
+}
+
+#endif
