@@ -3,6 +3,7 @@
  *
  * A busy machine can make any read fall back to the primary. So the checks poll for a replica, but
  * verify every reply. */
+#include "tests/integration/injection.h"
 #include "tests/integration/tunnels.h"
 
 #define NODES 5
@@ -19,6 +20,7 @@ static struct server replica_port;  /* of node 3 */
 
 static long long counter(size_t node, const char *section, const char *name) {
     redisReply *reply = redisCommand(admins[node], "INFO %s", section);
+    ck_assert_msg(reply->type == REDIS_REPLY_STRING, "node %zu: %s", node, reply->str);
     const long long value = info_field(reply, name);
     freeReplyObject(reply);
     return value;
@@ -128,6 +130,25 @@ static void check_commands(size_t entry_node) {
     redisFree(client);
 }
 
+/* The replica gets a script that it lacks. A slow script is not repeated on the primary. */
+static void check_scripts(void) {
+    redisContext *client = connect_readonly(0);
+    pipeline_send(admins[0], "SCRIPT LOAD \"return {redis.call('get', KEYS[1])}\"\n");
+    const struct reply_text call = text_of("EVALSHA_RO %s 1 a\n", client_read(admins[0]).bytes);
+    await_readers(client, call.bytes, "[1]", ON(3));
+    EXPECT_PART(client, "Function not found", "FCALL_RO missing 1 a");
+    for (struct patience patience = PATIENCE;;) {
+        const long long before = counter(1, "stats", "keyspace_hits");
+        EXPECT(admins[3], "+OK", "CLIENT PAUSE 500");
+        pipeline_expect(client, "GET a\nEVAL_RO " READ_SCRIPT " 1 a\n", "1 1");
+        if (counter(1, "stats", "keyspace_hits") == before) {
+            break;
+        }
+        patience_wait(&patience, "the primary runs the script");
+    }
+    redisFree(client);
+}
+
 /* A client sees its own writes, and returns to the replica afterwards. */
 static void check_own_writes(size_t entry_node, const char *order) {
     redisContext *client = connect_readonly(entry_node);
@@ -194,6 +215,31 @@ static void check_refusal_and_stall(void) {
     await_readers(client, "GET a\n", "1", ON(3));
     redisFree(relaxed);
     redisFree(atomic);
+    redisFree(client);
+}
+
+/* A replica with a hung disk, or without a link, sends even its own clients to the primary. */
+static void check_outdated_replica(void) {
+    redisContext *client = connect_readonly(3);
+    injection_hang_disk(&nodes[3]);
+    EXPECT(admins[1], "+OK", "SET {a}n late");
+    for (struct patience patience = PATIENCE;;) {
+        const struct reply_text value = client_ask(client, "GET {a}n");
+        if (strcmp(value.bytes, "late") == 0) {
+            break;
+        }
+        ck_assert_str_eq(value.bytes, "9");
+        patience_wait(&patience, "the value is stale");
+    }
+    injection_heal_disk(&nodes[3]);
+    await_readers(client, "GET a\n", "1", ON(3));
+
+    EXPECT(admins[3], "+OK", "CONFIG SET masteruser nobody masterauth wrong");
+    client_ask(admins[3], "CLIENT KILL TYPE master");
+    wait_for_link(admins[3], false);
+    await_readers(client, "GET a\n", "1", ON(1));
+    pipeline_expect(admins[3], "CONFIG SET masteruser '' masterauth ''\n", "+OK");
+    await_readers(client, "GET a\n", "1", ON(3));
     redisFree(client);
 }
 
@@ -287,6 +333,7 @@ static void check_freshness(void) {
 
 START_TEST(replicas_serve_readonly_clients) {
     const struct reply_text options = patient_options("--workers 2");
+    injection_begin();
     replica_port.port = server_free_port();
     faces_start(nodes, 3, options.bytes);
     nodes[3] = face_start(
@@ -305,6 +352,8 @@ START_TEST(replicas_serve_readonly_clients) {
     check_own_writes(3, "CLIENT RELAXED OFF");
     check_pipelines("CLIENT RELAXED ON");
     check_pipelines("CLIENT RELAXED OFF");
+    check_scripts();
+    check_outdated_replica();
     check_refusal_and_stall();
     check_migration();
     enable_leases();

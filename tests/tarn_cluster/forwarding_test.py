@@ -10,7 +10,7 @@ import undo_test
 from compat.cluster import lock_run_ports, wait_until
 from compat.server import port_pick
 from tarn_cluster.cluster import read_cluster
-from tarn_cluster.forwarding import NO_PORTS, troubles
+from tarn_cluster.forwarding import NO_PORTS, ordering_lines, troubles
 from tarn_cluster.link import Access, Address, Link, NodeError
 from tarn_cluster.node import own_row
 from tarn_cluster.plan import ANCHOR
@@ -60,7 +60,7 @@ class Forwarding(undo_test.Tools):
             return "ordering_client" in str(front.ask("INFO", "forwarding"))
 
         self.assertFalse(is_reported())
-        self.assertNotIn("strict ordering", self.tool("status"))
+        self.assertEqual(ordering_lines(read_cluster(front.address, Access(), counts_slots=False)), [])
         wait_until("the loss is reported", is_reported)
         self.assertRegex(self.tool("status"), r"strict ordering.*\n  shop;a \[b] \(phpredis\) at 127.0.0.1: [\d.]+ s in "
                                               r"\d+ round trips\n.*RELAXED.*MULTI.*unsharded")

@@ -28,7 +28,9 @@ bool replica_reads_may_serve(const struct worker *worker, unsigned mode) {
         !cluster->map->nodes[cluster->myself].is_in_sync || cluster->state.lacks_primary ||
         cluster->state.is_held_up || node_state(node)->busy_error != NULL ||
         node_has_flag(node, NODE_IS_LOADING) || node_has_flag(node, NODE_IS_INCOMPLETE) ||
-        node_has_flag(node, NODE_IS_CUT_OFF) || node_has_flag(node, NODE_IS_LAGGING)) {
+        node_has_flag(node, NODE_IS_CUT_OFF) ||
+        worker->steady_ms - atomic_load(&node->counters.replica_current_ms) >
+            REPLICA_READS_LAG_MS_MAX) {
         return false;
     }
     /* Admission checks the lease only for named keys, but validating a read needs it, too. */
@@ -121,14 +123,22 @@ struct read_route replica_reads_route(const struct connection *connection, uint1
     return (struct read_route){.link = forward_link_to(forwarding, primary)};
 }
 
-/* A lease can end, and MASTERDOWN can begin, after this decision. Only a tunnel could retry then. */
+/* Whether a reply might have to wait for this node's disk. */
+static bool awaits_disk(const struct node *node) {
+    const struct node_state *state = node_state(node);
+    return state->log != NULL && state->log_gates &&
+           oplog_safe_position(state->log) < oplog_end_position(state->log);
+}
+
+/* Only a tunnel can fall back. So a read takes one if it could still fail because of a lease, the
+ * disk, or MASTERDOWN. */
 bool replica_reads_run_here(const struct worker *worker, const struct connection *connection,
                             const struct request *request, const struct destination *destination) {
     const struct cluster *cluster = worker->node->cluster;
     return destination->kind == DESTINATION_SHARD &&
            destination->shard == cluster->map->nodes[cluster->myself].shard &&
            request->command->is_plain && !has_leases(worker) && !cluster->state.lacks_primaries &&
-           worker->node->options->replica_serve_stale_data &&
+           worker->node->options->replica_serve_stale_data && !awaits_disk(worker->node) &&
            replica_reads_may_serve(worker, TUNNEL_REPLICA) &&
            replica_reads_suit(connection, request) && client_allows(worker, connection);
 }
@@ -156,6 +166,7 @@ static const struct {
     {"MOVED ", REPLICA_READS_REFUSED_MS},
     {"LOADING ", REPLICA_READS_REFUSED_MS},
     {"MASTERDOWN ", REPLICA_READS_REFUSED_MS},
+    {"MISCONF ", REPLICA_READS_LOST_MS},
     {"BUSY ", REPLICA_READS_REFUSED_MS},
     {"TRYAGAIN ", 0},
     {"PINNED ", 0},

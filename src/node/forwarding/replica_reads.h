@@ -20,8 +20,10 @@
 /* For how long a replica is left out after a refusal, and after a stall or a lost link. */
 #define REPLICA_READS_REFUSED_MS 1000
 #define REPLICA_READS_LOST_MS 5000
+/* A replica refuses if it lags, or has not heard from its primary, for longer than this. */
+#define REPLICA_READS_LAG_MS_MAX 1000
 /* Without read leases, a client reads from primaries for this long after each of its writes. */
-#define REPLICA_READS_AFTER_WRITE_MS NODE_LAG_MS_MAX
+#define REPLICA_READS_AFTER_WRITE_MS REPLICA_READS_LAG_MS_MAX
 
 /* Where a flight goes. */
 struct read_route {

@@ -158,14 +158,10 @@ enum node_flag {
     NODE_IS_INCOMPLETE = 1 << 5,    /* a replica that waits for images: LOADING */
     NODE_LACKS_USERS = 1 << 6,      /* it has not joined its cluster: startup_logins.h */
     NODE_AWAITS_USERS = 1 << 7,     /* no leader has confirmed its users yet: likewise */
-    NODE_IS_LAGGING = 1 << 8,       /* a replica whose lag exceeds NODE_LAG_MS_MAX */
 };
-/* Clients of the standalone port do not read from a replica with a larger lag. */
-#define NODE_LAG_MS_MAX 1000
 /* These flags refuse nothing alone, only together with NODE_REFUSES_WRITES or on a replica. */
 #define NODE_FLAGS_OF_DETAIL                                                                       \
-    (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE |              \
-     NODE_IS_LAGGING)
+    (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE)
 
 /* Rule 4: counters, and figures that one thread publishes for all. Any thread, at any time. */
 struct node_counters {
@@ -210,6 +206,8 @@ struct node_counters {
     atomic_uint_least64_t leftover_files;   /* in divergence/, with keys of slots that were lost */
     atomic_uint_least64_t leftover_keys;
     atomic_int disk_error; /* node_disk_error() for other threads, which must not look at the log */
+    /* Monotonic: the latest time at which this replica knows that it was up to date. */
+    atomic_int_least64_t replica_current_ms;
 };
 
 /* The fields that each request reads come first, far from those that are written often. */

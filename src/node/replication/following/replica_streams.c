@@ -139,7 +139,8 @@ static void note_stage(struct primary_link *link) {
     }
 }
 
-/* Until the primary has told where its log ends, what the link before knew of it holds. */
+/* Updates the link's metrics, and publishes the lag. The previous link's values apply until the
+ * primary reports the end of its WAL. */
 static void read_figures(struct primary_link *link) {
     struct follower_figures *figures = &link->replica->figures;
     const struct follower_figures before = *figures;
@@ -149,9 +150,9 @@ static void read_figures(struct primary_link *link) {
         figures->applied = before.applied;
         figures->behind_ms = before.behind_ms;
     }
-    node_set_flag(&link->replicator->server->node, NODE_IS_LAGGING,
-                  figures->behind_ms != 0 &&
-                      link->replicator->now_ms - figures->behind_ms > NODE_LAG_MS_MAX);
+    atomic_store_explicit(&link->replicator->server->node.counters.replica_current_ms,
+                          figures->behind_ms != 0 ? figures->behind_ms : figures->heard_ms,
+                          memory_order_relaxed);
 }
 
 /* Shows the primary's last grant to the workers, and asks for the next one when it is due. */
