@@ -31,6 +31,7 @@ class Arrangement:
     shards: int = 0
     has_replica: bool = False   # of the first shard
     database: int = 0           # one digit, so that replies keep their lengths
+    options: tuple[str, ...] = ()   # of each node
 
     def adapt(self, text: str) -> str:
         """A command or a line of a script, as both sides get it. The arrangement's database takes the place of
@@ -41,10 +42,10 @@ class Arrangement:
         return text
 
     def adapt_args(self, args: Sequence[bytes]) -> list[bytes]:
-        """Likewise, for a generated command, whose keys and values may be any bytes. In the spread database,
-        PING takes the place of SWAPDB."""
+        """Likewise, for a generated command, whose keys and values may be any bytes. PING takes the place
+        of SWAPDB if the run uses a sharded database."""
         name = args[0].upper()
-        if self == SPREAD and name == b"SWAPDB":
+        if self in (SPREAD, UNSHARDED) and name == b"SWAPDB":
             return [b"PING"]
         first = {b"SELECT": 1, b"SWAPDB": 1, b"MOVE": 2, b"COPY": 3}.get(name, len(args))
         return [b"%d" % self.database if i >= first and arg == b"0" else arg for i, arg in enumerate(args)]
@@ -59,14 +60,15 @@ class Arrangement:
         """Starts Tarn's side. Each node gets the options."""
         if self.shards == 0:
             return Server(program, options, "tarn-server", workers)
-        return Front(self, program, options, workers)
+        return Front(self, program, (*self.options, *options), workers)
 
 
 ALONE = Arrangement("alone")
 REPLICA = Arrangement("replica", shards=1, has_replica=True)
 WHOLE = Arrangement("whole", shards=3, database=9)
 SPREAD = Arrangement("spread", shards=3)
-ARRANGEMENTS = {arrangement.name: arrangement for arrangement in (ALONE, REPLICA, WHOLE, SPREAD)}
+UNSHARDED = Arrangement("unsharded", shards=3, options=("--cluster-sharded-databases", "1"))
+ARRANGEMENTS = {arrangement.name: arrangement for arrangement in (ALONE, REPLICA, WHOLE, SPREAD, UNSHARDED)}
 
 
 class Front:
@@ -140,6 +142,11 @@ class Front:
     def alive(self) -> bool:
         """Whether all nodes run."""
         return all(node.alive() for node in self.nodes)
+
+    def configure(self, name: str, value: str) -> None:
+        """Sets an option on every node."""
+        for node in self.nodes:
+            self.ask_until(node, "+OK", "CONFIG", "SET", name, value)
 
     def empty(self) -> None:
         """Deletes all keys, shard by shard."""

@@ -11,10 +11,10 @@ import time
 import traceback
 import zlib
 
-from . import (acl_table, caches, cluster, cluster_down, cluster_scripts, cluster_transactions,
-               config_check, maintenance, moves, random_run, script, self_check, smoke,
+from . import (acl_table, applications, caches, cluster, cluster_down, cluster_scripts, cluster_transactions,
+               config_check, maintenance, moves, pipelines, random_run, script, self_check, smoke,
                smoke_tls, tracking_random)
-from .arrangements import ALONE, ARRANGEMENTS, REPLICA, SPREAD, WHOLE
+from .arrangements import ALONE, ARRANGEMENTS, REPLICA, SPREAD, UNSHARDED, WHOLE
 from .differences import Differences
 from .resp import Closed, Connection, FramingError, Timeout, outside_address
 from .runner import CaseRun, MISMATCHES_SHOWN, Variant, bytes_show, mismatch_show
@@ -25,8 +25,11 @@ FAILURES_SHOWN_DEFAULT = 40
 PAIR_FAILURES_MAX = 5
 SEES_CLIENTS = re.compile("CLIENT (LIST|KILL)", re.IGNORECASE)
 CLIENTS_GONE_SECONDS_MAX = 2
-PARTS = ("scripts", "random", "tables", "smoke", "cluster", "tracking", "forwarding")
-FORWARDED_PARTS = ("scripts", "random", "tracking")   # that compare in any arrangement
+PARTS = ("scripts", "random", "tables", "smoke", "cluster", "tracking", "forwarding", "pipelines", "applications")
+FORWARDED_PARTS = ("scripts", "random", "tracking", "pipelines")   # that compare in the chosen arrangements
+# Scripts and tracking runs assume that database 1 is unsharded.
+UNSHARDED_PARTS = ("random", "pipelines")
+PIPELINES_SAMPLE = (Variant(2, 3, SPREAD), Variant(3, 1, UNSHARDED))
 FORWARDING_SAMPLE = (Variant(2, 1, REPLICA), Variant(3, 3, REPLICA), Variant(2, 3, WHOLE), Variant(3, 1, WHOLE))
 # Script files with many commands of several keys. Half of their cases run in `spread`, in place of their turn.
 SPREAD_SAMPLE = ("bitmaps.txt", "generic.txt", "hyperloglogs.txt", "lists.txt", "lists_waiting.txt", "sets.txt",
@@ -114,6 +117,8 @@ def arguments_parse(argv):
         options.parts = ["random"]
     else:
         options.parts = list(PARTS if ALONE in options.arrangements else FORWARDED_PARTS)
+    if UNSHARDED in options.arrangements and not set(options.parts) <= set(UNSHARDED_PARTS):
+        parser.error("the arrangement unsharded needs --only %s" % ",".join(UNSHARDED_PARTS))
     return options
 
 
@@ -322,6 +327,30 @@ def random_part(variant, options, differences, tally):
         server.kill()
 
 
+def pipelines_part(variant, options, differences, tally):
+    """Long pipelines through an entry node, in strict and in relaxed order."""
+    seeds = RANDOM_SEEDS if options.seed is None else (options.seed,)
+    pair = Pair(options.server, variant.workers, random_run.SERVER_OPTIONS, random_run.NEWER_OPTIONS,
+                arrangement=variant.arrangement)
+    try:
+        for order, is_relaxed in (("strict", "no"), ("relaxed", "yes")):
+            pair.subject.configure("cluster-relaxed", is_relaxed)
+            for seed in seeds:
+                tally.add("pipelines", "long pipelines in %s order, seed %d [%s]" % (order, seed, variant),
+                          pipelines.seed_run(pair, variant, seed, options.steps, differences))
+    finally:
+        if not pair.subject.alive():
+            tally.add("servers", "a node has crashed [%s]" % variant, pair.subject.log_tail())
+        for server in pair.sides:
+            server.kill()
+
+
+def applications_part(options, _differences, tally):
+    """Real applications on a growing cluster."""
+    run = applications.applications_through_growth
+    smoke_tally(run, options.server, "applications: %s" % run.__doc__, tally)
+
+
 def tables_part(options, differences, tally):
     """What is compared as a whole: options and their defaults, rules of users, the table of commands."""
     pair = Pair(None if options.self_test else options.server, 1, arrangement=ALONE)
@@ -421,6 +450,11 @@ def tasks_of(options):
     if "forwarding" in options.parts and not options.self_test:
         tasks += [(forwarding_part, (variant, turn)) for turn, variant in enumerate(FORWARDING_SAMPLE)]
         tasks.append((spread_part, (Variant(3, 3, SPREAD),)))
+    if "applications" in options.parts and not options.self_test:
+        tasks.append((applications_part, ()))
+    if "pipelines" in options.parts and not options.self_test:
+        chosen = [variant for variant in variants_of(options) if variant.arrangement != ALONE]
+        tasks += [(pipelines_part, (variant,)) for variant in chosen or PIPELINES_SAMPLE]
     if "smoke" in options.parts:
         workers = sorted({variant.workers for variant in variants_of(options)})[:2]  # They take long.
         tasks += [(smoke_part, (count,)) for count in workers]

@@ -10,8 +10,6 @@ from .runner import bytes_show, outcome_read
 from .scan import scan_collect
 from .server import reference_version
 
-BATCH_MAX = 40
-BATCH_BYTES_MAX = 100000
 NEAR_MS = 20000
 NEAR_SECONDS = 20
 SHRINK_RUNS_MAX = 120
@@ -99,6 +97,10 @@ class Divergence(Exception):
 class RandomRun:
     """One list of operations on one pair of servers."""
 
+    # The limits of one pipeline.
+    batch_max = 40
+    batch_bytes_max = 100000
+
     def __init__(self, pair, protocol, differences):
         self.pair = pair
         self.protocol = protocol
@@ -138,7 +140,7 @@ class RandomRun:
             return start + 1
         end = start
         data = bytearray()
-        while (end < len(operations) and end - start < BATCH_MAX and len(data) < BATCH_BYTES_MAX and
+        while (end < len(operations) and end - start < self.batch_max and len(data) < self.batch_bytes_max and
                operations[end].kind == "command" and operations[end].connection == first.connection):
             data += command_encode(operations[end].args)
             end += 1
@@ -310,14 +312,13 @@ def shrink(run, operations, limit=SHRINK_RUNS_MAX):
     return operations, kept
 
 
-def failure_text(seed, steps, variant, divergence, run, operations):
-    """Everything that a reader needs to repeat and understand it."""
+def failure_text(seed, repeat, variant, divergence, run, operations):
+    """Describes a divergence. `repeat` has the options that select the run, apart from its variant."""
     lines = ["  seed %d, operation %d of %d [%s] %s" % (
         seed, divergence.index, len(operations), variant, divergence.note)]
     lines += divergence_lines(divergence)
-    lines.append("    repeat    redis-compat/run --only random --seed %d --steps %d --protocol %d "
-                 "--workers %d --arrangements %s" % (seed, steps, variant.protocol, variant.workers,
-                                                     variant.arrangement.name))
+    lines.append("    repeat    redis-compat/run %s --protocol %d --workers %d --arrangements %s" % (
+        repeat, variant.protocol, variant.workers, variant.arrangement.name))
     if run.pair.alive():
         small, kept = shrink(run, operations)
         if small is None:
@@ -353,7 +354,8 @@ def seed_run(pair, variant, seed, steps, differences):
     try:
         run.run(operations)
     except Divergence as divergence:
-        return failure_text(seed, steps, variant, divergence, run, operations)
+        repeat = "--only random --seed %d --steps %d" % (seed, steps)
+        return failure_text(seed, repeat, variant, divergence, run, operations)
     except OSError as error:
         return "  seed %d [%s]: connection failed: %s" % (seed, variant, error)
     return None
