@@ -83,6 +83,11 @@ spec:
             - "yes"
             - --cluster-standalone-port
             - "6380"
+            - --cluster-standalone-scope
+            - cluster
+            # Applies when the cluster is created. Use "1" if database 0 has job queues or other multi-key scripts.
+            - --cluster-sharded-databases
+            - "0"
             - --sentinel-port
             - "26379"
             - --cluster-announce-hostname

@@ -200,6 +200,18 @@ class Releases(unittest.TestCase):
             self.upgrade(shards=2)
             self.wait_for_shards(2, 3)
 
+    def test_scaling_with_other_sharded_databases(self) -> None:
+        self.upgrade(shardedDatabases="none")
+        with self.writer():
+            with self.assertRaisesRegex(Refused, "tarn-check"):
+                self.upgrade(shards=2, shardedDatabases=1)
+            self.expect_refusal_in_log("tarn-cluster databases --sharded 1")
+            done = self.pod(0).run("tarn-entrypoint", "tarn-cluster", "databases", "--sharded", "1", "--yes")
+            self.assertEqual(done.returncode, 0, done.stdout)
+            self.upgrade(shards=2, shardedDatabases=1)
+            self.wait_for_shards(2, 3)
+            self.assertIn("tarn_cluster_sharded_databases:1", self.pod(5).ask("info", "cluster").split())
+
     def test_scaling_of_interleaved_shards_and_of_replicas_without_persistence(self) -> None:
         self.kubelet.neighbors = 2
         self.upgrade(shards=2, persistence={"enabled": False}, auth={"password": PASSWORD})

@@ -34,6 +34,12 @@ class Templates(unittest.TestCase):
             found[name] = item
         return found
 
+    def options(self, found: dict[str, Any]) -> set[str]:
+        """Returns the options that the server reads from the rendered configuration."""
+        config = found["ConfigMap/tarn"]["data"]["tarn.conf"].replace("dir /data", "")
+        command = [os.environ["TARN_SERVER"], "--print-config", "-"]
+        return set(subprocess.check_output(command, input=config, text=True).splitlines())
+
     def test_lint(self) -> None:
         for options in ([], ["-f", EVERYTHING], ["--set", "architecture=standalone,auth.enabled=false"]):
             self.assertIn("0 chart(s) failed", self.clients.run("helm", "lint", "--strict", CHART, *options))
@@ -49,10 +55,28 @@ class Templates(unittest.TestCase):
         self.assertEqual(found["StatefulSet/tarn"]["spec"]["replicas"], 3)
         self.assertEqual(found["Service/tarn"]["spec"]["ports"],
                          [{"name": "tcp-redis", "port": 6379, "targetPort": "standalone"}])
-        config = found["ConfigMap/tarn"]["data"]["tarn.conf"].replace("dir /data", "")
-        effective = subprocess.check_output([os.environ["TARN_SERVER"], "--print-config", "-"], input=config, text=True)
-        self.assertLessEqual({"write-quorum 2", "cluster-copies 3"}, set(effective.splitlines()))
+        self.assertLessEqual({"write-quorum 2", "cluster-copies 3", "cluster-sharded-databases 0", "cluster-relaxed no",
+                              "cluster-standalone-scope cluster", "cluster-standalone-replica-reads no"}, self.options(found))
         self.assertEqual(found["StatefulSet/tarn"], self.render()["StatefulSet/tarn"], "each upgrade would restart pods")
+
+    def test_a_cache_can_have_relaxed_order_and_replica_reads(self) -> None:
+        found = self.render("--set", "shardedDatabases=1,relaxedOrder=true,replicaReads.enabled=true")
+        self.assertLessEqual({"cluster-sharded-databases 1", "cluster-relaxed yes", "cluster-standalone-replica-reads yes",
+                              "cluster-replica-reads lease"}, self.options(found))
+
+    def test_the_server_and_the_hook_get_the_sharded_databases_unless_an_option_sets_them(self) -> None:
+        for values, wanted in {"shardedDatabases=none": ["none"], r"shardedDatabases=0\,2-5": ["0,2-5"],
+                               "shardedDatabases=null,replicaReads=null": ["0"],
+                               "commonConfiguration=cluster-databases 4": [], "extraFlags={--cluster-databases 4}": []}.items():
+            found = self.render("--set", values)
+            hook = " ".join(found["Job/tarn-check"]["spec"]["template"]["spec"]["containers"][0]["args"])
+            for text in (found["ConfigMap/tarn"]["data"]["tarn.conf"], hook):
+                self.assertEqual(re.findall(r"-sharded-databases (\S+)", text), wanted, values)
+
+    def test_the_server_accepts_the_options_of_the_compose_file(self) -> None:
+        words = yaml.safe_load((TOP / "utils/container/compose.yaml").read_text())["x-node"]["command"]
+        effective = subprocess.check_output([os.environ["TARN_SERVER"], *words, "--print-config"], text=True)
+        self.assertLessEqual({"cluster-sharded-databases 0", "cluster-standalone-scope cluster"}, set(effective.splitlines()))
 
     def test_the_checksum_of_supplied_passwords_has_a_secret_salt(self) -> None:
         for values in ("auth.password=a", "architecture=standalone,auth.acl.users[0].username=u,auth.acl.users[0].password=a"):
@@ -68,6 +92,7 @@ class Templates(unittest.TestCase):
                 "shards=0": "shards", "persistance.size=1Gi": "persistance", "persistence.size=8GB": "size",
                 "replica.replicaCount=1": "three pods", "writeQuorum=4": "writeQuorum", "tls.enabled=true": "tls.existingSecret",
                 "architecture=standalone,shards=2": "architecture=replication", "shards=100": "300 pods.*255",
+                "shardedDatabases=all": "shardedDatabases", "shardedDatabases=10-9": "lower number",
                 "sentinel.enabled=true,service.ports.sentinel=6379": "must differ",
                 "backup.enabled=true,backup.schedule=daily": "not a cron schedule",
                 "resources.limits.memory=512m": "resources.limits.memory.*thousandths",

@@ -4,11 +4,23 @@
 architecture: replication
 # Number of primaries. Raising it rebalances the data; lowering it requires a drain first.
 shards: 1
+# Databases that are distributed across the shards: numbers and ranges such as "0,2-5", or "none". Every other database
+# stays on one shard. Job queues and other applications with multi-key scripts need an unsharded database, and cluster
+# clients need a sharded database 0. To change this after installation, see README.md.
+shardedDatabases: "0"
 replica:
   # Replicas per shard. A cluster needs at least three pods in total.
   replicaCount: 2
 # Nodes that must have a write before it is acknowledged. "auto" is 2, or 1 with one replica per shard.
 writeQuorum: auto
+# Send pipelines, MGET, MSET and DEL to their shards in parallel. Recommended for caches: pipelined writes are much
+# faster, but these commands are no longer atomic across shards, and order is preserved only per key.
+relaxedOrder: false
+replicaReads:
+  # Let replicas serve the reads of clients that send READONLY, or that ask Sentinel for a replica.
+  enabled: false
+  # With "lease", replicas are as fresh as the primary, and writes wait for them. With "stale", they can lag.
+  consistency: lease
 
 # Build the image from utils/container/Containerfile, and push it to your registry.
 image:

@@ -26,6 +26,17 @@ cluster-peers
 {{- range include "tarn.pods" . | int | until }} {{ include "tarn.fullname" $ }}-{{ . }}.{{ include "tarn.domain" $ }}:6379{{ end }}
 cluster-copies {{ include "tarn.copies" . }}
 cluster-standalone-{{ $port }} 6380
+cluster-standalone-scope cluster
+{{- with include "tarn.shardedDatabases" . }}
+cluster-sharded-databases {{ . }}
+{{- end }}
+{{- if .Values.relaxedOrder }}
+cluster-relaxed yes
+{{- end }}
+{{- if (.Values.replicaReads).enabled }}
+cluster-standalone-replica-reads yes
+cluster-replica-reads {{ .Values.replicaReads.consistency | default "lease" }}
+{{- end }}
 cluster-preferred-endpoint-type hostname
 cluster-require-full-coverage no
 cluster-rebalance auto
@@ -37,6 +48,15 @@ sentinel-replica-{{ $port }} 6381
 sentinel-name {{ .Values.sentinel.masterSet }}
 {{- end }}
 {{ .Values.commonConfiguration }}
+{{- end }}
+
+{{/* The value shardedDatabases. Empty for a single node, or if the user's own options choose the databases.
+     With --reuse-values, a release of an earlier chart has no such value. */}}
+{{- define "tarn.shardedDatabases" -}}
+{{- $options := print .Values.commonConfiguration "\n" (join "\n" .Values.extraFlags) }}
+{{- if and (include "tarn.isCluster" .) (not (regexMatch `(?im)^\s*(--)?cluster-(sharded-)?databases\b` $options)) }}
+{{- .Values.shardedDatabases | default "0" }}
+{{- end }}
 {{- end }}
 
 {{/* One line per user for start.sh: the name, and the quoted ACL rules. */}}

@@ -9,6 +9,11 @@
 {{- else if or .Values.sentinel.enabled (gt (int .Values.shards) 1) }}
   {{- fail "sentinel.enabled and shards require architecture=replication." }}
 {{- end }}
+{{- range regexFindAll `[0-9]+-[0-9]+` (include "tarn.shardedDatabases" .) -1 }}
+  {{- if gt (splitList "-" . | first | atoi) (splitList "-" . | last | atoi) }}
+    {{- fail (printf "shardedDatabases: the range %s must start with its lower number." .) }}
+  {{- end }}
+{{- end }}
 {{- if gt (include "tarn.pods" . | int) 255 }}
   {{- fail (printf "shards and replica.replicaCount result in %s pods, but cluster-peers allows at most 255." (include "tarn.pods" .)) }}
 {{- end }}

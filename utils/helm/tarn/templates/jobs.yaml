@@ -4,12 +4,17 @@
   valueFrom: {configMapKeyRef: {name: {{ include "tarn.fullname" . | quote }}, key: pods, optional: true}}
 - name: TARN_INSTALLED_SHARDS
   valueFrom: {configMapKeyRef: {name: {{ include "tarn.fullname" . | quote }}, key: shards, optional: true}}
+- name: TARN_INSTALLED_SHARDED_DATABASES
+  valueFrom: {configMapKeyRef: {name: {{ include "tarn.fullname" . | quote }}, key: sharded-databases, optional: true}}
 - name: TARN_INSTALLED_GENERATES_SECRET
   valueFrom: {configMapKeyRef: {name: {{ include "tarn.fullname" . | quote }}, key: generates-secret, optional: true}}
 - name: TARN_INSTALLED_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ include "tarn.secretName" . | quote }}, key: cluster-secret, optional: true}}
 {{- end }}
 {{- $check := print "tarn-scale check " (include "tarn.sizeFlags" .) }}
+{{- with include "tarn.shardedDatabases" . }}
+  {{- $check = print $check " --sharded-databases " . }}
+{{- end }}
 {{- if include "tarn.generatesClusterSecret" . }}
   {{- $check = print $check " --secret-sha256 " (include "tarn.generated" (list . "cluster-secret") | sha256sum) }}
 {{- end }}
