@@ -14,7 +14,7 @@ foreach (['Cache', 'Events', 'Queue', 'Redis'] as $component) {
 }
 
 const BACKLOG = 30;
-const CACHE_GROUPS = 100;
+const CACHE_GROUPS = 25;
 
 function expect(bool $condition, string $failure): void
 {

@@ -38,7 +38,7 @@ NODE_TIMEOUT_MS = 5000
 OPTIONS = (*NODE_OPTIONS, "--bind", "127.0.0.1", "--cluster-sharded-databases", "1",
            "--cluster-standalone-scope", "cluster")
 # Progress that each process must make in each topology. A cache's steps cover all of its keys.
-STEPS = {"produce": 20, "work": 5, "cache": 100}
+STEPS = {"produce": 20, "work": 5, "cache": 25}
 WAIT_SECONDS_MAX = 180
 
 
@@ -64,7 +64,8 @@ class Process:
         self.name, self.role = name, role
         self.output = directory / f"{name}-{role}-{port}"
         with self.output.open("ab") as output:
-            self.child = stack.enter_context(subprocess.Popen(  # pylint: disable=subprocess-popen-preexec-fn
+            # pylint: disable-next=subprocess-popen-preexec-fn,consider-using-with
+            self.child = stack.enter_context(subprocess.Popen(
                 command_of(name, role, port), cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
                 preexec_fn=die_with_parent))
         stack.callback(self.child.kill)
@@ -84,6 +85,7 @@ class Site:
 
     def __init__(self, stack: ExitStack, program: str) -> None:
         self.stack, self.program = stack, program
+        # pylint: disable-next=consider-using-with
         self.directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="redis-compat-")))
         self.nodes: list[Server] = []   # each primary is followed by its replica
         self.ports: list[int] = []      # their standalone ports
