@@ -91,11 +91,14 @@ class ShardedSet(undo_test.Tools):
         self.fill()
         moment = self.moment()
         advice = self.tool("databases", "--unshard", 2, "--yes", status=REFUSED)
-        self.tool(*shlex.split(advice.splitlines()[-1])[1:], "--yes")
-        for text, sharded in (("0-1", {0, 1}), ("none", ()), ("70", {70})):
+        for line in advice.splitlines()[1:3]:
+            self.tool(*shlex.split(line)[1:], "--yes")
+        self.expect_data({0, 1})
+        for text, sharded in (("none", ()), ("70", {70})):
             self.tool("databases", "--sharded", text, "--yes")
             self.expect_data(sharded)
-        self.tool("reshard", "--from", second, "--to", first, "--slot", slot_of(NAMES[0]), "--key-by-key", "--yes")
+        drained, owner = sorted(self.nodes, key=lambda node: len(own_row(node).slots))
+        self.tool("reshard", "--from", owner, "--to", drained, "--slot", slot_of(NAMES[0]), "--key-by-key", "--yes")
         self.expect_data({70})
         self.assertIn("was 0-2 at that point in time, but is now 70", self.tool("diff", "--at", moment, status=REFUSED))
 

@@ -16,7 +16,7 @@ from .members import set_sharded, wait_until
 from .node import Node, count_text
 from .plan import ANCHOR
 from .screen import DATABASE_0_IS_UNSHARDED, database_line, databases
-from .unsafe_scripts import sharding_warnings
+from .unsafe_scripts import sharding_warnings, steps_on_one_shard
 from .verbs import Run
 
 
@@ -73,7 +73,7 @@ class DatabasesRun(Run):
 
     def _show_plan(self, cluster: Cluster, current: DatabaseSet, wanted: DatabaseSet) -> None:
         """Describes the change and its effect on applications. Raises NodeError if it is not possible now."""
-        if obstacle := _obstacle(cluster):
+        if obstacle := _obstacle(cluster, wanted):
             raise NodeError(f"the sharded databases cannot change while {obstacle}")
         self.say(f"The sharded databases change from {databases_text(current)} to {databases_text(wanted)}. No keys are copied.")
         if wanted - current:
@@ -104,16 +104,13 @@ def _holder(cluster: Cluster) -> Optional[Node]:
     return cluster.nodes.get(cluster.owners[ANCHOR])
 
 
-def _obstacle(cluster: Cluster) -> str:
+def _obstacle(cluster: Cluster, wanted: DatabaseSet) -> str:
     """Returns what prevents a change and how to remove it, or an empty string."""
     nodes = cluster.nodes.values()
     owners = [node for node in nodes if node.slots]
     if len(owners) > 1:
-        kept = _holder(cluster) or owners[0]
-        weights = [word for primary, *_ in cluster.shards if primary is not kept and not primary.failed
-                   for word in ("--weight", f"{primary.address}=0")]
-        return (f"{count_text(len(owners), 'shard')} own slots. If all data fits on one shard, set cluster-rebalance to off, "
-                "and migrate the slots there first:\n    " + cluster.suggest("rebalance", *weights))
+        steps = steps_on_one_shard(cluster, [cluster.suggest("databases", "--sharded", databases_text(wanted))])
+        return "\n    ".join([f"{count_text(len(owners), 'shard')} own slots. If all data fits on one shard, run:", *steps])
     if cluster.running_jobs or any(node.migrating or node.importing for node in nodes):
         return "slots are being migrated. See " + cluster.suggest("status")
     # After a change, drained shards delete their keys of unsharded databases as obsolete copies.
@@ -126,7 +123,7 @@ def _report(cluster: Cluster, sharded: DatabaseSet) -> Dict[str, Any]:
     """Returns the output of --json."""
     holder = _holder(cluster)
     return {"sharded_databases": sorted(sharded), "unsharded_at": str(holder.address) if holder else None,
-            "can_change": not _obstacle(cluster),
+            "can_change": not _obstacle(cluster, sharded),
             "databases": [{"db": row["db"], "keys": row["keys"], "sharded": row["db"] in sharded} for row in databases(cluster)]}
 
 

@@ -200,9 +200,24 @@ def _remedy(cluster: Cluster, scripts: Sequence[Script]) -> List[str]:
     return [*lines, f"After changing the application, clear this warning with: {cluster.suggest('scripts', '--reset')}"]
 
 
+def steps_on_one_shard(cluster: Cluster, steps: List[str]) -> List[str]:
+    """Surrounds commands with those that migrate all slots to one shard and back. The other primaries must not become
+    replicas meanwhile, or they could not take slots again."""
+    owners = _owners(cluster)
+    weights = [f"--weight={shard[0].address}=0" for shard in cluster.shards
+               if shard[0] is not owners[0] and not shard[0].failed]
+    steps = [cluster.suggest("rebalance", *weights), *steps, cluster.suggest("rebalance")]
+    paused = {"cluster-allow-replica-migration": "no", "cluster-rebalance": "off"}
+    options = _ask_pairs(cluster, owners[-1], "CONFIG", "GET", *paused)
+    current = {name.decode(): value.decode() for name, value in sorted(options.items()) if value in (b"yes", b"auto")}
+    if current:
+        steps = [cluster.suggest("config", "set", *(word for name in current for word in (name, paused[name]))), *steps,
+                 cluster.suggest("config", "set", *(word for pair in current.items() for word in pair))]
+    return steps
+
+
 def _unshard_steps(cluster: Cluster, databases: str) -> List[str]:
-    """The commands that unshard databases. With several shards, all slots must first return to one of them. The
-    other primaries must not become replicas meanwhile, or they could not take slots again."""
+    """The commands that unshard databases. With several shards, all slots must first return to one of them."""
     owners = _owners(cluster)
     text = (f"To keep these scripts working, unshard database {databases}"
             f"{'' if len(owners) > 1 else ' before a second shard gets slots'}. Its clients must then use the standalone port.")
@@ -211,13 +226,5 @@ def _unshard_steps(cluster: Cluster, databases: str) -> List[str]:
     steps = [cluster.suggest("databases", "--unshard", databases)]
     if len(owners) > 1:
         text += f" These steps need enough memory on the shard of {owners[0].address} for all of the cluster's data."
-        weights = [f"--weight={shard[0].address}=0" for shard in cluster.shards
-                   if shard[0] is not owners[0] and not shard[0].failed]
-        steps = [cluster.suggest("rebalance", *weights), *steps, cluster.suggest("rebalance")]
-        paused = {"cluster-allow-replica-migration": "no", "cluster-rebalance": "off"}
-        options = _ask_pairs(cluster, owners[-1], "CONFIG", "GET", *paused)
-        current = {name.decode(): value.decode() for name, value in sorted(options.items()) if value in (b"yes", b"auto")}
-        if current:
-            steps = [cluster.suggest("config", "set", *(word for name in current for word in (name, paused[name]))), *steps,
-                     cluster.suggest("config", "set", *(word for pair in current.items() for word in pair))]
+        steps = steps_on_one_shard(cluster, steps)
     return [text, *(f"    {step}" for step in steps)]
