@@ -25,6 +25,7 @@ PACKAGES = {
     "scenarios": "servers tls",
     "cluster": "servers cluster tls",
     "monitoring": "servers cluster monitoring tls",
+    "applications": "servers clients cluster applications",
     "page": "page",
     "package": "release cli cluster kubernetes manual monitoring servers tls",
 }
