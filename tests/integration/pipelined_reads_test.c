@@ -53,7 +53,7 @@ static long long sum_of(const struct scene *scene, const char *prefix) {
     return sum;
 }
 
-/* Each command has its own reply or error. A write to another key in the slot is no conflict. */
+/* Each command has its own reply or error. */
 static void check_replies(struct scene *scene) {
     pipeline_expect(scene->client, "HSET {a}h f v\nSADD {b}s x\n", ":1 :1");
     send_stretch(scene, "MGET a b {a}no c a\nGET {a}h\nEXISTS a b {b}no c\nHGETALL {a}h\n"
@@ -64,6 +64,11 @@ static void check_replies(struct scene *scene) {
     for (size_t i = 0; i < UNIT_COUNT(replies); i++) {
         expect_next_part(scene->client, replies[i]);
     }
+}
+
+/* A stretch takes two flights to each other shard, even if another key of a slot is written. This
+ * check comes first, while the entry node has never sent a request to itself. */
+static void check_round_trips(struct scene *scene) {
     for (struct patience patience = PATIENCE;;) {
         const long long before = info(scene->admins[ENTRY], "tarn_forward_flights");
         send_stalled_stretch(scene, "");
@@ -221,8 +226,8 @@ static void check_flush(struct scene *scene) {
 
 START_TEST(pipelined_reads_behave_as_on_one_server) {
     static void (*const checks[])(struct scene *) = {
-        check_replies, check_conflicts, check_counts,       check_shares,
-        check_users,   check_tracking,  check_large_values, check_flush};
+        check_round_trips, check_replies,  check_conflicts,    check_counts, check_shares,
+        check_users,       check_tracking, check_large_values, check_flush};
     struct scene scene;
     const struct reply_text options = patient_options(server_worker_options[_i]);
     faces_start(scene.nodes, NODES, text_of("%s --enable-debug-command yes", options.bytes).bytes);
@@ -235,7 +240,7 @@ START_TEST(pipelined_reads_behave_as_on_one_server) {
         pipeline_expect(scene.client, "SET a A\nSET b B\nSET c C\n", "+OK +OK +OK");
         send_stretch(&scene, ""); /* This opens the links of the client's worker. */
         expect_rounds(&scene);
-        EXPECT(scene.client, "[A B C]", "MGET a b c");
+        pipeline_expect(scene.client, "GET a\nGET b\n", "A B");
         checks[i](&scene);
         redisFree(scene.client);
     }

@@ -208,6 +208,7 @@ static void join_twins(struct forward_link *link) {
     link->twin = link_new(link->forwarding, false);
     link->twin->twin = link;
     link->twin->state = LINK_UP;
+    link->mux.has_budgets = true; /* Local keys may never open the tunnel that announces this. */
     link->state = LINK_UP;
     link->was_up = true;
 }
