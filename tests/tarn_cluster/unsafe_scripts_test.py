@@ -102,7 +102,7 @@ class Recording(Scripts):
         self.tool("scripts", "--reset", "--yes")
         self.assertEqual(json.loads(self.tool("scripts", "--json")), [])
         self.client(node).ask(*TWO_SLOTS)
-        self.assertEqual(len(recorded(node)), 1)
+        self.assertIn(sha(TWO_KEYS), self.tool("add", self.node(), "--copy-config", "--dry-run"))
         node.ask("CONFIG", "SET", "cluster-unsafe-scripts-window", 1)
         wait_until("the entry expires", lambda: not recorded(node))
 
