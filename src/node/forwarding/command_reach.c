@@ -1,6 +1,7 @@
 #include "node/forwarding/command_reach.h"
 
 #include "base/glob.h"
+#include "core/forwarding/info_ledger.h"
 #include "node/forwarding/fanout_kinds.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
@@ -91,16 +92,30 @@ bool command_reach_only_commits(const struct queued_command *command) {
            !(is_config_set(command) && sets_option(command, is_credential));
 }
 
-/* Whether INFO is going to have the section "keyspace". */
-static bool shows_keyspace(const struct queued_command *command) {
+bool command_reach_shows_section(const struct queued_command *command, const char *section,
+                                 bool is_default) {
     for (uint32_t i = 1; i < command->args_count; i++) {
         const struct span name = command->args[i];
-        if (span_is(name, "keyspace") || span_is(name, "default") || span_is(name, "all") ||
-            span_is(name, "everything")) {
+        if (span_is(name, section) || (is_default && span_is(name, "default")) ||
+            span_is(name, "all") || span_is(name, "everything")) {
             return true;
         }
     }
-    return command->args_count == 1;
+    return is_default && command->args_count == 1;
+}
+
+/* Whether INFO is going to have the section "keyspace". */
+static bool shows_keyspace(const struct queued_command *command) {
+    return command_reach_shows_section(command, "keyspace", true);
+}
+
+/* Whether INFO is going to have a section that cluster-standalone-scope affects. */
+static bool shows_statistics(const struct queued_command *command) {
+    bool shows = false;
+    for (int i = 0; i < INFO_SECTIONS; i++) {
+        shows |= command_reach_shows_section(command, info_section_names[i], i < INFO_COMMANDS);
+    }
+    return shows;
 }
 
 #define TO_NODES(kind) .reach = REACH_NODES, .fanout = &(kind)
@@ -168,6 +183,33 @@ static const struct command_reach rows[] = {
     {.name = "wait", .reach = REACH_WRITTEN, .fanout = &fanout_wait, ANYWHERE},
     {.name = "waitaof", .reach = REACH_WRITTEN, .fanout = &fanout_wait, ANYWHERE},
 };
+
+/* The commands that cover all nodes with cluster-standalone-scope cluster. */
+static const struct command_reach scope_rows[] = {
+    {.name = "client|kill", TO_NODES(fanout_scope_change)},
+    {.name = "client|list", TO_NODES(fanout_client_list)},
+    {.name = "client|unblock", TO_NODES(fanout_scope_change)},
+    {.name = "commandlog|get", TO_NODES(fanout_log_get)},
+    {.name = "commandlog|len", TO_NODES(fanout_log_len)},
+    {.name = "commandlog|reset", TO_NODES(fanout_scope_change)},
+    {.name = "config|resetstat", TO_NODES(fanout_scope_change)},
+    {.name = "info", .applies = shows_statistics, TO_NODES(fanout_cluster_info)},
+    {.name = "slowlog|get", TO_NODES(fanout_log_get)},
+    {.name = "slowlog|len", TO_NODES(fanout_log_len)},
+    {.name = "slowlog|reset", TO_NODES(fanout_scope_change)},
+};
+
+const struct fanout_kind *command_reach_in_cluster_scope(const struct queued_command *command) {
+    const char *name = command->command->full_name;
+    for (const struct command_reach *at = scope_rows; at < scope_rows + COUNT_OF(scope_rows);
+         at++) {
+        if (at->name[0] == name[0] && strcmp(at->name, name) == 0 &&
+            (at->applies == NULL || at->applies(command))) {
+            return at->fanout;
+        }
+    }
+    return NULL;
+}
 
 const struct command_reach *command_reach_of(const struct queued_command *command) {
     static const struct command_reach own = {.reach = REACH_OWN};

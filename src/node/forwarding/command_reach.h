@@ -35,6 +35,11 @@ struct command_reach {
 
 /* The command's row of the table. A command without one gets a row with REACH_OWN. */
 const struct command_reach *command_reach_of(const struct queued_command *command);
+/* The fanout that runs the command outside MULTI with cluster-standalone-scope cluster, or NULL. */
+const struct fanout_kind *command_reach_in_cluster_scope(const struct queued_command *command);
+/* Whether the reply to INFO will have the named section. */
+bool command_reach_shows_section(const struct queued_command *command, const char *section,
+                                 bool is_default);
 
 /* Whether CONFIG SET sets the option with this name on all nodes. */
 bool command_reach_shares_option(struct span name);

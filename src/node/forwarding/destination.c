@@ -3,6 +3,7 @@
 #include "base/hash/hash.h"
 #include "core/commands/sort/sort_pattern.h"
 #include "node/forwarding/command_reach.h"
+#include "node/forwarding/fanout_kinds.h"
 #include "node/worker/databases.h"
 #include "node/worker/route.h"
 #include "node/worker/tracking/tracking_commands.h"
@@ -218,6 +219,34 @@ static bool add_transaction(struct search *search) {
     return needs_shard;
 }
 
+/* Returns the fanout with which an entry node extends a command that one node could answer in part,
+ * or NULL. The search has found that node. */
+static const struct fanout_kind *extension_of(const struct search *search,
+                                              const struct queued_command *command) {
+    const struct connection *connection = search->connection;
+    const struct command *row = command->command->command;
+    const struct cluster *cluster = search->cluster;
+    const struct map *map = cluster->map;
+    if (row->keys[0].flags != 0 || connection->face != FACE_STANDALONE ||
+        connection_in_multi(connection) || map->nodes_count == 1) {
+        return NULL;
+    }
+    if ((row->flags & COMMAND_BY_CURSOR) != 0) {
+        const bool has_owner =
+            search->found.kind == DESTINATION_SHARD && search->found.shard != MAP_NOBODY;
+        return has_owner && needs_several(cluster, connection->database, REACH_DATABASE)
+                   ? &fanout_scan
+                   : NULL;
+    }
+    if (connection->replica_words != NULL && connection->replica_words->wants_file &&
+        strcmp(command->command->full_name, "sync") == 0) {
+        return map->shards[map->nodes[cluster->myself].shard].slots == SLOTS ? NULL : &fanout_rdb;
+    }
+    return connection->home->node->options->cluster_standalone_scope == SCOPE_CLUSTER
+               ? command_reach_in_cluster_scope(command)
+               : NULL;
+}
+
 struct destination destination_of(const struct worker *worker, const struct connection *connection,
                                   const struct request *request) {
     struct search search = {.connection = connection, .cluster = worker->node->cluster};
@@ -243,6 +272,10 @@ struct destination destination_of(const struct worker *worker, const struct conn
         }
     } else {
         needs_shard = add_any(&search, database, &command, false);
+        const struct fanout_kind *extension = extension_of(&search, &command);
+        if (extension != NULL) {
+            return (struct destination){.kind = DESTINATION_FANOUT, .fanout = extension};
+        }
     }
     if (needs_shard && search.found.kind == DESTINATION_FRONT) {
         add_slot(&search, SLOT_ANCHOR);

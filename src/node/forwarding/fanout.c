@@ -7,6 +7,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/session/slow_commands.h"
 
 static int64_t now_ms(void) {
     return clock_monotonic_us() / US_PER_MS;
@@ -177,6 +178,7 @@ static void landed(struct inlet *inlet, enum flight_refusal refusal) {
     if (refusal == FLIGHT_NOT_REFUSED && (inlet->mode & TUNNEL_ANY_NODE) == 0) {
         inlet->to->outage.since_ms = 0;
     }
+    question_in(inlet)->refusal = refusal;
     arrive(inlet, refusal == FLIGHT_NOT_REFUSED ? QUESTION_ANSWERED : QUESTION_NOT_RUN);
 }
 
@@ -189,6 +191,22 @@ static const struct inlet_listener listener = {
 
 /* ---- asking ---- */
 
+/* With cluster scope, a request gets one entry in the slow log. A request for all nodes is logged
+ * where the entry node runs it. One for shards is logged at its end, unless waiting is its purpose.
+ * Returns the bits to add to a question's mode. */
+static unsigned plan_logging(struct fanout *fanout, const struct forward_link *link,
+                             unsigned mode) {
+    if (fanout->connection->home->node->options->cluster_standalone_scope != SCOPE_CLUSTER ||
+        ((mode & TUNNEL_ANY_NODE) != 0 && link->twin != NULL)) {
+        return 0;
+    }
+    if ((mode & (TUNNEL_ANY_NODE | TUNNEL_COUNTS)) == 0 && fanout->kind != &fanout_wait &&
+        fanout->logged_from_us == 0) {
+        fanout->logged_from_us = clock_monotonic_us();
+    }
+    return TUNNEL_UNLOGGED;
+}
+
 struct inlet *fanout_begin(struct fanout *fanout, struct question *question, unsigned mode) {
     ASSERT(question->state != QUESTION_UNDER_WAY);
     struct forward_link *link = link_of(fanout, question);
@@ -199,7 +217,7 @@ struct inlet *fanout_begin(struct fanout *fanout, struct question *question, uns
     if (inlet == NULL) {
         return NULL;
     }
-    inlet_begin(inlet, &listener, mode);
+    inlet_begin(inlet, &listener, mode | plan_logging(fanout, link, mode));
     if ((mode & TUNNEL_EXPECTS) != 0) {
         const struct map *map = fanout_map(fanout);
         const uint16_t shard = map->nodes[fanout_node_of(fanout, question)].shard;
@@ -358,6 +376,10 @@ void fanout_end(struct fanout *fanout) {
     struct connection *connection = fanout->connection;
     ASSERT(fanout->has_reply);
     tell_monitors(fanout);
+    if (fanout->logged_from_us != 0) {
+        slow_log_note_remote(connection, fanout->mark,
+                             clock_monotonic_us() - fanout->logged_from_us);
+    }
     connection_count_command(connection, request_of(fanout)->command);
     dispatch_end_reply(connection->home, connection, fanout->mark);
     connection_check_reply(connection->home, connection);
@@ -437,6 +459,17 @@ int64_t question_take_number(const struct question *question, struct reply_mark 
     int64_t number = 0;
     at->at += length;
     return length > 3 && number_parse(span_of(line + 1, length - 3), &number) ? number : 0;
+}
+
+struct span question_text(const struct question *question) {
+    const size_t prefix = strlen("txt:");
+    if (!question_has_value(question)) {
+        return span_of("", 0);
+    }
+    const struct span text = question_take_string(question, &(struct reply_mark){.at = 0});
+    return question->answer.buffer.bytes[0] == '=' && text.length >= prefix
+               ? span_of(text.bytes + prefix, text.length - prefix)
+               : text;
 }
 
 struct span question_take_string(const struct question *question, struct reply_mark *at) {

@@ -37,9 +37,10 @@ struct question {
     unsigned char id[MAP_ID_BYTES]; /* of the node, or of the shard */
     bool is_for_shard;
     enum question_state state;
-    struct inlet *inlet;  /* while the question is under way */
-    struct reply answer;  /* the replies to the question's requests, in their order */
-    struct outage outage; /* of its tries */
+    enum flight_refusal refusal; /* of its last flight */
+    struct inlet *inlet;         /* while the question is under way */
+    struct reply answer;         /* the replies to the question's requests, in their order */
+    struct outage outage;        /* of its tries */
 };
 
 struct fanout;
@@ -58,9 +59,10 @@ struct fanout {
     struct question *questions;
     uint32_t questions_count;
     uint32_t under_way_count;
-    int64_t began_ms; /* monotonic, as the next one */
-    int64_t due_ms;   /* other nodes are not waited for beyond this time; 0: no limit */
-    uint32_t stage;   /* the kind's own, as the next one; 0 at first */
+    int64_t began_ms;       /* monotonic, as the next one */
+    int64_t due_ms;         /* other nodes are not waited for beyond this time; 0: no limit */
+    int64_t logged_from_us; /* when it began if this node logs it as slow, else 0 */
+    uint32_t stage;         /* the kind's own, as the next one; 0 at first */
     void *own;
     bool is_abandoned;      /* the client has disconnected, so no question is retried */
     bool is_unblocked;      /* CLIENT UNBLOCK has named the client: no further wait begins */
@@ -141,5 +143,7 @@ static inline bool question_has_value(const struct question *question) {
 int64_t question_take_number(const struct question *question, struct reply_mark *at);
 /* Returns the bytes of the string at *at, and moves behind the string. */
 struct span question_take_string(const struct question *question, struct reply_mark *at);
+/* Returns the text of an answer such as that of INFO, in either protocol. Empty without one. */
+struct span question_text(const struct question *question);
 
 #endif

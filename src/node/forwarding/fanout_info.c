@@ -1,12 +1,11 @@
-/* INFO with the section "keyspace". The primaries tell their keys first. Then the front answers the
- * client's own request, and the sums take the place of its last section. INFO is a health check, so
- * a shard that does not answer promptly is left out. */
+/* INFO with the section "keyspace", or with cluster-wide statistics. The other nodes report first,
+ * in one round. The entry node then runs the client's own request, and merges the reports into that
+ * reply. INFO is a health check, so the round has a time limit. */
 #include "node/forwarding/fanout_kinds.h"
 
 #include "base/memory.h"
-
-#define TITLE "# Keyspace\r\n"
-#define VERBATIM_PREFIX_BYTES (sizeof("txt:") - 1)
+#include "node/forwarding/command_reach.h"
+#include "node/forwarding/info_history.h"
 
 enum stage { STAGE_NEW, STAGE_PAUSED, STAGE_ASKED_SHARDS, STAGE_ASKED_FRONT };
 
@@ -51,8 +50,9 @@ static void append_sums(const struct fanout *fanout, struct buffer *text) {
     const uint32_t count = fanout->connection->home->node->keyspace->database_count;
     struct database_sums *sums = memory_alloc_zeroed(count * sizeof(*sums));
     uint32_t missing = 0;
-    for (uint32_t i = 0; i < fanout->questions_count; i++) {
-        const struct question *question = &fanout->questions[i];
+    uint32_t shards = 0;
+    for (; fanout->questions[shards].is_for_shard; shards++) {
+        const struct question *question = &fanout->questions[shards];
         if (question_has_value(question)) {
             add_section(sums, count, question_take_string(question, &(struct reply_mark){.at = 0}));
         } else {
@@ -69,81 +69,170 @@ static void append_sums(const struct fanout *fanout, struct buffer *text) {
         }
     }
     if (missing > 0) {
-        buffer_format(text, "# The keys of %u of %u shards are missing\r\n", missing,
-                      fanout->questions_count);
+        buffer_format(text, "# The keys of %u of %u shards are missing\r\n", missing, shards);
     }
     memory_free(sums);
 }
 
-/* Asks the shards that have not answered. Returns false when nothing more is to be waited for. A
- * refusal over a link that is up ends soon, as during a move. A link that is down takes longer. */
-static bool ask_shards(struct fanout *fanout) {
-    struct span args[] = {fanout_command(fanout).args[0], span_of_string("keyspace")};
-    const struct queued_command command = {
-        .command = fanout_command(fanout).command, .args = args, .args_count = 2};
+/* Whether the node is the primary of a shard that has slots. */
+static bool serves_slots(const struct map *map, uint16_t node) {
+    return map_primary_of(map, node) == node && map->shards[map->nodes[node].shard].slots > 0;
+}
+
+/* Makes the round's questions: first the shards if their keys are wanted, then all other nodes
+ * whose statistics are wanted. */
+static void plan(struct fanout *fanout) {
+    const struct queued_command command = fanout_command(fanout);
+    const bool wants_keys = command_reach_shows_section(&command, "keyspace", true);
+    fanout_clear(fanout);
+    const struct map *map = fanout->map;
+    for (uint16_t shard = 0; wants_keys && shard < map->shards_count; shard++) {
+        if (map->shards[shard].slots > 0) {
+            fanout_add_shard(fanout, shard);
+        }
+    }
+    for (uint16_t node = 0; fanout->kind == &fanout_cluster_info && node < map->nodes_count;
+         node++) {
+        if (node != fanout->connection->home->node->cluster->myself &&
+            !(wants_keys && serves_slots(map, node))) {
+            fanout_add_node(fanout, node);
+        }
+    }
+    fanout->due_ms = fanout->began_ms + FANOUT_PROMPT_MS;
+}
+
+/* Asks one node for the sections that the reply needs from it. */
+static void ask(struct fanout *fanout, struct question *question) {
+    const struct queued_command own = fanout_command(fanout);
+    struct span args[INFO_SECTIONS + 3] = {own.args[0]};
+    uint32_t count = 1;
+    unsigned mode = question->is_for_shard ? TUNNEL_ANY_PRIMARY | TUNNEL_EXPECTS : TUNNEL_ANY_NODE;
+    if (question->is_for_shard) {
+        args[count++] = span_of_string("keyspace");
+    }
+    if (fanout->kind == &fanout_cluster_info &&
+        fanout_node_of(fanout, question) != fanout->connection->home->node->cluster->myself) {
+        mode |= TUNNEL_SHARE;
+        for (int i = 0; i < INFO_SECTIONS; i++) {
+            if (command_reach_shows_section(&own, info_section_names[i], i < INFO_COMMANDS)) {
+                args[count++] = span_of_string(info_section_names[i]);
+            }
+        }
+        args[count++] = span_of_string("server"); /* Its run_id reveals a restart. */
+    }
+    struct inlet *inlet = fanout_begin(fanout, question, mode | TUNNEL_COUNTS);
+    if (inlet != NULL) {
+        inlet_add_request(
+            inlet,
+            &(struct queued_command){.command = own.command, .args = args, .args_count = count},
+            false);
+        inlet_send(inlet);
+    }
+}
+
+/* Asks the nodes that have not answered. Returns false when the round is over. A shard's refusal
+ * over a working link ends soon, as during a slot migration, so only that is retried. */
+static bool run_round(struct fanout *fanout) {
     const bool is_outdated = fanout->map != fanout_map(fanout) && fanout_not_run(fanout) != NULL &&
                              !fanout_is_due(fanout);
     if (fanout->stage == STAGE_NEW || is_outdated) {
-        fanout_clear(fanout);
-        for (uint16_t shard = 0; shard < fanout->map->shards_count; shard++) {
-            if (fanout->map->shards[shard].slots > 0) {
-                fanout_add_shard(fanout, shard);
-            }
-        }
-        fanout->due_ms = fanout->began_ms + FANOUT_PROMPT_MS;
+        plan(fanout);
         fanout->stage = STAGE_PAUSED;
     }
     if (fanout->stage == STAGE_PAUSED) {
         fanout->stage = STAGE_ASKED_SHARDS;
-        if (fanout_ask(fanout, &command, TUNNEL_ANY_PRIMARY | TUNNEL_EXPECTS | TUNNEL_COUNTS)) {
+        for (uint32_t i = 0; fanout->map == fanout_map(fanout) && i < fanout->questions_count;
+             i++) {
+            if (fanout->questions[i].state == QUESTION_NOT_RUN) {
+                ask(fanout, &fanout->questions[i]);
+            }
+        }
+        if (fanout->under_way_count > 0) {
             return true;
         }
     }
     struct question *missing = fanout_not_run(fanout);
-    const uint16_t node = missing == NULL ? MAP_NOBODY : fanout_node_of(fanout, missing);
+    const uint16_t node =
+        missing == NULL || !missing->is_for_shard ? MAP_NOBODY : fanout_node_of(fanout, missing);
     fanout->stage = STAGE_PAUSED;
     return node != MAP_NOBODY &&
            forward_link_to(fanout->connection->home->forwarding, node)->state == LINK_UP &&
            fanout_pause(fanout, missing);
 }
 
-/* Ends the request with the front's answer, whose last section gets the sums. */
-static void answer(struct fanout *fanout, const struct question *front) {
-    struct span own = question_take_string(front, &(struct reply_mark){.at = 0});
-    if (front->answer.buffer.bytes[0] == '=') {
-        own = span_of(own.bytes + VERBATIM_PREFIX_BYTES, own.length - VERBATIM_PREFIX_BYTES);
+/* Writes the entry node's reply with the statistics of all nodes. */
+static void merge_statistics(const struct fanout *fanout, const struct question *front,
+                             struct buffer *text) {
+    const struct node *own = fanout->connection->home->node;
+    const struct map *map = fanout_map(fanout);
+    const struct map *asked = fanout->map;
+    struct info_report *reports = memory_alloc(map->nodes_count * sizeof(*reports));
+    for (uint16_t node = 0; node < map->nodes_count; node++) {
+        reports[node] = (struct info_report){.id = span_of(map->nodes[node].id, MAP_ID_BYTES),
+                                             .is_own = node == own->cluster->myself,
+                                             .serves_slots = serves_slots(map, node),
+                                             .has_failed = map->nodes[node].has_failed};
     }
-    struct buffer text = BUFFER_EMPTY;
-    for (struct span line; span_take_until(&own, '\n', &line);) {
-        buffer_append(&text, line.bytes, line.length + 1);
-        if (span_equal(span_of(line.bytes, line.length + 1), span_of_string(TITLE))) {
-            buffer_append_span(&text, buffer_span(fanout->own));
-            break;
+    for (const struct question *question = fanout->questions; question < front; question++) {
+        const unsigned char *id =
+            question->is_for_shard
+                ? asked->nodes[asked->shards[map_find_shard(asked, question->id)].primary].id
+                : question->id;
+        const uint16_t node = map_find(map, id);
+        if (node != MAP_NOBODY) {
+            reports[node].text = question_text(question);
         }
+    }
+    reports[own->cluster->myself].text = question_text(front);
+    const struct latency_percentiles *percentiles =
+        &own->options->latency_tracking_info_percentiles;
+    const struct info_merge merge = {.own = question_text(front),
+                                     .reports = reports,
+                                     .reports_count = map->nodes_count,
+                                     .percentiles = percentiles->values,
+                                     .percentiles_count = percentiles->count};
+    info_history_merge(own->info_history, &merge, text);
+    memory_free(reports);
+}
+
+/* Ends the request with the entry node's reply, into which the other answers are merged. */
+static void answer(struct fanout *fanout, const struct question *front) {
+    struct buffer text = BUFFER_EMPTY;
+    if (fanout->kind == &fanout_cluster_info) {
+        merge_statistics(fanout, front, &text);
+    } else {
+        buffer_append_span(&text, question_text(front));
+    }
+    struct span lines;
+    if (info_find_section(buffer_span(&text), "keyspace", &lines)) {
+        text.length = (size_t)(lines.bytes - text.bytes); /* It is the last section. */
+        append_sums(fanout, &text);
     }
     reply_verbatim(fanout_reply(fanout), "txt", buffer_span(&text));
     buffer_free(&text);
     fanout_end(fanout);
 }
 
-/* Asks the shards, then the front, and answers. */
+/* Asks the other nodes, then the entry node, and answers. */
 static void step(struct fanout *fanout) {
     const struct queued_command command = fanout_command(fanout);
     if (fanout->stage != STAGE_ASKED_FRONT) {
-        if (ask_shards(fanout)) {
+        if (run_round(fanout)) {
             return;
         }
-        fanout->own = memory_alloc_zeroed(sizeof(struct buffer));
-        append_sums(fanout, fanout->own);
-        fanout_clear(fanout);
         fanout_add_node(fanout, fanout->connection->home->node->cluster->myself);
         fanout->stage = STAGE_ASKED_FRONT;
         fanout->due_ms = 0;
-        if (fanout_ask(fanout, &command, TUNNEL_ANY_NODE)) {
+        struct inlet *inlet = fanout_begin(
+            fanout, &fanout->questions[fanout->questions_count - 1],
+            TUNNEL_ANY_NODE | (fanout->kind == &fanout_cluster_info ? TUNNEL_SHARE : 0U));
+        if (inlet != NULL) {
+            inlet_add_request(inlet, &command, false);
+            inlet_send(inlet);
             return;
         }
     }
-    const struct question *front = &fanout->questions[0];
+    const struct question *front = &fanout->questions[fanout->questions_count - 1];
     if (question_has_value(front)) {
         answer(fanout, front);
     } else if (front->state == QUESTION_ANSWERED) {
@@ -153,12 +242,5 @@ static void step(struct fanout *fanout) {
     }
 }
 
-/* Frees the lines with the sums. */
-static void release(struct fanout *fanout) {
-    if (fanout->own != NULL) {
-        buffer_free(fanout->own);
-        memory_free(fanout->own);
-    }
-}
-
-const struct fanout_kind fanout_info = {.step = step, .release = release};
+const struct fanout_kind fanout_info = {.step = step};
+const struct fanout_kind fanout_cluster_info = {.step = step};

@@ -21,9 +21,8 @@ static void plan(struct fanout *fanout) {
     }
 }
 
-/* Takes one step towards the answers of all shards. True: all are there, and none is an error. */
-static bool gather(struct fanout *fanout) {
-    const struct queued_command command = fanout_command(fanout);
+bool fanout_gather_shards(struct fanout *fanout, const struct queued_command *command,
+                          unsigned mode) {
     if (fanout->stage == STAGE_NEW ||
         (fanout->map != fanout_map(fanout) && fanout_not_run(fanout) != NULL)) {
         plan(fanout);
@@ -31,7 +30,7 @@ static bool gather(struct fanout *fanout) {
     }
     if (fanout->stage == STAGE_PAUSED) {
         fanout->stage = STAGE_ASKED;
-        if (fanout_ask(fanout, &command, TUNNEL_ANY_PRIMARY | TUNNEL_EXPECTS)) {
+        if (fanout_ask(fanout, command, TUNNEL_ANY_PRIMARY | TUNNEL_EXPECTS | mode)) {
             return false;
         }
     }
@@ -51,6 +50,12 @@ static bool gather(struct fanout *fanout) {
         }
     }
     return true;
+}
+
+/* Calls fanout_gather_shards() with the client's own request. */
+static bool gather(struct fanout *fanout) {
+    const struct queued_command command = fanout_command(fanout);
+    return fanout_gather_shards(fanout, &command, 0);
 }
 
 /* The sum of the numbers with which the answers begin. */

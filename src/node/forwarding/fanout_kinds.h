@@ -10,9 +10,24 @@
 extern const struct fanout_kind fanout_dbsize;
 extern const struct fanout_kind fanout_keys;
 extern const struct fanout_kind fanout_randomkey;
+/* Takes one step toward the answers of all shards with slots to a read. `mode` has additional bits.
+ * Returns true if all have answered without an error. Otherwise the fanout waits, or has ended. */
+bool fanout_gather_shards(struct fanout *fanout, const struct queued_command *command,
+                          unsigned mode);
 
-/* fanout_info.c: INFO with the section "keyspace". */
+/* fanout_scan.c and fanout_rdb.c */
+extern const struct fanout_kind fanout_scan;
+extern const struct fanout_kind fanout_rdb;
+
+/* fanout_scope.c: commands that cover all nodes with cluster-standalone-scope cluster. */
+extern const struct fanout_kind fanout_scope_change;
+extern const struct fanout_kind fanout_client_list;
+extern const struct fanout_kind fanout_log_get;
+extern const struct fanout_kind fanout_log_len;
+
+/* fanout_info.c: INFO with the section "keyspace", or with cluster-wide statistics. */
 extern const struct fanout_kind fanout_info;
+extern const struct fanout_kind fanout_cluster_info;
 
 /* fanout_publish.c: PUBLISH and SPUBLISH. */
 extern const struct fanout_kind fanout_publish;

@@ -123,10 +123,10 @@ void forward_links_free(struct forwarding *forwarding) {
 
 /* ---- dialling ---- */
 
-/* Borrows the current options for a step of the dial. Returns whether links are to use TLS. */
-static bool read_identity(struct forward_link *link) {
+/* Borrows the current options for a step of the dial. */
+static void read_identity(struct forward_link *link) {
     const struct node *node = link->forwarding->worker->node;
-    return node->read_identity(node, &link->identity);
+    node->read_identity(node, &link->identity);
 }
 
 /* Begins the greeting if the dial has opened the stream, or ends the link for the failure. */
@@ -142,20 +142,27 @@ static void follow_dial(struct forward_link *link, const char *failure) {
     }
 }
 
-/* Connects to the node's port for clients. */
-static void dial(struct forward_link *link, const struct map_facts *facts) {
-    const struct worker *worker = link->forwarding->worker;
-    const bool wants_tls = read_identity(link);
+struct node_dial_plan forward_link_plan(const struct node *node, const struct map_node *peer,
+                                        struct replica_identity *identity) {
+    const struct map_facts *facts = &peer->facts;
+    const bool wants_tls = node->read_identity(node, identity);
     const bool uses_tls =
-        link->identity.has_tls && facts->tls_port != 0 && (wants_tls || facts->port == 0);
+        identity->has_tls && facts->tls_port != 0 && (wants_tls || facts->port == 0);
     struct node_dial_plan plan = {
         .host = map_facts_host(facts),
         .port = uses_tls ? facts->tls_port : facts->port,
         .uses_tls = uses_tls,
-        .timeout_ms = worker->node->options->cluster_forward_timeout,
+        .timeout_ms = node->options->cluster_forward_timeout,
         .may_open_early = true,
     };
-    memcpy(plan.peer.bytes, link->node, MAP_ID_BYTES);
+    memcpy(plan.peer.bytes, peer->id, MAP_ID_BYTES);
+    return plan;
+}
+
+/* Connects to the node's port for clients. */
+static void dial(struct forward_link *link, const struct map_node *peer) {
+    const struct worker *worker = link->forwarding->worker;
+    const struct node_dial_plan plan = forward_link_plan(worker->node, peer, &link->identity);
     link->state = LINK_CONNECTING;
     link->heard_ms = worker->steady_ms;
     link->was_up = false;
@@ -230,7 +237,7 @@ struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t nod
         link->is_denied = false;
         snprintf(link->trouble, sizeof(link->trouble), "the node has failed");
     } else if (clock_monotonic_us() / US_PER_MS >= link->rests_until_ms) {
-        dial(link, &peer->facts);
+        dial(link, peer);
     }
     return link;
 }

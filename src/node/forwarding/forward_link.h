@@ -92,6 +92,9 @@ static inline bool forward_link_has_failed(const struct forward_link *link) {
 /* The link to this node of the worker's map. It is dialled if it is down and may be. No tunnel can
  * be opened while it stays down. */
 struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t node);
+/* Returns how to dial a peer, and fills `identity` from the node's current options. */
+struct node_dial_plan forward_link_plan(const struct node *node, const struct map_node *peer,
+                                        struct replica_identity *identity);
 /* Ends a dialled link and its tunnels. The server log gets the reason. */
 void forward_link_end(struct forward_link *link, const char *reason);
 /* Appends the address of the link's node, as errors name it. */

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/forwarder.h"
+#include "node/worker/client_counts.h"
 #include "node/worker/session/transactions.h"
 
 #define ABORTED "-EXECABORT Transaction discarded because of previous errors"
@@ -121,6 +122,23 @@ static void keep_answers(struct connection *connection, const struct reply *repl
     }
 }
 
+/* Counts the queued commands that only the owner has run. `reply` is the array from EXEC. */
+static void count_queue(const struct connection *connection, const struct reply *reply) {
+    const struct transaction *transaction = connection->transaction;
+    const char *header_end = memchr(reply->buffer.bytes, '\n', reply->buffer.length);
+    struct reply_mark next = {.at = (size_t)(header_end - reply->buffer.bytes) + 1};
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        const struct command_entry *entry = transaction->commands[i].command;
+        const enum queued_place place = destination_of_queued(entry);
+        if (place == QUEUED_AT_OWNER) {
+            client_counts_add(
+                connection->home,
+                &(struct counted_reply){.command = entry, .reply = reply, .at = next.at});
+        }
+        next = place == QUEUED_AT_FRONT ? next : reply_skip(reply, next);
+    }
+}
+
 /* Takes the reply of EXEC. Answers as forwarded_exec_take_reply(). */
 static bool take_exec(struct inlet *inlet, const struct reply *reply) {
     struct connection *connection = inlet->connection;
@@ -130,6 +148,9 @@ static bool take_exec(struct inlet *inlet, const struct reply *reply) {
     const struct span cause = buffer_span(&connection->forwarder->attempt.cause);
     const bool has_run = text.bytes[0] == '*' && text.bytes[1] != '-';
     inlet->has_watches = false;
+    if (has_run) {
+        count_queue(connection, reply);
+    }
     for (uint32_t i = 0; has_run && i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
         node->script_texts->note_run(node, queued);

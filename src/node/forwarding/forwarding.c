@@ -6,6 +6,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/overdue.h"
+#include "node/forwarding/rdb_relay.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
@@ -29,6 +30,7 @@ struct forwarding *forwarding_of(struct worker *worker) {
     list_init(&forwarding->standings_due);
     list_init(&forwarding->participants);
     list_init(&forwarding->outlets);
+    list_init(&forwarding->rdb_relays);
     reply_init(&forwarding->requests, 2);
     forwarding->input = memory_alloc(FORWARD_LINK_READ_BYTES);
     worker->forwarding = forwarding;
@@ -43,6 +45,7 @@ void forwarding_end(struct worker *worker) {
 void forwarding_free(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     forward_links_free(forwarding);
+    rdb_relays_free(forwarding);
     loop_timer_stop(worker->loop, &forwarding->pause_timer);
     loop_timer_stop(worker->loop, &forwarding->check_timer);
     worker->node->cross_shard->release(forwarding);
@@ -182,6 +185,7 @@ void forwarding_flush(struct worker *worker) {
         }
     }
     backpressure_step(forwarding);
+    rdb_relays_step(forwarding);
     forward_links_write(forwarding);
     overdue_schedule(forwarding);
     /* A link that has just failed may have made an operation ready for its next step. */

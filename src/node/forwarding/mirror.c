@@ -161,7 +161,15 @@ static void take_line(struct connection *connection, struct span line) {
 static bool take_text(struct inlet *inlet, struct span push) {
     struct connection *connection = inlet->connection;
     struct span rest = push;
-    if (take_head(&rest, TUNNEL_INVALIDATE)) {
+    const int64_t flush_id = inlet->mirror.flush_id;
+    inlet->mirror.flush_id = 0;
+    if (take_head(&rest, TUNNEL_FLUSH)) {
+        struct span number;
+        return span_take_line(&rest, &number) && number_parse(number, &inlet->mirror.flush_id);
+    }
+    if (flush_id != 0 && take_head(&rest, TUNNEL_INVALIDATE "_")) {
+        invalidation_relay_flush(connection, flush_id);
+    } else if (take_head(&rest, TUNNEL_INVALIDATE)) {
         invalidation_relay(connection->home, connection->id, rest);
     } else if (take_head(&rest, TUNNEL_MESSAGE)) {
         return take_event(connection, PUBSUB_CHANNEL, push, rest);

@@ -39,6 +39,7 @@ static struct network_result read_input(struct transport *transport, void *bytes
     }
     memcpy(bytes, outlet->input.bytes + outlet->input_at, taken);
     outlet->input_at += taken;
+    outlet->connection->home->executor.corrections.read_bytes -= (int64_t)taken;
     if (taken == there) {
         outlet->input_at = 0;
         buffer_clear(&outlet->input);
@@ -96,6 +97,7 @@ static struct network_result write_parts(struct transport *transport, const stru
             break;
         }
     }
+    outlet->connection->home->executor.corrections.written_bytes -= (int64_t)written;
     return (struct network_result){.bytes = written,
                                    .status = written == 0 ? NETWORK_WOULD_BLOCK : NETWORK_MOVED};
 }

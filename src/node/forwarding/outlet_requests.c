@@ -115,6 +115,8 @@ static bool take_go(const struct word *word) {
     outlet->budget_end = 0;
     word->connection->remote.resumed = NULL;
     word->connection->remote.only_counts = (mode & TUNNEL_COUNTS) != 0;
+    word->connection->remote.reports_share = (mode & TUNNEL_SHARE) != 0;
+    word->connection->remote.skips_slow_log = (mode & TUNNEL_UNLOGGED) != 0;
     set_flag(word->connection, CONNECTION_READONLY, (mode & TUNNEL_REPLICA) != 0);
     set_flag(word->connection, CONNECTION_BULK_SHARE, (mode & TUNNEL_BULK) != 0);
     return is_right;
@@ -388,6 +390,7 @@ enum remote_outcome outlet_take(struct worker *worker, struct connection *connec
         reject_stranger(worker, connection, request);
     } else {
         connection->flags |= (outlet->mode & TUNNEL_ASKING) != 0 ? CONNECTION_ASKING : 0;
+        request->is_trusted |= (outlet->mode & TUNNEL_TRUSTED) != 0;
         return REMOTE_RUNS_HERE;
     }
     dispatch_end_reply(worker, connection, mark);

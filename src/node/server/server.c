@@ -12,6 +12,7 @@
 #include "node/cluster/face_answers.h"
 #include "node/config/client_ports.h"
 #include "node/config/process.h"
+#include "node/forwarding/info_history.h"
 #include "node/forwarding/link_watch.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/replication/failover.h"
@@ -149,6 +150,7 @@ static void node_init(struct server *server) {
     stop_init(&node->stop);
     quorum_init(&node->quorum, quorum_gate_progress, node);
     slow_log_init(&node->slow_log);
+    node->info_history = info_history_new();
     node->hot_keys = hot_keys_new(node->worker_count);
     features_init(&node->features);
     node->scripts = scripts_new();
@@ -225,6 +227,7 @@ void server_free(struct server *server) {
     scripts_free(server->node.scripts);
     features_free(&server->node.features);
     slow_log_free(&server->node.slow_log);
+    info_history_free(server->node.info_history);
     hot_tracking_free(&server->node);
     hot_keys_free(server->node.hot_keys);
     denial_log_free(&server->node.denials);

@@ -102,7 +102,11 @@ struct remote_step cross_shard_describe_step(const struct connection *connection
     if (connection->outlet == NULL || connection->outlet->participant == NULL) {
         return (struct remote_step){.is_running = false};
     }
+    const struct participant *participant = connection->outlet->participant;
+    const bool commits = participant_runs_step(connection) &&
+                         (participant->step == STEP_DECIDE || participant->step == STEP_COMMIT);
     return (struct remote_step){
+        .transaction = commits ? buffer_span(&participant->first) : span_of("", 0),
         .needs_admission = participant_needs_admission(connection),
         .will_pin = participant_will_pin(connection),
         .runs_queue = participant_runs_queue(connection),

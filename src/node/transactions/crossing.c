@@ -1,6 +1,7 @@
 #include "node/transactions/crossing.h"
 
 #include "base/bytes.h"
+#include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/transactions/coordinator.h"
 #include "node/forwarding/forwarded_exec.h"
@@ -12,8 +13,10 @@
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/client_counts.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
+#include "node/worker/session/slow_commands.h"
 #include "node/worker/session/transactions.h"
 
 /* Added to cluster-forward-timeout, so that a shard's own error comes first. */
@@ -41,10 +44,11 @@ struct crossing {
     struct coordinator coordinator;
     struct coordinator_part *parts;
     struct leg *legs;
-    bool uses_watches;    /* WATCH or EXEC: the shards use the client's own watched keys */
-    uint32_t failed_part; /* the first one that has failed, or the count of parts */
-    struct buffer error;  /* the first one that a shard has answered, with its zero */
-    bool is_closed;       /* a shard has closed the client's tunnel */
+    bool uses_watches;      /* WATCH or EXEC: the shards use the client's own watched keys */
+    int64_t logged_from_us; /* when the try began if this node logs it as slow, else 0 */
+    uint32_t failed_part;   /* the first one that has failed, or the count of parts */
+    struct buffer error;    /* the first one that a shard has answered, with its zero */
+    bool is_closed;         /* a shard has closed the client's tunnel */
 };
 
 static void advance(struct connection *connection);
@@ -259,7 +263,8 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
         report(crossing, index, COORDINATOR_HAS_FAILED);
         return;
     }
-    inlet_begin(inlet, &listener, leg->mode);
+    inlet_begin(inlet, &listener,
+                leg->mode | (crossing->logged_from_us != 0 ? TUNNEL_UNLOGGED : 0U));
     inlet->has_watches |= crossing->coordinator.way == COORDINATOR_WATCHES;
     if (step == COORDINATOR_CHECK) {
         step_begin_part(inlet, crossing->uses_watches);
@@ -467,7 +472,11 @@ static bool answer_exec(struct crossing *crossing) {
     }
     for (uint32_t i = 0; i < plan->commands_count; i++) {
         if (plan->commands[i].merge != MERGE_FRONT) {
+            const struct counted_reply counted = {.command = plan->commands[i].command.command,
+                                                  .reply = out,
+                                                  .at = out->buffer.length};
             plan_merge(plan, &plan->commands[i], out);
+            client_counts_add(connection->home, &counted);
             plan_merge_messages(plan, i, &transaction->messages);
         }
     }
@@ -529,6 +538,9 @@ static void succeed(struct crossing *crossing) {
         reply_rewind(&connection->reply, mark);
         begin_wait(crossing, &wanted);
     } else {
+        if (crossing->logged_from_us != 0) {
+            slow_log_note_remote(connection, mark, clock_monotonic_us() - crossing->logged_from_us);
+        }
         forwarder_finish(connection, is_answered ? &mark : NULL);
         end_try(connection);
     }
@@ -627,6 +639,10 @@ static bool begin(struct connection *connection) {
     plan_make(plan, connection, request);
     crossing->uses_watches = plan->is_exec || destination_is_watch(request->command);
     crossing->failed_part = plan->parts_count;
+    if (!plan->is_exec &&
+        connection->home->node->options->cluster_standalone_scope == SCOPE_CLUSTER) {
+        crossing->logged_from_us = clock_monotonic_us();
+    }
     crossing->parts = memory_alloc_zeroed((plan->parts_count + 1) * sizeof(*crossing->parts));
     crossing->legs = memory_alloc_zeroed((plan->parts_count + 1) * sizeof(*crossing->legs));
     if (plan->carries && plan->error == NULL && !plan->lacks_owner) {

@@ -8,6 +8,7 @@
 #include "node/worker/access/permission.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/access/startup_logins.h"
+#include "node/worker/client_counts.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/feature_admission.h"
@@ -47,6 +48,16 @@ static void count_refusal(struct worker *worker, struct connection *connection,
     }
     if (command != NULL) {
         worker->executor.statistics[command->number].rejected++;
+    }
+    struct request_list *list = connection->requests;
+    if (client_counts_are_remote(connection)) {
+        client_counts_exclude(worker, connection,
+                              &(struct counted_reply){.command = command,
+                                                      .reply = &connection->reply,
+                                                      .at = reply_at,
+                                                      .is_rejected = true});
+    } else if (list != NULL && list->next < list->count) {
+        list->items[list->next].is_rejected = true;
     }
     const struct buffer *buffer = &connection->reply.buffer;
     executor_count_error(&worker->executor,

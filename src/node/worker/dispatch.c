@@ -4,6 +4,7 @@
 #include "node/worker/access/permission.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
+#include "node/worker/client_counts.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/intake.h"
@@ -100,6 +101,18 @@ static enum dispatch_outcome hold_for(struct worker *worker, enum wait_cause cau
     return DISPATCH_HOLD;
 }
 
+/* Excludes a tunnel's command from the cluster-wide counts, in which its entry node counts it. */
+__attribute__((noinline)) static void
+exclude_run(struct worker *worker, const struct connection *connection,
+            const struct command_entry *entry, struct execution_timer timer, int64_t duration_us) {
+    client_counts_exclude(
+        worker, connection,
+        &(struct counted_reply){.command = entry,
+                                .reply = &connection->reply,
+                                .at = timer.reply_at,
+                                .duration_us = duration_us * (int64_t)timer.weight});
+}
+
 /* The bookkeeping behind a run that began with executor_begin(). Answers as executor_end(). */
 __attribute__((always_inline)) static inline int64_t finish(struct worker *worker,
                                                             struct connection *connection,
@@ -107,6 +120,9 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
                                                             const struct execution_timer *timer) {
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, timer);
+    if (client_counts_are_remote(connection)) {
+        exclude_run(worker, connection, command->command, *timer, duration_us);
+    }
     if (UNLIKELY(duration_us != 0)) {
         worker->is_late |= duration_us >= WORKER_LATE_US;
         /* The time of EXEC or of a script includes that of its commands. */
@@ -367,8 +383,16 @@ static struct blocked *save_after_flush(struct connection *connection) {
 
 void dispatch_queued(struct worker *worker, struct connection *connection,
                      const struct queued_command *queued) {
+    struct executor *executor = &worker->executor;
+    const uint64_t hits = executor->environment.hits;
+    const uint64_t misses = executor->environment.misses;
     notes_watch_group(worker);
     run(worker, connection, queued, NULL);
+    if (client_counts_are_remote(connection) &&
+        client_counts_is_helper(connection, queued->command)) {
+        executor->corrections.hits -= (int64_t)(executor->environment.hits - hits);
+        executor->corrections.misses -= (int64_t)(executor->environment.misses - misses);
+    }
     if (UNLIKELY(node_cold(worker->node) != NULL)) {
         intake_bound_group(worker);
     }
@@ -787,6 +811,9 @@ static inline void end_reply(struct worker *worker, struct connection *connectio
 
 void dispatch_end_reply(struct worker *worker, struct connection *connection,
                         struct reply_mark mark) {
+    if (connection->face != FACE_TUNNEL) {
+        client_counts_add_request(connection, mark);
+    }
     end_reply(worker, connection, mark);
 }
 
@@ -896,6 +923,9 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
     note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, &timer);
+    if (client_counts_are_remote(connection)) {
+        exclude_run(worker, connection, command->command, timer, duration_us);
+    }
     connection->waits.run_us += (uint64_t)duration_us * timer.weight;
     if (UNLIKELY(duration_us >= worker->note_from_us)) {
         note_duration(worker, connection, command, duration_us);

@@ -290,12 +290,17 @@ bool gate_holds(struct worker *worker, struct connection *connection) {
     return true;
 }
 
-static void deny(struct worker *worker, struct reply *reply, int error) {
+/* Appends and counts the error that replaces a reply whose write is not in the WAL. */
+static void deny(struct connection *connection, int error) {
+    struct reply *reply = &connection->reply;
     size_t at = reply->buffer.length;
     reply_error_format(reply, "MISCONF Errors writing to the AOF file: %s: the outcome is unknown",
                        strerror(error));
-    executor_count_error(&worker->executor,
-                         span_of(reply->buffer.bytes + at + 1, reply->buffer.length - at - 3));
+    const struct span text = span_of(reply->buffer.bytes + at + 1, reply->buffer.length - at - 3);
+    executor_count_error(&connection->home->executor, text);
+    if (connection->face == FACE_TUNNEL) {
+        executor_correct_error(&connection->home->executor, text, -1);
+    }
 }
 
 struct reply_mark gate_first_held(const struct connection *connection) {
@@ -317,7 +322,7 @@ void gate_deny_each(struct connection *connection, const struct reply *held, int
         if (type == '-' || type == '>' || type == FLIGHT_REFUSAL_TYPE) {
             reply_append_part(&connection->reply, held, begin, next);
         } else {
-            deny(connection->home, &connection->reply, error);
+            deny(connection, error);
         }
     }
 }

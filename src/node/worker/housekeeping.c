@@ -95,7 +95,22 @@ static void rest(struct worker *worker) {
     worker->rests = rests;
 }
 
+/* Publishes a counter with its correction: client_counts.h. */
+static void publish_corrected(atomic_uint_least64_t *seen, uint64_t count, int64_t correction) {
+    const int64_t sum = (int64_t)count + correction;
+    atomic_store_explicit(seen, sum < 0 ? 0 : (uint64_t)sum, memory_order_relaxed);
+}
+
+/* Publishes the counters that other threads sample. */
 static void publish_counters(struct worker *worker) {
+    const struct executor_corrections *corrections = &worker->executor.corrections;
+    publish_corrected(&worker->client_commands_seen, worker->executor.commands_processed,
+                      corrections->commands);
+    publish_corrected(&worker->client_read_bytes_seen, worker->read_bytes + worker->work.read_bytes,
+                      corrections->read_bytes);
+    publish_corrected(&worker->client_written_bytes_seen,
+                      worker->written_bytes + worker->work.written_bytes,
+                      corrections->written_bytes);
     atomic_store_explicit(&worker->commands_seen, worker->executor.commands_processed,
                           memory_order_relaxed);
     atomic_store_explicit(&worker->changes_seen, worker->executor.changes, memory_order_relaxed);

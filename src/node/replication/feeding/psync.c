@@ -15,7 +15,8 @@ bool psync_check_all_keys(struct session *session) {
     }
     reply_error(session->reply,
                 "ERR Cannot replicate from the standalone port of a cluster: this node has only "
-                "some of the keys. Replicate each shard from the main port of its primary");
+                "some of the keys. Replicate each shard from the main port of its primary, or use "
+                "tarn-cluster backup");
     return false;
 }
 

@@ -4,6 +4,7 @@
 #include "node/cluster/cluster_profile.h"
 #include "node/config/client_ports.h"
 #include "node/forwarding/forward_tally.h"
+#include "node/forwarding/info_history.h"
 #include "node/scripts/scripts.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
@@ -203,6 +204,7 @@ static void resetstat_command(struct session *session) {
         slot_load_forget(node, (uint16_t)slot);
     }
     info_cold_reset(node);
+    info_history_reset(node->info_history);
     figures_reset(session_server(session)->samples);
     reply_ok(session->reply);
 }

@@ -21,6 +21,24 @@ static void note_limit(struct figures_samples *samples, bool is_over, int64_t no
     }
 }
 
+/* Samples the counters that exclude internal traffic. */
+static void sample_clients(struct figures_samples *samples, const struct node *node,
+                           int64_t elapsed_us) {
+    uint64_t commands = 0;
+    uint64_t read_bytes = 0;
+    uint64_t written_bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        struct worker *worker = node->workers[i];
+        commands += atomic_load_explicit(&worker->client_commands_seen, memory_order_relaxed);
+        read_bytes += atomic_load_explicit(&worker->client_read_bytes_seen, memory_order_relaxed);
+        written_bytes +=
+            atomic_load_explicit(&worker->client_written_bytes_seen, memory_order_relaxed);
+    }
+    rate_add(&samples->client_commands, commands, elapsed_us);
+    rate_add(&samples->client_read_bytes, read_bytes, elapsed_us);
+    rate_add(&samples->client_written_bytes, written_bytes, elapsed_us);
+}
+
 void figures_sample(struct figures_samples *samples, const struct node *node, int64_t now_us) {
     uint64_t commands = 0;
     uint64_t read_bytes = 0;
@@ -46,6 +64,7 @@ void figures_sample(struct figures_samples *samples, const struct node *node, in
                  elapsed_us);
         rate_add(&samples->ticks, ticks, elapsed_us);
         rate_add(&samples->busy_us, busy_us, elapsed_us);
+        sample_clients(samples, node, elapsed_us);
     }
     samples->last_us = now_us;
     note_limit(samples, node_is_over_memory(node), now_us);

@@ -26,6 +26,9 @@ struct figures_samples {
     struct figures_rate written_bytes;
     struct figures_rate link_read_bytes;
     struct figures_rate link_written_bytes;
+    struct figures_rate client_commands; /* without internal traffic, as are the next two */
+    struct figures_rate client_read_bytes;
+    struct figures_rate client_written_bytes;
     struct figures_rate ticks;
     struct figures_rate busy_us;
     int64_t last_us;       /* monotonic; 0: there is no sample yet */

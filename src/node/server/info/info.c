@@ -5,6 +5,7 @@
 #include "node/server/info/info.h"
 
 #include "node/cluster/face_answers.h"
+#include "node/forwarding/info_history.h"
 #include "node/replication/replication_info.h"
 #include "node/worker/session/modules.h"
 
@@ -128,6 +129,12 @@ static void append_sections(struct buffer *info, const struct session *session) 
         if (wanted[i]->append == info_hot_keys) {
             info_append_hot_keys(info, session);
         }
+        if (session->connection->remote.reports_share) {
+            info_append_share(info, wanted[i]->name, &server->node, &tally);
+        }
+    }
+    if (session->connection->remote.reports_share) {
+        info_history_write(server->node.info_history, info);
     }
     tally_free(&tally);
 }

@@ -25,6 +25,10 @@ bool info_append_as_one_server(struct buffer *info, const char *section,
                                const struct session *session, const struct tally *tally);
 /* Appends the short section "Server" of the Sentinel port, whose clients may not have logged in. */
 void info_append_sentinel_server(const struct session *session, struct buffer *info);
+/* info_share.c */
+/* Appends the named section's corrections for a cluster-wide INFO. Under a stop. */
+void info_append_share(struct buffer *info, const char *section, const struct node *node,
+                       const struct tally *tally);
 /* info_sections.c */
 /* Appends the section "Server" without its listeners. */
 void info_server_as(struct buffer *info, struct server *server, const struct tally *tally,

@@ -221,8 +221,8 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     const struct figures_samples *samples = &tally->samples;
     const struct tally_sums sums = tally->sums;
     const struct replication_syncs syncs = replication_syncs(server->replication);
-    const uint64_t links_read = atomic_load(&node->counters.link_read_bytes);
-    const uint64_t links_written = atomic_load(&node->counters.link_written_bytes);
+    const uint64_t links_read = sums.link_read_bytes;
+    const uint64_t links_written = sums.link_written_bytes;
     const uint64_t over_memory_ms = over_memory(samples);
     const uint64_t ticks_per_second = figures_rate(&samples->ticks);
     info_unsigned(info, "total_connections_received",

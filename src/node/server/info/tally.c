@@ -93,9 +93,13 @@ static void add_commands(struct tally *tally, const struct executor *executor) {
     add_waits(tally, executor->waits);
 }
 
+/* Adds a worker's errors, except rows that only hold a correction. */
 static void add_errors(struct tally *tally, const struct executor *executor) {
-    buffer_append(&tally->errors, executor->errors,
-                  executor->errors_count * sizeof(executor->errors[0]));
+    for (uint32_t i = 0; i < executor->errors_count; i++) {
+        if (executor->errors[i].count != 0) {
+            buffer_append(&tally->errors, &executor->errors[i], sizeof(executor->errors[i]));
+        }
+    }
 }
 
 /* ---- a worker and its store ---- */
@@ -141,6 +145,8 @@ static void add_counters(struct tally *tally, const struct worker *worker) {
     }
     add_store(tally, worker_store(worker));
     if (worker->index == 0) {
+        sums->link_read_bytes = atomic_load(&worker->node->counters.link_read_bytes);
+        sums->link_written_bytes = atomic_load(&worker->node->counters.link_written_bytes);
         tally->lru_clock = worker_store(worker)->lru_clock;
         tally->samples = *worker->node->server->samples;
     }

@@ -48,6 +48,8 @@ struct tally_sums {
     uint64_t misses;
     uint64_t read_bytes;
     uint64_t written_bytes;
+    uint64_t link_read_bytes; /* of replication, as is the next one */
+    uint64_t link_written_bytes;
     uint64_t reads;
     uint64_t writes;
     uint64_t writes_held;

@@ -18,7 +18,8 @@ bool client_ids_reject_foreign(struct session *session, int64_t id) {
     const bool is_possible = number > BASE_MIN && number < 2 * BASES_COUNT;
     const bool is_local = number > node->client_id_base &&
                           number <= atomic_load(&node->counters.next_client_id) + UNISSUED_MAX;
-    if (!is_possible || is_local || !connection_sees_one_server(session->connection)) {
+    if (!is_possible || is_local || session->connection->remote.reports_share ||
+        !connection_sees_one_server(session->connection)) {
         return false;
     }
     reply_error_format(session->reply,

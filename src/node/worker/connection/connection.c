@@ -5,6 +5,7 @@
 #include "base/units.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
+#include "node/worker/client_counts.h"
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
@@ -107,6 +108,7 @@ void connection_close(struct connection *connection) {
 
 void connection_detach(struct connection *connection, struct detachment *detachment) {
     ASSERT(connection->detachment == NULL);
+    client_counts_exclude_link(connection);
     connection->detachment = detachment;
     connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
 }

@@ -272,6 +272,16 @@ static bool meets(const struct session *session, const struct client *client,
     }
 }
 
+bool client_is_caller(const struct session *session, const struct client *client) {
+    const struct connection *running = session->connection;
+    const struct connection *connection = client->connection;
+    if (connection == NULL || !running->remote.reports_share) {
+        return connection == running;
+    }
+    return connection->remote.operation != NULL && connection->last_command == session->command &&
+           strcmp(connection->peer, running->peer) == 0;
+}
+
 bool client_filter_fits(const struct client_filter *filter, const struct session *session,
                         const struct client *client) {
     for (unsigned i = 0; i < 2 * CLIENT_TRAITS; i++) {
@@ -281,5 +291,5 @@ bool client_filter_fits(const struct client_filter *filter, const struct session
             return false;
         }
     }
-    return !filter->skips_me || client->connection != session->connection;
+    return !filter->skips_me || !client_is_caller(session, client);
 }

@@ -58,4 +58,8 @@ bool client_filter_fits(const struct client_filter *filter, const struct session
                         const struct client *client);
 void client_filter_free(struct client_filter *filter);
 
+/* Whether the client has sent the running command, either directly or, for a cluster-wide command,
+ * through its tunnel to this node. */
+bool client_is_caller(const struct session *session, const struct client *client);
+
 #endif

@@ -46,13 +46,14 @@ static void collect_link(struct clients *clients, const struct client_link *link
 }
 
 /* Returns the clients that the session's client may see, to be freed. A client that sees one server
- * sees no tunnels, and no link to this node's primary. */
+ * sees no tunnels, and no link to this node's primary. A cluster-wide command sees no links. */
 static struct clients *clients_collect(const struct session *session) {
     const struct node *node = session_node(session);
     const bool sees_all = !connection_sees_one_server(session->connection);
     struct clients *clients = memory_alloc(sizeof(*clients));
-    uint32_t links =
-        node->links.read == NULL ? 0 : node->links.read(node->links.context, clients->links);
+    uint32_t links = node->links.read == NULL || session->connection->remote.reports_share
+                         ? 0
+                         : node->links.read(node->links.context, clients->links);
     size_t most = links;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         most += node->workers[i]->connections_count;
@@ -161,12 +162,15 @@ void client_list_command(struct session *session) {
 
 /* ---- CLIENT KILL ---- */
 
+/* Closes a client. The caller itself gets its reply first. */
 static void kill_client(const struct session *session, const struct client *client) {
     const struct client_links *links = &session->worker->node->links;
     if (client->link != NULL) {
         links->kill(links->context, client->id);
     } else if (client->connection == session->connection) {
         client->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    } else if (client_is_caller(session, client)) {
+        client->connection->remote.is_killed = true;
     } else {
         connection_close(client->connection);
     }

@@ -1,4 +1,4 @@
-/* The entries of the slow log (slow_log.h), for readers that are no clients. Thread: any. */
+/* The entries of the slow log (slow_log.h), for the web UI and for forwarding. Thread: any. */
 #ifndef TARN_WORKER_SLOW_COMMANDS_H
 #define TARN_WORKER_SLOW_COMMANDS_H
 
@@ -19,5 +19,10 @@ struct slow_command {
 void slow_log_visit(struct slow_log *log, uint32_t count_max,
                     void (*visit)(void *context, const struct slow_command *command),
                     void *context);
+
+/* Logs a client's current request, which has run on several nodes, if it was slow or large. Its
+ * reply begins at the mark. The request must have no secret arguments. */
+void slow_log_note_remote(const struct connection *connection, struct reply_mark mark,
+                          int64_t duration_us);
 
 #endif

@@ -4,13 +4,15 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "base/units.h"
+#include "node/worker/client_counts.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/session/slow_commands.h"
 
 struct slow_entry {
     struct list link;
     int64_t id;
-    int64_t time_s;
+    int64_t time_us; /* wall clock; distinct within a list, and the ID in the cluster-wide log */
     int64_t amount;
     size_t length;
     char rest[]; /* of the reply: arguments, address, name: the same bytes in RESP2 and RESP3 */
@@ -78,11 +80,19 @@ static struct slow_entry *slow_entry_new(const struct connection *connection,
     reply_bulk_string(&rest, connection->name == NULL ? "" : connection->name);
     struct slow_entry *entry = memory_alloc(sizeof(*entry) + rest.buffer.length);
     list_init(&entry->link);
-    entry->time_s = clock_wall_ms() / 1000;
     entry->length = rest.buffer.length;
     memcpy(entry->rest, rest.buffer.bytes, rest.buffer.length);
     reply_free(&rest);
     return entry;
+}
+
+/* Whether the command is an internal step that the cluster-wide log must not show. */
+static bool is_internal(const struct node *node, const struct connection *connection,
+                        const struct command_entry *entry) {
+    return client_counts_are_remote(connection) &&
+           node->options->cluster_standalone_scope == SCOPE_CLUSTER &&
+           (connection->remote.skips_slow_log || connection->remote.only_counts ||
+            (entry != NULL && client_counts_is_helper(connection, entry)));
 }
 
 void slow_log_note(struct node *node, const struct connection *connection,
@@ -99,7 +109,8 @@ void slow_log_note(struct node *node, const struct connection *connection,
                               options->commandlog_large_reply_max_len},
     };
     if (limits[cost.kind].threshold < 0 || limits[cost.kind].count_max == 0 ||
-        cost.amount < limits[cost.kind].threshold) {
+        cost.amount < limits[cost.kind].threshold ||
+        is_internal(node, connection, command->command)) {
         return;
     }
     struct slow_list *list = &node->slow_log.lists[cost.kind];
@@ -107,6 +118,12 @@ void slow_log_note(struct node *node, const struct connection *connection,
     entry->amount = cost.amount;
     mutex_lock(&node->slow_log.mutex);
     entry->id = list->next_id++;
+    entry->time_us = clock_wall_us();
+    if (list->count > 0) {
+        const int64_t ahead_us =
+            LIST_ENTRY(list->entries.next, struct slow_entry, link)->time_us - entry->time_us;
+        entry->time_us += ahead_us >= 0 && ahead_us < US_PER_MS ? ahead_us + 1 : 0;
+    }
     list_push_front(&list->entries, &entry->link);
     list->count++;
     trim(list, limits[cost.kind].count_max);
@@ -121,6 +138,24 @@ int64_t slow_log_count(struct slow_log *log, enum slow_kind kind) {
 }
 
 /* ---- slow_commands.h ---- */
+
+void slow_log_note_remote(const struct connection *connection, struct reply_mark mark,
+                          int64_t duration_us) {
+    const struct request *request = &connection->requests->items[connection->requests->next];
+    const struct queued_command command = request_command(connection, request);
+    const struct reply *reply = &connection->reply;
+    size_t written_bytes = reply->buffer.length - mark.at;
+    for (uint32_t i = mark.blocks_count; i < reply->blocks_count; i++) {
+        written_bytes += reply->blocks[i].length;
+    }
+    const int64_t amounts[SLOW_KINDS] = {[SLOW_DURATION] = duration_us,
+                                         [SLOW_LARGE_REQUEST] = (int64_t)request->bytes,
+                                         [SLOW_LARGE_REPLY] = (int64_t)written_bytes};
+    for (enum slow_kind kind = 0; kind < SLOW_KINDS; kind++) {
+        slow_log_note(connection->home->node, connection, &command, 0,
+                      (struct slow_cost){kind, amounts[kind]});
+    }
+}
 
 /* Takes a line such as "*3" or "$5" from an entry's own reply, and returns its number. */
 static size_t take_length(struct span *rest) {
@@ -150,7 +185,7 @@ void slow_log_visit(struct slow_log *log, uint32_t count_max,
     for (uint32_t count = 0; count < count_max && link != entries; count++, link = link->next) {
         const struct slow_entry *entry = LIST_ENTRY(link, struct slow_entry, link);
         struct span rest = span_of(entry->rest, entry->length);
-        struct slow_command command = {.time_s = entry->time_s,
+        struct slow_command command = {.time_s = entry->time_us / US_PER_SECOND,
                                        .duration_us = entry->amount,
                                        .args_count = (uint32_t)take_length(&rest)};
         for (uint32_t i = 0; i < command.args_count; i++) {
@@ -204,8 +239,9 @@ static void get_command(struct session *session) {
         }
         const struct slow_entry *entry = LIST_ENTRY(link, struct slow_entry, link);
         reply_array(session->reply, 6);
-        reply_integer(session->reply, entry->id);
-        reply_integer(session->reply, entry->time_s);
+        reply_integer(session->reply,
+                      session->connection->remote.reports_share ? entry->time_us : entry->id);
+        reply_integer(session->reply, entry->time_us / US_PER_SECOND);
         reply_integer(session->reply, entry->amount);
         buffer_append(&session->reply->buffer, entry->rest, entry->length);
     }

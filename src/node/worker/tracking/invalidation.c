@@ -10,6 +10,7 @@ struct message {
     const struct span *keys;
     size_t count;
     struct span array; /* the keys as another node has written them */
+    int64_t flush_id;  /* of the flush that causes the message, or 0 */
 };
 
 /* Writes the message as a push in RESP3 and to a tunnel, and as a message of a channel in RESP2. A
@@ -20,6 +21,9 @@ static void push_keys(struct connection *connection, bool is_redirected,
     static const char message_head[] = "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n";
     struct reply *reply = connection_push_reply(connection);
     const bool is_push = reply->protocol == 3 || connection->face == FACE_TUNNEL;
+    if (message->flush_id != 0 && connection->face == FACE_TUNNEL) {
+        buffer_format(&reply->buffer, TUNNEL_FLUSH "%lld\r\n", (long long)message->flush_id);
+    }
     if (is_push) {
         buffer_append(&reply->buffer, push_head, sizeof(push_head) - 1);
     } else if (is_redirected && pubsub_subscriptions(connection) > 0) {
@@ -92,6 +96,55 @@ void invalidation_push_to_all(struct worker *worker) {
     trackers_each(node_state(worker->node)->trackers, push_all_visit, worker);
 }
 
+/* Whether no value from before a flush can reach the client after a push that is made now. All
+ * shards of a flush hold slot locks before the first one commits, so only a request that is already
+ * in flight can return such a value. A cross-shard write defers pushes until after its reply. With
+ * REDIRECT, the client must discard replies in flight itself, as with Redis. */
+static bool push_follows_replies(const struct tracker *tracker) {
+    const struct connection *connection = atomic_load(&tracker->connection);
+    if (tracker->redirect_id != 0 && tracker->redirect_id != tracker->id) {
+        return true;
+    }
+    return connection != NULL && !connection->is_away &&
+           (connection->requests == NULL ||
+            (remote_is_in_transaction(&connection->remote) && connection->last_command != NULL &&
+             ((connection->last_command->command->flags & COMMAND_WRITE) != 0 ||
+              connection_in_multi(connection))));
+}
+
+/* Records that the client is being told of a flush. Returns false if that would be a repeat. */
+static bool claim_flush(struct tracker *tracker, int64_t id) {
+    if (id == 0 || tracker->is_tunnel || !tracker->sees_one_server) {
+        return true;
+    }
+    if (tracker->flush_id == id) {
+        return false;
+    }
+    tracker->flush_id = push_follows_replies(tracker) ? id : 0;
+    return true;
+}
+
+/* Tells one client of a flush on this node. A replica leaves the choice to invalidation_push(). */
+static void push_flush_visit(void *element, void *context) {
+    struct tracker *tracker = element;
+    const struct message *message = context;
+    if (!tracker_is_on(tracker)) {
+        return;
+    }
+    const struct tracker *receiver = tracker_receiver(tracker);
+    const struct worker *home = (receiver != NULL ? receiver : tracker)->home;
+    if (node_state(home->node)->is_replica) {
+        invalidation_push(home, tracker, NULL, 0);
+    } else if (claim_flush(tracker, message->flush_id)) {
+        push_message(home, tracker, message);
+    }
+}
+
+void invalidation_push_flush(const struct node *node, int64_t id) {
+    ASSERT(node_is_stopped(node));
+    trackers_each(node_state(node)->trackers, push_flush_visit, &(struct message){.flush_id = id});
+}
+
 /* Whether the client still wants to hear of keys that it has read. A client that has changed to
  * BCAST does not, but it must hear that its REDIRECT target has closed. */
 static bool wants_read_keys(const struct tracker *tracker) {
@@ -144,6 +197,14 @@ void invalidation_take_relayed(struct worker *worker, struct span keys, struct s
 
 void invalidation_relay_all(const struct connection *connection) {
     invalidation_relay(connection->home, connection->id, span_of_string(NULL_OF_RESP3));
+}
+
+void invalidation_relay_flush(const struct connection *connection, int64_t id) {
+    const struct trackers *trackers = node_state(connection->home->node)->trackers;
+    struct tracker *tracker = trackers == NULL ? NULL : trackers_find(trackers, connection->id);
+    if (tracker != NULL && tracker_is_on(tracker) && claim_flush(tracker, id)) {
+        invalidation_relay_all(connection);
+    }
 }
 
 /* Tells one client to drop everything, whatever the node's role is. */

@@ -9,6 +9,9 @@
 
 #include "node/worker/tracking/trackers.h"
 
+/* Begins the push `flush` of node/forwarding/tunnel_words.h, up to its number. */
+#define TUNNEL_FLUSH ">2\r\n+flush\r\n:"
+
 /* Tells the readers, given by their ids, to drop the key. Readers that have stopped tracking are
  * left out. */
 void invalidation_send(struct worker *worker, struct span key, const uint64_t *readers,
@@ -24,6 +27,10 @@ const struct worker *invalidation_push(const struct worker *worker, const struct
                                        const struct span *keys, size_t count);
 /* Tells all clients for which this worker pushes to drop everything. */
 void invalidation_push_to_all(struct worker *worker);
+/* Tells all clients of the node to drop everything after a flush. A client of the standalone port
+ * can hear of one flush from several nodes, and `id` lets its entry node omit the repeats. An ID of
+ * 0 never matches. Under a stop. */
+void invalidation_push_flush(const struct node *node, int64_t id);
 
 /* ---- for clients of the standalone port: node/forwarding/standing.h ---- */
 
@@ -34,6 +41,8 @@ void invalidation_relay(struct worker *worker, uint64_t id, struct span keys);
 void invalidation_take_relayed(struct worker *worker, struct span keys, struct span id);
 /* Tells the client to drop everything, if it tracks. On its home. */
 void invalidation_relay_all(const struct connection *connection);
+/* Passes on another node's flush, unless the client has been told of it. On the client's home. */
+void invalidation_relay_flush(const struct connection *connection, int64_t id);
 /* A NOTICE_RELAYED was lost: all clients for which this worker pushes drop everything. */
 void invalidation_relay_to_all(struct worker *worker);
 

@@ -1,5 +1,6 @@
 #include "node/worker/tracking/tracking.h"
 
+#include "base/hash/hash.h"
 #include "core/commands/effect_codec.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/notices.h"
@@ -81,12 +82,36 @@ static void call_has_read(void *context, const struct call *call, const struct p
     }
 }
 
+/* Implements tracking_flushed(). The ID is that of invalidation_push_flush(). */
+static void flush(const struct node *node, int64_t id) {
+    ASSERT(node_is_stopped(node));
+    if (LIKELY(node_state(node)->trackers == NULL)) {
+        return;
+    }
+    notices_exchange(node); /* Invalidations of earlier writes come first. */
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        tracked_keys_drop_all(node->keyspace->stores[i]);
+        /* A client that flushes in a loop must not pile up tables between two ticks. */
+        tracked_keys_free_step(node->keyspace->stores[i], FLUSH_KEYS_MAX);
+    }
+    invalidation_push_flush(node, id);
+}
+
+/* Returns a positive ID for the running flush. All shards of a cross-shard flush get the same one. */
+static int64_t flush_id_of(struct worker *worker) {
+    const struct span transaction =
+        worker->running == NULL ? span_of("", 0) : remote_step_of(worker->running).transaction;
+    const uint64_t bits = transaction.length > 0 ? hash_bytes(transaction, 0)
+                                                 : random_below(&worker->random, UINT64_MAX);
+    return (int64_t)(bits >> 1 | 1);
+}
+
 /* NOLOOP hides what the client's own command writes, but no key that expires on the way. */
 static void call_has_changed(void *context, const struct call *call, const struct place *place,
                              const struct effect *effect) {
     struct worker *worker = context;
     if (place == NULL) {
-        tracking_flushed(worker->node);
+        flush(worker->node, flush_id_of(worker));
         return;
     }
     const struct connection *running = worker->running;
@@ -208,17 +233,7 @@ void tracking_role_lost(const struct node *node) {
 }
 
 void tracking_flushed(const struct node *node) {
-    ASSERT(node_is_stopped(node));
-    if (LIKELY(node_state(node)->trackers == NULL)) {
-        return;
-    }
-    notices_exchange(node); /* Invalidations of earlier writes come first. */
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        tracked_keys_drop_all(node->keyspace->stores[i]);
-        /* A client that flushes in a loop must not pile up tables between two ticks. */
-        tracked_keys_free_step(node->keyspace->stores[i], FLUSH_KEYS_MAX);
-        invalidation_push_to_all(node->workers[i]);
-    }
+    flush(node, 0);
 }
 
 /* ---- the tick ---- */

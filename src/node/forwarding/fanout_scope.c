@@ -1,0 +1,247 @@
+/* CLIENT LIST, KILL and UNBLOCK, SLOWLOG, COMMANDLOG and CONFIG RESETSTAT with
+ * cluster-standalone-scope cluster. The entry node runs the command first, so that an invalid one
+ * goes no further. Reads omit nodes that do not answer promptly. Changes wait for every node that
+ * has not failed, and their error names a node that they have missed. */
+#include "node/forwarding/fanout_kinds.h"
+
+#include "base/memory.h"
+#include "base/units.h"
+
+#include <stdlib.h>
+
+#define MODE (TUNNEL_ANY_NODE | TUNNEL_SHARE)
+/* Longer than for INFO, because these replies cannot report an omission. */
+#define READ_LIMIT_MS 1000
+
+enum stage { STAGE_NEW, STAGE_ASKED_SELF, STAGE_ASKED_ALL };
+
+/* Whether the node has run the command. An error that only reports no match counts. */
+static bool has_run(const struct question *question) {
+    return question_has_value(question) || question_has_error(question, "ERR No such client");
+}
+
+/* Takes one step toward the entry node's answer. Returns true once the node has run the command. */
+static bool ask_self(struct fanout *fanout) {
+    const struct queued_command command = fanout_command(fanout);
+    if (fanout->stage == STAGE_NEW) {
+        fanout->stage = STAGE_ASKED_SELF;
+        fanout_add_node(fanout, fanout->connection->home->node->cluster->myself);
+        if (fanout_ask(fanout, &command, MODE)) {
+            return false;
+        }
+    }
+    const struct question *own = &fanout->questions[0];
+    if (has_run(own)) {
+        return true;
+    }
+    if (own->state == QUESTION_ANSWERED) {
+        fanout_end_with(fanout, own);
+    } else {
+        fanout_fail(fanout, own);
+    }
+    return false;
+}
+
+/* Takes one step toward the other nodes' answers. Returns true once none is awaited. */
+static bool ask_others(struct fanout *fanout, bool is_read) {
+    const struct queued_command command = fanout_command(fanout);
+    if (fanout->stage == STAGE_ASKED_ALL) {
+        return true;
+    }
+    fanout->stage = STAGE_ASKED_ALL;
+    fanout_add_other_nodes(fanout);
+    if (is_read) {
+        fanout_limit(fanout, READ_LIMIT_MS);
+    }
+    return !fanout_ask(fanout, &command, MODE);
+}
+
+/* Adds up the integer answers. OK counts as 1. */
+static int64_t sum_of(const struct fanout *fanout) {
+    int64_t sum = 0;
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        const struct question *question = &fanout->questions[i];
+        if (question_has_value(question)) {
+            sum += question->answer.buffer.bytes[0] == '+'
+                       ? 1
+                       : question_take_number(question, &(struct reply_mark){.at = 0});
+        }
+    }
+    return sum;
+}
+
+/* ---- changes ---- */
+
+/* Whether CLIENT KILL or UNBLOCK can match at most one client. */
+static bool names_one_client(const struct queued_command *command) {
+    const char *name = command->command->full_name;
+    return strcmp(name, "client|unblock") == 0 ||
+           (strcmp(name, "client|kill") == 0 &&
+            (command->args_count == 3 ||
+             (command->args_count == 4 && span_is(command->args[2], "id"))));
+}
+
+/* Returns the first live node that has not made the change, or NULL. A node without the named user
+ * has none of its clients. Version 0.2.0 answers another node's client ID with an error. */
+static const struct question *first_missed(const struct fanout *fanout, bool is_single) {
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        const struct question *question = &fanout->questions[i];
+        const uint16_t node = fanout_node_of(fanout, question);
+        if (!has_run(question) && !question_has_error(question, "ERR No such user") &&
+            !(is_single && question_has_error(question, "ERR Client ID")) && node != MAP_NOBODY &&
+            !fanout_map(fanout)->nodes[node].has_failed) {
+            return question;
+        }
+    }
+    return NULL;
+}
+
+/* Runs a change on all nodes, or only on the entry node if that has the one client named. */
+static void change_step(struct fanout *fanout) {
+    const struct queued_command command = fanout_command(fanout);
+    const bool is_single = names_one_client(&command);
+    if (!ask_self(fanout)) {
+        return;
+    }
+    const int64_t sum = sum_of(fanout);
+    const bool is_complete = is_single && sum > 0;
+    if (!is_complete && !ask_others(fanout, false)) {
+        return;
+    }
+    const struct question *missed = is_complete ? NULL : first_missed(fanout, is_single);
+    const struct reply *own = &fanout->questions[0].answer;
+    struct reply *reply = fanout_reply(fanout);
+    if (missed != NULL) {
+        struct buffer node = BUFFER_EMPTY;
+        fanout_describe(fanout, missed, &node);
+        reply_error_format(
+            reply, "ERR The command has run on only some nodes. It was not acknowledged by %.*s",
+            (int)node.length, node.bytes);
+        buffer_free(&node);
+    } else if (own->buffer.bytes[0] == ':') {
+        reply_integer(reply, sum);
+    } else if (sum > 0) {
+        reply_ok(reply);
+    } else {
+        reply_append(reply, own);
+    }
+    if (fanout->connection->remote.is_killed) {
+        fanout->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    }
+    fanout_end(fanout);
+}
+
+/* ---- CLIENT LIST ---- */
+
+/* Whether a line describes a replication link. Only version 0.2.0 sends such lines. */
+static bool is_replica_line(struct span line) {
+    for (struct span field; span_take_until(&line, ' ', &field);) {
+        if (span_starts_with(field, span_of_string("flags="))) {
+            return span_equal(field, span_of_string("flags=S"));
+        }
+    }
+    return false;
+}
+
+/* Replies with the clients of all nodes, those of the entry node first. */
+static void list_step(struct fanout *fanout) {
+    if (!ask_self(fanout) || !ask_others(fanout, true)) {
+        return;
+    }
+    struct buffer text = BUFFER_EMPTY;
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        struct span lines = question_text(&fanout->questions[i]);
+        for (struct span line; span_take_until(&lines, '\n', &line);) {
+            if (!is_replica_line(line)) {
+                buffer_append(&text, line.bytes, line.length + 1);
+            }
+        }
+    }
+    reply_verbatim(fanout_reply(fanout), "txt", buffer_span(&text));
+    buffer_free(&text);
+    fanout_end(fanout);
+}
+
+/* ---- SLOWLOG and COMMANDLOG ---- */
+
+struct log_entry {
+    int64_t id; /* its Unix time in microseconds */
+    int64_t fields_count;
+    const struct reply *answer;
+    struct reply_mark begin; /* of the fields after the ID */
+    struct reply_mark end;
+};
+
+/* Orders entries from newest to oldest. */
+static int compare_entries(const void *lhs, const void *rhs) {
+    const int64_t left = ((const struct log_entry *)lhs)->id;
+    const int64_t right = ((const struct log_entry *)rhs)->id;
+    return (left < right) - (left > right);
+}
+
+/* Appends a struct log_entry for each entry of a node's answer. */
+static void collect_entries(const struct question *question, struct buffer *entries) {
+    struct reply_mark at = {.at = 0};
+    if (!question_has_value(question) || question->answer.buffer.bytes[0] != '*') {
+        return;
+    }
+    for (int64_t left = question_take_number(question, &at); left > 0; left--) {
+        struct log_entry entry = {.answer = &question->answer,
+                                  .end = reply_skip(&question->answer, at)};
+        entry.fields_count = question_take_number(question, &at);
+        entry.id = question_take_number(question, &at);
+        entry.begin = at;
+        /* Version 0.2.0 numbers its entries from 0, and knows their time only in seconds. */
+        const int64_t second_us =
+            (uint32_t)question_take_number(question, &at) * (int64_t)US_PER_SECOND;
+        entry.id = entry.id < second_us ? second_us + entry.id % US_PER_SECOND : entry.id;
+        if (at.at <= entry.end.at) {
+            buffer_append(entries, &entry, sizeof(entry));
+        }
+        at = entry.end;
+    }
+}
+
+/* Replies with the newest entries of all nodes. */
+static void log_get_step(struct fanout *fanout) {
+    if (!ask_self(fanout) || !ask_others(fanout, true)) {
+        return;
+    }
+    const struct queued_command command = fanout_command(fanout);
+    struct buffer collected = BUFFER_EMPTY;
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        collect_entries(&fanout->questions[i], &collected);
+    }
+    struct log_entry *entries = (void *)collected.bytes;
+    size_t count = collected.length / sizeof(*entries);
+    if (count > 0) {
+        qsort(entries, count, sizeof(*entries), compare_entries);
+    }
+    int64_t wanted = SLOW_LOG_GET_DEFAULT;
+    if (command.args_count > 2) {
+        number_parse(command.args[2], &wanted);
+    }
+    count = wanted >= 0 && (size_t)wanted < count ? (size_t)wanted : count;
+    struct reply *reply = fanout_reply(fanout);
+    reply_array(reply, count);
+    for (size_t i = 0; i < count; i++) {
+        reply_array(reply, (size_t)entries[i].fields_count);
+        reply_integer(reply, entries[i].id);
+        reply_append_part(reply, entries[i].answer, entries[i].begin, entries[i].end);
+    }
+    buffer_free(&collected);
+    fanout_end(fanout);
+}
+
+/* Replies with the number of entries on all nodes. */
+static void log_len_step(struct fanout *fanout) {
+    if (ask_self(fanout) && ask_others(fanout, true)) {
+        reply_integer(fanout_reply(fanout), sum_of(fanout));
+        fanout_end(fanout);
+    }
+}
+
+const struct fanout_kind fanout_scope_change = {.step = change_step};
+const struct fanout_kind fanout_client_list = {.step = list_step};
+const struct fanout_kind fanout_log_get = {.step = log_get_step};
+const struct fanout_kind fanout_log_len = {.step = log_len_step};

@@ -1,0 +1,19 @@
+/* INFO history: the node's INFO ledger (core/forwarding/info_ledger.h), shared by all workers.
+ * Thread: any.
+ */
+#ifndef TARN_FORWARDING_INFO_HISTORY_H
+#define TARN_FORWARDING_INFO_HISTORY_H
+
+#include "core/forwarding/info_merge.h"
+
+struct info_history *info_history_new(void);
+/* Accepts NULL. */
+void info_history_free(struct info_history *history);
+
+/* These call info_merge(), info_ledger_write() and info_ledger_reset() under the mutex. */
+void info_history_merge(struct info_history *history, const struct info_merge *merge,
+                        struct buffer *out);
+void info_history_write(struct info_history *history, struct buffer *report);
+void info_history_reset(struct info_history *history);
+
+#endif
