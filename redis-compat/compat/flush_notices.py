@@ -1,5 +1,5 @@
-"""A flush tells each client that tracks to drop its cache. Each shard sends such a notice behind its own replies,
-so a flush of several shards gives a client several notices."""
+"""A flush tells each client that tracks to drop its cache. The entry node omits the repeated notices of a
+cross-shard flush, except for a client that has requests in flight."""
 
 import re
 

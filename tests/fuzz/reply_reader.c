@@ -2,8 +2,11 @@
  *
  * Whatever the stream, replies end at the same places however the stream is cut. A reply without a
  * large string has exactly the bytes of the stream.
+ *
+ * The input also serves as the INFO replies of two nodes, which are merged.
  */
 #include "core/forwarding/reply_reader.h"
+#include "core/forwarding/info_merge.h"
 
 #include <stdint.h>
 
@@ -49,9 +52,27 @@ static struct buffer ends_of(struct span stream, size_t piece_bytes) {
     return ends;
 }
 
+/* Merges the text as the reports of two nodes, and again after the second node has left. */
+static void merge_as_info(struct span text) {
+    const double percentile = 50;
+    const struct info_report reports[] = {
+        {.id = span_of_string("a"), .text = text, .is_own = true},
+        {.id = span_of_string("b"), .text = text, .serves_slots = true},
+    };
+    struct info_ledger ledger = {.generation = 0};
+    for (size_t count = 2; count > 0; count--) {
+        struct buffer out = BUFFER_EMPTY;
+        info_merge(&(struct info_merge){text, reports, count, &percentile, 1}, &ledger, &out);
+        ASSERT(ledger.records_count == count - 1);
+        buffer_free(&out);
+    }
+    info_ledger_free(&ledger);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
     const struct span stream = span_of((const char *)bytes, length);
     const size_t pieces[] = {1, 2 + length % 13};
+    merge_as_info(stream);
     if (has_huge_string(stream)) {
         return 0;
     }

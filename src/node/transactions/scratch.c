@@ -153,7 +153,13 @@ void scratch_run(struct scratch *scratch, const struct scratch_run *run) {
         .waiting = run->waiting,
     };
     scratch->told = EVENT_NONE;
+    scratch->environment.hits = 0;
+    scratch->environment.misses = 0;
     call.command->run(&call);
+    if (run->waiting == NULL) { /* These lookups replace those of the shards: client_counts.h. */
+        scratch->worker->executor.corrections.hits += (int64_t)scratch->environment.hits;
+        scratch->worker->executor.corrections.misses += (int64_t)scratch->environment.misses;
+    }
 }
 
 void scratch_end(struct scratch *scratch) {

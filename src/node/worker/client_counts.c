@@ -78,6 +78,9 @@ void client_counts_exclude_link(const struct connection *connection) {
         return; /* A node uses the main port, and its handshake is short. */
     }
     executor->corrections.connections -= connection->candidate == NULL;
+    executor->corrections.read_bytes -= (int64_t)connection->read_bytes;
+    executor->corrections.written_bytes -=
+        (int64_t)(connection->written_bytes + connection_output_bytes(connection));
     executor->corrections.commands -= (int64_t)connection->commands;
     for (uint64_t i = 0; i < connection->commands; i++) {
         executor->statistics[connection->waits.trail.rows[i]].corrections.calls--;

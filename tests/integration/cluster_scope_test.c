@@ -1,0 +1,284 @@
+/* What tools see at the standalone port with cluster-standalone-scope cluster. The cluster has
+ * three shards, with the keys "b", "c" and "a". Node 3 is a replica of the first shard. All checks
+ * share the cluster, so their order matters. */
+#include "tests/integration/faces.h"
+
+#include <stdarg.h>
+
+#define NODES 4
+#define SHARDS 3
+#define PIPELINE 40
+#define LARGE_BYTES 3000000
+
+/* Sends a formatted command, and returns its reply. */
+__attribute__((format(printf, 2, 3))) static struct reply_text ask(redisContext *client,
+                                                                   const char *format, ...) {
+    char command[256];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(command, sizeof(command), format, arguments);
+    va_end(arguments);
+    return client_ask(client, command);
+}
+
+/* Counts the occurrences of a part in a reply. */
+static int count_parts(struct reply_text text, const char *part) {
+    int count = 0;
+    for (const char *at = strstr(text.bytes, part); at != NULL; at = strstr(at + 1, part)) {
+        count++;
+    }
+    return count;
+}
+
+/* Waits for a part of INFO, which can be outdated while a node is slow. */
+static void expect_info_part(redisContext *client, const char *section, const char *part) {
+    eventually_part(ask(client, "INFO %s", section).bytes, part);
+}
+
+/* Sends a command PIPELINE times without waiting, and reads the replies. */
+static void pipeline(redisContext *client, const char *command) {
+    for (int i = 0; i < PIPELINE; i++) {
+        redisAppendCommand(client, command, &"abc"[i % SHARDS], (size_t)1);
+    }
+    for (int i = 0; i < PIPELINE; i++) {
+        void *reply = NULL;
+        ck_assert_int_eq(redisGetReply(client, &reply), REDIS_OK);
+        freeReplyObject(reply);
+    }
+}
+
+/* Sends requests along every path that a request can take. */
+static void run_workload(redisContext *client) {
+    static const char *const commands[] = {"MSET a 1 b 2 c 3",
+                                           "RENAME a b",
+                                           "SET a 1",
+                                           "LPOP a",
+                                           "DBSIZE",
+                                           "SCAN 0",
+                                           "WATCH a b",
+                                           "MULTI",
+                                           "INCR a",
+                                           "INCR b",
+                                           "ECHO x",
+                                           "EXEC",
+                                           "MULTI",
+                                           "INCR c",
+                                           "EXEC",
+                                           "EVAL return(redis.call('LPOP',KEYS[1])) 1 a",
+                                           "BRPOP {a}x {b}x 0.01",
+                                           "EVAL return(1) 2 a b"};
+    for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
+        client_ask(client, commands[i]);
+    }
+    pipeline(client, "GET %b");
+    pipeline(client, "MGET a b %b");
+    pipeline(client, "PUBLISH %b x");
+    EXPECT(client, "+OK", "CLIENT RELAXED ON");
+    EXPECT(client, ":3", "DEL a b c");
+}
+
+/* Each command counts once, whichever nodes receive and run it. */
+static void check_counts(const struct server *entry, const struct server *observer) {
+    static const char *const lines[] = {"_mset:calls=1,",
+                                        "_rename:calls=1,",
+                                        "_set:calls=1,",
+                                        "_lpop:calls=2,",
+                                        "_dbsize:calls=1,",
+                                        "_scan:calls=1,",
+                                        "_watch:calls=1,",
+                                        "_multi:calls=2,",
+                                        "_incr:calls=3,",
+                                        "_echo:calls=1,",
+                                        "_exec:calls=2,",
+                                        "_eval:calls=1,",
+                                        "_brpop:calls=1,",
+                                        "_get:calls=40,",
+                                        "_mget:calls=40,",
+                                        "_publish:calls=40,",
+                                        "_client|relaxed:calls=1,",
+                                        "_del:calls=1,",
+                                        "_config|resetstat:calls=1,",
+                                        "_info:calls="};
+    redisContext *client = standalone_connect(entry);
+    redisContext *tool = standalone_connect(observer);
+    EXPECT(tool, "+OK", "CONFIG RESETSTAT");
+    run_workload(client);
+    for (size_t i = 0; i < UNIT_COUNT(lines); i++) {
+        expect_info_part(tool, "commandstats", lines[i]);
+    }
+    eventually_int(count_parts(client_ask(tool, "INFO commandstats"), "cmdstat_"), ==,
+                   UNIT_COUNT(lines));
+    expect_info_part(tool, "errorstats", "CROSSSLOT:count=1\r\nerrorstat_WRONGTYPE:count=2\r");
+    expect_info_part(tool, "stats", "keyspace_hits:160\r\nkeyspace_misses:0\r");
+    expect_info_part(tool, "latencystats", "latency_percentiles_usec_get:p50=");
+    ck_assert_int_eq(count_parts(node_ask(observer, "INFO stats"), "keyspace_hits:160\r"), 0);
+    redisFree(client);
+    redisFree(tool);
+}
+
+/* The slow log has each request once, newest first, and no internal steps. */
+static void check_slow_log(redisContext *tool) {
+    EXPECT(tool, "+OK", "CONFIG SET slowlog-log-slower-than 0 slow-wait-threshold -1");
+    EXPECT(tool, "+OK", "SLOWLOG RESET");
+    EXPECT(tool, "+OK", "SET a 1");
+    EXPECT(tool, "+OK", "RENAME a c");
+    EXPECT(tool, ":1", "DBSIZE");
+    EXPECT(tool, ":1", "DEL c");
+    redisReply *log = redisCommand(tool, "SLOWLOG GET 4");
+    static const char *const names[] = {"DEL", "DBSIZE", "RENAME", "SET"};
+    ck_assert_uint_eq(log->elements, UNIT_COUNT(names));
+    for (size_t i = 0; i < UNIT_COUNT(names); i++) {
+        ck_assert_str_eq(log->element[i]->element[3]->element[0]->str, names[i]);
+    }
+    freeReplyObject(log);
+    EXPECT(tool, ":6", "SLOWLOG LEN");
+    EXPECT_PART(tool, "-ERR count should be", "SLOWLOG GET -2");
+    EXPECT(tool, "+OK", "CONFIG SET slowlog-log-slower-than -1");
+    EXPECT(tool, "+OK", "SLOWLOG RESET");
+    EXPECT(tool, ":0", "SLOWLOG LEN");
+}
+
+/* CLIENT sees the clients of all nodes, and neither tunnels nor replication links. */
+static void check_clients(const struct server *nodes, redisContext *tool) {
+    redisContext *clients[NODES];
+    for (size_t i = 0; i < NODES; i++) {
+        clients[i] = standalone_connect(&nodes[i]);
+        EXPECT(clients[i], "+OK", "CLIENT SETNAME worker");
+    }
+    const struct reply_text id = client_ask(clients[1], "CLIENT ID");
+    client_send(clients[1], "BLPOP a 0");
+    expect_info_part(tool, "clients", "blocked_clients:1\r");
+    expect_info_part(tool, "clients", "connected_clients:5\r");
+    eventually_int(count_parts(client_ask(tool, "CLIENT LIST"), " addr="), ==, NODES + 1);
+    ck_assert_str_eq(ask(tool, "CLIENT UNBLOCK %s ERROR", id.bytes + 1).bytes, ":1");
+    ck_assert_int_eq(count_parts(client_read(clients[1]), "-UNBLOCKED"), 1);
+    ck_assert_str_eq(ask(tool, "CLIENT KILL ID %s", id.bytes + 1).bytes, ":1");
+    ck_assert_str_eq(ask(tool, "CLIENT KILL ID %s", id.bytes + 1).bytes, ":0");
+    EXPECT(tool, "-ERR No such client", "CLIENT KILL 127.0.0.1:1");
+    EXPECT(tool, ":0", "CLIENT KILL TYPE replica");
+    EXPECT(clients[0], ":2", "CLIENT KILL NAME worker");
+    EXPECT(clients[0], ":1", "CLIENT KILL NAME worker SKIPME no");
+    for (size_t i = 0; i < NODES; i++) {
+        expect_closed(clients[i]);
+        redisFree(clients[i]);
+    }
+}
+
+/* SCAN continues into the next shard, but not beyond COUNT. */
+static void check_scan(redisContext *tool) {
+    EXPECT(tool, "+OK", "MSET a 1 b 2 c 3");
+    EXPECT(tool, "[0 [b c a]]", "SCAN 0");
+    EXPECT(tool, "[0 [a]]", "SCAN 0 MATCH a TYPE string");
+    EXPECT_PART(tool, " [b c]]", "SCAN 0 COUNT 2");
+    EXPECT(tool, "-ERR syntax error", "SCAN 0 COUNT 0");
+    EXPECT(tool, "-ERR invalid cursor", "SCAN x");
+}
+
+/* Returns the number of pushes before the reply to a read that passes through every shard. */
+static int count_pushes(redisContext *client) {
+    int count = 0;
+    client_send(client, "EXISTS a b c");
+    while (client_read(client).bytes[0] != ':') {
+        count++;
+    }
+    return count;
+}
+
+/* A client that tracks keys on all shards gets one push for each flush. */
+static void check_flush(const struct server *entry, redisContext *tool, const char *mode) {
+    redisContext *client = standalone_connect(entry);
+    client_ask(client, "HELLO 3");
+    ck_assert_str_eq(ask(client, "CLIENT TRACKING %s", mode).bytes, "+OK");
+    ck_assert_int_eq(count_pushes(client), 0);
+    for (int i = 0; i < 2; i++) {
+        EXPECT(tool, "+OK", "FLUSHALL");
+        ck_assert_int_eq(count_parts(client_read(client), "invalidate"), 1);
+        ck_assert_int_eq(count_pushes(client), 0);
+    }
+    redisFree(client);
+}
+
+/* Asks for an RDB file as redis-cli does, as a user who may do nothing else. Returns the length of
+ * the file, or 0 for the error that names the alternative. */
+static size_t fetch_rdb(const struct server *entry) {
+    redisContext *client = standalone_connect(entry);
+    char type = '\n';
+    char line[256];
+    EXPECT(client, "+OK", "AUTH backup x");
+    EXPECT_PART(client, "-NOPERM", "CLIENT LIST");
+    EXPECT(client, "+OK", "REPLCONF rdb-only 1");
+    client_send(client, "SYNC");
+    while (type == '\n') {
+        client_receive(client, &type, 1);
+    }
+    client_receive_line(client, line, sizeof(line));
+    const size_t length = strtoull(line, NULL, 10);
+    if (type == '-') {
+        ck_assert_msg(strstr(line, "have keys. Use tarn-cluster backup") != NULL, "%s", line);
+    } else {
+        char *file = malloc(length);
+        client_receive(client, file, length);
+        ck_assert_mem_eq(file, "REDIS", 5);
+        free(file);
+    }
+    redisFree(client);
+    return length;
+}
+
+/* Any node supplies the RDB file of the only shard with keys. */
+static void check_rdb(const struct server *nodes, redisContext *tool) {
+    EXPECT(tool, "+OK", "ACL SETUSER backup on nopass +sync +replconf");
+    EXPECT(tool, "+OK", "CONFIG SET rdbcompression no");
+    EXPECT(tool, "+OK", "SELECT 1");
+    ask(tool, "SETRANGE b %d x", LARGE_BYTES);
+    EXPECT(tool, "+OK", "SELECT 0");
+    ck_assert_uint_gt(fetch_rdb(&nodes[2]), LARGE_BYTES);
+    ck_assert_uint_gt(fetch_rdb(&nodes[3]), LARGE_BYTES);
+    EXPECT(tool, "+OK", "SET b 1");
+    ck_assert_uint_eq(fetch_rdb(&nodes[0]), 0);
+}
+
+/* Counters keep the share of a node that is frozen or has restarted. */
+static void check_missing_node(struct server *nodes, redisContext *tool, const char *options) {
+    const struct server entry = standalone_of(&nodes[3]);
+    node_ask(&entry, "STRLEN b");
+    expect_info_part(tool, "commandstats", "_strlen:calls=1,");
+    server_pause(&nodes[3]);
+    expect_info_part(tool, "stats", "tarn_scope_nodes_missing:1\r");
+    EXPECT_PART(tool, "_strlen:calls=1,", "INFO commandstats");
+    server_kill(&nodes[3]);
+    node_restart(&nodes[3], options);
+    node_ask(&entry, "STRLEN b");
+    expect_info_part(tool, "commandstats", "_strlen:calls=2,");
+    node_expect_soon(&entry, "_strlen:calls=2,", "INFO commandstats");
+    EXPECT(tool, "+OK", "CONFIG SET cluster-standalone-scope node");
+    ck_assert_int_eq(count_parts(node_ask(&entry, "INFO stats"), "tarn_scope"), 0);
+}
+
+START_TEST(tools_see_one_server) {
+    struct server nodes[NODES];
+    char options[128];
+    snprintf(options, sizeof(options),
+             "--cluster-standalone-scope cluster --cluster-node-timeout 15000 %s",
+             server_worker_options[_i]);
+    faces_start(nodes, NODES, options);
+    faces_form(nodes, NODES, SHARDS);
+    check_counts(&nodes[0], &nodes[3]);
+    check_counts(&nodes[3], &nodes[1]);
+    redisContext *tool = standalone_connect(&nodes[0]);
+    check_slow_log(tool);
+    check_clients(nodes, tool);
+    check_scan(tool);
+    check_flush(&nodes[1], tool, "ON");
+    check_flush(&nodes[3], tool, "ON BCAST");
+    check_rdb(nodes, tool);
+    check_missing_node(nodes, tool, options);
+    redisFree(tool);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+int main(void) {
+    const TTest *const tests[] = {tools_see_one_server};
+    return unit_run(server_suite("cluster_scope", tests, UNIT_COUNT(tests)));
+}

@@ -1,0 +1,136 @@
+#include "core/forwarding/info_merge.h"
+
+#include "tests/unit/unit.h"
+
+#define NODES 3
+#define LEDGER "\n# Ledger\ngeneration:0\n"
+#define RUN(id) "# Server\nrun_id:" id "\n\n"
+#define HITS(count) "# Stats\nkeyspace_hits:" #count "\npubsub_channels:1\n"
+
+/* An entry node that is a replica, and two primaries. */
+struct fixture {
+    struct info_ledger ledger;
+    size_t removed;  /* nodes at the end that have left */
+    bool has_failed; /* the last node */
+    struct buffer out;
+};
+
+/* Merges the three replies, and returns the result. */
+static const char *merged(struct fixture *fixture, const char *const texts[NODES]) {
+    static const double percentiles[] = {50, 99.9};
+    struct info_report reports[NODES];
+    for (size_t i = 0; i < NODES; i++) {
+        reports[i] = (struct info_report){.id = span_of(&"abc"[i], 1),
+                                          .text = span_of_string(texts[i]),
+                                          .is_own = i == 0,
+                                          .serves_slots = i != 0,
+                                          .has_failed = i == NODES - 1 && fixture->has_failed};
+    }
+    buffer_clear(&fixture->out);
+    info_merge(
+        &(struct info_merge){reports[0].text, reports, NODES - fixture->removed, percentiles, 2},
+        &fixture->ledger, &fixture->out);
+    buffer_append_byte(&fixture->out, '\0');
+    return fixture->out.bytes;
+}
+
+#define MERGED(fixture, ...) merged(fixture, (const char *[]){__VA_ARGS__})
+
+/* Asserts that the text contains the part. */
+static void expect_part(const char *part, const char *text) {
+    ck_assert_msg(strstr(text, part) != NULL, "got '%s', without '%s'", text, part);
+}
+
+static void fixture_free(struct fixture *fixture) {
+    info_ledger_free(&fixture->ledger);
+    buffer_free(&fixture->out);
+}
+
+START_TEST(memory_covers_primaries_and_derived_fields_follow_the_sums) {
+    struct fixture fixture = {.removed = 0};
+    ck_assert_str_eq(
+        MERGED(&fixture,
+               "# "
+               "Memory\nused_memory:7\nused_memory_human:7B\nmaxmemory:5\nmaxmemory_policy:"
+               "noeviction\nmem_fragmentation_ratio:9.00\nnumber_of_functions:0\n" LEDGER,
+               "# "
+               "Memory\nused_memory:1024\nused_memory_rss:1024\nmaxmemory:9\nnumber_of_functions:"
+               "2\n" LEDGER,
+               "# "
+               "Memory\nused_memory:1024\nused_memory_rss:2048\nmaxmemory:0\nnumber_of_functions:"
+               "2\n" LEDGER),
+        "# "
+        "Memory\r\nused_memory:2048\r\nused_memory_human:2.00K\r\nmaxmemory:0\r\nmaxmemory_policy:"
+        "noeviction\r\nmem_fragmentation_ratio:1.50\r\nnumber_of_functions:2\r\n");
+    fixture_free(&fixture);
+}
+END_TEST
+
+START_TEST(internal_steps_and_the_calls_of_an_earlier_version_are_omitted) {
+    struct fixture fixture = {.removed = 0};
+    ck_assert_str_eq(MERGED(&fixture, "# Commandstats\n+cmdstat_get:calls=4\n" LEDGER,
+                            "# "
+                            "Commandstats\ncmdstat_get:calls=3,usec=6\ncmdstat_exec:calls=2\n+"
+                            "cmdstat_get:calls=-3\n+cmdstat_exec:calls=-2\n" LEDGER,
+                            "# Commandstats\ncmdstat_get:calls=1\n"),
+                     "# "
+                     "Commandstats\r\ncmdstat_get:calls=4,usec=6,usec_per_call=1.50,rejected_calls="
+                     "0,failed_calls=0\r\n");
+    fixture_free(&fixture);
+}
+END_TEST
+
+START_TEST(percentiles_come_from_the_merged_histogram) {
+    struct fixture fixture = {.removed = 0};
+    ck_assert_str_eq(MERGED(&fixture, "# Latencystats\n+histogram_get:calls=10\n" LEDGER,
+                            "# Latencystats\n+histogram_get:max=1000,35=9\n" LEDGER,
+                            "# Latencystats\n+histogram_get:max=8000,47=1,9999=1\n" LEDGER),
+                     "# Latencystats\r\nlatency_percentiles_usec_get:p50=1.023,p99.9=8.000\r\n");
+    fixture_free(&fixture);
+}
+END_TEST
+
+START_TEST(counters_survive_a_slow_failed_restarted_and_removed_node) {
+    struct fixture fixture = {.removed = 0};
+    const char *own = HITS(1) LEDGER;
+    const char *other = RUN("b") HITS(20) LEDGER;
+    expect_part("hits:321\r", MERGED(&fixture, own, other, RUN("c") HITS(300) LEDGER));
+    expect_part("hits:321\r\npubsub_channels:3\r\ntarn_scope_nodes:3\r\ntarn_scope_nodes_missing:1",
+                MERGED(&fixture, own, other, ""));
+    fixture.has_failed = true;
+    expect_part("hits:321\r\npubsub_channels:2\r", MERGED(&fixture, own, other, ""));
+    fixture.has_failed = false;
+    for (int i = 0; i < 2; i++) {
+        expect_part("hits:325\r\npubsub_channels:3\r",
+                    MERGED(&fixture, own, other, RUN("d") HITS(4) LEDGER));
+    }
+    fixture.removed = 1;
+    expect_part("hits:325\r\npubsub_channels:2\r", MERGED(&fixture, own, other, ""));
+    expect_part("hits:1\r",
+                MERGED(&fixture, own, RUN("b") HITS(0) "\n# Ledger\ngeneration:1\n", ""));
+    fixture_free(&fixture);
+}
+END_TEST
+
+START_TEST(entry_nodes_agree_on_retired_counters_until_a_reset) {
+    struct fixture fixture = {.removed = 0};
+    const char *own = HITS(0) LEDGER;
+    const char *witness = RUN("b") HITS(0) LEDGER "\n# Retired\nkeyspace_hits:=500\n";
+    const char *restarted = RUN("d") HITS(1) LEDGER;
+    expect_part("hits:300\r", MERGED(&fixture, own, "", RUN("c") HITS(300) LEDGER));
+    expect_part("hits:300\r", MERGED(&fixture, own, witness, ""));
+    expect_part("hits:501\r", MERGED(&fixture, own, witness, restarted));
+    info_ledger_reset(&fixture.ledger, 0);
+    expect_part("hits:1\r", MERGED(&fixture, own, witness, restarted));
+    fixture_free(&fixture);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {memory_covers_primaries_and_derived_fields_follow_the_sums,
+                            internal_steps_and_the_calls_of_an_earlier_version_are_omitted,
+                            percentiles_come_from_the_merged_histogram,
+                            counters_survive_a_slow_failed_restarted_and_removed_node,
+                            entry_nodes_agree_on_retired_counters_until_a_reset};
+    return unit_run(unit_suite("info_merge", tests, UNIT_COUNT(tests)));
+}
