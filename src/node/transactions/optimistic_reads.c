@@ -116,8 +116,13 @@ static bool defer_counts(struct executor *executor, struct optimistic_reads *rea
         executor_uncount_error(executor, span_of(text.bytes + 1, length));
         statistics->failed -= has_run;
         statistics->rejected -= !has_run;
+        executor_correct_error(executor, span_of(text.bytes + 1, length), 1);
+        statistics->corrections.failed += has_run;
+        statistics->corrections.rejected += !has_run;
     }
     statistics->calls -= has_run;
+    statistics->corrections.calls += has_run;
+    executor->corrections.commands += has_run;
     counts->hits = (uint32_t)(executor->environment.hits - reads->before.hits);
     counts->misses = (uint32_t)(executor->environment.misses - reads->before.misses);
     executor->commands_processed = reads->before.commands;
@@ -252,10 +257,15 @@ void optimistic_reads_finish(struct connection *connection) {
         executor->environment.misses += counts->misses;
         executor->commands_processed += counts->is_call;
         executor->statistics[counts->command].calls += counts->is_call;
+        /* For the cluster, the entry node counts the call: node/worker/client_counts.h. */
+        executor->corrections.commands -= counts->is_call;
+        executor->statistics[counts->command].corrections.calls -= counts->is_call;
         if (UNLIKELY(counts->error_bytes != 0) && counts->is_call) {
             executor->statistics[counts->command].failed++;
-            executor_count_error(executor,
-                                 span_of(reads->errors.bytes + error_at, counts->error_bytes));
+            executor->statistics[counts->command].corrections.failed--;
+            const struct span error = span_of(reads->errors.bytes + error_at, counts->error_bytes);
+            executor_count_error(executor, error);
+            executor_correct_error(executor, error, -1);
         }
         error_at += counts->error_bytes;
     }
