@@ -98,7 +98,7 @@ void invalidation_push_to_all(struct worker *worker) {
 
 /* Whether no value from before a flush can reach the client after a push that is made now. All
  * shards of a flush hold slot locks before the first one commits, so only a request that is already
- * in flight can return such a value. A cross-shard write defers pushes until after its reply. With
+ * in flight can return such a value. A transaction defers pushes until after its reply. With
  * REDIRECT, the client must discard replies in flight itself, as with Redis. */
 static bool push_follows_replies(const struct tracker *tracker) {
     const struct connection *connection = atomic_load(&tracker->connection);
@@ -106,10 +106,7 @@ static bool push_follows_replies(const struct tracker *tracker) {
         return true;
     }
     return connection != NULL && !connection->is_away &&
-           (connection->requests == NULL ||
-            (remote_is_in_transaction(&connection->remote) && connection->last_command != NULL &&
-             ((connection->last_command->command->flags & COMMAND_WRITE) != 0 ||
-              connection_in_multi(connection))));
+           (connection->requests == NULL || remote_is_in_transaction(&connection->remote));
 }
 
 /* Records that the client is being told of a flush. Returns false if that would be a repeat. */
