@@ -287,9 +287,7 @@ static void enable_leases(void) {
     redisContext *client = connect_readonly(3);
     EXPECT(admins[3], "+OK", "CONFIG SET cluster-replica-reads lease");
     ck_assert_uint_eq(readers(client, "GET a\nGET b\n", "1 2"), ON(0) | ON(1));
-    for (size_t i = 0; i < NODES; i++) {
-        EXPECT(admins[i], "+OK", "CONFIG SET cluster-replica-reads lease");
-    }
+    EXPECT(client, "+OK", "CONFIG SET cluster-replica-reads lease");
     redisFree(client);
 }
 
@@ -316,6 +314,9 @@ static void check_freshness(void) {
             ck_assert_int_ge(value, last);
             last = value;
         }
+        pipeline_send(client,
+                      "EVAL_RO \"return tonumber(redis.pcall('get', '{a}n')) .. ''\" 1 foo\n");
+        ck_assert_int_ge(read_number(client), last);
         EXPECT_NEXT(writer, "+OK");
     }
 

@@ -109,7 +109,8 @@ def ordering_lines(cluster: Cluster) -> List[str]:
         return []
     return ["Time that pipelines lost to strict ordering across shards in the last 10 minutes:", *lines,
             "  To avoid this, use relaxed order (CLIENT RELAXED ON or cluster-relaxed yes), wrap the pipeline in MULTI, "
-            "or use an unsharded database: see docs/transactions.md"]
+            "or use an unsharded database. Relaxed order gives up atomicity and order across shards: see "
+            "docs/transactions.md"]
 
 
 def troubles(cluster: Cluster) -> Iterator[Finding]:

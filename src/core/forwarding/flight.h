@@ -33,6 +33,7 @@
 enum flight_refusal {
     FLIGHT_NOT_REFUSED = 0,
     FLIGHT_NOT_HERE = 'H',     /* another node has the keys, or this one cannot serve them now */
+    FLIGHT_UNFIT = 'U',        /* a replica cannot serve any reads now */
     FLIGHT_ASK = 'A',          /* the key has gone ahead to the importer of its slot */
     FLIGHT_LACKS_SCRIPT = 'S', /* of EVALSHA */
     FLIGHT_FOLLOWS = 'F',      /* an earlier request was refused */

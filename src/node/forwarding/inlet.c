@@ -304,7 +304,7 @@ static void ended(struct tunnel *tunnel, enum mux_frame frame) {
     if (!flight_has_landed(&inlet->flight) && !inlet->to->forwarding->is_over) {
         const bool is_harmless = flight_lose(&inlet->flight) || !inlet->to->was_up;
         if (inlet_reads_replica(inlet)) {
-            replica_reads_fall_back(inlet, REPLICA_READS_LOST_MS);
+            replica_reads_take_loss(inlet);
             frame = MUX_BREAK; /* Only a primary may disconnect the client. */
         }
         inlet->listener->lost(inlet, frame == MUX_CLOSE ? INLET_IS_CLOSED

@@ -279,6 +279,11 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
     if (!forwarding_is_fit(worker) && !replica_reads_may_serve(worker, mode)) {
         return false;
     }
+    /* Only a primary makes a script wait for the slot locks of its undeclared keys. */
+    if (UNLIKELY((mode & TUNNEL_LEASED) != 0) && pins_any(worker->node->keyspace->pins) &&
+        (request->command->command->rules & RULE_RUNS_SCRIPT) != 0) {
+        return false;
+    }
     if (UNLIKELY((mode & TUNNEL_EXPECTS) != 0)) {
         const struct cluster *own = worker->node->cluster;
         return connection->outlet->expected_digest ==
@@ -319,7 +324,10 @@ static enum flight_refusal refusal_of(const struct worker *worker,
                            !command_arity_fits(request->command->command, request->args_count) ||
                            (outlet->mode & TUNNEL_ANY_NODE) != 0;
     if (!outlet_allows(worker, connection, request)) {
-        return FLIGHT_NOT_HERE;
+        return (outlet->mode & TUNNEL_REPLICA) != 0 &&
+                       !replica_reads_may_serve(worker, outlet->mode)
+                   ? FLIGHT_UNFIT
+                   : FLIGHT_NOT_HERE;
     }
     if (request->is_for_node || (outlet->mode & TUNNEL_NO_SCRIPT) != 0 ||
         (request->command->command->rules & RULE_RUNS_SCRIPT) == 0) {

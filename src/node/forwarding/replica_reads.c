@@ -145,7 +145,8 @@ bool replica_reads_run_here(const struct worker *worker, const struct connection
 
 /* ---- falling back ---- */
 
-void replica_reads_fall_back(struct inlet *inlet, int64_t rest_ms) {
+/* Makes the next try go to the primary, and leaves the replica out for `rest_ms`. */
+static void fall_back(struct inlet *inlet, int64_t rest_ms) {
     struct connection *connection = inlet->connection;
     struct attempt *attempt = &connection->forwarder->attempt;
     const int64_t until_ms = connection->home->steady_ms + rest_ms;
@@ -156,6 +157,14 @@ void replica_reads_fall_back(struct inlet *inlet, int64_t rest_ms) {
     attempt->needs_primary = true;
     attempt->skips_pause = true;
     connection->is_diverted = true;
+}
+
+void replica_reads_take_loss(struct inlet *inlet) {
+    const struct forward_link *link = inlet->to;
+    const int64_t quiet_ms = inlet->connection->home->steady_ms - link->heard_ms;
+    const bool responds =
+        link->twin != NULL || (link->state == LINK_UP && quiet_ms < REPLICA_READS_STALL_MS / 2);
+    fall_back(inlet, responds ? REPLICA_READS_REFUSED_MS : REPLICA_READS_LOST_MS);
 }
 
 /* Errors that the primary might not return. Some concern only one request, and not the node. */
@@ -182,13 +191,17 @@ enum flight_refusal replica_reads_take_reply(struct inlet *inlet, const struct r
     if (inlet->flight.refusal != FLIGHT_NOT_REFUSED) {
         return refusal;
     }
-    if (refusal == FLIGHT_NOT_HERE) {
-        replica_reads_fall_back(inlet, REPLICA_READS_REFUSED_MS);
-    } else if (reply->buffer.bytes[0] == '-') {
+    if (refusal == FLIGHT_NOT_HERE || refusal == FLIGHT_UNFIT) {
+        /* Versions without reply budgets also lack replica reads. */
+        const bool refuses_all = refusal == FLIGHT_UNFIT || !inlet->to->mux.has_budgets;
+        fall_back(inlet, refuses_all ? REPLICA_READS_REFUSED_MS : 0);
+        return FLIGHT_NOT_HERE;
+    }
+    if (reply->buffer.bytes[0] == '-') {
         const struct span text = span_of(reply->buffer.bytes + 1, reply->buffer.length - 1);
         for (size_t i = 0; i < sizeof(replica_errors) / sizeof(replica_errors[0]); i++) {
             if (span_starts_with(text, span_of_string(replica_errors[i].prefix))) {
-                replica_reads_fall_back(inlet, replica_errors[i].rest_ms);
+                fall_back(inlet, replica_errors[i].rest_ms);
                 return FLIGHT_NOT_HERE;
             }
         }

@@ -17,7 +17,7 @@
 
 /* A flight that receives nothing for this long has stalled. */
 #define REPLICA_READS_STALL_MS 250
-/* For how long a replica is left out after a refusal, and after a stall or a lost link. */
+/* For how long a replica is left out if it still responds, and if it does not. */
 #define REPLICA_READS_REFUSED_MS 1000
 #define REPLICA_READS_LOST_MS 5000
 /* A replica refuses if it lags, or has not heard from its primary, for longer than this. */
@@ -62,8 +62,8 @@ static inline bool inlet_reads_replica(const struct inlet *inlet) {
  * due to the replica's own state also counts as one. */
 enum flight_refusal replica_reads_take_reply(struct inlet *inlet, const struct reply *reply,
                                              enum flight_refusal refusal);
-/* Makes the next try go to the primary, and leaves the replica out for `rest_ms`. */
-void replica_reads_fall_back(struct inlet *inlet, int64_t rest_ms);
+/* The tunnel has ended or was cut. Makes the next try go to the primary. */
+void replica_reads_take_loss(struct inlet *inlet);
 /* Cuts the flight if it has stalled, which frees the inlet. Call it regularly. */
 void replica_reads_check_stall(struct inlet *inlet, int64_t now_ms);
 

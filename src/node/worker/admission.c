@@ -939,9 +939,7 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
     }
     /* Admission has waited for the locks, unless the script only reads, an earlier version
      * prepared this part, or the source hides what the script does. */
-    if (pins_any(worker->node->keyspace->pins) &&
-        (worker->node->cluster->is_primary ||
-         (connection->face == FACE_TUNNEL && cluster_reads_under_lease(worker->node->cluster))) &&
+    if (pins_any(worker->node->keyspace->pins) && worker->node->cluster->is_primary &&
         pin_waits_bar(worker->node, connection, connection->database, command)) {
         admission_reject(worker, connection, command->command,
                          "PINNED The script accessed a key that is not declared in KEYS and is "

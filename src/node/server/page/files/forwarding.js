@@ -75,5 +75,6 @@ export function orderingSection(members) {
     return rows.length > 0 && section("ordering", "Pipelines slowed by strict ordering", "last 10 minutes",
         table([["Client", ""], ["Address", ""], ["Round trips", ".number.wide"], ["Time lost", ".number"]], [rows]),
         remark("Each change of shard in these pipelines costs a round trip. Use relaxed order (CLIENT RELAXED ON or "
-            + "cluster-relaxed yes), wrap the pipeline in MULTI, or use an unsharded database."));
+            + "cluster-relaxed yes), wrap the pipeline in MULTI, or use an unsharded database. Relaxed order gives up "
+            + "atomicity and order across shards."));
 }
