@@ -14,7 +14,20 @@ static void check(const struct bus_publication *publication) {
     buffer_free(&again);
 }
 
+/* Reads the input as a batch. Writing its messages again must give as many bytes. */
+static void check_batch(struct span batch) {
+    struct buffer again = BUFFER_EMPTY;
+    struct span rest = batch;
+    for (struct span body;
+         bus_batch_take(&rest, &body) && body.length != 0 &&
+         bus_batch_add(&again, span_of(body.bytes + 1, body.length - 1), false);) {
+        ASSERT(again.length + rest.length == batch.length);
+    }
+    buffer_free(&again);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
+    check_batch(span_of(bytes, length));
     struct bus_parts *parts = bus_parts_new();
     struct span rest = span_of(bytes, length);
     while (rest.length >= 3) {

@@ -17,6 +17,7 @@
 #include "core/commands/hash/hash.h"
 #include "core/commands/hyperloglog/hyperloglog.h"
 #include "core/commands/json/json.h"
+#include "core/commands/keyspace/carriage.h"
 #include "core/commands/keyspace/dump.h"
 #include "core/commands/keyspace/expire.h"
 #include "core/commands/keyspace/generic.h"
@@ -39,51 +40,33 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 #define LONG_ARGUMENT_BYTES_MAX ((uint64_t)40000)
 #define WORDS_MAX 64
 
-static const struct command *const families[] = {string_commands,
-                                                 string_part_commands,
-                                                 string_number_commands,
-                                                 string_lcs_commands,
-                                                 bloom_commands,
-                                                 bloom_info_commands,
-                                                 bloom_transfer_commands,
-                                                 json_get_commands,
-                                                 json_inspect_commands,
-                                                 json_set_commands,
-                                                 json_scalar_commands,
-                                                 json_array_commands,
-                                                 string_bounds_commands,
-                                                 string_compare_commands,
-                                                 bitmap_commands,
-                                                 bitfield_commands,
-                                                 hash_commands,
-                                                 hash_walk_commands,
-                                                 hash_random_commands,
-                                                 hash_expiry_commands,
-                                                 hash_timed_commands,
-                                                 generic_commands,
-                                                 object_commands,
-                                                 expire_commands,
-                                                 keyspace_commands,
-                                                 keyspace_scan_commands,
-                                                 stream_commands,
-                                                 stream_delete_commands,
-                                                 stream_range_commands,
-                                                 stream_read_commands,
-                                                 stream_group_commands,
-                                                 stream_claim_commands,
-                                                 stream_info_commands,
-                                                 stream_idempotence_commands,
-                                                 stream_release_commands,
-                                                 list_commands,
-                                                 list_move_commands,
-                                                 set_commands,
-                                                 set_algebra_commands,
-                                                 dump_commands,
-                                                 sorted_commands,
-                                                 geo_commands,
-                                                 geo_search_commands,
-                                                 hyperloglog_commands,
-                                                 NULL};
+/* carry-fetch, which is in no family. */
+static struct command fetch_commands[2];
+
+static const struct command *const families[] = {
+    string_commands,         string_part_commands,
+    string_number_commands,  string_lcs_commands,
+    bloom_commands,          bloom_info_commands,
+    bloom_transfer_commands, json_get_commands,
+    json_inspect_commands,   json_set_commands,
+    json_scalar_commands,    json_array_commands,
+    string_bounds_commands,  string_compare_commands,
+    bitmap_commands,         bitfield_commands,
+    hash_commands,           hash_walk_commands,
+    hash_random_commands,    hash_expiry_commands,
+    hash_timed_commands,     generic_commands,
+    object_commands,         expire_commands,
+    keyspace_commands,       keyspace_scan_commands,
+    stream_commands,         stream_delete_commands,
+    stream_range_commands,   stream_read_commands,
+    stream_group_commands,   stream_claim_commands,
+    stream_info_commands,    stream_idempotence_commands,
+    stream_release_commands, list_commands,
+    list_move_commands,      set_commands,
+    set_algebra_commands,    dump_commands,
+    sorted_commands,         geo_commands,
+    geo_search_commands,     hyperloglog_commands,
+    fetch_commands,          NULL};
 
 /* ---- the reply is one value ---- */
 
@@ -206,6 +189,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
         return 0;
     }
     struct call_harness harness;
+    fetch_commands[0] = carriage_commands[0];
     call_harness_open(&harness, families, (bytes[0] & 1) != 0 ? 3 : 1);
     harness.protocol = (bytes[0] & 2) != 0 ? 3 : 2;
     harness.options.proto_max_bulk_len = STRING_BYTES_MAX;
