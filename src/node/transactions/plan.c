@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "node/forwarding/inlet.h"
+#include "node/worker/client_counts.h"
 #include "node/worker/databases.h"
 #include "node/worker/route.h"
 #include "node/worker/script_evidence.h"
@@ -34,7 +35,7 @@ static const struct cut cuts[] = {
     {"dbsize", 0, MERGE_SUM, NULL},
     {"keys", 0, MERGE_NAMES, NULL},
     {"randomkey", 0, MERGE_ANY, NULL},
-    {"watch", 1, MERGE_FIXED, "exists"},
+    {"watch", 1, MERGE_FIXED, HELPER_EXISTS},
 };
 
 /* ---- the shards of a request ---- */
@@ -232,7 +233,7 @@ void plan_add_name(struct plan *plan, uint32_t database, struct span key) {
         plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, database, key),
                                             .database = database,
                                             .args_count = 2});
-    reply_bulk_string(out, "type");
+    reply_bulk_string(out, HELPER_TYPE);
     reply_bulk(out, key);
 }
 

@@ -51,11 +51,10 @@ static void count_refusal(struct worker *worker, struct connection *connection,
     }
     struct request_list *list = connection->requests;
     if (client_counts_are_remote(connection)) {
-        client_counts_exclude(worker, connection,
-                              &(struct counted_reply){.command = command,
-                                                      .reply = &connection->reply,
-                                                      .at = reply_at,
-                                                      .is_rejected = true});
+        client_counts_exclude(worker, &(struct counted_reply){.command = command,
+                                                              .reply = &connection->reply,
+                                                              .at = reply_at,
+                                                              .is_rejected = true});
     } else if (list != NULL && list->next < list->count) {
         list->items[list->next].is_rejected = true;
     }

@@ -51,25 +51,23 @@ static inline void correct(struct executor *executor, const struct counted_reply
 }
 
 bool client_counts_is_helper(const struct connection *connection,
-                             const struct command_entry *entry) {
+                             const struct queued_command *command) {
     const struct request_list *list = connection->requests;
-    const struct command *row = entry->command;
-    const bool is_step =
-        list != NULL && list->next < list->count && list->items[list->next].is_step;
-    /* TYPE is the command with which a part names the keys to lock or watch. */
-    return carriage_has(row) || (is_step && (connection->flags & CONNECTION_IN_SCRIPT) == 0 &&
-                                 ((row->rules & RULE_RUNS_QUEUE) != 0 ||
-                                  row->databases.is_selected || strcmp(row->name, "type") == 0));
+    const struct command *row = command->command->command;
+    if (carriage_has(row)) {
+        return true;
+    }
+    if (list == NULL || list->next == list->count || !list->items[list->next].is_step ||
+        command->args_count == 0) {
+        return false;
+    }
+    return (row->rules & RULE_RUNS_QUEUE) != 0 || row->databases.is_selected ||
+           span_equal(command->args[0], span_of_string(HELPER_TYPE)) ||
+           span_equal(command->args[0], span_of_string(HELPER_EXISTS));
 }
 
-void client_counts_exclude(struct worker *worker, const struct connection *connection,
-                           const struct counted_reply *counted) {
+void client_counts_exclude(struct worker *worker, const struct counted_reply *counted) {
     correct(&worker->executor, counted, counted->is_rejected, -1);
-    if (counted->duration_us != 0 && counted->command != NULL &&
-        client_counts_is_helper(connection, counted->command)) {
-        worker->executor.statistics[counted->command->number].corrections.duration_us -=
-            counted->duration_us;
-    }
 }
 
 void client_counts_exclude_link(const struct connection *connection) {

@@ -16,13 +16,17 @@
 
 #include "node/worker/worker.h"
 
+/* The commands with which a cross-shard request only names keys to lock or watch. Every version
+ * ignores the case of command names, so this spelling tells them from a client's own commands. */
+#define HELPER_TYPE "tYpE"
+#define HELPER_EXISTS "eXiStS"
+
 /* One command that has been answered. */
 struct counted_reply {
     const struct command_entry *command; /* NULL for an unknown command, which is rejected */
     const struct reply *reply;
-    size_t at;           /* where the command's reply begins in the buffer */
-    bool is_rejected;    /* for client_counts_exclude(), as is the next field */
-    int64_t duration_us; /* multiplied by the sampling weight */
+    size_t at;        /* where the command's reply begins in the buffer */
+    bool is_rejected; /* for client_counts_exclude() */
 };
 
 /* Whether another node counts the command that the connection is running. */
@@ -30,13 +34,12 @@ static inline bool client_counts_are_remote(const struct connection *connection)
     return UNLIKELY(connection->face == FACE_TUNNEL) &&
            (connection->flags & CONNECTION_IN_SCRIPT) == 0;
 }
-/* Whether the connection runs the command as a helper of a cross-shard request. */
+/* Whether a tunnel runs the command as a helper of a cross-shard request. */
 bool client_counts_is_helper(const struct connection *connection,
-                             const struct command_entry *entry);
+                             const struct queued_command *command);
 
 /* Excludes a command that the worker has just counted for a tunnel. */
-void client_counts_exclude(struct worker *worker, const struct connection *connection,
-                           const struct counted_reply *counted);
+void client_counts_exclude(struct worker *worker, const struct counted_reply *counted);
 /* Excludes a connection that is becoming a link, and the commands of its handshake. */
 void client_counts_exclude_link(const struct connection *connection);
 

@@ -102,15 +102,18 @@ static enum dispatch_outcome hold_for(struct worker *worker, enum wait_cause cau
 }
 
 /* Excludes a tunnel's command from the cluster-wide counts, in which its entry node counts it. */
-__attribute__((noinline)) static void
-exclude_run(struct worker *worker, const struct connection *connection,
-            const struct command_entry *entry, struct execution_timer timer, int64_t duration_us) {
-    client_counts_exclude(
-        worker, connection,
-        &(struct counted_reply){.command = entry,
-                                .reply = &connection->reply,
-                                .at = timer.reply_at,
-                                .duration_us = duration_us * (int64_t)timer.weight});
+__attribute__((noinline)) static void exclude_run(struct worker *worker,
+                                                  const struct connection *connection,
+                                                  const struct queued_command *command,
+                                                  struct execution_timer timer,
+                                                  int64_t duration_us) {
+    client_counts_exclude(worker, &(struct counted_reply){.command = command->command,
+                                                          .reply = &connection->reply,
+                                                          .at = timer.reply_at});
+    if (duration_us != 0 && client_counts_is_helper(connection, command)) {
+        worker->executor.statistics[command->command->number].corrections.duration_us -=
+            duration_us * (int64_t)timer.weight;
+    }
 }
 
 /* The bookkeeping behind a run that began with executor_begin(). Answers as executor_end(). */
@@ -121,7 +124,7 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, timer);
     if (client_counts_are_remote(connection)) {
-        exclude_run(worker, connection, command->command, *timer, duration_us);
+        exclude_run(worker, connection, command, *timer, duration_us);
     }
     if (UNLIKELY(duration_us != 0)) {
         worker->is_late |= duration_us >= WORKER_LATE_US;
@@ -388,8 +391,7 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
     const uint64_t misses = executor->environment.misses;
     notes_watch_group(worker);
     run(worker, connection, queued, NULL);
-    if (client_counts_are_remote(connection) &&
-        client_counts_is_helper(connection, queued->command)) {
+    if (client_counts_are_remote(connection) && client_counts_is_helper(connection, queued)) {
         executor->corrections.hits -= (int64_t)(executor->environment.hits - hits);
         executor->corrections.misses -= (int64_t)(executor->environment.misses - misses);
     }
@@ -924,7 +926,7 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, &timer);
     if (client_counts_are_remote(connection)) {
-        exclude_run(worker, connection, command->command, timer, duration_us);
+        exclude_run(worker, connection, command, timer, duration_us);
     }
     connection->waits.run_us += (uint64_t)duration_us * timer.weight;
     if (UNLIKELY(duration_us >= worker->note_from_us)) {

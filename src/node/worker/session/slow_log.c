@@ -88,11 +88,11 @@ static struct slow_entry *slow_entry_new(const struct connection *connection,
 
 /* Whether the command is an internal step that the cluster-wide log must not show. */
 static bool is_internal(const struct node *node, const struct connection *connection,
-                        const struct command_entry *entry) {
+                        const struct queued_command *command) {
     return client_counts_are_remote(connection) &&
            node->options->cluster_standalone_scope == SCOPE_CLUSTER &&
            (connection->remote.skips_slow_log || connection->remote.only_counts ||
-            (entry != NULL && client_counts_is_helper(connection, entry)));
+            (command->command != NULL && client_counts_is_helper(connection, command)));
 }
 
 void slow_log_note(struct node *node, const struct connection *connection,
@@ -109,8 +109,7 @@ void slow_log_note(struct node *node, const struct connection *connection,
                               options->commandlog_large_reply_max_len},
     };
     if (limits[cost.kind].threshold < 0 || limits[cost.kind].count_max == 0 ||
-        cost.amount < limits[cost.kind].threshold ||
-        is_internal(node, connection, command->command)) {
+        cost.amount < limits[cost.kind].threshold || is_internal(node, connection, command)) {
         return;
     }
     struct slow_list *list = &node->slow_log.lists[cost.kind];
