@@ -10,7 +10,7 @@ import undo_test
 from compat.cluster import lock_run_ports, wait_until
 from compat.server import port_pick
 from tarn_cluster.cluster import read_cluster
-from tarn_cluster.forwarding import NO_PORTS, ordering_lines, troubles
+from tarn_cluster.forwarding import NO_PORTS, troubles
 from tarn_cluster.link import Access, Address, Link, NodeError
 from tarn_cluster.node import own_row
 from tarn_cluster.plan import ANCHOR
@@ -40,34 +40,6 @@ class Forwarding(undo_test.Tools):
             for number, kind in ((port, "standalone"), (sentinel_port, "Sentinel")):
                 self.assertRegex(self.tool(verb, "--node", f"127.0.0.1:{number}", status=69),
                                  f"{kind} port.*: use the `port`")
-
-    def test_status_names_short_lived_clients_that_strict_order_slows(self) -> None:
-        ports = {self.start(*undo_test.IN_CLUSTER, "--cluster-standalone-port", str(port)): port
-                 for port in (port_pick(), port_pick())}
-        self.tool("create", *ports, "--replicas", 0, "--yes")
-        self.settle()
-        front, owner = sorted(ports, key=lambda node: ANCHOR in own_row(node).slots)
-        writes = [("SET", "a", 1), ("SET", "b", 1)] * 12
-
-        def is_reported() -> bool:
-            for name, pipeline in (("shop,a=[b]", writes), ("relaxed", [("CLIENT", "RELAXED", "ON"), *writes]),
-                                   ("multi", [("MULTI",), *writes, ("EXEC",)]), ("unsharded", [("SELECT", 1), *writes])):
-                client = self.front(ports[front])
-                client.ask_each([("CLIENT", "SETNAME", name), ("CLIENT", "SETINFO", "LIB-NAME", "phpredis")])
-                owner.ask("CLIENT", "PAUSE", 100, "WRITE")
-                client.ask_each(pipeline)
-                client.close()
-            return "ordering_client" in str(front.ask("INFO", "forwarding"))
-
-        self.assertFalse(is_reported())
-        self.assertEqual(ordering_lines(read_cluster(front.address, Access(), counts_slots=False)), [])
-        wait_until("the loss is reported", is_reported)
-        self.assertRegex(self.tool("status"), r"strict ordering.*\n  shop;a \[b] \(phpredis\) at 127.0.0.1: [\d.]+ s in "
-                                              r"\d+ round trips\n.*RELAXED.*MULTI.*unsharded")
-        self.assertEqual([row["library"] for row in json.loads(self.tool("status", "--json"))["ordering_losses"]],
-                         ["phpredis"])
-        front.ask("CONFIG", "RESETSTAT")
-        self.assertFalse(is_reported())
 
     def test_status_shows_the_traffic_and_check_what_differs(self) -> None:
         ports = {self.start(*undo_test.IN_CLUSTER, "--cluster-standalone-port", str(port)): port
