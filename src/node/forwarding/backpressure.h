@@ -11,7 +11,7 @@
  *
  * Tunnels that carry invalidations or events are never paused, nor are those of a cross-shard
  * transaction, which holds slot locks. A flight is paused only after its last write is answered, so
- * the entry node may have to hold the replies of one whole flight.
+ * the entry node may have to hold the replies of one whole flight. window.h bounds them.
  *
  * Thread: the connection's home, while the connection is there.
  */

@@ -75,6 +75,7 @@ void forwarder_free(struct connection *connection) {
     if (connection->remote.operation != NULL) {
         connection->remote.operation->kind->release(connection);
     }
+    window_release(connection);
     list_remove(&forwarder->backpressure.link);
     loop_timer_stop(connection->home->loop, &forwarder->timeout_timer);
     ordering_meter_flush(connection);
@@ -97,6 +98,7 @@ void forwarder_sweep(struct connection *connection) {
             inlet_free(inlet);
         }
     }
+    window_release(connection); /* A stalled client must not keep its share. */
     if (forwarder->blocked_at != NULL) {
         connection_shrink_input(connection);
     } else if (list_is_empty(&forwarder->inlets) && connection->requests == NULL &&
@@ -202,6 +204,9 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
 
 void forwarder_go_on(struct connection *connection) {
     ASSERT(!connection->is_away);
+    if (!connection->forwarder->is_window_full) {
+        window_release(connection);
+    }
     connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
 }
 

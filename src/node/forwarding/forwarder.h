@@ -52,6 +52,8 @@ struct forwarder {
     struct list inlets;
     uint32_t inlets_opened;
     uint32_t window_size;            /* in requests: window.h */
+    bool has_window_share;           /* the client is sending a long pipeline */
+    bool is_window_full;             /* that pipeline probably continues after the current window */
     struct inlet *blocked_at;        /* the next request waits there, as BLPOP does; or NULL */
     bool is_unblocked;               /* CLIENT UNBLOCK has asked for the end of that wait */
     int64_t due_ms;                  /* monotonic: the end of a pause */

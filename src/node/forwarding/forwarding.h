@@ -51,6 +51,7 @@ struct forwarding {
     /* Long pipelines: window.h. */
     size_t window_bytes;      /* the sum of request_list.extension_bytes */
     uint32_t window_requests; /* parsed in this tick */
+    uint32_t window_shares;   /* clients with has_window_share */
 
     /* Clients that read their replies too slowly: backpressure.h. */
     struct list behind;    /* of struct backpressure */

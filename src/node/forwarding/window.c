@@ -35,7 +35,7 @@ static bool extend(struct connection *connection) {
     if (LIKELY(count < REQUESTS_MAX && connection->input_length < connection->input_capacity) ||
         (list->next != 0 && count - list->next < STRETCH_REQUESTS_MIN) ||
         list->extension_bytes >= WINDOW_BYTES ||
-        forwarding->window_requests >= WINDOW_TICK_REQUESTS_MAX ||
+        forwarding->window_requests >= WINDOW_WORKER_REQUESTS ||
         forwarding->window_bytes >= worker_bytes_max(connection->home->node)) {
         return false;
     }
@@ -44,19 +44,42 @@ static bool extend(struct connection *connection) {
     return list->count > count;
 }
 
+/* Whether the window must end before this index, because of its size or the client's share. The
+ * share ends a window only at the end of the list, so that the next window can reuse the list. */
+static bool is_full(const struct connection *connection, uint32_t index) {
+    const uint64_t count = index - connection->requests->next;
+    return count >= connection->forwarder->window_size ||
+           (index == connection->requests->count && count >= WINDOW_REQUESTS_MIN &&
+            (count + REQUESTS_MAX) * connection->home->forwarding->window_shares >
+                WINDOW_WORKER_REQUESTS);
+}
+
 struct request *window_request(struct connection *connection, uint32_t index) {
     struct request_list *list = connection->requests;
     ASSERT_IN_TESTS(connection_state(connection) == CONNECTION_SENDING);
     ASSERT_IN_TESTS(list->next <= index && index <= list->count);
-    if (index - list->next >= connection->forwarder->window_size ||
-        (index == list->count && !extend(connection))) {
+    struct forwarder *forwarder = connection->forwarder;
+    const uint32_t count = index - list->next;
+    forwarder->is_window_full = is_full(connection, index);
+    if (forwarder->is_window_full || (index == list->count && !extend(connection))) {
         return NULL;
+    }
+    if (count == WINDOW_REQUESTS_MIN && !forwarder->has_window_share) {
+        forwarder->has_window_share = true;
+        connection->home->forwarding->window_shares++;
     }
     struct request *request = &list->items[index];
     if (!request->is_known) {
         look_ahead_know(connection->home, connection, request);
     }
     return request;
+}
+
+void window_release(struct connection *connection) {
+    if (UNLIKELY(connection->forwarder->has_window_share)) {
+        connection->forwarder->has_window_share = false;
+        connection->home->forwarding->window_shares--;
+    }
 }
 
 size_t window_reply_bytes(const struct connection *connection) {

@@ -9,6 +9,8 @@
  *     limits, clients proceed with the requests that are already parsed.
  *  3. The size of replies is unknown in advance. A window of more than WINDOW_REQUESTS_MIN requests
  *     therefore has a reply budget, which the owners enforce: inlet_add_budget().
+ *  4. The clients with long pipelines divide WINDOW_WORKER_REQUESTS among them. This keeps the
+ *     queues short in which the requests of other clients wait.
  *
  * Thread: the connection's home.
  */
@@ -24,8 +26,8 @@
 #define WINDOW_WORKER_BYTES ((size_t)16 * 1024 * 1024)
 /* The reply budget of one window. */
 #define WINDOW_REPLY_BYTES ((size_t)512 * 1024)
-/* The requests that a worker parses for windows in one tick. */
-#define WINDOW_TICK_REQUESTS_MAX (2 * WINDOW_REQUESTS_MAX)
+/* The requests that a worker keeps in flight in long windows, and parses for them in one tick. */
+#define WINDOW_WORKER_REQUESTS 4096U
 
 /* Returns the request at this index of the connection's list, with its command looked up, or NULL
  * at the end of the window. The caller counts up from the next request. The connection must be in
@@ -35,5 +37,7 @@ struct request *window_request(struct connection *connection, uint32_t index);
 size_t window_reply_bytes(const struct connection *connection);
 /* Adjusts the size of the client's next window. */
 void window_adapt(struct connection *connection, const struct window_result *result);
+/* Returns the client's share of WINDOW_WORKER_REQUESTS to the other clients, if it has one. */
+void window_release(struct connection *connection);
 
 #endif

@@ -91,9 +91,10 @@ static void read_stage(struct worker *worker) {
 }
 
 /* There is more input than was parsed. Its requests come before those of the connections that
- * became ready later, unless the connection has had its turn. */
+ * became ready later, unless the connection has had its turn. A tunnel has short turns, because
+ * it shares its writes to the socket with other tunnels. */
 static void take_turn(struct worker *worker, struct connection *connection) {
-    if (connection->turn < TURN_REQUESTS_MAX) {
+    if (connection->turn < TURN_REQUESTS_MAX && connection->face != FACE_TUNNEL) {
         connection_move(connection, CONNECTION_GROUPED, worker->group.next);
     } else {
         connection->turn = 0;
