@@ -259,7 +259,7 @@ START_TEST(tools_see_one_server) {
     struct server nodes[NODES];
     char options[128];
     snprintf(options, sizeof(options),
-             "--cluster-standalone-scope cluster --cluster-node-timeout 15000 %s",
+             "--cluster-standalone-scope cluster --cluster-node-timeout 5000 %s",
              server_worker_options[_i]);
     faces_start(nodes, NODES, options);
     faces_form(nodes, NODES, SHARDS);

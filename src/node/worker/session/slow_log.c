@@ -89,10 +89,15 @@ static struct slow_entry *slow_entry_new(const struct connection *connection,
 /* Whether the command is an internal step that the cluster-wide log must not show. */
 static bool is_internal(const struct node *node, const struct connection *connection,
                         const struct queued_command *command) {
-    return client_counts_are_remote(connection) &&
-           node->options->cluster_standalone_scope == SCOPE_CLUSTER &&
-           (connection->remote.skips_slow_log || connection->remote.only_counts ||
-            (command->command != NULL && client_counts_is_helper(connection, command)));
+    const struct command_entry *entry = command->command;
+    if (node->cluster == NULL || node->options->cluster_standalone_scope != SCOPE_CLUSTER) {
+        return false;
+    }
+    if (!client_counts_are_remote(connection)) {
+        return entry != NULL && strcmp(entry->full_name, "replconf") == 0;
+    }
+    return connection->remote.skips_slow_log || connection->remote.only_counts ||
+           (entry != NULL && client_counts_is_helper(connection, command));
 }
 
 void slow_log_note(struct node *node, const struct connection *connection,
