@@ -65,6 +65,13 @@ static void write_everywhere(const char *commands, const char *replies) {
     barrier_replicas(nodes, NODES);
 }
 
+/* Runs a CONFIG SET on every node. */
+static void set_everywhere(const char *command) {
+    for (size_t i = 0; i < NODES; i++) {
+        EXPECT(admins[i], "+OK", command);
+    }
+}
+
 /* ---- routing ---- */
 
 static void check_switches(void) {
@@ -74,7 +81,7 @@ static void check_switches(void) {
     EXPECT_PART(of_replica, " flags=N ", "CLIENT INFO");
     ck_assert_uint_eq(readers(of_replica, "GET a\n", "1"), ON(1));
 
-    EXPECT(client, "+OK", "CONFIG SET cluster-standalone-replica-reads yes");
+    set_everywhere("CONFIG SET cluster-standalone-replica-reads yes");
     await_readers(of_replica, "GET a\n", "1", ON(3));
     ck_assert_uint_eq(readers(of_replica, "READWRITE\nGET a\n", "+OK 1"), ON(1));
     await_readers(of_replica, "RESET\nGET a\n", "+RESET 1", ON(3));
@@ -287,7 +294,7 @@ static void enable_leases(void) {
     redisContext *client = connect_readonly(3);
     EXPECT(admins[3], "+OK", "CONFIG SET cluster-replica-reads lease");
     ck_assert_uint_eq(readers(client, "GET a\nGET b\n", "1 2"), ON(0) | ON(1));
-    EXPECT(client, "+OK", "CONFIG SET cluster-replica-reads lease");
+    set_everywhere("CONFIG SET cluster-replica-reads lease");
     redisFree(client);
 }
 

@@ -17,7 +17,6 @@ static const char *const shared_options[] = {
     "maxclients", "timeout", "tcp-keepalive", "proto-max-bulk-len", "client-*-buffer-limit",
     "tracking-table-max-keys", "notify-keyspace-events", "busy-reply-threshold", "lua-time-limit",
     "cluster-forward-timeout", "cluster-copy-limit", "cluster-relaxed", "json-path-work-limit",
-    "cluster-standalone-replica-reads", "cluster-replica-reads",
     /* Access control. */
     "acl-pubsub-default", "acllog-max-len",
     /* Durability. */
