@@ -39,6 +39,7 @@ nav:
       - Sentinel clients: sentinel.md
       - Databases: databases.md
       - Cross-shard transactions: transactions.md
+      - Pipelines: pipelines.md
       - JSON and Bloom filters: json-and-bloom.md
       - Client-side caching: tracking.md
       - Maintenance notifications: notifications.md
