@@ -3,6 +3,7 @@
 #include "base/memory.h"
 
 #define LINE_END_BYTES 2
+#define SIMPLE_DIGITS_MAX 4
 
 void reply_reader_trim(struct reply_reader *reader) {
     if (UNLIKELY(reader->collected != NULL) && reader->values_left == 0) {
@@ -113,6 +114,25 @@ static void read_string(struct reply_reader *reader, const char *at, size_t leng
     }
 }
 
+/* Returns the length of the complete status, integer or short bulk string at the start of `bytes`,
+ * which is not empty. Returns 0 for anything else. */
+static size_t simple_reply_length(struct span bytes) {
+    const char *text = bytes.bytes;
+    if (text[0] == '+' || text[0] == ':') {
+        const char *last = memchr(text, '\n', bytes.length);
+        return last == NULL ? 0 : (size_t)(last - text) + 1;
+    }
+    size_t at = 1;
+    size_t number = 0;
+    while (at < bytes.length && at <= SIMPLE_DIGITS_MAX && text[at] >= '0' && text[at] <= '9') {
+        number = number * 10 + (size_t)(text[at++] - '0');
+    }
+    const size_t length = at + LINE_END_BYTES + number + LINE_END_BYTES;
+    return text[0] == '$' && length <= bytes.length && text[at] == '\r' && text[at + 1] == '\n'
+               ? length
+               : 0;
+}
+
 enum reply_reader_status reply_reader_take(struct reply_reader *reader, struct span *bytes,
                                            struct reply *whole) {
     const char *begin = bytes->bytes; /* of what is neither collected nor in a block */
@@ -123,7 +143,9 @@ enum reply_reader_status reply_reader_take(struct reply_reader *reader, struct s
     }
     if (reader->values_left == 0) {
         reply_reader_trim(reader);
-        reader->values_left = 1;
+        const size_t length = simple_reply_length(*bytes);
+        at += length;
+        reader->values_left = length == 0;
     }
     while (reader->values_left > 0 && at < end) {
         const size_t there = (size_t)(end - at);
