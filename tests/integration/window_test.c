@@ -129,6 +129,31 @@ static void check_flow_control(bool is_relaxed) {
     redisFree(client);
 }
 
+/* Returns the memory of the entry node's client that is named "waiter". */
+static long waiter_bytes(void) {
+    const struct reply_text list = node_ask(&nodes[0], "CLIENT LIST");
+    const char *row = strstr(list.bytes, "name=waiter");
+    ck_assert_ptr_nonnull(row);
+    return strtol(strstr(row, "tot-mem=") + strlen("tot-mem="), NULL, 10);
+}
+
+/* A client that blocks after a long pipeline frees its window, and keeps its later requests. */
+static void check_blocked_client(void) {
+    redisContext *client = begin(false);
+    EXPECT(client, "+OK", "CLIENT SETNAME waiter");
+    for (int i = 0; i < LONG; i++) {
+        redisAppendCommand(client, "INCR a");
+    }
+    redisAppendCommand(client, "BLMOVE {a}other {a}other LEFT LEFT 0");
+    send_increments(client, "c", 100);
+    expect_increments(client, "a", LONG);
+    eventually_int(waiter_bytes(), <, 50000);
+    ck_assert_str_eq(node_ask(&nodes[2], "RPUSH {a}other job").bytes, ":1");
+    ck_assert_int_eq(read_number(client), 3);
+    expect_increments(client, "c", 100);
+    redisFree(client);
+}
+
 /* A primary hands over its shard while it holds the windows of two clients. The entry node takes
  * over, so the strict client's window then runs locally. */
 static void check_failover(void) {
@@ -191,6 +216,7 @@ START_TEST(long_pipelines_travel_in_bounded_windows) {
         check_boundaries(is_relaxed);
         check_flow_control(is_relaxed);
     }
+    check_blocked_client();
     check_failover();
     begin_migration();
     check_refusals(false);

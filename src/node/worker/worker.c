@@ -450,8 +450,9 @@ static void run_stage(struct worker *worker) {
             struct connection *connection =
                 connection_dequeue(&worker->runnable, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
             if (has_requests(worker, connection)) {
-                requests += connection->requests->count - connection->requests->next;
-                args += connection->requests->spans_count;
+                const struct request_list *list = connection->requests;
+                requests += request_list_batch_end(list) - list->next;
+                args += list->spans_count - list->items[list->next].args_at;
                 group[count++] = connection;
                 connection_transition(connection, CONNECTION_RUNNING, CONNECTION_GROUPED,
                                       &worker->group);

@@ -19,6 +19,13 @@ static void use_own_items(struct request_list *list) {
     list->extension_total = NULL;
 }
 
+/* Frees the items of an extended list, and takes it out of the total. */
+static void end_extension(struct request_list *list) {
+    *list->extension_total -= list->extension_bytes;
+    memory_free(list->items);
+    use_own_items(list);
+}
+
 /* Forgets the requests, and frees what they hold. */
 void request_list_clear(struct request_list *list) {
     if (UNLIKELY(list->fetch != NULL)) {
@@ -36,9 +43,7 @@ void request_list_clear(struct request_list *list) {
         list->blocks = NULL;
     }
     if (UNLIKELY(list->extension_total != NULL)) {
-        *list->extension_total -= list->extension_bytes;
-        memory_free(list->items);
-        use_own_items(list);
+        end_extension(list);
     }
     list->count = 0;
     list->next = 0;
@@ -578,11 +583,11 @@ void connection_requests_done(struct connection *connection) {
     }
 }
 
-/* Moves the input to a buffer of this capacity. Parsed requests stay valid. */
-static void input_move(struct connection *connection, size_t capacity) {
-    const char *old_input = connection->input;
-    const size_t length = connection->input_length;
-    const size_t parsed = connection->parsed;
+/* Moves the input from `old_input` on to a buffer of this capacity. Parsed requests stay valid. */
+static void input_move(struct connection *connection, const char *old_input, size_t capacity) {
+    const size_t skipped = (size_t)(old_input - connection->input);
+    const size_t length = connection->input_length - skipped;
+    const size_t parsed = connection->parsed - skipped;
     char *input = memory_alloc(capacity);
     memcpy(input, old_input, length);
     struct request_list *list = connection->requests;
@@ -598,12 +603,40 @@ static void input_move(struct connection *connection, size_t capacity) {
     connection->parsed = parsed;
 }
 
+/* Turns an extended list into an ordinary one by dropping the finished requests and their input.
+ * Does nothing if too many requests remain, or if anything refers to their indexes. */
+static void drop_finished(struct connection *connection) {
+    struct request_list *list = connection->requests;
+    const uint32_t count = list->count - list->next;
+    if (count == 0 || count > REQUESTS_MAX || list->fetch != NULL ||
+        connection->remote.operation != NULL || !may_extend(connection)) {
+        return;
+    }
+    const uint32_t first_span = list->items[list->next].args_at;
+    for (uint32_t i = 0; i < count; i++) {
+        list->own_items[i] = list->items[list->next + i];
+        list->own_items[i].args_at -= first_span;
+    }
+    end_extension(list);
+    list->next = 0;
+    list->count = count;
+    list->spans_count -= first_span;
+    list->spans_capacity = list->spans_count;
+    memmove(list->spans, list->spans + first_span, list->spans_count * sizeof(struct span));
+    list->spans = memory_realloc(list->spans, list->spans_count * sizeof(struct span));
+    const char *first = list->spans[0].bytes;
+    input_move(connection, first, connection->input_length - (size_t)(first - connection->input));
+}
+
 void connection_shrink_input(struct connection *connection) {
+    if (connection->requests != NULL && connection->requests->extension_total != NULL) {
+        drop_finished(connection);
+    }
     const size_t length = connection->input_length;
     if (connection->input_capacity != INPUT_BYTES || length == 0 || length > INPUT_BYTES / 2) {
         return;
     }
-    input_move(connection, length);
+    input_move(connection, connection->input, length);
 }
 
 bool connection_buffer_input(struct connection *connection, size_t bytes_max) {
@@ -614,7 +647,7 @@ bool connection_buffer_input(struct connection *connection, size_t bytes_max) {
     }
     if (length == connection->input_capacity) {
         transit_declare(connection, 2 * length);
-        input_move(connection, 2 * length < bytes_max ? 2 * length : bytes_max);
+        input_move(connection, connection->input, 2 * length < bytes_max ? 2 * length : bytes_max);
     }
     const struct network_result result = transport_read(
         &connection->transport, connection->input + length, connection->input_capacity - length);
