@@ -65,6 +65,7 @@ class Recording(Scripts):
         for database, prefix, keys, call, expected in (
                 (0, "", ["{q}1", "{q}2"], "MGET {q}1 {q}3", []),
                 (1, "", ["{q}1"], "SORT {q}1 BY {q}*", []),
+                (0, "", [], "OBJECT HELP", []),
                 (0, "", [], "PUBLISH channel message", []),
                 (0, "", ["a"], "SPUBLISH channel message", []),
                 (0, "", ["a", "{a}", "b"], "PING", [(0, "declared-keys", "", ("a", "b"), True)]),
@@ -196,6 +197,8 @@ class Balancer(Scripts, PeersCase):
         """Waits until the balancer is content with two shards."""
         wait_until("the shards are balanced", lambda: "even" in self.first.ask("CLUSTER", "REBALANCE")
                    and self.first.info()["cluster_size"] == "2")
+        wait_until("the end of the wait is logged", lambda: "No longer waiting" in
+                   pathlib.Path(self.first.directory + ".log").read_text(encoding="utf-8"))
 
     def test_unsharding_releases_the_balancer(self):
         self.follow_steps(self.tool("scripts"))

@@ -20,7 +20,7 @@ REASONS = {
     "undeclared-key": "uses an undeclared key that may be on another shard",
     "databases": "uses keys in several databases",
 }
-NO_PERMISSION = "To list them, this user needs the permission +cluster|unsafe-scripts."
+NO_PERMISSION = "No node returned the list. Check that this user has the permission +cluster|unsafe-scripts."
 
 
 class Script(NamedTuple):

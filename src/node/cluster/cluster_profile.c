@@ -22,6 +22,7 @@ static const char *const vital_options[] = {
     "cluster-allow-cross-slot",
     "cluster-relaxed",
     "cluster-rebalance",
+    "cluster-unsafe-scripts-window",
 };
 
 #define VITAL_OPTIONS (sizeof(vital_options) / sizeof(vital_options[0]))

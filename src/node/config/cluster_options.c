@@ -340,7 +340,7 @@ static const struct option rows[] = {
         "cluster-rebalance-weight", rebalance_weight, 0, "100", 0, UINT16_MAX,
         "Relative weight of this node's shard for rebalancing. With 0, the balancer migrates all "
         "slots off the shard. The primary's value applies, so give its replicas the same value."),
-    INTEGER("cluster-unsafe-scripts-window", unsafe_scripts_window_seconds, 0, "604800", 0,
+    INTEGER("cluster-unsafe-scripts-window", unsafe_scripts_window_seconds, 0, "1296000", 0,
             INT32_MAX,
             "Number of seconds for which the node remembers a script that is unsafe to shard, with "
             "sample keys. With cluster-peers, such a script keeps the balancer from giving slots "

@@ -91,7 +91,8 @@ void script_evidence_record(const struct worker *worker, const struct script_foo
     struct recent_scripts *recent = recent_of(evidence, worker);
     for (uint32_t i = 0; i < footprint->count; i++) {
         const struct unsafe_access *access = &footprint->accesses[i];
-        const uint64_t seed = (uint64_t)access->database << 1 | footprint->has_failed;
+        const uint64_t seed =
+            ((uint64_t)access->database << 8 | access->reason) << 1 | footprint->has_failed;
         /* Unsharded databases must leave part of the budget to the scripts that are at risk. */
         const uint32_t count_max = cluster_keeps_whole(footprint->cluster, access->database)
                                        ? EVIDENCE_RECENT_MAX / 2

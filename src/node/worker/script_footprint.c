@@ -122,7 +122,8 @@ void script_footprint_add_command(struct script_footprint *footprint,
     } else if (databases_named(connection, command, named) == 2) {
         add_keyspace(footprint, named[0], row);
         add_keyspace(footprint, named[1], row);
-    } else if (row->databases.first == 0 && !runs_per_shard(footprint)) {
+    } else if (row->databases.first == 0 && strcmp(row->name, "help") != 0 &&
+               !runs_per_shard(footprint)) {
         add_keyspace(footprint, connection->database, row);
     }
 }

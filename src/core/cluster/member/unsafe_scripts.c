@@ -4,7 +4,7 @@
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/raft/fields.h"
 
-#define NAME_CHARACTERS "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_?"
+#define NAME_CHARACTERS "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_.-?"
 
 /* ---- entries ---- */
 
@@ -136,6 +136,11 @@ static void insert(struct unsafe_scripts *table, const struct unsafe_script *scr
     table->count--;
 }
 
+/* Whether the script calls FLUSHALL, and has run after this time. */
+static bool flushes_after(const struct unsafe_script *script, uint64_t time_ms) {
+    return script->access.reason == UNSAFE_FLUSHES_ALL && script->seen_ms > time_ms;
+}
+
 /* Merges one entry into the table. */
 static void merge_entry(struct unsafe_scripts *table, const struct unsafe_script *script) {
     struct unsafe_script *entry = find(table, script);
@@ -144,16 +149,19 @@ static void merge_entry(struct unsafe_scripts *table, const struct unsafe_script
         return;
     }
     const int severity = severity_of(entry);
-    if (script->seen_ms > entry->seen_ms) {
-        entry->seen_ms = script->seen_ms;
+    entry->reset_ms = later(entry->reset_ms, script->reset_ms);
+    /* FLUSHALL outranks later accesses, because only it is a risk in an unsharded database. */
+    const bool had_flush = flushes_after(entry, entry->reset_ms);
+    const bool has_flush = flushes_after(script, entry->reset_ms);
+    if (had_flush == has_flush ? script->seen_ms > entry->seen_ms : has_flush) {
         entry->access = script->access;
     }
+    entry->seen_ms = later(entry->seen_ms, script->seen_ms);
     entry->failed_ms = later(entry->failed_ms, script->failed_ms);
-    entry->reset_ms = later(entry->reset_ms, script->reset_ms);
     if (!unsafe_script_is_active(entry)) {
         entry->access.key_count = 0;
     }
-    table->version += severity != severity_of(entry);
+    table->version += severity != severity_of(entry) || (has_flush && !had_flush);
 }
 
 void unsafe_scripts_record(struct unsafe_scripts *table, const struct unsafe_script *run) {
@@ -246,19 +254,20 @@ static void take_keys(struct fields *fields, struct unsafe_access *access) {
     }
 }
 
-/* Reads one entry. */
+/* Reads one entry. A reason from a later version counts as an undeclared key. */
 static void take_script(struct fields *fields, struct unsafe_script *script) {
     *script = (struct unsafe_script){.access.database = fields_take_u32(fields)};
     script->seen_ms = fields_take_u64(fields);
     script->failed_ms = fields_take_u64(fields);
     script->reset_ms = fields_take_u64(fields);
-    script->access.reason = (enum unsafe_reason)fields_take_u8(fields);
+    const unsigned reason = fields_take_u8(fields);
+    script->access.reason =
+        reason < UNSAFE_REASONS ? (enum unsafe_reason)reason : UNSAFE_UNDECLARED_KEY;
     script->is_function = fields_take_u8(fields) != 0;
     take_name(fields, script->name, sizeof(script->name));
     take_name(fields, script->access.command, sizeof(script->access.command));
     take_keys(fields, &script->access);
-    fields->is_bad |=
-        script->access.reason >= UNSAFE_REASONS || script->failed_ms > script->seen_ms;
+    fields->is_bad |= script->failed_ms > script->seen_ms;
 }
 
 bool unsafe_scripts_read(struct unsafe_scripts *table, struct span bytes) {

@@ -12,7 +12,7 @@ _Static_assert(BALANCE_FIGURES_BYTES_MAX <= RAFT_MESSAGE_BODY_BYTES_MAX, "figure
 
 /* ---- each node ---- */
 
-/* Keeps the leader's report. Every node logs when the balancer starts to wait for the operator. */
+/* Keeps the leader's report. Every node logs the start and end of a wait for the operator. */
 static void take_report(struct member *member, struct span bytes) {
     struct member_balance *balance = &member->balance;
     struct balance_report report;
@@ -22,8 +22,13 @@ static void take_report(struct member *member, struct span bytes) {
     const bool awaits_decision = strcmp(report.sentence, BALANCER_AWAITS_DECISION) == 0;
     if (awaits_decision && !balance->awaits_decision) {
         member_say(member, MEMBER_WARNING, "Balancer: %s.", report.sentence);
+        balance->awaits_decision = true;
+    } else if (balance->awaits_decision && report.state != BALANCE_IS_WAITING) {
+        member_say(member, MEMBER_NOTICE,
+                   "Balancer: No longer waiting because of unsafe scripts. An operator has "
+                   "decided, or their records have expired (cluster-unsafe-scripts-window).");
+        balance->awaits_decision = false;
     }
-    balance->awaits_decision = awaits_decision;
     buffer_free(&balance->report);
     buffer_append_span(&balance->report, bytes);
     balance->mode = report.mode;

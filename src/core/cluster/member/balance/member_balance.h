@@ -33,7 +33,7 @@ struct member_balance {
     struct balancer *balancer; /* while this node leads, and the mode is not off */
     uint64_t period_ms;        /* when the last period began */
     bool is_proposing;
-    bool awaits_decision;    /* the last report was BALANCER_AWAITS_DECISION */
+    bool awaits_decision;    /* BALANCER_AWAITS_DECISION was logged, and its end was not */
     enum balance_state said; /* the state that the log was told last */
     struct buffer report;
     enum balance_mode mode;   /* of that report ... */

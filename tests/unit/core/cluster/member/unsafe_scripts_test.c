@@ -28,6 +28,19 @@ START_TEST(an_old_copy_does_not_undo_a_reset_but_a_new_run_does) {
 }
 END_TEST
 
+START_TEST(flushall_is_remembered_until_a_reset) {
+    struct unsafe_scripts table = {0};
+    record(&table, 1, (struct unsafe_script){.seen_ms = 2});
+    record(&table, 1, (struct unsafe_script){.seen_ms = 1, .access.reason = UNSAFE_FLUSHES_ALL});
+    record(&table, 1, (struct unsafe_script){.seen_ms = 3});
+    ck_assert_int_eq(table.items[0].access.reason, UNSAFE_FLUSHES_ALL);
+    ck_assert_uint_eq(table.version, 2);
+    unsafe_scripts_reset(&table, 4);
+    record(&table, 1, (struct unsafe_script){.seen_ms = 5});
+    ck_assert_int_eq(table.items[0].access.reason, UNSAFE_DECLARED_KEYS);
+}
+END_TEST
+
 START_TEST(entries_outside_the_window_expire_and_do_not_return) {
     struct unsafe_scripts table = {0};
     record(&table, 1, (struct unsafe_script){.seen_ms = 3000});
@@ -88,6 +101,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         an_old_copy_does_not_undo_a_reset_but_a_new_run_does,
+        flushall_is_remembered_until_a_reset,
         entries_outside_the_window_expire_and_do_not_return,
         generated_scripts_displace_no_other_database_and_no_failure,
         truncated_oversized_and_unprintable_tables_are_rejected,
