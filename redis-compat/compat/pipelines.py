@@ -13,7 +13,7 @@ from .differences import Differences
 from .generator import CONNECTIONS, SCANS, Generator, Operation
 from .generator_pieces import BIG_VALUES
 from .random_run import Divergence, RandomRun, failure_text
-from .resp import Connection
+from .resp import Connection, Frame
 from .runner import Variant, outcome_read
 from .server import Pair
 
@@ -109,6 +109,14 @@ class PipelineRun(RandomRun):
                     expected, got = subscribers[0].read().raw, outcome_read(subscribers[1]).raw
                     if expected != got:
                         raise Divergence(len(operations), [b"PUBLISH"], expected, got, "at a subscriber", True)
+
+    def transaction_compare(self, index: int, operation: Operation, queue: list[list[bytes]], reference: Frame,
+                            subject: Frame) -> None:
+        """Accepts lower counts from PUBLISH, which inside MULTI counts only the executing node's subscribers."""
+        for i, (args, expected, got) in enumerate(zip(queue, reference.children, subject.children or ())):
+            if args[0] == b"PUBLISH" and expected.kind == got.kind == b":" and int(got.payload) < int(expected.payload):
+                subject.children[i] = expected
+        super().transaction_compare(index, operation, queue, reference, subject)
 
     @staticmethod
     def subscribe(stack: ExitStack, port: int, command: str, *channels: str) -> Connection:

@@ -107,6 +107,7 @@ class RandomRun:
         self.differences = differences
         self.connections = None
         self.queued = None
+        self.longest_batch_seconds = 0.0
         self.databases = (pair.arrangement.database, *range(1, DATABASES))
 
     def run(self, operations):
@@ -145,9 +146,11 @@ class RandomRun:
             data += command_encode(operations[end].args)
             end += 1
         pair = [side[first.connection] for side in self.connections]
+        began = time.monotonic()
         for connection in pair:
             connection.send(data)
         replies = [[outcome_read(connection) for _ in range(start, end)] for connection in pair]
+        self.longest_batch_seconds = max(self.longest_batch_seconds, time.monotonic() - began)
         for i in range(start, end):
             following = operations[i + 1].args if i + 1 < end else None
             following_replies = [side[i + 1 - start].frame for side in replies] if i + 1 < end else []
@@ -209,8 +212,14 @@ class RandomRun:
             return not asked or any(reply.payload in is_open for reply in following_replies)
         if name == b"OBJECT" and encodings_agree(reference.payload, subject.payload):
             return True
-        return (compare.replies_agree(comparison_of(args), reference, subject) or
+        return (compare.replies_agree(self.widened(comparison_of(args)), reference, subject) or
                 self.allowed(args, reference, subject))
+
+    def widened(self, comparison):
+        """Adds the duration of the longest pipeline to a tolerance for times. The two sides can run the same
+        command that far apart."""
+        kind, tolerance = comparison
+        return kind, tolerance and int(tolerance * (1 + self.longest_batch_seconds / NEAR_SECONDS))
 
     def allowed(self, args, reference, subject):
         return self.differences is not None and self.differences.allowed(
@@ -241,7 +250,7 @@ class RandomRun:
 
         def same(comparison, *args):
             reference, subject = both(*args)
-            if not compare.replies_agree(comparison, reference, subject):
+            if not compare.replies_agree(self.widened(comparison), reference, subject):
                 raise Divergence(index, list(args), reference.raw, subject.raw,
                                  "in the content of database %d at the end" % database, True)
             return reference
