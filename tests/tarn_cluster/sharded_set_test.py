@@ -4,6 +4,7 @@ import json
 import os
 import shlex
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import shard_move_test
 import undo_test
@@ -133,6 +134,22 @@ class ShardedSet(undo_test.Tools):
                 self.tool("restore", folder, *options, "--yes")
                 self.expect_data(sharded)
 
+    def test_lone_node_keeps_its_set_or_warns(self):
+        for option, value, chosen, kept, winner in (("--cluster-sharded-databases", "0-1", "0", "0", "cluster's"),
+                                                    ("--cluster-databases", "2", "1", "1", "cluster's"),
+                                                    ("--cluster-databases", "2", "0", "0-1", "configured")):
+            node = self.node(option, value)
+            node.ask("CLUSTER", "ADDSLOTSRANGE", 0, ANCHOR)
+            node.ask("CLUSTER", "SET-SHARDED-DATABASES", chosen)
+            node.close()
+            node.server.process.terminate()
+            node.server.process.wait()
+            os.remove(node.server.log_path)
+            node.server.start()
+            warning = f"(0-1) differ from the cluster's ({chosen}). The {winner} set applies"
+            wait_until("the node warns", lambda at=node, text=warning: text in at.server.log_tail(100))
+            wait_until("the set applies", lambda at=node, text=kept: at.info("tarn_cluster_sharded_databases") == text)
+
     def test_invalid_and_conflicting_sets_are_refused(self):
         first, second = self.node("--cluster-databases", "0"), self.node("--cluster-sharded-databases", "1")
         self.assertIn("shard different databases", self.tool("create", first, second, "--yes", status=REFUSED))
@@ -159,14 +176,16 @@ class ShardedSet(undo_test.Tools):
             file.write(f"bind 127.0.0.1\nworkers 1\nrequirepass {PASSWORD}\ncluster-secret {PASSWORD}-of-the-nodes\n"
                        "cluster-copies 1\ncluster-node-timeout 15000\ncluster-sharded-databases 1\n"
                        f"cluster-peers {' '.join(f'127.0.0.1:{peer.port}' for peer in peers)}\n")
-        for peer in peers:
-            peer.start()
+        for peer, options in zip(peers, ((), ("--cluster-sharded-databases", "2"))):
+            peer.start(*options)
             self.addCleanup(peer.stop)
         wait_until("the cluster has formed", lambda: all(peer.is_ready() for peer in peers))
         peers[0].ask("MSET", "a", 1, "b", 2, port=peers[0].standalone_port)
         for peer in peers:
             self.assertEqual([peer.info()[name] for name in ("cluster_size", "tarn_cluster_sharded_databases")], ["2", "1"])
             self.assertEqual(peer.ask(*COUNT_KEYS, port=peer.standalone_port), 2)
+        log = Path(peers[1].directory + ".log")
+        wait_until("the second peer warns", lambda: b"(2) differ from the cluster's (1)" in log.read_bytes())
 
 
 class MigratingFromRedis(shard_move_test.Setup):

@@ -10,7 +10,7 @@ from typing import Any, Dict, List, Optional
 
 from .cluster import Cluster
 from .command_line import Parser, agreed, checked
-from .database_set import DatabaseSet, databases_text, parse_databases
+from .database_set import DatabaseSet, databases_text, parse_databases, threshold_of
 from .link import Link, NodeError
 from .members import set_sharded, wait_until
 from .node import Node, count_text
@@ -86,9 +86,10 @@ class DatabasesRun(Run):
                      "longer use them.")
             if not any(node.ports for node in cluster.nodes.values()):
                 self.say("Warning: no node has a cluster-standalone-port, which applications need for unsharded databases.")
-        if len(cluster.nodes) == 1:
-            self.say("A node that restarts alone reapplies cluster-sharded-databases or cluster-databases. If you have set "
-                     "either option, update it too.")
+        if len(cluster.nodes) == 1 and _holder(cluster) is None:
+            self.say("Until this node owns slots, a restart reapplies cluster-sharded-databases or cluster-databases.")
+        elif len(cluster.nodes) == 1 and threshold_of(wanted):
+            self.say("A node that restarts alone reapplies a cluster-databases above 1. If you have set that option, update it too.")
 
     def _change(self, cluster: Cluster, wanted: DatabaseSet) -> Cluster:
         """Changes the set, waits until the working nodes have applied it, and returns the new state."""

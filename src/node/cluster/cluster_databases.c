@@ -47,9 +47,7 @@ static void follow_options(struct cluster_options *options, const struct databas
     if (!database_set_equal(&configured, sharded)) {
         struct buffer text = BUFFER_EMPTY;
         database_set_format(sharded, &text);
-        buffer_append_string(&text, ") instead of this node's setting (");
-        database_set_format(&configured, &text);
-        log_notice("Using the cluster's sharded databases (%.*s).", (int)text.length, text.bytes);
+        log_notice("Using the cluster's sharded databases: %.*s.", (int)text.length, text.bytes);
         buffer_free(&text);
     }
     cluster_options_set_sharded(options, sharded);

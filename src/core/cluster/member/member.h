@@ -195,6 +195,7 @@ struct member_plan {
     uint32_t databases; /* that this node has; 0: it does not tell */
     /* The configured sharded databases, for a group of its own; or NULL. Must outlive the member. */
     const struct database_set *sharded;
+    bool is_sharded_by_count; /* that set comes from a cluster-databases above 1 */
     struct member_peers_plan peers;
     bool shares_config; /* cluster-shared-config */
     struct member_outlet outlet;

@@ -267,6 +267,7 @@ struct member {
     uint16_t poorest_node;    /* that has so few */
     bool is_databases_proposed;
     bool has_offered_spread; /* the option has had its one chance since the start */
+    bool has_other_sharded;  /* the cluster's set differs from the option, and that was logged */
     uint64_t filled_ms;      /* when the anchor last had a reason to stay here */
     uint64_t surveys;        /* member_moves_beat(), so far */
     uint64_t index_of_all;   /* on the leader: every node that has not failed has this map */

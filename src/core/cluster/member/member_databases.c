@@ -5,7 +5,8 @@
 /* What a node does about the databases of its group (core/cluster/map/map_databases.h).
  *
  *  - Each hello tells how many databases a node has. A group takes no node that has too few.
- *  - A node that starts alone in its group proposes its configured sharded databases.
+ *  - A node that starts alone may propose its configured sharded databases. Otherwise the group's
+ *    set applies, and the node warns if it differs.
  *  - The anchor's primary keeps the map informed of whether whole databases have keys. */
 
 /* ---- how many the nodes have ---- */
@@ -79,22 +80,49 @@ static bool propose_anchor(struct member *member, uint32_t count) {
     return propose(member, &change, FEATURES_ONE_SERVER);
 }
 
-/* Proposes the configured set, once, if the node is alone. The default set applies only to a node
- * without slots, so that a restart with it does not undo a change made by command. Returns whether
- * it has proposed. */
-static bool offer_spread(struct member *member) {
+/* Logs that the configured set differs from the cluster's, and the consequence. */
+static void warn_of_difference(struct member *member, const char *consequence) {
+    struct buffer text = BUFFER_EMPTY;
+    database_set_format(member->plan.sharded, &text);
+    buffer_append_string(&text, ") differ from the cluster's (");
+    database_set_format(&member->state.map->sharded, &text);
+    member_say(member, MEMBER_WARNING, "The configured sharded databases (%.*s). %s",
+               (int)text.length, text.bytes, consequence);
+    buffer_free(&text);
+}
+
+/* Whether the configured set replaces the stored one at startup. A node with slots keeps the stored
+ * set, which the operator may have chosen by command. The exception is released behavior:
+ * cluster-databases replaces one threshold with another. */
+static bool applies_configured(const struct member *member) {
     const struct map *map = member->state.map;
+    return map->nodes_count == 1 &&
+           (map->slots_owned == 0 ||
+            (member->plan.is_sharded_by_count && database_set_threshold(&map->sharded) != 0));
+}
+
+/* Proposes the configured set once after startup if it applies, and otherwise warns when the
+ * cluster's set starts to differ from it. Returns whether it has proposed. */
+static bool offer_spread(struct member *member) {
     const struct database_set *wish = member->plan.sharded;
-    if (member->has_offered_spread || map->nodes_count > 1 || wish == NULL ||
-        (database_set_threshold(wish) == 1 && map->slots_owned > 0) ||
-        database_set_equal(wish, &map->sharded)) {
-        member->has_offered_spread = true;
-        return false;
+    const bool differs = wish != NULL && !database_set_equal(wish, &member->state.map->sharded);
+    if (differs && !member->has_offered_spread && applies_configured(member)) {
+        struct map_change change = {.epoch = 0};
+        map_change_set_sharded(&change, wish);
+        const uint16_t level = map_sharded_level(wish);
+        if (member->state.features >= level) {
+            warn_of_difference(member, "The configured set applies, because this node is alone.");
+        }
+        member->has_offered_spread = propose(member, &change, level);
+        return true;
     }
-    struct map_change change = {.epoch = 0};
-    map_change_set_sharded(&change, wish);
-    member->has_offered_spread = propose(member, &change, map_sharded_level(wish));
-    return true;
+    if (differs && !member->has_other_sharded) {
+        warn_of_difference(member, "The cluster's set applies. Update cluster-sharded-databases, "
+                                   "or change the set with tarn-cluster databases.");
+    }
+    member->has_other_sharded = differs;
+    member->has_offered_spread = true;
+    return false;
 }
 
 /* Anchors or releases the map if this node is the anchor's primary. Returns whether it has

@@ -270,6 +270,7 @@ void member_group_found_alone(struct member *member, bool is_new_id) {
     struct member_state state = MEMBER_STATE_EMPTY;
     struct buffer bytes = BUFFER_EMPTY;
     state.map = map_alone(member, &id);
+    member->has_offered_spread = true; /* The new topology has the configured set. */
     const struct map *old = member->state.map;
     if (member->peers.count > 0 && old != NULL && (!map_is_vacant(old) || map_marks_removal(old))) {
         memcpy(state.map->removed[state.map->removed_count++], old->group, MAP_ID_BYTES);
