@@ -117,7 +117,7 @@ static void check_counts(const struct server *entry, const struct server *observ
 }
 
 /* The slow log has each request once, newest first, and no internal steps. */
-static void check_slow_log(redisContext *tool) {
+static void check_slow_log(const struct server *nodes, redisContext *tool) {
     EXPECT(tool, "+OK", "CONFIG SET slowlog-log-slower-than 0 slow-wait-threshold -1");
     EXPECT(tool, "+OK", "SLOWLOG RESET");
     EXPECT(tool, "+OK", "SET a 1");
@@ -132,6 +132,9 @@ static void check_slow_log(redisContext *tool) {
     }
     freeReplyObject(log);
     EXPECT(tool, ":6", "SLOWLOG LEN");
+    for (size_t i = 0; i < SHARDS; i++) { /* Each node's own log has its part. */
+        ck_assert_int_eq(count_parts(node_ask(&nodes[i], "SLOWLOG GET 30"), "DBSIZE"), 1);
+    }
     EXPECT_PART(tool, "-ERR count should be", "SLOWLOG GET -2");
     EXPECT(tool, "+OK", "CONFIG SET slowlog-log-slower-than -1");
     EXPECT(tool, "+OK", "SLOWLOG RESET");
@@ -266,7 +269,7 @@ START_TEST(tools_see_one_server) {
     check_counts(&nodes[0], &nodes[3]);
     check_counts(&nodes[3], &nodes[1]);
     redisContext *tool = standalone_connect(&nodes[0]);
-    check_slow_log(tool);
+    check_slow_log(nodes, tool);
     check_clients(nodes, tool);
     check_scan(tool);
     check_flush(&nodes[1], tool, "ON");

@@ -159,12 +159,13 @@ static void store_report(struct info_ledger *ledger, const struct info_report *r
     }
 }
 
-/* Adopts the retired counters of other nodes, unless a live node has not answered. The others may
+/* Adopts the retired counters of other nodes, unless a recorded node has not answered. The others may
  * have seen that node restart, and its record would then be retired twice. */
 static void adopt_retired(struct info_ledger *ledger, const struct info_report *reports,
                           size_t count) {
     for (size_t i = 0; i < count; i++) {
-        if (reports[i].text.length == 0 && !reports[i].has_failed) {
+        if (reports[i].text.length == 0 && !reports[i].is_own &&
+            record_of(ledger, reports[i].id)->run_id.length > 0) {
             return;
         }
     }

@@ -3,8 +3,12 @@
  * SCAN, so the guarantees are those of a client that makes the calls itself. */
 #include "node/forwarding/fanout_kinds.h"
 
+#include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/commands/keyspace/keyspace_scan.h"
+
+/* No further hop begins after this time, so that a client does not time out. */
+#define HOPS_LIMIT_MS 1000
 
 struct scan {
     uint64_t cursor; /* of the next hop */
@@ -75,9 +79,12 @@ static bool send_hop(struct fanout *fanout) {
 static bool take_hop(struct fanout *fanout, const struct question *question) {
     struct scan *scan = fanout->own;
     const struct map_slot *from = slot_of(fanout);
+    struct cluster_cursor next;
     struct reply_mark at = {.at = 0};
     question_take_number(question, &at);
-    scan_cursor_parse(question_take_string(question, &at), &scan->cursor);
+    const struct span cursor = question_take_string(question, &at);
+    scan_cursor_parse(cursor, &scan->cursor);
+    scan_cursor_parse_spread(cursor, &next);
     scan->keys_count += question_take_number(question, &at);
     reply_append_part(&scan->keys, &question->answer, at, reply_mark_here(&question->answer));
     scan->hops++;
@@ -85,7 +92,9 @@ static bool take_hop(struct fanout *fanout, const struct question *question) {
     const struct map_slot *to = slot_of(fanout);
     const bool is_at_boundary = to->owner != from->owner || from->migrating_to != MAP_NOBODY ||
                                 to->migrating_to != MAP_NOBODY;
-    return scan->cursor != 0 && is_at_boundary && scan->keys_count < scan->wanted &&
+    return scan->cursor != 0 && next.place == 0 && is_at_boundary &&
+           clock_monotonic_us() / US_PER_MS - fanout->began_ms < HOPS_LIMIT_MS &&
+           scan->keys_count < scan->wanted &&
            scan->hops - fanout_map(fanout)->shards_count < scan->wanted;
 }
 

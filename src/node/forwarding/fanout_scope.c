@@ -1,7 +1,7 @@
 /* CLIENT LIST, KILL and UNBLOCK, SLOWLOG, COMMANDLOG and CONFIG RESETSTAT with
  * cluster-standalone-scope cluster. The entry node runs the command first, so that an invalid one
  * goes no further. Reads omit nodes that do not answer promptly. Changes wait for every node that
- * has not failed, and their error names a node that they have missed. */
+ * has not failed, and their error names a node that they have missed. A change to one client has the time limit of a read, so that an unrelated node cannot stall it. */
 #include "node/forwarding/fanout_kinds.h"
 
 #include "base/memory.h"
@@ -11,13 +11,19 @@
 
 #define MODE (TUNNEL_ANY_NODE | TUNNEL_SHARE)
 /* Longer than for INFO, because these replies cannot report an omission. */
-#define READ_LIMIT_MS 1000
+#define LIMIT_MS 1000
 
-enum stage { STAGE_NEW, STAGE_ASKED_SELF, STAGE_ASKED_ALL };
+enum stage { STAGE_NEW, STAGE_ASKED_SELF, STAGE_ASKED_ALL, STAGE_PAUSED };
 
 /* Whether the node has run the command. An error that only reports no match counts. */
 static bool has_run(const struct question *question) {
     return question_has_value(question) || question_has_error(question, "ERR No such client");
+}
+
+/* Whether the question's node is in the cluster and has not failed. */
+static bool is_live(const struct fanout *fanout, const struct question *question) {
+    const uint16_t node = fanout_node_of(fanout, question);
+    return node != MAP_NOBODY && !fanout_map(fanout)->nodes[node].has_failed;
 }
 
 /* Takes one step toward the entry node's answer. Returns true once the node has run the command. */
@@ -42,18 +48,29 @@ static bool ask_self(struct fanout *fanout) {
     return false;
 }
 
-/* Takes one step toward the other nodes' answers. Returns true once none is awaited. */
-static bool ask_others(struct fanout *fanout, bool is_read) {
+/* Takes one step toward the other nodes' answers. Returns true once none is awaited. Without a
+ * time limit, a node that has not failed is asked again until cluster-forward-timeout. */
+static bool ask_others(struct fanout *fanout, bool has_limit) {
     const struct queued_command command = fanout_command(fanout);
-    if (fanout->stage == STAGE_ASKED_ALL) {
-        return true;
+    if (fanout->stage == STAGE_ASKED_SELF) {
+        fanout_add_other_nodes(fanout);
+        if (has_limit) {
+            fanout_limit(fanout, LIMIT_MS);
+        }
     }
-    fanout->stage = STAGE_ASKED_ALL;
-    fanout_add_other_nodes(fanout);
-    if (is_read) {
-        fanout_limit(fanout, READ_LIMIT_MS);
+    if (fanout->stage != STAGE_ASKED_ALL && fanout_ask(fanout, &command, MODE)) {
+        fanout->stage = STAGE_ASKED_ALL;
+        return false;
     }
-    return !fanout_ask(fanout, &command, MODE);
+    fanout->stage = STAGE_PAUSED;
+    for (uint32_t i = 0; !has_limit && i < fanout->questions_count; i++) {
+        struct question *question = &fanout->questions[i];
+        if (question->state == QUESTION_NOT_RUN && is_live(fanout, question) &&
+            fanout_pause(fanout, question)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Adds up the integer answers. OK counts as 1. */
@@ -86,10 +103,9 @@ static bool names_one_client(const struct queued_command *command) {
 static const struct question *first_missed(const struct fanout *fanout, bool is_single) {
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         const struct question *question = &fanout->questions[i];
-        const uint16_t node = fanout_node_of(fanout, question);
         if (!has_run(question) && !question_has_error(question, "ERR No such user") &&
-            !(is_single && question_has_error(question, "ERR Client ID")) && node != MAP_NOBODY &&
-            !fanout_map(fanout)->nodes[node].has_failed) {
+            !(is_single && question_has_error(question, "ERR Client ID")) &&
+            is_live(fanout, question)) {
             return question;
         }
     }
@@ -105,7 +121,7 @@ static void change_step(struct fanout *fanout) {
     }
     const int64_t sum = sum_of(fanout);
     const bool is_complete = is_single && sum > 0;
-    if (!is_complete && !ask_others(fanout, false)) {
+    if (!is_complete && !ask_others(fanout, is_single)) {
         return;
     }
     const struct question *missed = is_complete ? NULL : first_missed(fanout, is_single);

@@ -9,11 +9,16 @@
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/session/slow_commands.h"
 
+/* The node's own log has what the node has executed. The cluster-wide log has whole requests in
+ * place of their parts. Both share one list. */
+enum view { VIEW_NODE = 1 << 0, VIEW_CLUSTER = 1 << 1 };
+
 struct slow_entry {
     struct list link;
     int64_t id;
     int64_t time_us; /* wall clock; distinct within a list, and the ID in the cluster-wide log */
     int64_t amount;
+    unsigned views;
     size_t length;
     char rest[]; /* of the reply: arguments, address, name: the same bytes in RESP2 and RESP3 */
 };
@@ -87,12 +92,8 @@ static struct slow_entry *slow_entry_new(const struct connection *connection,
 }
 
 /* Whether the command is an internal step that the cluster-wide log must not show. */
-static bool is_internal(const struct node *node, const struct connection *connection,
-                        const struct queued_command *command) {
+static bool is_internal(const struct connection *connection, const struct queued_command *command) {
     const struct command_entry *entry = command->command;
-    if (node->cluster == NULL || node->options->cluster_standalone_scope != SCOPE_CLUSTER) {
-        return false;
-    }
     if (!client_counts_are_remote(connection)) {
         return entry != NULL && strcmp(entry->full_name, "replconf") == 0;
     }
@@ -100,8 +101,10 @@ static bool is_internal(const struct node *node, const struct connection *connec
            (entry != NULL && client_counts_is_helper(connection, command));
 }
 
-void slow_log_note(struct node *node, const struct connection *connection,
-                   const struct queued_command *command, uint64_t redacted, struct slow_cost cost) {
+/* Adds an entry to the given views if the cost reaches its list's threshold. */
+static void add_entry(struct node *node, const struct connection *connection,
+                      const struct queued_command *command, uint64_t redacted,
+                      struct slow_cost cost, unsigned views) {
     const struct worker_options *options = node->options;
     const struct {
         int64_t threshold;
@@ -114,14 +117,15 @@ void slow_log_note(struct node *node, const struct connection *connection,
                               options->commandlog_large_reply_max_len},
     };
     if (limits[cost.kind].threshold < 0 || limits[cost.kind].count_max == 0 ||
-        cost.amount < limits[cost.kind].threshold || is_internal(node, connection, command)) {
+        cost.amount < limits[cost.kind].threshold) {
         return;
     }
     struct slow_list *list = &node->slow_log.lists[cost.kind];
     struct slow_entry *entry = slow_entry_new(connection, command, redacted);
     entry->amount = cost.amount;
+    entry->views = views;
     mutex_lock(&node->slow_log.mutex);
-    entry->id = list->next_id++;
+    entry->id = (views & VIEW_NODE) != 0 ? list->next_id++ : 0;
     entry->time_us = clock_wall_us();
     if (list->count > 0) {
         const int64_t ahead_us =
@@ -134,9 +138,24 @@ void slow_log_note(struct node *node, const struct connection *connection,
     mutex_unlock(&node->slow_log.mutex);
 }
 
+void slow_log_note(struct node *node, const struct connection *connection,
+                   const struct queued_command *command, uint64_t redacted, struct slow_cost cost) {
+    add_entry(node, connection, command, redacted, cost,
+              is_internal(connection, command) ? VIEW_NODE : VIEW_NODE | VIEW_CLUSTER);
+}
+
+/* Returns the number of entries in a view. The caller holds the mutex. */
+static int64_t count_in(const struct slow_list *list, enum view view) {
+    int64_t count = 0;
+    LIST_FOR_EACH(link, &list->entries) {
+        count += (LIST_ENTRY(link, struct slow_entry, link)->views & view) != 0;
+    }
+    return count;
+}
+
 int64_t slow_log_count(struct slow_log *log, enum slow_kind kind) {
     mutex_lock(&log->mutex);
-    int64_t count = log->lists[kind].count;
+    int64_t count = count_in(&log->lists[kind], VIEW_NODE);
     mutex_unlock(&log->mutex);
     return count;
 }
@@ -156,8 +175,8 @@ void slow_log_note_remote(const struct connection *connection, struct reply_mark
                                          [SLOW_LARGE_REQUEST] = (int64_t)request->bytes,
                                          [SLOW_LARGE_REPLY] = (int64_t)written_bytes};
     for (enum slow_kind kind = 0; kind < SLOW_KINDS; kind++) {
-        slow_log_note(connection->home->node, connection, &command, 0,
-                      (struct slow_cost){kind, amounts[kind]});
+        add_entry(connection->home->node, connection, &command, 0,
+                  (struct slow_cost){kind, amounts[kind]}, VIEW_CLUSTER);
     }
 }
 
@@ -186,8 +205,12 @@ void slow_log_visit(struct slow_log *log, uint32_t count_max,
     mutex_lock(&log->mutex);
     const struct list *entries = &log->lists[SLOW_DURATION].entries;
     struct list *link = entries->next;
-    for (uint32_t count = 0; count < count_max && link != entries; count++, link = link->next) {
+    for (uint32_t count = 0; count < count_max && link != entries; link = link->next) {
         const struct slow_entry *entry = LIST_ENTRY(link, struct slow_entry, link);
+        if ((entry->views & VIEW_NODE) == 0) {
+            continue;
+        }
+        count++;
         struct span rest = span_of(entry->rest, entry->length);
         struct slow_command command = {.time_s = entry->time_us / US_PER_SECOND,
                                        .duration_us = entry->amount,
@@ -219,6 +242,11 @@ static bool parse_kind(struct session *session, enum slow_kind *kind) {
     return false;
 }
 
+/* Returns the view that a command reads. */
+static enum view view_of(const struct session *session) {
+    return session->connection->remote.reports_share ? VIEW_CLUSTER : VIEW_NODE;
+}
+
 /* Answers the newest entries: as many as argument 2 says, or all for -1. */
 static void get_command(struct session *session) {
     struct slow_log *log = &session_node(session)->slow_log;
@@ -233,15 +261,17 @@ static void get_command(struct session *session) {
     }
     const struct slow_list *list = &log->lists[kind];
     mutex_lock(&log->mutex);
-    if (count == -1 || count > list->count) {
-        count = list->count;
-    }
-    reply_array(session->reply, (size_t)count);
+    const struct reply_mark mark = reply_mark_here(session->reply);
+    int64_t taken = 0;
     LIST_FOR_EACH(link, &list->entries) {
-        if (count-- == 0) {
+        if (taken == count) {
             break;
         }
         const struct slow_entry *entry = LIST_ENTRY(link, struct slow_entry, link);
+        if ((entry->views & view_of(session)) == 0) {
+            continue;
+        }
+        taken++;
         reply_array(session->reply, 6);
         reply_integer(session->reply,
                       session->connection->remote.reports_share ? entry->time_us : entry->id);
@@ -250,6 +280,7 @@ static void get_command(struct session *session) {
         buffer_append(&session->reply->buffer, entry->rest, entry->length);
     }
     mutex_unlock(&log->mutex);
+    reply_array_at(session->reply, mark, (size_t)taken);
 }
 
 static void slowlog_get_command(struct session *session) {
@@ -263,7 +294,10 @@ static void slowlog_get_command(struct session *session) {
 static void len_command(struct session *session) {
     enum slow_kind kind;
     if (parse_kind(session, &kind)) {
-        reply_integer(session->reply, slow_log_count(&session_node(session)->slow_log, kind));
+        struct slow_log *log = &session_node(session)->slow_log;
+        mutex_lock(&log->mutex);
+        reply_integer(session->reply, count_in(&log->lists[kind], view_of(session)));
+        mutex_unlock(&log->mutex);
     }
 }
 

@@ -119,6 +119,9 @@ START_TEST(entry_nodes_agree_on_retired_counters_until_a_reset) {
     const char *restarted = RUN("d") HITS(1) LEDGER;
     expect_part("hits:300\r", MERGED(&fixture, own, "", RUN("c") HITS(300) LEDGER));
     expect_part("hits:300\r", MERGED(&fixture, own, witness, ""));
+    fixture.has_failed = true;
+    expect_part("hits:300\r", MERGED(&fixture, own, witness, ""));
+    fixture.has_failed = false;
     expect_part("hits:501\r", MERGED(&fixture, own, witness, restarted));
     info_ledger_reset(&fixture.ledger, 0);
     expect_part("hits:1\r", MERGED(&fixture, own, witness, restarted));
