@@ -1,6 +1,7 @@
 #include "core/commands/replay.h"
 
 #include "core/commands/effect_codec.h"
+#include "core/store/change_journal.h"
 
 /* Effects whose tables and entries are fetched into the cache together. */
 #define LOOK_AHEAD_ENTRY_BYTES 192
@@ -37,6 +38,7 @@ apply_to_slots(struct replay *replay, const struct effect_record *record, uint64
     }
     const uint32_t databases[2] = {(uint32_t)first, (uint32_t)second};
     const uint32_t end = store->slot_first + store->slot_count;
+    change_journal_add_all(store->journal);
     for (uint32_t i = store->slot_first; (i = next_concerned(store, databases, i)) < end; i++) {
         uint16_t slot = (uint16_t)i;
         if (is_in_image(replay, slot, position)) {

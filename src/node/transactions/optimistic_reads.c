@@ -157,15 +157,15 @@ void optimistic_read_end(struct worker *worker, struct connection *connection,
         const struct span text =
             span_of(reply->buffer.bytes + mark.at, reply->buffer.length - mark.at);
         counts->command = request->command->number;
-        is_usable = defer_counts(&worker->executor, reads, text, counts) && !reply->is_cut &&
-                    reply_bytes(reply) - reads->before.reply_bytes <= OPTIMISTIC_REPLY_BYTES_MAX;
+        is_usable = defer_counts(&worker->executor, reads, text, counts);
     }
-    if (LIKELY(is_usable)) {
+    if (LIKELY(is_usable && !reply->is_cut &&
+               reply_bytes(reply) - reads->before.reply_bytes <= OPTIMISTIC_REPLY_BYTES_MAX)) {
         add_keys(worker, connection, request);
         reads->answered_count++;
     } else {
         reply_rewind(reply, mark);
-        outlet_refuse(connection, FLIGHT_NOT_HERE);
+        outlet_refuse(connection, is_usable ? FLIGHT_OVER_BUDGET : FLIGHT_NOT_HERE);
     }
 }
 
