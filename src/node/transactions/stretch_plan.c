@@ -97,10 +97,10 @@ static bool survey_command(struct survey *survey, uint32_t index) {
     }
     survey->merge = MERGE_FIRST;
     survey->shards_count = 1;
+    survey->shards[0] = survey->map->slots[request->first_slot].owner;
     if (!request_has_one_key(request)) {
         return survey_keys(survey, request);
     }
-    survey->shards[0] = survey->map->slots[request->first_slot].owner;
     return can_reach(survey, survey->shards[0]);
 }
 
