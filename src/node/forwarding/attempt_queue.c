@@ -3,6 +3,7 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/overdue.h"
 #include "node/worker/cluster.h"
 
 /* Per worker. Sets of slots whose hashes collide share a queue. */
@@ -13,6 +14,7 @@
 struct attempt_queue {
     struct list places;  /* of struct attempt_place; the first ones are in progress */
     int64_t advanced_ms; /* steady_ms */
+    unsigned advances;
 };
 
 /* Adds a slot to a hash that ignores the order of keys, since job queues often shuffle them. */
@@ -46,7 +48,7 @@ static bool is_active(const struct attempt_place *place) {
 }
 
 bool attempt_queue_admit(struct connection *connection) {
-    const struct request *request = &connection->requests->items[connection->requests->next];
+    struct request *request = &connection->requests->items[connection->requests->next];
     struct attempt_place *place = &connection->forwarder->attempt.place;
     const int64_t now_ms = connection->home->steady_ms;
     if ((request->command->command->flags & COMMAND_BLOCKING) == 0) {
@@ -60,7 +62,12 @@ bool attempt_queue_admit(struct connection *connection) {
         }
         list_init(&place->link);
         list_push_back(&place->queue->places, &place->link);
+    } else if (place->advances != place->queue->advances &&
+               !connection->forwarder->attempt.has_waited) {
+        request->is_delayed = false; /* Restarts the timeout. */
+        overdue_start_timeout(connection);
     }
+    place->advances = place->queue->advances;
     if (is_active(place) || now_ms - place->queue->advanced_ms >= ATTEMPT_QUEUE_STALL_MS) {
         return true;
     }
@@ -71,7 +78,7 @@ bool attempt_queue_admit(struct connection *connection) {
 }
 
 /* Removes the connection from its queue, and ends the pauses of the attempts that may begin now. */
-static void leave(struct connection *connection, bool has_advanced) {
+static void leave(struct connection *connection, bool may_move) {
     struct attempt_place *place = &connection->forwarder->attempt.place;
     struct attempt_queue *queue = place->queue;
     if (queue == NULL) {
@@ -79,9 +86,6 @@ static void leave(struct connection *connection, bool has_advanced) {
     }
     list_remove(&place->link);
     place->queue = NULL;
-    if (has_advanced) {
-        queue->advanced_ms = connection->home->steady_ms;
-    }
     struct list *link = queue->places.next;
     for (int i = 0; i < ATTEMPT_QUEUE_ACTIVE_MAX && link != &queue->places; i++) {
         struct connection *next = LIST_ENTRY(link, struct attempt_place, link)->connection;
@@ -89,7 +93,7 @@ static void leave(struct connection *connection, bool has_advanced) {
         if (next->closes || next->is_away || connection_state(next) != CONNECTION_REMOTE_PAUSED) {
             continue;
         }
-        if (has_advanced) {
+        if (may_move) {
             forwarder_go_on(next);
         } else {
             next->forwarder->due_ms = 0;
@@ -97,7 +101,12 @@ static void leave(struct connection *connection, bool has_advanced) {
     }
 }
 
-void attempt_queue_advance(struct connection *connection) {
+void attempt_queue_advance(struct connection *connection, bool has_succeeded) {
+    const struct attempt_place *place = &connection->forwarder->attempt.place;
+    if (has_succeeded && place->queue != NULL && is_active(place)) {
+        place->queue->advanced_ms = connection->home->steady_ms;
+        place->queue->advances++;
+    }
     leave(connection, true);
 }
 

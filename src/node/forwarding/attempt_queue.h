@@ -7,8 +7,10 @@
  * Invariants
  *  1. Commands for the same slots begin in arrival order. Commands that a shard has woken have a
  *     separate queue, because they hold up that shard's other waiters.
- *  2. A queue that has not advanced for ATTEMPT_QUEUE_STALL_MS limits nothing. So the timeouts of
- *     attempts on an unavailable shard do not add up.
+ *  2. A queue advances when an attempt at its head succeeds. After ATTEMPT_QUEUE_STALL_MS without
+ *     that, it limits nothing. So the timeouts of attempts on an unavailable shard do not add up.
+ *  3. As on a busy single server, a command has not begun while it waits for its first attempt in
+ *     an advancing queue. Its timeout does not run, "$" is unresolved, and it is not blocked.
  *
  * Thread: the connection's home.
  */
@@ -28,13 +30,14 @@ struct attempt_place {
     struct attempt_queue *queue; /* NULL: the request is in no queue */
     struct list link;
     struct connection *connection;
+    unsigned advances; /* of the queue, when the request last checked */
 };
 
 /* Returns true if an attempt of the next request may begin. Otherwise the connection has been
  * paused, and its request is routed again later. */
 bool attempt_queue_admit(struct connection *connection);
 /* Ends the connection's attempt, and resumes the next one. Only from forwarder_depart(). */
-void attempt_queue_advance(struct connection *connection);
+void attempt_queue_advance(struct connection *connection, bool has_succeeded);
 /* Removes the connection from its queue, if it is in one. Moves no other connection, so the caller
  * may be iterating over connections. The next attempt resumes when pauses are next checked. */
 void attempt_queue_leave(struct connection *connection);

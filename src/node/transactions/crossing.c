@@ -694,10 +694,10 @@ static void advance(struct connection *connection) {
         connection_move(connection, CONNECTION_SENDING, NULL);
     }
     if (crossing->coordinator.phase == COORDINATOR_SUCCEEDED) {
-        attempt_queue_advance(connection);
+        attempt_queue_advance(connection, true);
         succeed(crossing);
     } else if (coordinator_has_ended(&crossing->coordinator)) {
-        attempt_queue_advance(connection);
+        attempt_queue_advance(connection, false);
         fail(crossing);
     } else {
         connection_move(connection, CONNECTION_REMOTE_WAITING,
@@ -717,6 +717,6 @@ void crossing_begin(struct connection *connection) {
     if (!connection->closes && begin(connection)) {
         advance(connection);
     } else {
-        attempt_queue_advance(connection);
+        attempt_queue_advance(connection, false);
     }
 }

@@ -17,7 +17,7 @@
 /* A value takes at most about so many times more memory than its payload has bytes. */
 #define MEMORY_PER_PAYLOAD 8
 
-/* A probe includes a set of so many members, or another value of about so many bytes. */
+/* A probe includes a value that is within both of these limits. */
 #define PROBE_MEMBERS_MAX 256
 #define PROBE_BYTES_MAX 4096
 
@@ -188,9 +188,8 @@ static size_t least_bytes_of(struct place *place) {
 /* Appends the header of a probe, and returns the view that must follow it. */
 static enum carriage_view write_probe(struct place *place, struct buffer *out) {
     const size_t count = carriage_members_count(place_entry(place));
-    const bool is_small =
-        place->cell == NULL ||
-        (count != 0 ? count <= PROBE_MEMBERS_MAX : least_bytes_of(place) <= PROBE_BYTES_MAX);
+    const bool is_small = place->cell == NULL ||
+                          (count <= PROBE_MEMBERS_MAX && least_bytes_of(place) <= PROBE_BYTES_MAX);
     varint_append(out, count);
     varint_append(out, is_small);
     return is_small ? CARRIAGE_WHOLE : CARRIAGE_STUB;

@@ -121,10 +121,8 @@ void preview_keep(struct call *call, const struct entry *result, enum event even
 
 /* Emits the effects and events that collection_put() would have emitted for the result. */
 static void store_result(struct call *call) {
-    struct place source;
     struct place target;
-    call_place(call, call->args[1], &source);
-    const struct entry *result = place_entry(&source);
+    const struct entry *result = call_read(call, call->args[1]);
     call_place(call, call->args[2], &target);
     reply_integer(call->reply, result == NULL ? 0 : (int64_t)value_elements(result));
     if (result != NULL) {
