@@ -99,6 +99,8 @@ class ShardedSet(undo_test.Tools):
             self.tool("databases", "--sharded", text, "--yes")
             self.expect_data(sharded)
         drained, owner = sorted(self.nodes, key=lambda node: len(own_row(node).slots))
+        with self.assertRaisesRegex(NodeError, "would omit sharded database 70"):  # redis-cli starts with this command.
+            drained.ask("CLUSTER", "SETSLOT", slot_of(NAMES[0]), "IMPORTING", own_row(owner).id)
         self.tool("reshard", "--from", owner, "--to", drained, "--slot", slot_of(NAMES[0]), "--key-by-key", "--yes")
         self.expect_data({70})
         self.assertIn("was 0-2 at that point in time, but is now 70", self.tool("diff", "--at", moment, status=REFUSED))

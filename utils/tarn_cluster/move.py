@@ -14,7 +14,7 @@ from contextlib import closing
 from typing import Deque, Iterable, List, NamedTuple, Sequence, Tuple
 
 from .cluster import Cluster
-from .database_set import is_sharded, sharded_in
+from .database_set import is_sharded, sharded_in, threshold_of
 from .effort import Amount
 from .link import DatabaseLink, Link, NodeError, Refusal, Word
 from .members import settle
@@ -189,6 +189,8 @@ def spread_with_keys(link: Link) -> List[int]:
 def set_slots(link: Link, node: Node, slots: Iterable[int], *state: str) -> None:
     """Sends the node CLUSTER SETSLOT for each slot. Tarn gets a transaction, which is a single change of its map.
     Other servers get none: Valkey waits for its replicas in this command, and crashes if it is in EXEC."""
+    if state[0] == "IMPORTING" and node.sharded_databases and threshold_of(node.sharded_databases) is None:
+        state += ("ALL-DATABASES",)     # Required if the sharded databases are not 0 to N.
     commands: List[Sequence[Word]] = [("CLUSTER", "SETSLOT", slot, *state) for slot in slots]
     (link.ask_together if node.is_tarn else link.ask_in_turn)(commands)
 

@@ -347,9 +347,27 @@ static bool is_told_again(const struct map *map, const struct span *args) {
            slot >= 0 && slot < SLOTS && is_settled(map, (uint16_t)slot, node);
 }
 
+/* SETSLOT IMPORTING, the first step of a key-by-key migration. Other tools migrate at most the
+ * databases below cluster-databases, so they would leave the keys of any further sharded database
+ * behind. A tool that migrates those too says so with ALL-DATABASES. */
+static void plan_import(struct cluster_plan *plan, uint16_t slot, struct span id,
+                        bool covers_all_databases) {
+    const struct database_set *sharded = &plan->map->sharded;
+    if (sharded->prefix < sharded->end && !covers_all_databases) {
+        plan_refuse(plan,
+                    "Key-by-key migration would omit sharded database %u. Migrate the slot with "
+                    "tarn-cluster reshard or CLUSTER MIGRATION IMPORT",
+                    sharded->end - 1);
+        return;
+    }
+    plan_mark(plan, slot, id, true);
+}
+
+/* Plans CLUSTER SETSLOT. */
 void plan_set_slot(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
     uint16_t slot;
     bool names_node = args_count == 5;
+    const bool covers_all_databases = args_count == 6 && span_is(args[5], "all-databases");
     if (!map_is_primary(plan->map, plan->myself)) {
         if (!names_node || !is_told_again(plan->map, args)) {
             plan_refuse(plan, "Please use SETSLOT only with masters.");
@@ -361,8 +379,8 @@ void plan_set_slot(struct cluster_plan *plan, const struct span *args, uint32_t 
     }
     if (names_node && span_is(args[3], "migrating")) {
         plan_mark(plan, slot, args[4], false);
-    } else if (names_node && span_is(args[3], "importing")) {
-        plan_mark(plan, slot, args[4], true);
+    } else if ((names_node || covers_all_databases) && span_is(args[3], "importing")) {
+        plan_import(plan, slot, args[4], covers_all_databases);
     } else if (names_node && span_is(args[3], "node")) {
         plan_owner(plan, slot, args[4]);
     } else if (args_count == 4 && span_is(args[3], "stable")) {
