@@ -57,7 +57,10 @@ class PipelineGenerator(Generator):
 
     def long_stretches(self) -> list[list[bytes]]:
         """Returns well-formed commands, so that no error ends a stretch before the entry node's limits do."""
-        commands = [[b"DISCARD"], [b"UNWATCH"], [b"SELECT", b"0"]]
+        commands = [[b"DISCARD"], [b"UNWATCH"]]
+        # A SORT pattern locks all shards, whichever database is the sharded one.
+        for database in (b"1", b"0"):
+            commands += [[b"SELECT", database], [b"RPUSH", b"ids", b"3", b"1", b"2"], [b"SORT", b"ids", b"GET", b"key:*"]]
         for maker in (self.plain_write, self.plain_read, self.publish):
             commands += [maker() for _ in range(LONG_STRETCH)]
         commands += [[b"SET", self.pick(LARGE_KEYS), self.pick(BIG_VALUES)] for _ in range(LARGE_STRETCH)]

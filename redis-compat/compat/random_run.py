@@ -81,6 +81,14 @@ CONTENTS = {b"list": ("exact", b"LRANGE", b"0", b"-1"), b"set": ("unordered", b"
             b"stream": ("exact", b"XRANGE", b"-", b"+")}
 
 
+def outcomes_read(connection, count):
+    """Reads the replies to a pipeline. After a timeout, it does not wait again for each later reply."""
+    outcomes = []
+    for _ in range(count):
+        outcomes.append(outcomes[-1] if outcomes and outcomes[-1].frame is None else outcome_read(connection))
+    return outcomes
+
+
 class Divergence(Exception):
     """The two sides part at an operation."""
 
@@ -149,7 +157,7 @@ class RandomRun:
         began = time.monotonic()
         for connection in pair:
             connection.send(data)
-        replies = [[outcome_read(connection) for _ in range(start, end)] for connection in pair]
+        replies = [outcomes_read(connection, end - start) for connection in pair]
         self.longest_batch_seconds = max(self.longest_batch_seconds, time.monotonic() - began)
         for i in range(start, end):
             following = operations[i + 1].args if i + 1 < end else None
@@ -328,7 +336,8 @@ def failure_text(seed, repeat, variant, divergence, run, operations):
     lines += divergence_lines(divergence)
     lines.append("    repeat    redis-compat/run %s --protocol %d --workers %d --arrangements %s" % (
         repeat, variant.protocol, variant.workers, variant.arrangement.name))
-    if run.pair.alive():
+    # Shrinking a hang would wait for the timeout in every attempt.
+    if run.pair.alive() and not divergence.got.startswith(b"<no reply>"):
         small, kept = shrink(run, operations)
         if small is None:
             lines.append("    a second run of the same operations did not diverge")

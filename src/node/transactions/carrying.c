@@ -222,6 +222,22 @@ static void add_stand_in(struct plan *plan, const struct plan_command *planned,
     }
 }
 
+/* Adds a command for PIN that locks all slots of each shard. DBSIZE does that only in a sharded
+ * database, such as that of the command that reads keys without naming them. */
+static void lock_all_slots(struct plan *plan) {
+    const struct plan_command *finder = plan->commands;
+    while (!destination_finds_keys(plan->connection, finder->database, &finder->command)) {
+        finder++;
+        ASSERT(finder < plan->commands + plan->commands_count);
+    }
+    plan->needs_all_slots = true;
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        const struct plan_piece piece = {
+            .part = &plan->parts[i], .database = finder->database, .args_count = 1};
+        reply_bulk_string(plan_add(plan, &piece), "dbsize");
+    }
+}
+
 struct carrying *carrying_new(struct plan *plan) {
     struct carrying *carrying = memory_alloc_zeroed(sizeof(*carrying));
     struct mentions *mentions = &carrying->mentions;
@@ -242,11 +258,8 @@ struct carrying *carrying_new(struct plan *plan) {
                          mentions_key(mentions, mentions->items[i].key));
         }
     }
-    for (uint32_t i = 0; carrying->finds_keys && i < plan->parts_count; i++) {
-        plan->needs_all_slots = true;
-        reply_bulk_string(
-            plan_add(plan, &(struct plan_piece){.part = &plan->parts[i], .args_count = 1}),
-            "dbsize");
+    if (carrying->finds_keys) {
+        lock_all_slots(plan);
     }
     return carrying;
 }
