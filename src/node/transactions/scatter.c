@@ -277,6 +277,7 @@ static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) 
 /* Sends a leg's flight, unless the link is down. The legs of a long round divide the reply budget
  * by their part of its `shares_count` shares. */
 static void send_leg(struct connection *connection, struct leg *leg, uint32_t shares_count) {
+    ASSERT(shares_count > 0);
     struct scatter *scatter = scatter_of(connection);
     struct inlet *inlet = inlet_to(connection, leg->route.link);
     if (inlet == NULL) {
