@@ -135,6 +135,11 @@ static void check_slow_log(const struct server *nodes, redisContext *tool) {
     for (size_t i = 0; i < SHARDS; i++) { /* Each node's own log has its part. */
         ck_assert_int_eq(count_parts(node_ask(&nodes[i], "SLOWLOG GET 30"), "DBSIZE"), 1);
     }
+    EXPECT(tool, "+OK", "CLIENT RELAXED ON");
+    EXPECT(tool, "+OK", "SLOWLOG RESET");
+    EXPECT(tool, ":0", "EXISTS {a}none {b}none {c}none");
+    EXPECT(tool, ":2", "SLOWLOG LEN");
+    EXPECT(tool, "+OK", "CLIENT RELAXED OFF");
     EXPECT_PART(tool, "-ERR count should be", "SLOWLOG GET -2");
     EXPECT(tool, "+OK", "CONFIG SET slowlog-log-slower-than -1");
     EXPECT(tool, "+OK", "SLOWLOG RESET");

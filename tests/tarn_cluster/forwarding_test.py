@@ -10,7 +10,7 @@ import undo_test
 from compat.cluster import lock_run_ports, wait_until
 from compat.server import port_pick
 from tarn_cluster.cluster import read_cluster
-from tarn_cluster.forwarding import NO_PORTS, troubles
+from tarn_cluster.forwarding import NO_PORTS, traffic_lines, troubles
 from tarn_cluster.link import Access, Address, Link, NodeError
 from tarn_cluster.node import own_row
 from tarn_cluster.plan import ANCHOR
@@ -76,6 +76,10 @@ class Forwarding(undo_test.Tools):
         self.assertIn("the user shop is different", found)
         self.assertRegex(found, f"the option maxmemory-policy is different.*: {owner} [(]")
         self.assertNotIn("the user default", found)
+
+        owner.server.kill()
+        wait_until("the closed link is shown", lambda: "reconnects on demand (last error: " in "".join(
+            traffic_lines(read_cluster(front.address, Access()))))
 
     def test_check_names_a_link_that_is_refused(self) -> None:
         port = port_pick()

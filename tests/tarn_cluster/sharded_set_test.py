@@ -59,15 +59,16 @@ class ShardedSet(undo_test.Tools):
         self.tool("create", first, "--yes")
         self.fill()
         change = ("databases", "--unshard", 0, "--shard", 1, "--shard", 70)
+        self.assertIn("only 80 databases", self.tool("databases", "--shard", "79-80", "--dry-run", status=REFUSED))
         self.assertIn("from 0 to 1,70", self.tool(*change, "--dry-run"))
         with ThreadPoolExecutor() as pool:
             blocked = pool.submit(self.connect(first.address).ask, "BLPOP", "jobs", 60)
             wait_until("the client is blocked", lambda: first.info("blocked_clients") == "1")
             self.tool(*change, "--yes")
             self.assertRaisesRegex(NodeError, BARRED, blocked.result)
-        for words in (("GET", "a"), ("MSET", "a", 1, "b", 2), ("WATCH", "a"), COUNT_KEYS):
+        for words in (("GET", "a"), ("MSET", "a", 1, "b", 2), ("WATCH", "a"), ("FLUSHDB",), COUNT_KEYS):
             self.assertRaisesRegex(NodeError, BARRED, first.ask, *words)
-        first.ask_in_turn([("SELECT", 70), ("GET", "a"), ("SELECT", 0), ("SPUBLISH", "b", 1)])
+        first.ask_in_turn([("DBSIZE",), ("SELECT", 70), ("GET", "a"), ("SELECT", 0), ("SPUBLISH", "b", 1)])
         self.assertRaisesRegex(NodeError, "only serves sharded", first.ask, "SELECT", 2)
 
         moment, second = self.moment(), self.node()

@@ -126,6 +126,8 @@ class Recording(Scripts):
                 self.assertIn("shard", str(reply))
             client.ask_each([("MULTI",), TWO_SLOTS, ("EXEC",)])
             said = self.tool("check")
+            with mock.patch("tarn_cluster.unsafe_scripts.FAILING_MS", -60_000):
+                self.assertNotIn("script", self.tool("check"))
         self.assertIn("3 scripts failed across shards", said)
         self.assertEqual(sum(int(node.info("tarn_cluster_script_failures")) for node in self.nodes), len(failing) + 1)
         wait_until("the failure is logged", lambda: f"Script {sha(TWO_KEYS)} failed" in first.server.log_tail(1000))
@@ -135,7 +137,10 @@ class Recording(Scripts):
         self.follow_steps(said)
         self.assertGreater(min(len(own_row(node).slots) for node in self.nodes), 8000)
         self.assertEqual(client.ask_each(calls), [2, None, 2])
-        self.assertNotIn("script", self.tool("check", status=1))
+        said = self.tool("check", status=1)
+        self.assertNotIn("script", said)
+        self.assertIn("no database is sharded", said)
+        self.assertIn("no database is sharded", self.tool("reshard", "--from", first, "--to", second, "--slots", 1, "--dry-run"))
 
 
 class Faults(Scripts):
@@ -201,6 +206,7 @@ class Balancer(Scripts, PeersCase):
                    pathlib.Path(self.first.directory + ".log").read_text(encoding="utf-8"))
 
     def test_unsharding_releases_the_balancer(self):
+        self.assertIn("in 1 shard (and 1 without slots)", self.tool("status"))
         self.follow_steps(self.tool("scripts"))
         self.await_balance()
         self.assertEqual(self.run_script(), 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any, Dict, List, Optional
 
 from .cluster import Cluster
@@ -73,6 +73,7 @@ class DatabasesRun(Run):
 
     def _show_plan(self, cluster: Cluster, current: DatabaseSet, wanted: DatabaseSet) -> None:
         """Describes the change and its effect on applications. Raises NodeError if it is not possible now."""
+        _check_exists(cluster, max(wanted, default=0))
         if obstacle := _obstacle(cluster, wanted):
             raise NodeError(f"the sharded databases cannot change while {obstacle}")
         self.say(f"The sharded databases change from {databases_text(current)} to {databases_text(wanted)}. No keys are copied.")
@@ -103,6 +104,17 @@ class DatabasesRun(Run):
 def _holder(cluster: Cluster) -> Optional[Node]:
     """Returns the primary that stores the unsharded databases."""
     return cluster.nodes.get(cluster.owners[ANCHOR])
+
+
+def _check_exists(cluster: Cluster, database: int) -> None:
+    """Raises NodeError if the database does not exist. If CONFIG GET is refused, the check is left to the server."""
+    count = None
+    if holder := _holder(cluster):
+        with suppress(NodeError), closing(cluster.link(holder)) as link:
+            count = int(link.ask("CONFIG", "GET", "databases")[1])
+        if count is not None and database >= count:
+            raise NodeError(f"cannot shard database {database}: {holder.address} has only {count_text(count, 'database')}. "
+                            "Raise the databases option on all nodes")
 
 
 def _obstacle(cluster: Cluster, wanted: DatabaseSet) -> str:

@@ -52,8 +52,18 @@ def growth_notes(cluster: Cluster) -> List[str]:
             and not node.failed and node.address not in spares]
     notes = [f"Note: spare nodes wait until cluster-copies of them can form a shard: {named(spares)}"] if spares else []
     if idle and any(cluster.owners):
-        notes.append(f"Note: the shard of {named(idle)} owns no slots. To use it: {cluster.suggest('rebalance')}")
+        text = (f"the shard of {named(idle)} owns no slots. To use it" if len(idle) == 1 else
+                f"the shards of {named(idle)} own no slots. To use them")
+        notes.append(f"Note: {text}: {cluster.suggest('rebalance')}")
     return notes
+
+
+def unsharded_notes(cluster: Cluster) -> List[str]:
+    """Says that additional shards stay empty, if no database is sharded."""
+    if cluster.sharded_databases != frozenset() or len(cluster.shards) < 2:
+        return []
+    return ["Note: no database is sharded, so one shard stores all keys and the others stay empty. A database can be "
+            f"sharded only while one shard owns all slots: see {cluster.suggest('databases')}"]
 
 
 def _is_down(shard: List[Node]) -> bool:

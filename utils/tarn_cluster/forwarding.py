@@ -59,6 +59,15 @@ def port_lines(cluster: Cluster) -> List[str]:
     return lines
 
 
+def _trouble_text(peer: Peer) -> str:
+    """Describes a link's last error. A closed link keeps its error until a request needs it, even if the node is back."""
+    if not peer.trouble:
+        return ""
+    if peer.state == "down":
+        return f"; reconnects on demand (last error: {peer.trouble})"
+    return f"; {peer.state}: {peer.trouble}"
+
+
 def traffic_lines(cluster: Cluster) -> List[str]:
     """How much was forwarded, to whom, and how long that took. No lines if nothing was."""
     links = peers(cluster)
@@ -73,7 +82,7 @@ def traffic_lines(cluster: Cluster) -> List[str]:
     for peer in links[:LINKS_MAX]:
         lines.append(f"  {peer.front} to {peer.to}: {count_text(peer.requests, 'request')}, {size_text(peer.bytes)}"
                      + (f", {peer.round_trip_usec / 1000:.2f} ms round trip" if peer.round_trip_usec else "")
-                     + (f"; {peer.state}: {peer.trouble}" if peer.trouble else ""))
+                     + _trouble_text(peer))
     if len(links) > LINKS_MAX:
         lines.append(f"  and {count_text(len(links) - LINKS_MAX, 'more link')}; use --json to list all")
     return lines

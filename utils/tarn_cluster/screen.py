@@ -70,7 +70,9 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
         _show_single(console, cluster)
         return
     sums = totals(cluster)
-    console.print(f"{count_text(sums['nodes'], 'node')} in {count_text(sums['shards'], 'shard')}, {sums['slots']} of "
+    empty = len(cluster.shards) - sums["shards"]
+    shards = count_text(sums["shards"], "shard") + (f" (and {empty} without slots)" if empty else "")
+    console.print(f"{count_text(sums['nodes'], 'node')} in {shards}, {sums['slots']} of "
                   f"{SLOTS} slots served, {count_text(sums['keys'], 'key')}, {size_text(sums['bytes'])}, "
                   f"{count_text(sums['operations_per_second'], 'operation')} per second\n", soft_wrap=True)
     console.print(nodes_table(cluster, console))

@@ -14,6 +14,7 @@ from .times import moment_text
 
 AT_RISK = "tarn_cluster_unsafe_scripts"     # INFO fields; earlier versions and other servers lack them
 FAILING = "tarn_cluster_failing_scripts"
+FAILING_MS = 3_600_000                      # the period that FAILING covers
 SHOWN_MAX = 10
 REASONS = {
     "declared-keys": "declares keys in several slots",
@@ -129,14 +130,16 @@ def sharding_warnings(cluster: Cluster, databases: Collection[int]) -> List[str]
 
 
 def check_notes(cluster: Cluster) -> List[str]:
-    """Names the scripts that have failed across shards, or that the balancer is waiting on."""
+    """Names the scripts that have failed across shards in the last hour, or that the balancer is waiting on."""
     if len(_owners(cluster)) < 2:
         waiting = _balancer_lines(cluster)
         return [*growth_warnings(cluster), *waiting] if waiting else []
     scripts = read(cluster)
-    failed = [script for script in scripts or () if script.at_risk and script.last_failure_ms]
+    since_ms = _count(cluster, "server_time_usec") // 1000 - FAILING_MS
+    failed = [script for script in scripts or () if script.at_risk and script.last_failure_ms > since_ms]
     count = _count(cluster, FAILING) if scripts is None else len(failed)
-    return [f"Warning: {count_text(count, 'script')} failed across shards.", *_details(cluster, failed)] if count else []
+    return [f"Warning: {count_text(count, 'script')} failed across shards in the last hour.",
+            *_details(cluster, failed)] if count else []
 
 
 def status_lines(cluster: Cluster) -> List[str]:

@@ -16,7 +16,7 @@ from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
 from .database_set import databases_text
 from .effort import amount_of, measure_echo, plan_text
-from .findings import findings, growth_notes, of_settings
+from .findings import findings, growth_notes, unsharded_notes, of_settings
 from .findings_membership import LONE_NODE_WARNING, outsider_finding
 from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
@@ -100,7 +100,8 @@ class Run:
         """Lists the problems that need attention. Notes do not affect the exit code."""
         cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
         script_notes = unsafe_scripts.check_notes(cluster)
-        for note in (*version_notes(cluster), *growth_notes(cluster), *lowered_quorum_notes(cluster), *script_notes):
+        for note in (*version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
+                     *lowered_quorum_notes(cluster), *script_notes):
             self.say(note)
         found = findings(cluster)
         for finding in found:
@@ -480,6 +481,8 @@ class Run:
                      f"{count_text(sum(anchored.whole_keys.values()), 'key')}.")
         if moves:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
+            for line in unsharded_notes(cluster):
+                self.say(line)
         for line in quorums.move_warnings(cluster, moves):
             self.say(line + (" Use --with-replica HOST:PORT to add a replica first." if self.args.verb == "add" else ""))
         # A joining node is already part of `cluster`, but the remedy must name only current members.

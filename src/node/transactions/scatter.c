@@ -1,5 +1,6 @@
 #include "node/transactions/scatter.h"
 
+#include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/commands/note.h"
 #include "node/forwarding/forwarder.h"
@@ -8,6 +9,7 @@
 #include "node/forwarding/window.h"
 #include "node/transactions/plan.h"
 #include "node/worker/dispatch.h"
+#include "node/worker/session/slow_commands.h"
 
 /* Delivered replies are freed in portions of at least this size. */
 #define GIVEN_BYTES_MIN ((size_t)64 * 1024)
@@ -41,6 +43,7 @@ struct scatter {
     struct key_cut *cuts; /* by request; step 0: the request is one share */
     struct reply answers;
     size_t given_bytes;         /* the part of `answers` that the client has, approximately */
+    int64_t logged_from_us;     /* the start time if this node writes the slow log entry, else 0 */
     uint32_t attempt_end;       /* the request at which the timeout and `goes_singly` start over */
     uint32_t round_first;       /* the first request of the round */
     struct window_result round; /* `sent` is 0 between rounds */
@@ -150,6 +153,10 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
     struct scatter *scatter = memory_alloc_zeroed(sizeof(*scatter));
     scatter->shares = memory_alloc(count * sizeof(*scatter->shares));
     scatter->is_bulk = is_bulk;
+    /* In a pipeline, only the shards can tell which request was slow. */
+    if (end == list->next + 1 && worker->node->options->cluster_standalone_scope == SCOPE_CLUSTER) {
+        scatter->logged_from_us = clock_monotonic_us();
+    }
     scatter->suits_replicas = true;
     scatter->cuts = memory_alloc(end * sizeof(*scatter->cuts));
     reply_init(&scatter->answers, connection->reply.protocol);
@@ -284,7 +291,9 @@ static void send_leg(struct connection *connection, struct leg *leg, uint32_t sh
         scatter->has_failed = true;
         return;
     }
-    inlet_begin(inlet, &listener, leg->route.mode | (scatter->is_bulk ? TUNNEL_BULK : 0U));
+    inlet_begin(inlet, &listener,
+                leg->route.mode | (scatter->is_bulk ? TUNNEL_BULK : 0U) |
+                    (scatter->logged_from_us != 0 ? TUNNEL_UNLOGGED : 0U));
     if (scatter->round.sent > WINDOW_REQUESTS_MIN) {
         inlet_add_budget(
             inlet, (size_t)((uint64_t)window_reply_bytes(connection) * leg->count / shares_count));
@@ -452,6 +461,9 @@ static void answer(struct connection *connection) {
         const size_t bytes_before = reply_bytes(&connection->reply);
         merge(scatter, &scatter->shares[first], end - first, &connection->reply);
         scatter->given_bytes += reply_bytes(&connection->reply) - bytes_before;
+        if (scatter->logged_from_us != 0) {
+            slow_log_note_remote(connection, mark, clock_monotonic_us() - scatter->logged_from_us);
+        }
         connection->last_command = connection->requests->items[request].command;
         connection_count_command(connection, connection->last_command);
         dispatch_end_reply(connection->home, connection, mark);

@@ -335,6 +335,13 @@ static bool may_add_key(const struct worker *worker, const struct queued_command
     return writes && (flags & COMMAND_BLOCKING) == 0;
 }
 
+/* Whether a cluster client sends FLUSHDB in database 0. If that database is unsharded, the command
+ * would delete keys that the client cannot see. DBSIZE stays allowed, because tools need it. */
+static bool is_cluster_flush_of_0(const struct inquiry *inquiry, const struct command *command) {
+    return inquiry->database == 0 && !connection_sees_all_databases(inquiry->connection) &&
+           strcmp(command->name, "flushdb") == 0;
+}
+
 /* Looks at all that one command uses, in the inquiry's database and in those that it names. */
 static void look_at_command(struct inquiry *inquiry, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
@@ -353,7 +360,7 @@ static void look_at_command(struct inquiry *inquiry, const struct queued_command
     if (!is_in_whole_database(inquiry)) {
         return;
     }
-    if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
+    if ((command->rules & RULE_RUNS_SCRIPT) != 0 || is_cluster_flush_of_0(inquiry, command)) {
         look_at_anchor(inquiry, span_of_string(""));
     }
     if (inquiry->names != names && may_add_key(inquiry->worker, queued)) {
@@ -678,14 +685,15 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct connecti
 /* ---- commands of scripts ---- */
 
 #define SCRIPT_CROSSES_SLOTS "ERR Script attempted to access keys that do not hash to the same slot"
+/* The next three errors end with a period, because " script: NAME" may follow. */
 #define SCRIPT_SPANS_SHARDS                                                                        \
-    "CROSSSLOT A script cannot access the keys of all shards. Run it in an unsharded database"
+    "CROSSSLOT A script cannot access the keys of all shards. Run it in an unsharded database."
 #define SCRIPT_FLUSHES_SHARDS                                                                      \
     "CROSSSLOT A script cannot flush all shards. Use FLUSHDB in an unsharded database, or send "   \
-    "FLUSHALL outside of the script"
+    "FLUSHALL outside of the script."
 #define SCRIPT_LEAVES_SHARD                                                                        \
     "CROSSSLOT The script accessed a key on another shard. Pass its keys in KEYS and give them a " \
-    "common hash tag, or use an unsharded database"
+    "common hash tag, or use an unsharded database."
 #define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
 
 /* The error for a key of another shard. A client that sees one server is told the remedy. */
