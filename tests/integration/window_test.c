@@ -104,7 +104,8 @@ static void check_boundaries(bool is_relaxed) {
 }
 
 /* Pipelines large reads between writes, and reads only the first replies. The counter shows how far
- * the owner is ahead of the client, and thus bounds the replies on both nodes. */
+ * the owner is ahead of the client, and thus bounds the replies on both nodes. Without that bound,
+ * maxmemory-clients would disconnect the client. */
 static void check_flow_control(bool is_relaxed) {
     enum { READ = 20, AHEAD_MAX = 64 };
     redisContext *client = begin(is_relaxed);
@@ -207,7 +208,7 @@ static void check_refusals(bool is_relaxed) {
 
 START_TEST(long_pipelines_travel_in_bounded_windows) {
     char options[128];
-    snprintf(options, sizeof(options), "%s --cluster-node-timeout 10000",
+    snprintf(options, sizeof(options), "%s --cluster-node-timeout 10000 --maxmemory-clients 200mb",
              server_worker_options[_i]);
     faces_start(nodes, NODES, options);
     faces_form(nodes, NODES, SHARDS);

@@ -2,15 +2,13 @@
 
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
-#include "node/worker/connection/client_eviction.h"
 
-/* Whether a configured limit disconnects the client if its output keeps growing. */
+/* Whether client-output-buffer-limit disconnects the client if its output keeps growing. */
 static bool has_limit(const struct connection *connection) {
     const struct node *node = connection->home->node;
     const struct client_output_limit *limit =
         &node->options->client_output_buffer_limit[connection_class(connection)];
-    return limit->hard_bytes != 0 || limit->soft_bytes != 0 ||
-           (client_memory_limit(node) != 0 && (connection->flags & CONNECTION_NO_EVICT) == 0);
+    return limit->hard_bytes != 0 || limit->soft_bytes != 0;
 }
 
 /* Whether the client must read some of its output before it gets more. */

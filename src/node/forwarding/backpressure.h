@@ -7,7 +7,7 @@
  *  - Its replies are small. Buffering its requests would save nothing.
  *  - It keeps sending. Many libraries write a whole pipeline before they read, and would deadlock.
  *    Up to BACKPRESSURE_INPUT_BYTES are buffered first.
- *  - client-output-buffer-limit or maxmemory-clients applies, and disconnects it as in Redis.
+ *  - client-output-buffer-limit applies, and disconnects it as in Redis.
  *
  * Tunnels that carry invalidations or events are never paused, nor are those of a cross-shard
  * transaction, which holds slot locks. A flight is paused only after its last write is answered, so
