@@ -71,6 +71,10 @@ static inline void soak_pipeline_read(struct soak_pipelines *pipelines, struct s
     char *requests = NULL;
     size_t length = 0;
     FILE *output = open_memstream(&requests, &length);
+    /* These slots are often locked by transfers. One shard then reads later than the other. */
+    const struct soak_tag *locked =
+        actor->round->tags->chains[soak_draw(&actor->random, SOAK_SHARDS)];
+    fprintf(output, "EXISTS {%d} {%d}\n", locked[0].name, locked[1].name);
     for (int i = 0; i < count; i++) {
         keys[i] = soak_draw(&actor->random, SOAK_SERIES_KEYS);
         fprintf(output, "STRLEN %s\n", soak_series_key(actor->round, series, keys[i]).text);
@@ -79,6 +83,7 @@ static inline void soak_pipeline_read(struct soak_pipelines *pipelines, struct s
     soak_sleep_until_beat();
     soak_link_send(link, requests);
     free(requests);
+    soak_link_read(link);
     long long latest = -1;
     for (int i = 0; i < count && !actor->round->ends; i++) {
         const struct reply_text reply = soak_link_read(link);
