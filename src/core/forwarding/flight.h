@@ -55,6 +55,7 @@ static inline void flight_add_prelude(struct flight *flight) {
     flight->preludes++;
 }
 
+/* Counts a request of the client as unanswered. */
 static inline void flight_add(struct flight *flight, bool may_write) {
     flight->requests++;
     if (may_write) {

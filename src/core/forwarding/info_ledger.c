@@ -159,8 +159,8 @@ static void store_report(struct info_ledger *ledger, const struct info_report *r
     }
 }
 
-/* Adopts the retired counters of other nodes, unless a recorded node has not answered. The others may
- * have seen that node restart, and its record would then be retired twice. */
+/* Adopts the retired counters of other nodes, unless a recorded node has not answered. The others
+ * may have seen that node restart, and its record would then be retired twice. */
 static void adopt_retired(struct info_ledger *ledger, const struct info_report *reports,
                           size_t count) {
     for (size_t i = 0; i < count; i++) {

@@ -42,6 +42,7 @@ void info_sums_settle(struct info_sums *sums);
 /* Returns a settled sum, or NULL. */
 const struct info_sum *info_sums_find(const struct info_sums *sums, struct span field,
                                       const char *part);
+/* Frees the sums, and leaves them empty. */
 void info_sums_free(struct info_sums *sums);
 
 #endif

@@ -32,6 +32,7 @@ struct read_set {
 
 /* Adds a key that has just been read. The caller still holds the lock of the journal's store. */
 void read_set_add(struct read_set *set, struct change_journal *journal, struct read_key key);
+/* Frees the keys, and leaves an empty set. */
 void read_set_free(struct read_set *set);
 
 struct read_validation {

@@ -52,6 +52,7 @@ struct stretch_pace {
 /* Gives the command a read in the leg. Returns false if it already has one there. Commands and legs
  * are both numbered from 0, in the order of their first use. */
 bool read_stretch_add(struct read_stretch *stretch, uint32_t command, uint32_t leg);
+/* Frees the legs, and leaves an empty stretch. */
 void read_stretch_free(struct read_stretch *stretch);
 
 /* Finds a leg that must be sent the step of the current phase. Returns false if the stretch is
@@ -72,6 +73,7 @@ struct stretch_result {
     bool is_over_budget;  /* the shard stopped reading because of the size of its replies */
 };
 
+/* Ends a leg's step. Rules out the commands from its first unanswered or outdated read on. */
 void read_stretch_take(struct read_stretch *stretch, struct stretch_result result);
 
 /* Updates the pace after the end of a stretch that began at `position`. After one conflict, the

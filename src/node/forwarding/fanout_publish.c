@@ -140,6 +140,7 @@ static void step(struct fanout *fanout) {
     fanout_run_here(fanout);
 }
 
+/* Frees the stretch. */
 static void release(struct fanout *fanout) {
     memory_free(fanout->own);
 }

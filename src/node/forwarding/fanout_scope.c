@@ -1,7 +1,8 @@
 /* CLIENT LIST, KILL and UNBLOCK, SLOWLOG, COMMANDLOG and CONFIG RESETSTAT with
  * cluster-standalone-scope cluster. The entry node runs the command first, so that an invalid one
  * goes no further. Reads omit nodes that do not answer promptly. Changes wait for every node that
- * has not failed, and their error names a node that they have missed. A change to one client has the time limit of a read, so that an unrelated node cannot stall it. */
+ * has not failed, and their error names a node that they have missed. A change to one client has
+ * the time limit of a read, so that an unrelated node cannot stall it. */
 #include "node/forwarding/fanout_kinds.h"
 
 #include "base/memory.h"

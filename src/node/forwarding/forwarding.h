@@ -83,9 +83,9 @@ struct forwarding {
 
 /* How this layer reaches node/transactions, the layer above it. */
 struct cross_shard_functions {
-    /* On the entry node, for a relaxed client, a pipelined read or DESTINATION_SHARDS: begins an operation for the
-     * next request, or refuses the request. Returns false if an ordinary flight must take the
-     * request. */
+    /* On the entry node, for a relaxed client, a pipelined read or DESTINATION_SHARDS: begins an
+     * operation for the next request, or refuses the request. Returns false if an ordinary flight
+     * must take the request. */
     bool (*begin)(struct connection *connection, const struct destination *destination);
 
     /* In a tunnel, at home: acts on a word of the transaction protocol, and sets the outcome.

@@ -6,8 +6,9 @@
 
 #include "core/forwarding/info_merge.h"
 
+/* Returns a history with an empty ledger. */
 struct info_history *info_history_new(void);
-/* Accepts NULL. */
+/* Frees the history, which may be NULL. */
 void info_history_free(struct info_history *history);
 
 /* These call info_merge(), info_ledger_write() and info_ledger_reset() under the mutex. */

@@ -60,18 +60,22 @@ struct carrying {
     bool items_write;
 };
 
+/* Returns the number of fetches. */
 static inline size_t fetches_count(const struct carrying *carrying) {
     return carrying->fetches.length / sizeof(struct fetch);
 }
 
+/* Returns a fetch. Adding another one invalidates the pointer. */
 static inline struct fetch *fetch_at(const struct carrying *carrying, size_t index) {
     return (struct fetch *)(void *)carrying->fetches.bytes + index;
 }
 
+/* Returns the command's row in the command table. */
 static inline const struct command *row_of(const struct plan_command *planned) {
     return planned->command.command->command;
 }
 
+/* Whether the command has this lowercase name. */
 static inline bool is_named(const struct plan_command *planned, const char *name) {
     return strcmp(row_of(planned)->name, name) == 0;
 }

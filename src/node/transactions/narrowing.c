@@ -16,6 +16,7 @@ struct inputs {
     uint32_t end;
 };
 
+/* Returns the fetch of a mention's key. */
 static struct fetch *fetch_for(const struct carrying *carrying, uint32_t mention) {
     return fetch_at(carrying, carrying->fetch_of[mention]);
 }
@@ -157,6 +158,7 @@ static void want_whole(struct fetch *fetch) {
     fetch->argument = span_of("", 0);
 }
 
+/* For value_each(): appends the member's name to the buffer in `context`. */
 static void list_member(struct span name, struct span value, void *context) {
     (void)value;
     carriage_write_string(context, name);

@@ -36,6 +36,7 @@ struct stretch_plan {
 bool stretch_plan_is_worthwhile(struct connection *connection, uint32_t *count);
 /* Plans the longest stretch that begins with the connection's next request. */
 void stretch_plan_make(struct stretch_plan *plan, struct connection *connection);
+/* Frees the plan's contents, including the stored replies. */
 void stretch_plan_free(struct stretch_plan *plan);
 
 /* Adds the leg's reads to the inlet's flight. */
