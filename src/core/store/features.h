@@ -17,8 +17,8 @@
  *   7      0.2.0  JSON documents and Bloom filters, with their effects and events
  *   8      0.3.0  overrides of users and options in the Raft log, and their bus message
  *   9      0.3.0  cluster-peers: listings in the map, their changes and messages
- *   10     0.3.0  a set of sharded databases; evidence against sharding; read stretches and replica
- *                 reads in tunnels
+ *   10     0.3.0  a set of sharded databases; bus messages for unsafe scripts and batches of
+ *                 PUBLISH; probes, subsets, previews and group marks in cross-shard commands
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new

@@ -130,6 +130,7 @@ static enum moment_status place_by_position(const struct search *search) {
 
 /* ---- slots ---- */
 
+/* Takes the shard's slots and sharded databases from a record batch, if it has a slots note. */
 static void find_slots_in(struct moment *moment, struct span content) {
     /* Nearly no frame has a note, and this search is much faster than reading its effects. */
     if (memmem(content.bytes, content.length, NOTE_CHANNEL, sizeof(NOTE_CHANNEL) - 1) == NULL) {

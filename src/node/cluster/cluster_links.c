@@ -481,6 +481,7 @@ static void link_proved(struct link *link) {
 
 /* ---- bytes ---- */
 
+/* Counts a received frame and passes it on, unless it is a ping. */
 static void link_frame(struct link *link, const struct bus_frame *frame) {
     struct cluster_links *links = link->links;
     if (frame->kind == BUS_PING) {

@@ -678,6 +678,7 @@ void cluster_member_close(struct cluster_member *part) {
     memory_free(part);
 }
 
+/* Creates the links and helpers that the member needs. */
 static struct cluster_member *part_new(struct cluster_seat *seat,
                                        const struct cluster_settings *settings) {
     struct cluster_member *part = memory_alloc_zeroed(sizeof(*part));

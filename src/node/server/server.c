@@ -112,6 +112,7 @@ static uint32_t database_count(const struct options *options) {
     return (uint32_t)(spread > options->server.databases ? spread : options->server.databases);
 }
 
+/* Initializes the state that all workers share. */
 static void node_init(struct server *server) {
     struct node *node = &server->node;
     const struct options *options = server->options;

@@ -39,6 +39,7 @@ struct script_evidence {
 
 /* Creates an empty table, whose window is still 0. */
 struct script_evidence *script_evidence_new(void);
+/* Frees the evidence, which no thread may use any more. */
 void script_evidence_free(struct script_evidence *evidence);
 
 /* Records a run whose footprint has at least one access. On that worker's thread. */

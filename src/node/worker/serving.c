@@ -164,6 +164,7 @@ struct skipped_groups {
     uint32_t count;
 };
 
+/* Whether skip_group() has recorded this group. */
 static bool is_skipped(const struct skipped_groups *groups, uint64_t hash) {
     for (uint32_t i = 0; i < groups->count; i++) {
         if (groups->hashes[i] == hash) {

@@ -288,6 +288,7 @@ static uint64_t others_of(const struct node *node, const struct waiter *waiter) 
     return route_key_stores(node, row, command->args, command->args_count);
 }
 
+/* Initializes a waiter and its keys from what the command has asked to wait for. */
 static void fill(struct waiter *waiter, struct connection *connection,
                  const struct call_waiting *waiting) {
     const struct call_wait *wanted = &waiting->wanted;

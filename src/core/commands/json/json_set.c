@@ -239,6 +239,7 @@ static bool emit_triple(struct json_update *update, struct span key, const size_
     return is_whole;
 }
 
+/* JSON.MSET checks all triples before it writes any. A preview stops after the checks. */
 static void mset(struct call *call) {
     const size_t count = (call->args_count - 1) / TRIPLE;
     size_t *bounds = memory_alloc_zeroed((count + 1) * sizeof(*bounds));

@@ -314,6 +314,7 @@ static void apply(struct call *call) {
 
 /* ---- waiting ---- */
 
+/* Whether the mark names a consumer group instead of a stream ID. */
 static bool is_group_mark(struct span mark) {
     return mark.length != 0 && mark.bytes[0] == CARRIAGE_GROUP_MARK;
 }

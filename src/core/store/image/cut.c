@@ -426,6 +426,7 @@ static void write_transaction_records(struct cut *cut) {
     }
 }
 
+/* Starts the snapshot of the current slot, and collects the tables that it covers. */
 static void slot_begin(struct cut *cut) {
     const struct store *store = cut->plan.store;
     cut->position = cut->plan.target.position(cut->plan.target.context);

@@ -183,6 +183,7 @@ static void reset_worker(struct worker *worker) {
     worker->written_bytes = 0;
 }
 
+/* CONFIG RESETSTAT also forgets the counters that other nodes have reported. */
 static void resetstat_command(struct session *session) {
     struct node *node = session_node(session);
     for (uint32_t i = 0; i < node->worker_count; i++) {

@@ -124,6 +124,7 @@ static void add_store(struct tally *tally, const struct store *store) {
     }
 }
 
+/* Adds a worker's counters. Worker 0 also contributes the node-wide ones. */
 static void add_counters(struct tally *tally, const struct worker *worker) {
     const struct executor *executor = &worker->executor;
     struct tally_sums *sums = &tally->sums;

@@ -258,6 +258,7 @@ enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_
     return PUBSUB_CHANGED;
 }
 
+/* Removes the connection's subscription to the topic, which is in `cell`. */
 static void leave(struct pubsub *pubsub, struct topic *topic, struct connection *connection,
                   struct table_cell *cell) {
     struct subscription *subscription = table_cell_element(*cell);

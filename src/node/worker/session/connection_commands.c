@@ -228,6 +228,7 @@ static void hello_command(struct session *session) {
 
 /* ---- RESET ---- */
 
+/* RESET restores the connection's initial state, which is READONLY on sentinel-replica-port. */
 static void reset_command(struct session *session) {
     struct connection *connection = session->connection;
     monitor_leave(connection);

@@ -274,7 +274,7 @@ static void get_command(struct session *session) {
         taken++;
         reply_array(session->reply, 6);
         reply_integer(session->reply,
-                      session->connection->remote.reports_share ? entry->time_us : entry->id);
+                      view_of(session) == VIEW_CLUSTER ? entry->time_us : entry->id);
         reply_integer(session->reply, entry->time_us / US_PER_SECOND);
         reply_integer(session->reply, entry->amount);
         buffer_append(&session->reply->buffer, entry->rest, entry->length);
@@ -291,6 +291,7 @@ static void slowlog_get_command(struct session *session) {
     }
 }
 
+/* Replies with the number of entries in the command's view. */
 static void len_command(struct session *session) {
     enum slow_kind kind;
     if (parse_kind(session, &kind)) {

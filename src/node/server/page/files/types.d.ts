@@ -124,7 +124,7 @@ interface ClusterReport {
     owners?: [first: number, last: number, shard: number][];
     /** Slots that a tool moves key by key. */
     marked?: SlotRange[];
-    /** The databases from this number on lie whole on the shard of the last slot. */
+    /** The lowest unsharded database. */
     spread_databases?: number;
     /** Numbers and ranges, such as "0,2-3", or "none". */
     sharded_databases?: string;
