@@ -170,6 +170,9 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         if (is_bound_to_entry_node(connection, request)) {
             return keep(connection, request);
         }
+        if (connection->home == worker && connection->forwarder != NULL) {
+            attempt_queue_leave(connection); /* Other pops must not wait for this one. */
+        }
         request->is_for_node = false;
         return REMOTE_RUNS_HERE; /* Admission refuses the request, or suspends it. */
     }

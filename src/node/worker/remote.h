@@ -28,9 +28,9 @@ struct worker;
 
 /* ---- state in a connection ---- */
 
-/* The work on a request that needs several nodes. There are four kinds: fanout, scatter, crossing
- * and awaiting. Each embeds this structure. A connection has at most one operation, and begins no
- * other request until the operation has ended. Thread: the connection's home. */
+/* The work on a request that needs several nodes. node/forwarding/README.md lists the kinds, each
+ * of which embeds this structure. A connection has at most one operation, and begins no other
+ * request until the operation has ended. Thread: the connection's home. */
 struct remote_operation {
     const struct remote_operation_kind *kind;
 };
