@@ -1,6 +1,6 @@
 /* The traffic of requests at the standalone port follows their work, and not the size of their keys
- * or the number of waiting clients. The tags "b", "c" and "a" belong to nodes 0, 1 and 2. Database 1
- * is unsharded, and shows what one server would do. All checks share one cluster. */
+ * or the number of waiting clients. The tags "b", "c" and "a" belong to nodes 0, 1 and 2. Database
+ * 1 is unsharded, and shows what one server would do. All checks share one cluster. */
 #include "tests/integration/faces.h"
 #include "tests/integration/replicas.h"
 

@@ -2,9 +2,9 @@
  * shards. Connections with the same name, library and host count as one application, so that many
  * short connections add up.
  *
- * A full table replaces its smallest row, and the new row inherits that row's rank (Metwally et al.,
- * "Space-Saving", 2005). So a stream of unique names cannot keep a frequent client out. The reported
- * time includes nothing that was inherited.
+ * A full table replaces its smallest row, and the new row inherits that row's rank (Metwally et
+ * al., "Space-Saving", 2005). So a stream of unique names cannot keep a frequent client out. The
+ * reported time includes nothing that was inherited.
  *
  * Pure functions. A zeroed table is empty. Times are monotonic.
  */

@@ -1,5 +1,5 @@
-/* Vacancy: a node's promise, on one forwarding link, that it has no subscribers. The entry node then
- * counts the receivers of PUBLISH without asking that node.
+/* Vacancy: a node's promise, on one forwarding link, that it has no subscribers. The entry node
+ * then counts the receivers of PUBLISH without asking that node.
  *
  *   entry node                    other node
  *   REQUEST, with a question  ->  ignored if there are subscribers

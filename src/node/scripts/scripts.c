@@ -172,7 +172,7 @@ static bool is_moved(struct session *session, const struct script_run *run) {
     return is_moved;
 }
 
-/* Runs a script whose slot is known, unless it may not begin now. Returns whether it ran to its end. */
+/* Runs a script whose slot is known, unless it may not begin now. Returns whether it finished. */
 static bool run_admitted(struct session *session, struct machine *machine, struct script_run *run,
                          bool by_ro) {
     run->is_read_only = by_ro || (run->flags & SCRIPT_NO_WRITES) != 0;

@@ -104,7 +104,7 @@ uint32_t server_worker_count(const struct server_options *options) {
     return count < OPTIONS_WORKERS_MAX ? count : OPTIONS_WORKERS_MAX;
 }
 
-/* As in Valkey, a node has all databases that it is configured to shard, whatever `databases` says. */
+/* As in Valkey, a node has all databases that it is set to shard, whatever `databases` says. */
 static uint32_t database_count(const struct options *options) {
     struct database_set sharded;
     cluster_options_get_sharded(&options->cluster, &sharded);

@@ -13,7 +13,7 @@
 
 /* ---- on the entry node ---- */
 
-/* Begins a scatter or a read stretch if possible, or else a transaction if the request needs one. */
+/* Begins a scatter or a read stretch if possible, or else a transaction if one is needed. */
 static bool begin(struct connection *connection, const struct destination *destination) {
     if (connection_is_relaxed(connection) && scatter_begin(connection, destination)) {
         return true;

@@ -187,8 +187,8 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct connecti
                               const struct watched_key *watched);
 /* On a replica: true if another node serves writes to the slot. Then the error is appended. */
 bool cluster_moves_script(const struct connection *connection, uint16_t slot, struct buffer *error);
-/* Why a script may not call the command, with these keys, in a cluster; or NULL. Updates the script's
- * slot and footprint. An error that names the command is written to `text`. */
+/* Why a script may not call the command, with these keys, in a cluster; or NULL. Updates the
+ * script's slot and footprint. An error that names the command is written to `text`. */
 const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
                                    const struct queued_command *command,
                                    const struct script_admission *script, struct buffer *text);

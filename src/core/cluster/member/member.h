@@ -193,7 +193,7 @@ struct member_plan {
     struct member_settings settings;
     uint16_t features;  /* that this node knows: FEATURES_KNOWN; 0: it is as version 0.1.0 was */
     uint32_t databases; /* that this node has; 0: it does not tell */
-    /* The configured sharded databases, for a group of its own; or NULL. Must outlive the member. */
+    /* The configured sharded databases, for its own group; or NULL. Must outlive the member. */
     const struct database_set *sharded;
     bool is_sharded_by_count; /* that set comes from a cluster-databases above 1 */
     struct member_peers_plan peers;

@@ -97,7 +97,7 @@ static void flush(const struct node *node, int64_t id) {
     invalidation_push_flush(node, id);
 }
 
-/* Returns a positive ID for the running flush. All shards of a cross-shard flush get the same one. */
+/* Returns a positive ID for the running flush. All shards of a cross-shard flush share it. */
 static int64_t flush_id_of(struct worker *worker) {
     const struct span transaction =
         worker->running == NULL ? span_of("", 0) : remote_step_of(worker->running).transaction;
