@@ -1,5 +1,6 @@
 /* The links between a front and an owner: who may open one, TLS, and peers that are old, break off
  * or send nonsense. */
+#include "base/random.h"
 #include "node/forwarding/tunnel_words.h"
 #include "tests/integration/tls.h"
 #include "tests/integration/tunnels.h"
@@ -97,6 +98,9 @@ static void check_bad_words(const redisContext *link) {
         text_of("\"\" go\n"),
         text_of("\"\" go x\n"),
         text_of("\"\" multi 1\n"),
+        text_of("\"\" budget 4294967296\n"),
+        text_of("\"\" validate 1\n"),
+        text_of("\"\" accept 1\n"),
         text_of("\"\" resume -1 note\n"),
         client_word(CLIENT_WORD_DATABASE, "16"),
         client_word(CLIENT_WORD_DATABASE, "-1"),
@@ -117,6 +121,57 @@ static void check_bad_words(const redisContext *link) {
         }
         frame_send(link, MUX_CLOSE, 0, "");
     }
+}
+
+/* Fuzzes read stretches with seeded sequences of control messages and requests. Every tunnel must
+ * end, and the statistics must not have more GETs than were sent. */
+static void check_random_stretches(const struct server *owner, const redisContext *link) {
+    static const char *const lines[] = {
+        "GET {a}text",
+        "\"\" optimistic \"\"",
+        "\"\" optimistic \"x\\x00x\"",
+        "\"\" validate 0",
+        "\"\" validate 2",
+        "\"\" validate 18446744073709551615",
+        "\"\" accept 1",
+        "\"\" accept 4294967296",
+        "\"\" budget 0",
+        "\"\" budget 20",
+        "\"\" go 0",
+        "\"\" multi",
+        "\"\" caching",
+        "MGET {a}text {a}missing",
+        "LLEN {a}text",
+        "STRLEN b",
+        "STRLEN",
+        "UNKNOWN",
+        "PING",
+        "EXEC",
+        "SET {a}text value",
+    };
+    struct random random;
+    unsigned long long gets = 0;
+    random_seed(&random, 1);
+    for (int round = 0; round < SERVER_SHARE(3000); round++) {
+        struct reply_text text =
+            text_of("%s\"\" optimistic xxxx\n", client_word(CLIENT_WORDS, "").bytes);
+        uint32_t tunnel = 0;
+        for (uint64_t left = random_below(&random, 12); left > 0; left--) {
+            const uint64_t line = random_below(&random, UNIT_COUNT(lines));
+            text = text_of("%s%s\n", text.bytes, lines[line]);
+            gets += line == 0;
+        }
+        frame_send(link, MUX_OPEN, 0, "");
+        frame_send(link, MUX_DATA, 0, text_of("%s\"\" validate x\n", text.bytes).bytes);
+        do {
+            text.length = 0;
+        } while (frame_read(link, &tunnel, &text) != MUX_CLOSE);
+        frame_send(link, MUX_CLOSE, 0, "");
+    }
+    const struct reply_text statistics = node_ask(owner, "INFO commandstats");
+    const char *calls = strstr(statistics.bytes, "cmdstat_get:calls=");
+    ck_assert_ptr_nonnull(calls);
+    ck_assert_uint_le(strtoull(strchr(calls, '=') + 1, NULL, 10), gets);
 }
 
 /* Several transactions of one front wait for the same slot, and the front falls silent. The last
@@ -154,6 +209,7 @@ START_TEST(an_owner_refuses_until_the_front_says_go_and_survives_nonsense) {
     pair_start(nodes, server_worker_options[_i]);
     redisContext *link = link_dial(&nodes[OWNER]);
     check_bad_words(link);
+    check_random_stretches(&nodes[OWNER], link);
     frame_send(link, MUX_OPEN, 0, "");
     frame_send(link, MUX_DATA, 0, "SET a nobody\n");
     frames_expect_text(link, "has no user ''");
