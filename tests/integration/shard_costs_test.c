@@ -214,6 +214,24 @@ static void check_waiters(const struct server *nodes) {
     redisFree(client);
 }
 
+/* A woken reader has lost its permission. Its next command does not inherit its stream IDs. */
+static void check_refused_waiter(const struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[0]);
+    redisContext *waiter = standalone_connect(&nodes[0]);
+    const struct reply_text nil = client_ask(client, "BRPOP a 0.001");
+    EXPECT(client, "+OK", "ACL SETUSER worker on nopass ~* +@all");
+    EXPECT(waiter, "+OK", "AUTH worker any");
+    client_send(waiter, "XREAD BLOCK 0 STREAMS {a}jobs {c}jobs $ $");
+    eventually_int(node_field(&nodes[0], "blocked_clients"), ==, 1);
+    EXPECT(client, "+OK", "ACL SETUSER worker -xread");
+    EXPECT(client, "1-0", "XADD {c}jobs 1 job x");
+    ck_assert_ptr_nonnull(strstr(client_read(waiter).bytes, "NOPERM"));
+    EXPECT(client, "+OK", "ACL SETUSER worker +xread");
+    EXPECT(waiter, nil.bytes, "XREAD BLOCK 1 STREAMS {a}jobs {c}jobs $ $");
+    redisFree(waiter);
+    redisFree(client);
+}
+
 /* ---- PUBLISH ---- */
 
 /* Publishes a message, and returns how many requests that has forwarded. */
@@ -271,6 +289,7 @@ START_TEST(costs_follow_the_work) {
     faces_form(nodes, NODES, NODES);
     check_large_values(nodes);
     check_publish(nodes);
+    check_refused_waiter(nodes);
     check_waiters(nodes);
     nodes_stop(nodes, NODES);
 }

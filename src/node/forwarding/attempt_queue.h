@@ -6,7 +6,8 @@
  *
  * Invariants
  *  1. Commands for the same slots begin in arrival order. Commands that a shard has woken have a
- *     separate queue, because they hold up that shard's other waiters.
+ *     separate queue, because they hold up that shard's other waiters. A command that CLIENT PAUSE
+ *     suspends loses its place, and its timeout keeps running.
  *  2. A queue advances when an attempt at its head succeeds. After ATTEMPT_QUEUE_STALL_MS without
  *     that, it limits nothing. So the timeouts of attempts on an unavailable shard do not add up.
  *  3. As on a busy single server, a command has not begun while it waits for its first attempt in

@@ -155,12 +155,29 @@ static bool is_bound_to_entry_node(const struct connection *connection,
             startup_logins_allow(connection, request->command));
 }
 
+/* Whether this worker is the connection's home, and has the state of an earlier try. */
+static bool has_attempt(const struct worker *worker, const struct connection *connection) {
+    return connection->is_diverted && connection->home == worker && connection->forwarder != NULL;
+}
+
+/* Leaves a retry to admission. A suspended request still needs its attempt afterward. A refused one
+ * does not return, so forwarder_take() ends its attempt when it sees the next request. */
+static void withhold(struct connection *connection, struct request *request) {
+    attempt_queue_leave(connection); /* Other pops must not wait for this one. */
+    connection->forwarder->attempt.is_withheld = true;
+    request->is_withheld = true;
+}
+
 enum remote_outcome forwarder_take(struct worker *worker, struct connection *connection,
                                    struct request *request) {
-    if (UNLIKELY(connection->is_diverted) && connection->home == worker &&
-        connection->remote.operation != NULL) {
-        connection_move(connection, CONNECTION_DEPARTING, &worker->forwarding->departing);
-        return REMOTE_TAKEN;
+    if (UNLIKELY(has_attempt(worker, connection))) {
+        if (connection->remote.operation != NULL) {
+            connection_move(connection, CONNECTION_DEPARTING, &worker->forwarding->departing);
+            return REMOTE_TAKEN;
+        }
+        if (connection->forwarder->attempt.is_withheld && !request->is_withheld) {
+            end_attempt(connection);
+        }
     }
     if (request->is_counted) {
         request->is_for_node = true;
@@ -170,8 +187,8 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         if (is_bound_to_entry_node(connection, request)) {
             return keep(connection, request);
         }
-        if (connection->home == worker && connection->forwarder != NULL) {
-            attempt_queue_leave(connection); /* Other pops must not wait for this one. */
+        if (has_attempt(worker, connection)) {
+            withhold(connection, request);
         }
         request->is_for_node = false;
         return REMOTE_RUNS_HERE; /* Admission refuses the request, or suspends it. */
@@ -189,7 +206,7 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         mail_send(worker, connection, connection->home->index);
         return REMOTE_TAKEN;
     }
-    if (UNLIKELY(connection->is_diverted) && is_local && connection->forwarder != NULL) {
+    if (UNLIKELY(has_attempt(worker, connection)) && is_local) {
         end_attempt(connection);
     }
     if (is_here) {
