@@ -22,9 +22,11 @@ class PeersAdoption(PeersCase):
             peer.start(program=os.environ["OLD_SERVER"])
         wait_until("the nodes have started", lambda: all(peer.info().get("role") == "master" for peer in self.peers))
         first.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        first_id = first.ask("CLUSTER", "MYID")
         for peer in replicas:
             peer.ask("CLUSTER", "MEET", "127.0.0.1", first.port)
-            peer.ask("CLUSTER", "REPLICATE", first.ask("CLUSTER", "MYID"))
+            wait_until("the old version has finished MEET", lambda peer=peer: first_id in peer.ask("CLUSTER", "NODES"))
+            peer.ask("CLUSTER", "REPLICATE", first_id)
         self.await_health()
         writer = self.start_writer()
         self.restart_in_turn()
