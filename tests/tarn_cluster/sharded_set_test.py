@@ -73,6 +73,10 @@ class ShardedSet(undo_test.Tools):
 
         moment, second = self.moment(), self.node()
         self.tool("add", second, "--yes")
+        first.ask("CLIENT", "PAUSE", 60000, "WRITE")    # keeps the source's copies of the migrated keys
+        for verb in ("databases", "status"):
+            self.assertEqual({row["keys"] for row in json.loads(self.tool(verb, "--json"))["databases"]}, {len(NAMES)})
+        first.ask("CLIENT", "UNPAUSE")
         self.tool("reshard", "--from", first, "--to", second, "--slot", ANCHOR, "--yes")
         self.expect_data({1, 70})
         self.assertEqual(self.entry(0).ask(*COUNT_KEYS), len(NAMES))

@@ -10,7 +10,7 @@ from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
-from .link import Access, Address, Link, LoadingError, NodeError, PasswordError
+from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal
 from .node import Node, database_keys, is_replacement, owners_of, parse_info, parse_peers, parse_zones, read_nodes
 from .plan import ANCHOR, SLOTS, Holder
 from .suggestion import suggest
@@ -227,8 +227,19 @@ def _cluster_info(link: Link) -> Dict[str, str]:
     return parse_info(state.decode(errors="replace")) if isinstance(state, bytes) else {}
 
 
+def _count_owned_keys(node: Node, link: Link) -> Dict[int, int]:
+    """Returns the size of each sharded database without the copies of a migration, as far as the node reports it."""
+    numbers = sorted(database_keys(node.info).keys() - node.whole_keys.keys())
+    try:
+        replies = link.ask_each([words for number in numbers for words in (("SELECT", number), ("DBSIZE",))])
+    except NodeError:
+        return {}
+    return {number: size for number, selected, size in zip(numbers, replies[::2], replies[1::2])
+            if not isinstance(selected, Refusal) and isinstance(size, int)}
+
+
 def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict[str, int]]:
-    """Fills in what only the node itself knows; answers what it counts for each of its slots."""
+    """Fills in what only the node itself knows, and returns the statistics of each of its slots."""
     link = Link(node.address, access)
     try:
         read_info(node, link)
@@ -251,8 +262,11 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         stats = link.ask_each([("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, SLOTS - 1)])[0]
         if isinstance(stats, list):
             mine = set(node.slots)
-            return {slot: {name.decode(): count for name, count in zip(facts[::2], facts[1::2])}
-                    for slot, facts in stats if slot in mine}
+            by_slot = {slot: {name.decode(): count for name, count in zip(facts[::2], facts[1::2])}
+                       for slot, facts in stats if slot in mine}
+            if node.is_tarn and node.jobs and mine and node.keys > sum(facts["key-count"] for facts in by_slot.values()):
+                node.owned_keys = _count_owned_keys(node, link)
+            return by_slot
         counts = link.ask_each([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in node.slots])
         return {slot: {"key-count": count} for slot, count in zip(node.slots, counts)
                 if isinstance(count, int)}

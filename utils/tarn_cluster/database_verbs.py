@@ -54,7 +54,7 @@ class DatabasesRun(Run):
 
     def databases(self) -> int:
         """Makes the requested change, if any, and shows the databases."""
-        cluster = self.read_nodes()
+        cluster = self.read()
         current = cluster.sharded_databases
         if current is None:
             raise NodeError("the servers of this cluster do not support unsharded databases")
@@ -98,7 +98,7 @@ class DatabasesRun(Run):
             set_sharded(link, wanted)
         wait_until("all nodes have applied the change", lambda: all(
             node.sharded_databases == wanted for node in self.read_nodes().nodes.values() if not node.failed))
-        return self.read_nodes()
+        return self.read()
 
 
 def _holder(cluster: Cluster) -> Optional[Node]:

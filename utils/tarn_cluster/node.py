@@ -46,6 +46,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     hostname: str = ""              # cluster-announce-hostname
     occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
     rejects_login: bool = False
+    owned_keys: Dict[int, int] = field(default_factory=dict)    # by database, if INFO also counts a migration's copies
 
     def warns(self, kind: str) -> bool:
         """Whether the node reports a health warning of this kind, such as no_majority."""

@@ -108,11 +108,11 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
 
 
 def databases(cluster: Cluster) -> List[Dict[str, Any]]:
-    """Each database with keys: their number, and for a whole database the primary that has it."""
+    """Returns the key count of each database that has keys, and the primary that stores it if it is unsharded."""
     keys: Counter[int] = Counter()
     for node in cluster.nodes.values():
         if node.slots:
-            keys.update({number: count for number, count in database_keys(node.info).items()
+            keys.update({number: node.owned_keys.get(number, count) for number, count in database_keys(node.info).items()
                          if number not in node.whole_keys or node is cluster.anchored})
     holder = cluster.anchored
     return [{"db": number, "keys": keys[number],
