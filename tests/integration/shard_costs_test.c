@@ -232,6 +232,17 @@ static void check_refused_waiter(const struct server *nodes) {
     redisFree(client);
 }
 
+/* A woken reader that CLIENT PAUSE suspends keeps its stream IDs. */
+static void check_suspended_waiter(const struct server *nodes) {
+    redisContext *waiter = standalone_connect(&nodes[0]);
+    client_send(waiter, "XREAD BLOCK 0 STREAMS {a}late {c}late $ $");
+    eventually_int(node_field(&nodes[0], "blocked_clients"), ==, 1);
+    ck_assert_str_eq(node_ask(&nodes[0], "CLIENT PAUSE 200 ALL").bytes, "+OK");
+    ck_assert_str_eq(node_ask(&nodes[1], "XADD {c}late 1 job x").bytes, "1-0");
+    ck_assert_ptr_nonnull(strstr(client_read(waiter).bytes, "1-0"));
+    redisFree(waiter);
+}
+
 /* ---- PUBLISH ---- */
 
 /* Publishes a message, and returns how many requests that has forwarded. */
@@ -290,6 +301,7 @@ START_TEST(costs_follow_the_work) {
     check_large_values(nodes);
     check_publish(nodes);
     check_refused_waiter(nodes);
+    check_suspended_waiter(nodes);
     check_waiters(nodes);
     nodes_stop(nodes, NODES);
 }

@@ -40,7 +40,7 @@ struct attempt {
     bool needs_pins;             /* a read over shards has seen a key change */
     bool needs_primary;          /* a replica has failed to serve it */
     bool skips_pause;            /* that happened in the last try */
-    bool is_withheld;            /* it was left to admission, which may have refused it since */
+    bool is_withheld;            /* left to admission; after a refusal, all fields are stale */
     bool has_waited;             /* it has blocked at an owner ... */
     int64_t wait_due_ms;         /* ... until this time, monotonic; 0: without end ... */
     struct buffer note;          /* ... and with this call_waiting.note */

@@ -89,7 +89,7 @@ struct request {
     bool is_rejected : 1; /* this node has counted the request as rejected */
     bool is_delayed : 1;  /* the request has had to wait, and connection.delay is valid for it */
     bool is_counted : 1;  /* PUBLISH: remote_receivers is set, and the request may run here */
-    bool is_withheld : 1; /* admission has not allowed a retry to be forwarded */
+    bool is_withheld : 1; /* admission has kept at least one retry from being forwarded */
     uint8_t tries;        /* how often it has failed to get all its stores: route.h */
     uint32_t remote_receivers; /* subscribers on other nodes */
     uint64_t first_hash;
