@@ -231,7 +231,7 @@ def _count_owned_keys(node: Node, link: Link) -> Dict[int, int]:
     """Returns the size of each sharded database without the copies of a migration, as far as the node reports it."""
     numbers = sorted(database_keys(node.info).keys() - node.whole_keys.keys())
     try:
-        replies = link.ask_each([words for number in numbers for words in (("SELECT", number), ("DBSIZE",))])
+        replies = link.ask_each([words for number in numbers for words in (["SELECT", str(number)], ["DBSIZE"])])
     except NodeError:
         return {}
     return {number: size for number, selected, size in zip(numbers, replies[::2], replies[1::2])
