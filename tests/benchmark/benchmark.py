@@ -25,6 +25,8 @@ import documents
 import elements
 import forwarding
 import memory
+import misses
+import misses_options
 import moves
 import pauses
 import persistence
@@ -60,7 +62,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run,
-    "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run}
+    "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run}
 
 
 class Bench:
@@ -184,8 +186,8 @@ def main():
                         "are substituted. May be repeated")
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, "
-                        "forwarding, transactions, pipelines, shipped, compare, cold or cold-scale; a name may be a "
-                        "pattern")
+                        "forwarding, transactions, pipelines, shipped, compare, misses, cold or cold-scale; a name "
+                        "may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
@@ -195,7 +197,7 @@ def main():
                         help=f"memory limit for cold (default: {cold.MEMORY_MIB}mb) and cold-scale (default: "
                         f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data")
     parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
-                        help="where compare writes its raw results, tables and charts (default: build/benchmark)")
+                        help="where compare and misses write raw results and charts (default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="profile Tarn with perf during the first run of the first row, and exit")
     group = parser.add_argument_group("threads (also named workers), auto, model")
@@ -204,6 +206,7 @@ def main():
     group.add_argument("--before", metavar="PROGRAM",
                        help="compare with this tarn-server in threads, access, undo, forwarding, transactions, "
                        "pipelines and cold")
+    misses_options.add_to(parser)
     options = parser.parse_args()
     what = ["threads" if name == "workers" else name for name in options.what]
     if options.quick and what == ["all"]:
@@ -219,7 +222,7 @@ def main():
     for name in what:
         if name not in special and not rows_find([name]):
             parser.error(f"no such row: {name}")
-    for name in ("rounds", "seconds", "keys", "delay"):
+    for name in ("rounds", "seconds", "keys", "delay", "requests"):
         if getattr(options, name) is not None and getattr(options, name) <= 0:
             parser.error(f"--{name} must be above 0")
     if options.profile and not rows:
@@ -252,5 +255,5 @@ if __name__ == "__main__":
         main()
     except KeyboardInterrupt:
         sys.exit(130)
-    except (RuntimeError, subprocess.CalledProcessError) as error:
+    except (RuntimeError, subprocess.SubprocessError) as error:
         sys.exit(f"benchmark: {error}")

@@ -105,24 +105,32 @@ def svg_bar(x: float, y: float, width: float, index: int, caption: str) -> str:
             f'fill="{COLORS[index % len(COLORS)]}"/>' + svg_text(x + width + 5, y + BAR_HEIGHT - 4, caption, 12))
 
 
+def svg_rule(y: int, width: int) -> str:
+    """A horizontal line between the margins of a chart of this width."""
+    return f'<path d="M{MARGIN} {y}H{width - MARGIN}" stroke="#d0d7de"/>'
+
+
+def svg_start(width: int, height: int, title: str) -> list[str]:
+    """The first elements of a chart. The opaque background keeps the chart legible on dark pages."""
+    return [f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" '
+            f'viewBox="0 0 {width} {height}" role="img" font-family="Helvetica, Arial, sans-serif" fill="#1f2328">',
+            f"<title>{escape(title)}</title>", '<rect width="100%" height="100%" rx="8" fill="#f6f8fa"/>',
+            svg_text(MARGIN, 32, title, 17, "bold")]
+
+
 def chart(grid: Grid, title: str) -> str:
-    """A bar chart with three panels. Workloads differ by orders of magnitude, so each row has its own linear scale.
-    The opaque background keeps the chart legible on dark pages."""
+    """A bar chart with three panels. Workloads differ by orders of magnitude, so each row has its own linear scale."""
     servers = list(dict.fromkeys(server for server, _ in next(iter(grid.values()))))
     panels = (("Default settings", ""), ("WAL on in all", "yes"), ("WAL off in all", "no"))
     left, row_height = MARGIN + LABEL_WIDTH, len(servers) * BAR_HEIGHT + ROW_GAP
     width, height = left + len(panels) * PANEL_WIDTH + MARGIN, HEADER_HEIGHT + len(grid) * row_height + 2 * MARGIN
-    parts = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" '
-             f'viewBox="0 0 {width} {height}" role="img" font-family="Helvetica, Arial, sans-serif" fill="#1f2328">',
-             f"<title>{escape(title)}</title>", '<rect width="100%" height="100%" rx="8" fill="#f6f8fa"/>',
-             svg_text(MARGIN, 32, title, 17, "bold")]
+    parts = svg_start(width, height, title)
     parts += [svg_bar(MARGIN + index * 110, 48, BAR_HEIGHT - 2, index, server) for index, server in enumerate(servers)]
     parts += [svg_text(left + column * PANEL_WIDTH, HEADER_HEIGHT - 10, heading, weight="bold")
               for column, (heading, _) in enumerate(panels)]
     for position, (name, row) in enumerate(grid.items()):
         top = HEADER_HEIGHT + position * row_height
-        parts += [f'<path d="M{MARGIN} {top}H{width - MARGIN}" stroke="#d0d7de"/>',
-                  svg_text(MARGIN, top + row_height / 2 + 4, name)]
+        parts += [svg_rule(top, width), svg_text(MARGIN, top + row_height / 2 + 4, name)]
         for column, (_, wal) in enumerate(panels):
             for index, server in enumerate(servers):
                 value = row[server, wal or default_appendonly(server)]
