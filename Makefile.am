@@ -56,6 +56,8 @@ include src/node/server/sources.am
 # a third of the thread sanitizer's time. It still sees the copies that bring the bytes there.
 src/base/hash/%.o src/base/lzf.o: TARN_CFLAGS += -fno-sanitize=thread
 src/base/hash/hash.o: TARN_CFLAGS += $(XXHASH_CFLAGS)
+# The linker's --wrap needs this file's symbols, and configure probes it without link-time optimization.
+src/base/interpreter/string_table.o: TARN_CFLAGS += $(NO_LTO_CFLAGS)
 
 # Tests. A program is one line in its folder's tests.am; its source is the same name with .c, and it
 # is linked with every layer, Check and hiredis.

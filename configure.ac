@@ -24,6 +24,10 @@ AC_ARG_ENABLE([checks],
     [AS_HELP_STRING([--enable-checks],
         [enable assertions on locking and lock order (for tests)])],
     [], [enable_checks=no])
+AC_ARG_ENABLE([lto],
+    [AS_HELP_STRING([--enable-lto],
+        [use link-time optimization if the compiler, the archiver and the linker support it])],
+    [], [enable_lto=no])
 AC_ARG_WITH([systemdsystemunitdir],
     [AS_HELP_STRING([--with-systemdsystemunitdir=DIR],
         [install the systemd units in DIR, or skip them if DIR is "no"
@@ -48,6 +52,27 @@ AS_CASE([$enable_sanitizers],
             [*undefined*], [TARN_CFLAGS="$TARN_CFLAGS -fno-sanitize-recover=undefined"])
         AC_DEFINE([TARN_SANITIZED], [1], [Sanitizers watch, with the C library's allocator.])
     ])
+
+dnl The archiver and the linker each need the compiler's plugin, so the probe links an archive.
+AS_IF([test "x$enable_lto" = xyes], [
+    AC_MSG_CHECKING([for link-time optimization])
+    saved_CFLAGS=$CFLAGS
+    saved_LIBS=$LIBS
+    LIBS="libconftest.a $LIBS"
+    lto_flag=no
+    for flag in -flto=auto -flto; do
+        CFLAGS="$flag $saved_CFLAGS"
+        AC_COMPILE_IFELSE([AC_LANG_SOURCE([[int probe(void); int probe(void) { return 0; }]])],
+            [{ $AR $ARFLAGS libconftest.a conftest.$OBJEXT && $RANLIB libconftest.a; } >&AS_MESSAGE_LOG_FD 2>&1])
+        AC_LINK_IFELSE([AC_LANG_PROGRAM([[int probe(void);]], [[return probe();]])], [lto_flag=$flag])
+        rm -f libconftest.a
+        AS_IF([test "x$lto_flag" != xno], [TARN_CFLAGS="$TARN_CFLAGS $lto_flag"; break])
+    done
+    CFLAGS=$saved_CFLAGS
+    LIBS=$saved_LIBS
+    AC_MSG_RESULT([$lto_flag])
+    AS_IF([test "x$lto_flag" != xno], [AC_SUBST([NO_LTO_CFLAGS], [-fno-lto])])
+])
 AC_SUBST([TARN_CFLAGS])
 
 AC_CHECK_HEADER([ev.h], [], [AC_MSG_ERROR([ev.h is missing: run deps/install])])
@@ -95,6 +120,11 @@ dnl With -Og, gcc 12 cannot inline the functions that xxHash 0.8.1 forces inline
 AC_COMPILE_IFELSE([AC_LANG_SOURCE([[#define XXH_STATIC_LINKING_ONLY
 #define XXH_IMPLEMENTATION
 #include <xxhash.h>]])], [], [XXHASH_CFLAGS=-DXXH_NO_INLINE_HINTS=1])
+dnl With -O2 alone, gcc keeps xxHash's accumulators in memory, which slows down long checksums.
+saved_CFLAGS=$CFLAGS
+CFLAGS="$CFLAGS -Werror -fpeel-loops"
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM()], [XXHASH_CFLAGS="$XXHASH_CFLAGS -fpeel-loops"])
+CFLAGS=$saved_CFLAGS
 AC_SUBST([XXHASH_CFLAGS])
 
 dnl Only `make check` and the make targets *-tests need these.

@@ -52,7 +52,7 @@ bool promise_record_format(struct span name, const struct span *value, struct bu
     enum record_kind kind;
     struct promise_id id;
     struct promise_part part;
-    struct promise_decision decision;
+    struct promise_decision decision = {0};
     if (!promise_name_read(name, &kind, &id)) {
         return false;
     }

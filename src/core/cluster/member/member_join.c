@@ -448,12 +448,14 @@ static void merge_lead(struct member *member) {
 
 /* ---- MEET ---- */
 
+/* Reports the result of a MEET to the local client, or a refusal to the node that began it. */
 static void meet_answer(struct member *member, struct member_meet *meet, const char *error) {
     if (!meet->is_back) {
         member->plan.outlet.answer(member->plan.outlet.context, meet->ticket, error);
     } else if (error != NULL) {
         struct member_message message = {.kind = MEMBER_MEET_REFUSED};
-        memcpy(message.error, error, strnlen(error, MEMBER_ERROR_MAX));
+        const size_t length = strlen(error);
+        memcpy(message.error, error, length < MEMBER_ERROR_MAX ? length : MEMBER_ERROR_MAX);
         member_send(member, &meet->contact.id, &message);
     }
 }
