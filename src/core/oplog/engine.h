@@ -140,6 +140,7 @@ struct oplog {
     atomic_uint_least64_t synced;
     atomic_int sync; /* enum oplog_sync */
     atomic_int error;
+    atomic_bool shares_disk; /* oplog_share_disk() */
     int write_error;
     int sync_error;
     bool expects_room;   /* oplog_expect_room() */

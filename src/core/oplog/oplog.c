@@ -672,6 +672,10 @@ void oplog_set_sync(struct oplog *oplog, enum oplog_sync sync) {
     oplog->plan.progress(oplog->plan.context);
 }
 
+void oplog_share_disk(struct oplog *oplog, bool is_shared) {
+    atomic_store(&oplog->shares_disk, is_shared);
+}
+
 bool oplog_set_segment_bytes(struct oplog *oplog, uint64_t bytes) {
     mutex_lock(&oplog->mutex);
     bool is_new = atomic_exchange(&oplog->segment_bytes, bytes) != bytes;

@@ -49,6 +49,9 @@
 #define OPLOG_ROOM_TRIES 10 /* see oplog_expect_room() */
 #define OPLOG_SYNC_PERIOD_MS 1000
 #define OPLOG_SYNC_BYTES ((uint64_t)4 * 1024 * 1024)
+/* See oplog_share_disk(). */
+#define OPLOG_SHARED_WRITE_BYTES ((uint64_t)512 * 1024)
+#define OPLOG_SHARED_SYNC_MS (OPLOG_SYNC_PERIOD_MS / 4)
 /* Frames in memory: written ones that no sync has covered; beyond it nothing more is written. */
 #define OPLOG_UNSYNCED_BYTES_MAX ((uint64_t)64 * 1024 * 1024)
 /* Frames in memory that are not written yet; from it on the log is full. */
@@ -184,6 +187,11 @@ void oplog_set_sync(struct oplog *oplog, enum oplog_sync sync);
 /* With NO, a direct segment ends before the next frame. Otherwise the change counts from the next
  * segment on. Any thread, waits for nothing. */
 void oplog_set_direct(struct oplog *oplog, enum oplog_direct direct);
+/* While the disk is shared, a sync splits its direct writes into OPLOG_SHARED_WRITE_BYTES, so that
+ * another writer's requests do not each queue behind a whole ring. The log never waits for that
+ * writer. A sync stops splitting after OPLOG_SHARED_SYNC_MS, and does not split at all with
+ * OPLOG_SYNC_ALWAYS. Any thread, waits for nothing. */
+void oplog_share_disk(struct oplog *oplog, bool is_shared);
 
 /* Copies the frame that begins at the position from memory: content is cleared first. So a node
  * whose disk fails can still give away what it has. False: it is synced, or there is none. Any

@@ -104,13 +104,14 @@ static int64_t window_read(struct oplog_reader *reader, struct window *window, s
     if (reader->plan.is_live && reader->place.id != 0 && disk->read_ahead != NULL &&
         count >= (int64_t)window->at_once) {
         /* A direct segment is not cached, and the thread has other work than to wait for it. */
-        disk->read_ahead(reader->file, offset + length, READ_AHEAD_READS * window->at_once);
+        const size_t read_bytes = length < OPLOG_READ_BYTES ? length : OPLOG_READ_BYTES;
+        disk->read_ahead(reader->file, offset + length, READ_AHEAD_READS * read_bytes);
     }
     return count;
 }
 
-/* Has `length` bytes of the segment in the window, or those that there are: *bytes. Answers how
- * many, or a negative errno. */
+/* Loads up to `length` bytes of the segment into the window, and points *bytes at them. Returns
+ * their count, which is less at the end of the file, or a negative errno. */
 static int64_t fill(struct oplog_reader *reader, struct window *window, uint64_t offset,
                     size_t length, const unsigned char **bytes) {
     bool is_here = offset >= window->offset && offset - window->offset <= window->length &&
@@ -125,7 +126,10 @@ static int64_t fill(struct oplog_reader *reader, struct window *window, uint64_t
         if (got < 0) {
             return got;
         }
-        if (window->length == window->at_once && window->at_once < OPLOG_READ_BYTES) {
+        if (length > OPLOG_READ_BYTES / 2) {
+            /* If the next frame is as large, the bytes read with its header are read again. */
+            window->at_once = OPLOG_READ_BYTES_MIN;
+        } else if (window->length == window->at_once && window->at_once < OPLOG_READ_BYTES) {
             window->at_once *= 2;
         }
     }

@@ -29,8 +29,18 @@ static void list_move(struct list *from, struct list *to) {
     }
 }
 
+/* Returns the end of the next direct write of the range: see oplog_share_disk(). */
+static uint64_t write_end(const struct oplog *oplog, struct tail_range range) {
+    const uint64_t end = (range.begin / OPLOG_SHARED_WRITE_BYTES + 1) * OPLOG_SHARED_WRITE_BYTES;
+    const bool splits =
+        end < range.end && atomic_load(&oplog->shares_disk) && !oplog_syncs_always(oplog) &&
+        clock_monotonic_us() - oplog->sync_began_us < (int64_t)OPLOG_SHARED_SYNC_MS * 1000;
+    return splits ? end : range.end;
+}
+
 /* Copies a direct segment's unsynced frames from the tail to its file. */
-static int store(const struct sync_work *work, const struct full_segment *segment) {
+static int store(const struct oplog *oplog, const struct sync_work *work,
+                 const struct full_segment *segment) {
     uint64_t from = work->synced > segment->first ? work->synced : segment->first;
     struct tail_range range = {.address = segment->tail.address,
                                .begin = segment_offset(segment->first, from),
@@ -40,17 +50,24 @@ static int store(const struct sync_work *work, const struct full_segment *segmen
     }
     ASSERT(work->tail != NULL);
     ASSERT(work->tail->id == segment->tail.id);
-    return tail_store(work->tail, segment->file, range);
+    int status = 0;
+    while (status == 0 && range.begin < range.end) {
+        struct tail_range piece = range;
+        piece.end = write_end(oplog, range);
+        status = tail_store(work->tail, segment->file, piece);
+        range.begin = piece.end;
+    }
+    return status;
 }
 
-/* Without the mutex. Full segments are closed whatever happens: after a failure nobody syncs them
- * again. */
+/* Stores and syncs the segments, without the mutex. Full segments are closed even after a failure,
+ * because a failed sync is never repeated. */
 static int sync_files(struct oplog *oplog, struct sync_work *work) {
     const struct disk *disk = oplog->plan.disk;
     int status = 0;
     for (struct list *link; (link = list_pop_front(&work->full)) != NULL;) {
         struct full_segment *full = LIST_ENTRY(link, struct full_segment, link);
-        status = status != 0 ? status : store(work, full);
+        status = status != 0 ? status : store(oplog, work, full);
         if (status == 0) {
             /* Room set aside that was not needed: no harm if it stays. */
             disk->truncate(full->file, full->size);
@@ -60,12 +77,13 @@ static int sync_files(struct oplog *oplog, struct sync_work *work) {
         memory_free(full);
     }
     if (status == 0 && work->file != NULL) {
-        status = store(work, &(struct full_segment){
-                                 .file = work->file,
-                                 .first = work->file_first,
-                                 .size = segment_offset(work->file_first, work->target),
-                                 .tail = work->file_tail,
-                             });
+        status = store(oplog, work,
+                       &(struct full_segment){
+                           .file = work->file,
+                           .first = work->file_first,
+                           .size = segment_offset(work->file_first, work->target),
+                           .tail = work->file_tail,
+                       });
         status = status != 0 ? status : disk->sync(work->file);
     }
     if (status == 0 && work->has_names) {

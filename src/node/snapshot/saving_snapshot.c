@@ -168,10 +168,13 @@ static bool has_turned(const struct saving *saving) {
     return !history_equal(&history, &saving->begin_history);
 }
 
-/* The chunks, the tail, the end. */
+/* Writes the slot snapshots and the WAL that was appended meanwhile, then publishes the file. The
+ * WAL shares the disk during the first part, because every delay there adds WAL to copy. */
 static int write_file(struct saving *saving, struct snapshot_writer *writer,
                       struct buffer *report) {
+    oplog_share_disk(saving->log, true);
     int error = write_images(saving, writer);
+    oplog_share_disk(saving->log, false);
     uint64_t end = oplog_end_position(saving->log);
     if (error == 0 && has_turned(saving)) {
         buffer_append_string(report,

@@ -115,6 +115,76 @@ START_TEST(frames_wait_while_the_ring_is_full_and_a_sync_lets_them_go_on) {
 }
 END_TEST
 
+/* The disk behind spy_write() and spy_read(), and what they have seen. */
+static struct {
+    struct disk disk;
+    size_t first_write_bytes;
+    size_t read_bytes;
+} spy;
+
+/* Writes, and records the size of the first write. */
+static int spy_write(struct disk_file *file, const struct iovec *parts, size_t count,
+                     uint64_t offset) {
+    const bool is_first = spy.first_write_bytes == 0;
+    for (size_t i = 0; is_first && i < count; i++) {
+        spy.first_write_bytes += parts[i].iov_len;
+    }
+    return spy.disk.write(file, parts, count, offset);
+}
+
+/* Reads, and counts the requested bytes. */
+static int64_t spy_read(struct disk_file *file, void *bytes, size_t length, uint64_t offset) {
+    spy.read_bytes += length;
+    return spy.disk.read(file, bytes, length, offset);
+}
+
+START_TEST(a_sync_splits_its_writes_only_while_the_disk_is_shared_and_no_reply_waits) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 8 * OPLOG_SHARED_WRITE_BYTES);
+    spy.disk = fixture.disk;
+    fixture.disk.write = spy_write;
+    for (int round = 0; round < 3; round++) {
+        oplog_share_disk(fixture.oplog, round != 0);
+        oplog_set_sync(fixture.oplog, round == 2 ? OPLOG_SYNC_ALWAYS : OPLOG_SYNC_EVERYSEC);
+        for (int i = 0; i < 4; i++) {
+            append(fixture.oplog, OPLOG_SHARED_WRITE_BYTES / 2 + 1);
+        }
+        write_all(fixture.oplog);
+        spy.first_write_bytes = 0;
+        ck_assert(oplog_step_sync(fixture.oplog));
+        ck_assert_int_eq(spy.first_write_bytes <= OPLOG_SHARED_WRITE_BYTES, round == 1);
+    }
+    const uint64_t end = oplog_end_position(fixture.oplog);
+    ck_assert_int_eq(oplog_close(fixture.oplog), 0);
+    ck_assert(!disk_has(&fixture.disk, TAIL_NAME));
+    ck_assert_uint_eq(recover(&fixture.disk, OPLOG_DONE), end);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+START_TEST(a_reader_does_not_read_large_frames_twice) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_NO, 8 * OPLOG_READ_BYTES);
+    for (int i = 0; i < 6; i++) {
+        append(fixture.oplog, OPLOG_READ_BYTES + FRAME_BYTES);
+    }
+    const uint64_t end = oplog_end_position(fixture.oplog);
+    ck_assert_int_eq(oplog_close(fixture.oplog), 0);
+    spy.disk = fixture.disk;
+    fixture.disk.read = spy_read;
+    struct buffer report = BUFFER_EMPTY;
+    struct oplog_reader *reader = NULL;
+    oplog_reader_open(
+        &(struct oplog_reader_plan){.disk = &fixture.disk, .to = end, .report = &report}, &reader);
+    for (struct oplog_frame frame; oplog_reader_position(reader) < end;) {
+        ck_assert_int_eq(oplog_reader_next(reader, &frame), OPLOG_READ_FRAME);
+    }
+    ck_assert_uint_lt(spy.read_bytes, end + end / 8);
+    oplog_reader_close(reader);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
 /* The log's threads sync only when they are asked to, and a small ring fills before 4 MiB do. */
 START_TEST(a_real_log_is_read_beside_its_threads_while_the_ring_goes_round) {
     struct log_place place;
@@ -420,6 +490,8 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         frames_wait_while_the_ring_is_full_and_a_sync_lets_them_go_on,
+        a_sync_splits_its_writes_only_while_the_disk_is_shared_and_no_reply_waits,
+        a_reader_does_not_read_large_frames_twice,
         a_real_log_is_read_beside_its_threads_while_the_ring_goes_round,
         a_large_frame_begins_a_plain_segment_and_the_next_segment_is_direct_again,
         a_large_first_frame_does_not_let_a_loss_of_power_tear_the_first_header,
