@@ -82,10 +82,14 @@ static inline void gate_raise(struct connection *connection, uint64_t position) 
     }
 }
 
-/* A command of one key has run, and may have changed its slot. */
+/* Makes the reply of a single-key command wait for the last change to its slot. Without a WAL, the
+ * slot is not read, which saves a cache miss. */
 static inline void gate_look(const struct worker *worker, struct connection *connection,
                              uint16_t slot) {
     const struct node *node = worker->node;
+    if (node_state(node)->log == NULL) {
+        return;
+    }
     uint64_t changed = node_slot(node, slot)->changed;
     if (changed == GATE_SLOT_OPEN || worker->has_changed_all) {
         connection->flags |= CONNECTION_FOLLOWS;

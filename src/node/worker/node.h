@@ -345,9 +345,11 @@ static inline struct node_slot *node_slot_writable(struct node *node, uint16_t s
     return &node->private_slots[slot];
 }
 
-/* Needs no lock. */
+/* Prefetches the slot's counters if a WAL or a cluster uses them. Needs no lock. */
 static inline void node_slot_prefetch(const struct node *node, uint16_t slot) {
-    __builtin_prefetch(&node->private_slots[slot]);
+    if (node_state(node)->log != NULL || node->slot_loads != NULL) {
+        __builtin_prefetch(&node->private_slots[slot]);
+    }
 }
 
 /* The checksum of the fields of rule 1, as they are now. */
