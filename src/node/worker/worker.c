@@ -522,6 +522,8 @@ static void release_stage(struct worker *worker) {
     connection_move_all(&worker->held, CONNECTION_RUNNABLE, &worker->runnable);
 }
 
+/* Writes the output that may leave, up to the tick's limits. A short reply ends bulk mode, even if
+ * it has to wait for a later tick. */
 static void write_stage(struct worker *worker) {
     struct list todo;
     list_init(&todo);
@@ -547,6 +549,10 @@ static void write_stage(struct worker *worker) {
             if (connection->closes) {
                 continue;
             }
+        }
+        if (LIKELY(connection->sent_bytes == 0 &&
+                   connection_output_bytes(connection) <= CONNECTION_WRITE_BYTES_MAX)) {
+            worker->urgent_tick = worker->ticks;
         }
         if (worker_has_no_writes_left(worker)) {
             connection_mark_output(connection);
@@ -789,6 +795,9 @@ void worker_tick(struct worker *worker) {
         serving_send(worker);
     }
     tracking_deliver(worker);
+    if (is_urgent || worker->work.read_bytes >= INPUT_BYTES) {
+        worker->urgent_tick = worker->ticks;
+    }
     send_stage(worker);
     mail_send_stage(worker);
     if (!list_is_empty(&worker->closing)) {

@@ -41,6 +41,7 @@
 #define TICK_WRITES_MAX 256 /* connections that are written to */
 /* Large values, which no cache holds, count twice. */
 #define TICK_WRITE_BYTES_MAX ((size_t)256 * 1024)
+#define TICKS_BEFORE_BULK_MODE 16 /* see worker_is_in_bulk_mode() */
 /* A tick runs no further connection once its effects have this size. Large writes that a full log
  * has held would otherwise make one frame, too large for the log's tail. */
 #define TICK_FRAME_BYTES ((uint64_t)2 * 1024 * 1024)
@@ -236,6 +237,7 @@ struct worker {
     uint64_t busy_ns;   /* estimated: of the ticks that were measured, times TICK_SAMPLE */
     uint64_t expire_us; /* time that active expiry took */
     uint64_t ticks;
+    uint64_t urgent_tick;    /* the last tick with work that a long write would delay */
     uint32_t unpolled_ticks; /* since the loop was asked */
     bool bytes_wait;         /* more of them than the last tick could read */
     uint64_t read_bytes;
@@ -333,6 +335,12 @@ static inline bool worker_is_alone(const struct worker *worker) {
 /* Whether the worker may touch the slot's data now. */
 static inline bool worker_has_slot(const struct worker *worker, uint16_t slot) {
     return (worker->locks.usable & node_store_bit(worker->node, slot)) != 0;
+}
+
+/* Whether the worker has recently done nothing but send large replies. It then uses longer writes,
+ * which need less CPU time per byte, but would delay short requests and housekeeping. */
+static inline bool worker_is_in_bulk_mode(const struct worker *worker) {
+    return worker->ticks - worker->urgent_tick > TICKS_BEFORE_BULK_MODE;
 }
 
 /* True: what else is to be written waits for the next tick. */

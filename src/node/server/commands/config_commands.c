@@ -166,6 +166,7 @@ static void rewrite_command(struct session *session) {
     buffer_free(&error);
 }
 
+/* Resets the worker's statistics for CONFIG RESETSTAT. */
 static void reset_worker(struct worker *worker) {
     executor_reset_statistics(&worker->executor);
     forward_tally_reset(worker);
@@ -173,6 +174,7 @@ static void reset_worker(struct worker *worker) {
     worker->work_max = (struct tick_work){0};
     worker->tick_cpu_ns = (struct histogram){0};
     worker->ticks = 0;
+    worker->urgent_tick = 0;
     worker->locks.borrowed = 0;
     worker->locks.busy = 0;
     worker->busy_ns = 0;

@@ -40,6 +40,8 @@
 /* Bytes that a connection may read and write in one tick; more waits for the next. */
 #define CONNECTION_READ_BYTES_MAX ((size_t)512 * 1024)
 #define CONNECTION_WRITE_BYTES_MAX ((size_t)256 * 1024)
+/* The limit for large values in bulk mode: worker_is_in_bulk_mode(). */
+#define CONNECTION_BULK_WRITE_BYTES_MAX (5 * CONNECTION_WRITE_BYTES_MAX)
 /* To be told again of input whose turn has not come costs less than to say so, unless it is long in
  * coming. */
 #define CONNECTION_TOLD_MAX 8

@@ -87,12 +87,20 @@ static void put_aside(struct connection *connection) {
     }
 }
 
-/* Gathers what is to be sent next, at most CONNECTION_WRITE_BYTES_MAX bytes in all. Answers the
- * parts. */
+/* Returns the size limit of one write of large values. TLS and tunnels split their output anyway,
+ * so they would gain nothing from bulk mode. */
+static size_t write_bytes_max(const struct connection *connection) {
+    const bool is_bulk = worker_is_in_bulk_mode(connection->home) &&
+                         connection->face != FACE_TUNNEL &&
+                         !transport_is_tls(&connection->transport);
+    return is_bulk ? CONNECTION_BULK_WRITE_BYTES_MAX : CONNECTION_WRITE_BYTES_MAX;
+}
+
+/* Fills PARTS with the output for the next write, and returns their count. */
 static size_t output_parts(const struct connection *connection, struct iovec *parts) {
     const struct reply *reply = first_output(connection);
     size_t count = 0;
-    size_t budget = CONNECTION_WRITE_BYTES_MAX;
+    size_t budget = write_bytes_max(connection);
     size_t at = connection->sent_text;
     uint32_t block_index = connection->sent_blocks;
     size_t of_block = connection->sent_of_block;

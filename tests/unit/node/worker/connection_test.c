@@ -183,6 +183,7 @@ START_TEST(a_write_gathers_a_bounded_number_of_parts) {
     for (int i = 0; i < BLOCKS; i++) {
         peer_say(&peer, "GET k\r\n");
     }
+    worker->urgent_tick = worker->ticks; /* Ends bulk mode. */
     workers_tick(workers, 0);
     /* Text and block in turn: half the parts are blocks, and the bytes would allow for one more. */
     size_t sent = drain(&peer);

@@ -227,11 +227,16 @@ START_TEST(all_bytes_of_long_pipelines_count_for_a_tick) {
 }
 END_TEST
 
-/* All read a value of that size at once, and no tick begins a write beyond so many bytes. */
+/* All peers read a value of SIZE while another client sends short requests. No tick may begin a
+ * write after BYTES_MAX. */
 static void expect_bounded_writes(size_t size, size_t bytes_max) {
     struct workers *workers = workers_new(1);
     struct worker *worker = workers_at(workers, 0);
     open_peers(workers);
+    for (int i = 0; i < PEERS; i++) {
+        const int bytes = WORKERS_SOCKET_BYTES;
+        setsockopt(peers[i].connection->transport.fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
+    }
     static char value[1024 * 1024];
     ck_assert_uint_le(size, sizeof(value));
     struct call call = {
@@ -247,10 +252,12 @@ static void expect_bounded_writes(size_t size, size_t bytes_max) {
                   .value = span_of(value, size),
                   .expiry_ms = ENTRY_NO_EXPIRY,
               });
+    struct peer other = peer_new(workers, 0);
     flood("GET k\r\n", 7, 7);
     uint64_t written = 0;
     for (int round = 0; round < 10000 && written < PEERS * size; round++) {
         uint64_t before = worker->written_bytes;
+        peer_say(&other, "PING\r\n");
         workers_tick(workers, 0);
         written = worker->written_bytes;
         ck_assert_uint_le(written - before, bytes_max + CONNECTION_WRITE_BYTES_MAX);
@@ -259,7 +266,26 @@ static void expect_bounded_writes(size_t size, size_t bytes_max) {
     ck_assert_uint_ge(written, PEERS * size);
     ck_assert_uint_ge(worker->work_max.written_bytes, bytes_max);
     close_peers(workers);
+    close(other.fd);
 }
+
+START_TEST(a_worker_that_sends_only_large_replies_uses_longer_writes) {
+    struct workers *workers = workers_new(1);
+    const struct worker *worker = workers_at(workers, 0);
+    open_peers(workers);
+    const int fd = peers[0].connection->transport.fd;
+    int size = WORKERS_SOCKET_BYTES;
+    setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof(size));
+    peer_say(&peers[0], "SETRANGE k 9999999 x\r\nGET k\r\n");
+    while (worker->written_bytes < 10000000) {
+        workers_tick(workers, 0);
+        drain();
+    }
+    ck_assert_uint_gt(worker->work_max.written_bytes, CONNECTION_WRITE_BYTES_MAX);
+    ck_assert_uint_le(worker->work_max.written_bytes, CONNECTION_BULK_WRITE_BYTES_MAX);
+    close_peers(workers);
+}
+END_TEST
 
 START_TEST(a_tick_writes_a_bounded_number_of_bytes) {
     expect_bounded_writes(BLOCK_BYTES_MIN - 1, TICK_WRITE_BYTES_MAX);
@@ -595,6 +621,7 @@ int main(void) {
         a_tick_reads_from_a_bounded_number_of_connections_and_lets_the_others_be_first,
         a_tick_reads_a_bounded_number_of_bytes,
         all_bytes_of_long_pipelines_count_for_a_tick,
+        a_worker_that_sends_only_large_replies_uses_longer_writes,
         a_tick_writes_a_bounded_number_of_bytes,
         what_is_measured_and_noted_follows_the_options,
         a_command_costs_nothing_more_when_the_last_monitor_has_gone,
