@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Renders the raw results of `utils/benchmark compare` as Markdown tables and SVG charts.
 
-Run directly, it updates docs/performance.md and docs/images from tests/benchmark/results.jsonl.
+Run directly, it updates docs/performance.md, docs/images and this directory's README.md from results.jsonl.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 PUBLISHED = Path(__file__).resolve().with_name("results.jsonl")
 DOCS = PUBLISHED.parents[2] / "docs"
+PAGES = (DOCS / "performance.md", PUBLISHED.with_name("README.md"))
 
 # The Okabe-Ito palette, which color-blind readers can distinguish.
 COLORS = ("#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9")
@@ -162,8 +163,9 @@ def page_updated(page: str, runs: list[Run]) -> str:
 def main() -> None:
     """Updates the manual from the published results."""
     argparse.ArgumentParser(description=__doc__).parse_args()
-    runs, page = runs_read(PUBLISHED), DOCS / "performance.md"
-    page.write_text(page_updated(page.read_text(encoding="utf-8"), runs), encoding="utf-8")
+    runs = runs_read(PUBLISHED)
+    for page in PAGES:
+        page.write_text(page_updated(page.read_text(encoding="utf-8"), runs), encoding="utf-8")
     charts_write(runs, DOCS / "images")
 
 

@@ -38,8 +38,9 @@ class Report(unittest.TestCase):
 
     def test_manual_shows_the_published_results(self) -> None:
         runs, advice = report.runs_read(report.PUBLISHED), "run tests/benchmark/report.py"
-        page = (report.DOCS / "performance.md").read_text(encoding="utf-8")
-        self.assertEqual(page, report.page_updated(page, runs), advice)
+        for path in report.PAGES:
+            page = path.read_text(encoding="utf-8")
+            self.assertEqual(page, report.page_updated(page, runs), advice)
         with tempfile.TemporaryDirectory() as directory:
             report.charts_write(runs, Path(directory))
             rendered, published = ({path.name: path.read_bytes() for path in parent.glob("performance-*.svg")}
