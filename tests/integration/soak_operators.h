@@ -218,7 +218,7 @@ static inline void soak_tuner_change_one(struct soak_actor *actor) {
         {"tracking-table-max-keys", {"3", "1000000"}},
         {"notify-keyspace-events", {"KEA", "\"\""}},
         {"list-max-listpack-size", {"4", "-2"}},
-        {"maxmemory-policy", {"allkeys-lfu", "noeviction"}},
+        {"maxmemory-policy", {"allkeys-adaptive", "noeviction"}},
         {"maxmemory", {"1gb", "0"}},
         {"repl-backlog-size", {"16kb", "1mb"}},
         {"slowlog-log-slower-than", {"0", "10000"}},

@@ -3,6 +3,7 @@
 #include "base/numbers.h"
 #include "core/commands/command.h"
 #include "core/commands/value_needs.h"
+#include "core/store/access.h"
 #include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 
@@ -102,13 +103,14 @@ struct entry *call_read(struct call *call, struct span key) {
     call_place(call, key, &place);
     if (place.cell == NULL) {
         call->environment->misses++;
+        access_note_miss(&place, !call->no_touch);
         call_notify(call, EVENT_KEY_MISS_ID, key);
         return NULL;
     }
     struct entry *entry = table_cell_element(*place.cell);
     call->environment->hits++;
     if (LIKELY(!call->no_touch)) {
-        store_touch(place.store, entry);
+        store_touch(&place, entry);
     }
     return entry;
 }
@@ -147,7 +149,7 @@ bool call_write_typed(struct call *call, struct span key, enum value_type type,
     }
     struct entry *entry = table_cell_element(*place->cell);
     if (!call->no_touch) {
-        store_touch(place->store, entry);
+        store_touch(place, entry);
     }
     if (UNLIKELY(!entry_is_direct(entry, type)) && has_other_type(entry, type)) {
         call_reply_wrong_type(call);

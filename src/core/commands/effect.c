@@ -7,12 +7,15 @@
 #include "core/commands/json/json_effects.h"
 #include "core/commands/log_export.h"
 #include "core/commands/stream/stream_effects.h"
+#include "core/store/access.h"
+#include "core/store/adaptive/adaptive.h"
 #include "core/store/change_journal.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_drill.h"
 #include "core/store/features.h"
 #include "core/store/image/cut.h"
 #include "core/store/payload/value_codec.h"
+#include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
 #include "core/store/sorted_set/sorted_value.h"
 #include "core/store/value.h"
@@ -607,6 +610,34 @@ static void note_modification(struct place *place, const struct effect *effect) 
     }
 }
 
+/* Whether the effect resets its key's age. RESTORE can bring access data, and fields can expire. */
+static bool is_use(const struct effect *effect) {
+    return effect->kind == EFFECT_VALUE_RESTORE ? effect->number == VALUE_ACCESS_NEW
+                                                : effect->kind != EFFECT_HASH_DELETE;
+}
+
+/* Applies an effect, and reports it to the shadow cache and to the adaptive policy. */
+static __attribute__((noinline)) int64_t apply_in_cache(struct place *place,
+                                                        const struct effect *effect) {
+    struct store *store = place->store;
+    if (place->cell == NULL && store->shadow != NULL) {
+        shadow_cache_forget(place);
+    }
+    if (store->adaptive == NULL) {
+        return apply(place, effect);
+    }
+    struct adaptive_change change = {
+        .is_eviction = effect->event == EVENT_EVICTED_ID,
+        .is_rename = effect->event == EVENT_RENAME_FROM_ID,
+        .is_use = is_use(effect),
+        .needs_value = kind_rows[effect->kind].types != 0,
+    };
+    adaptive_before_change(place, &change);
+    const int64_t outcome = apply(place, effect);
+    adaptive_after_change(place, &change);
+    return outcome;
+}
+
 bool effect_needs_value(enum effect_kind kind) {
     return kind_rows[kind].types != 0 && kind != EFFECT_INTEGER_PUT;
 }
@@ -621,7 +652,8 @@ int64_t effect_apply(struct place *place, const struct effect *effect) {
     cut_before_change(place->store, place->database, place->slot, place->hash);
     bool is_new = place->cell == NULL;
     cold_drill_note(place->store, place->database, place->slot, place->hash);
-    int64_t outcome = apply(place, effect);
+    const bool is_cache = place->store->adaptive != NULL || place->store->shadow != NULL;
+    int64_t outcome = is_cache ? apply_in_cache(place, effect) : apply(place, effect);
     place->change_count = place->store->change_count;
     if (UNLIKELY(maxmemory_policy_is_lrm(place->store->options->maxmemory_policy)) && !is_new) {
         note_modification(place, effect);

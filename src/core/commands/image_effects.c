@@ -1,6 +1,7 @@
 #include "core/commands/image_effects.h"
 
 #include "core/commands/stream/stream_effects.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/payload/value_codec.h"
@@ -189,7 +190,9 @@ enum effect_replay_status image_effects_load(struct call *call, const struct ima
     }
     const enum effect_replay_status status = load(call, record);
     if (status == EFFECT_REPLAY_DONE && record->key.has_access) {
-        entry_set_access(entry_of(call, record), record->key.access); /* No log has accesses. */
+        /* The log has no access data. */
+        entry_set_access(entry_of(call, record),
+                         rebase_import(call_store(call, record->slot), record->key.access));
     }
     return status;
 }

@@ -3,6 +3,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "core/store/access.h"
 #include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
@@ -124,9 +125,11 @@ void importer_log_left_out(unsigned left_out) {
 
 /* ---- keys ---- */
 
+/* Returns the key's access data from the file, if the policy can use it. */
 static int64_t access_of(const struct store *store, const struct rdb_key *key) {
     enum maxmemory_policy policy = store->options->maxmemory_policy;
-    if (maxmemory_policy_is_lfu(policy) && key->frequency != RDB_NO_ACCESS) {
+    if ((maxmemory_policy_is_lfu(policy) || maxmemory_policy_is_adaptive(policy)) &&
+        key->frequency != RDB_NO_ACCESS) {
         return store_access_frequency(store, (uint8_t)key->frequency);
     }
     if (!maxmemory_policy_is_lfu(policy) && key->idle_seconds != RDB_NO_ACCESS) {

@@ -122,7 +122,7 @@ static void keep_own(const struct load *load, struct place *place) {
     }
     struct image_chunk *chunk = load->parts->element;
     struct own_elements own = {.splits = load->splits, .chunk = chunk};
-    struct image_key key = image_key_of(entry, true);
+    struct image_key key = image_key_of(entry, place->store);
     buffer_clear(&chunk->bytes);
     image_write_elements(chunk, &key, false);
     value_each(entry, keep_element, &own);
@@ -268,7 +268,7 @@ static void write_stamped(struct span name, struct span value, void *context) {
 }
 
 static void write_elements(const struct write *write, const struct entry *entry) {
-    struct image_key key = image_key_of(entry, true);
+    struct image_key key = image_key_of(entry, write->store);
     bool is_plain = key.type == VALUE_HASH && is_expiring_elsewhere(write->parts, write->database);
     key.type = is_plain ? VALUE_EXPIRING_HASH : key.type;
     struct rdb_elements *elements = find_collection(write->parts, write->database, &key);
@@ -429,7 +429,7 @@ static bool split_restore(struct merge_parts *parts, const struct splits *splits
         element.kind = MERGE_ELEMENTS_RECORD;
         element.database = record.database;
         element.slot = record.slot;
-        struct image_key key = image_key_of(place_entry(&place), true);
+        struct image_key key = image_key_of(place_entry(&place), place.store);
         struct scattering scattering = {parts, splits, into, &element, &key};
         value_each(place_entry(&place), scatter_element, &scattering);
     }

@@ -1,5 +1,7 @@
 #include "core/execute/rdb_records.h"
 
+#include "core/store/access.h"
+
 void rdb_records_open(struct rdb_records *records, struct rdb_output *output) {
     char name[DISK_NAME_BYTES_MAX];
     *records = (struct rdb_records){.output = output, .string = BUFFER_EMPTY, .name = BUFFER_EMPTY};

@@ -37,7 +37,7 @@ static int64_t generation_of(const struct info_report *report) {
 /* Whether a field of the stats, errorstats or commandstats section only grows. */
 static bool is_counter(struct span field) {
     static const char *const gauges[] = {
-        "instantaneous_*",        "current_*", "pubsub*", "tracking_*", "expired_stale_perc",
+        "instantaneous_*",        "current_*", "pubsub*", "tracking_*", "*_perc",
         "migrate_cached_sockets", NULL};
     return !info_field_matches(field, gauges);
 }

@@ -83,6 +83,19 @@ static bool append_ratio(struct buffer *out, const struct info_sums *sums, struc
     return false;
 }
 
+/* Appends a percentage of the estimate for twice the memory. Returns false for any other field. */
+static bool append_estimate(struct buffer *out, const struct info_sums *sums, struct span field) {
+    const bool has_hits = span_is(field, "tarn_double_memory_hit_perc");
+    if (!has_hits && !span_is(field, "tarn_misses_recently_evicted_perc")) {
+        return false;
+    }
+    const double hits = has_hits ? total_of(sums, span_of_string("keyspace_hits"), "") : 0;
+    const double part = hits + total_of(sums, span_of_string("tarn_misses_recently_evicted"), "");
+    const double all = hits + total_of(sums, span_of_string("keyspace_misses"), "");
+    buffer_format(out, "%.2f", all > 0 ? 100 * (part < all ? part : all) / all : 0);
+    return true;
+}
+
 /* Appends the value of a summed field. Returns false if the field is not a number. */
 static bool append_sum(struct buffer *out, const struct info_sums *sums, struct span field,
                        bool has_fraction) {
@@ -105,7 +118,7 @@ static void append_fields(struct buffer *out, const struct info_sums *sums, stru
         }
         buffer_append_span(out, field);
         buffer_append_byte(out, ':');
-        if (!append_ratio(out, sums, field) &&
+        if (!append_ratio(out, sums, field) && !append_estimate(out, sums, field) &&
             !append_sum(out, sums, field, memchr(value.bytes, '.', value.length) != NULL)) {
             buffer_append_span(out, value);
         }

@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "core/snapshot/rdb_format.h"
+#include "core/store/access.h"
 #include "core/store/payload/payload_translation.h"
 
 struct rdb_writer {
@@ -209,7 +210,7 @@ typedef uint64_t encode_piece(const struct entry *entry, uint64_t position, bool
 /* The payload is type and body; in a file the key stands between them. */
 void rdb_writer_entry(struct rdb_writer *writer, const struct store *store,
                       const struct entry *entry) {
-    const struct image_key key = image_key_of(entry, true);
+    const struct image_key key = image_key_of(entry, store);
     if (entry_kind(entry) == ENTRY_BLOCK) {
         rdb_writer_key(writer, store, &key, RDB_TYPE_STRING);
         rdb_writer_string(writer, block_span(entry_block(entry)));

@@ -1,7 +1,16 @@
 #include "core/store/eviction.h"
 
 #include "base/memory.h"
+#include "core/store/access.h"
+#include "core/store/adaptive/adaptive.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/hidden_slots.h"
+#include "core/store/value.h"
+
+/* The usual score is an average over about this many victims. */
+#define USUAL_VICTIMS 32
+/* A victim with eight times the cost justifies a change of the store. */
+#define FAR_BETTER_SCORE (3 * ADAPTIVE_SCORE_DOUBLING)
 
 /* ---- which keys ---- */
 
@@ -49,15 +58,38 @@ bool eviction_is_possible(const struct store *store) {
     return false;
 }
 
-static uint64_t score_of(const struct store *store, const struct entry *entry) {
+size_t eviction_size_bytes(const struct store *store, const struct entry *entry) {
+    if (LIKELY(entry_kind_bits(entry) == ENTRY_BYTES)) {
+        const struct entry_layout layout = entry_layout(entry);
+        return (size_t)layout.key_at + layout.key_length + layout.value_length +
+               TABLE_ELEMENT_BYTES;
+    }
+    return value_memory_bytes(store, entry, 1) +
+           (entry_is_cold(entry) ? entry_locator(entry).length : 0);
+}
+
+uint64_t eviction_score(const struct store *store, const struct eviction_traits *traits) {
     enum maxmemory_policy policy = policy_of(store);
+    if (store->adaptive != NULL) {
+        return adaptive_score(store->adaptive, traits->access, traits->size_bytes);
+    }
     if (maxmemory_policy_is_lru(policy)) {
-        return store_idle_seconds(store, entry);
+        return access_idle_seconds(store, traits->access);
     }
     if (maxmemory_policy_is_lfu(policy)) {
-        return UINT8_MAX - (uint64_t)store_frequency(store, entry);
+        return UINT8_MAX - (uint64_t)access_frequency(store, traits->access);
     }
-    return UINT64_MAX - (uint64_t)entry_expiry(entry);
+    return policy == MAXMEMORY_VOLATILE_TTL ? UINT64_MAX - (uint64_t)traits->expiry_ms : 0;
+}
+
+/* Returns an entry's score. Only the adaptive policies need its size. */
+static inline uint64_t score_of(const struct store *store, const struct entry *entry) {
+    if (store->adaptive != NULL) {
+        return adaptive_score(store->adaptive, rebase_access(store, entry),
+                              eviction_size_bytes(store, entry));
+    }
+    return eviction_score(store, &(struct eviction_traits){.access = entry_access(entry),
+                                                           .expiry_ms = entry_expiry(entry)});
 }
 
 /* ---- samples ---- */
@@ -260,7 +292,7 @@ static bool is_same_address(const void *element, const void *sought) {
     return element == sought;
 }
 
-/* The candidate's entry if it is what it was, else NULL. */
+/* Returns the candidate's entry, or NULL if it is gone or may no longer be evicted. */
 static struct entry *candidate_entry(const struct store *store,
                                      const struct eviction_candidate *candidate) {
     const struct table *table = store_table(store, candidate->database, candidate->slot);
@@ -271,13 +303,10 @@ static struct entry *candidate_entry(const struct store *store,
         return NULL;
     }
     struct entry *entry = table_cell_element(*cell);
-    return is_allowed(store, candidate->database, candidate->slot, entry) &&
-                   score_of(store, entry) >= candidate->score
-               ? entry
-               : NULL;
+    return is_allowed(store, candidate->database, candidate->slot, entry) ? entry : NULL;
 }
 
-/* Takes the best candidate out that is still one. */
+/* Takes out the best candidate whose score has not fallen since it entered the pool. */
 static bool pool_take(struct store *store, struct eviction_victim *victim) {
     struct eviction_pool *pool = store->eviction_pool;
     while (pool->count > 0) {
@@ -285,11 +314,72 @@ static bool pool_take(struct store *store, struct eviction_victim *victim) {
         victim->entry = candidate_entry(store, best);
         victim->database = best->database;
         victim->slot = best->slot;
-        if (victim->entry != NULL) {
+        if (victim->entry != NULL && score_of(store, victim->entry) >= best->score) {
+            pool->usual_score += best->score / USUAL_VICTIMS - pool->usual_score / USUAL_VICTIMS;
             return true;
         }
     }
     return false;
+}
+
+/* ---- samples for the adaptive policies ---- */
+
+/* Scores the best candidates again until one has a current score. Adaptive scores can fall without
+ * a use of the key, and outdated candidates would keep better ones out of the pool. */
+static void pool_refresh(struct store *store) {
+    struct eviction_pool *pool = store->eviction_pool;
+    /* The scores of protected keys rise with each tick, so such keys must be sampled again. */
+    while (pool->count > 0 && pool->candidates[0].score < ADAPTIVE_PROTECTED_TICKS) {
+        memmove(&pool->candidates[0], &pool->candidates[1],
+                --pool->count * sizeof(pool->candidates[0]));
+    }
+    while (pool->count > 0) {
+        struct eviction_candidate best = pool->candidates[pool->count - 1];
+        const struct entry *entry = candidate_entry(store, &best);
+        const uint64_t score = entry == NULL ? 0 : score_of(store, entry);
+        if (entry != NULL && score >= best.score) {
+            return;
+        }
+        pool->count--;
+        if (entry != NULL) {
+            best.score = score;
+            pool_offer(pool, &best);
+        }
+    }
+}
+
+static bool walk_visit(void *context, const struct cold_walk *walk, struct table_cell *cell) {
+    struct samples *samples = context;
+    samples->database = walk->database;
+    samples->slot = (uint16_t)walk->slot;
+    take_sample(table_cell_element(*cell), samples);
+    return samples->count < EVICTION_WALK_SAMPLES;
+}
+
+/* Offers the next keys of the walk. Returns false if the best candidate is clearly worse than
+ * usual: the walk may be in a database or hash tag with only hot keys, so random samples are
+ * needed. */
+static bool fill_from_walk(struct store *store) {
+    struct eviction_pool *pool = store->eviction_pool;
+    struct samples samples;
+    samples.count = 0;
+    pool_refresh(store);
+    cold_walk_step(&pool->walk, store,
+                   &(struct cold_walk_plan){
+                       .slot_min = (uint16_t)store->slot_first,
+                       .slot_max = (uint16_t)(store->slot_first + store->slot_count - 1),
+                       .visit = walk_visit,
+                       .context = &samples,
+                   });
+    while (samples.count > 0 &&
+           samples.candidates[samples.count - 1].database >= store->database_count) {
+        samples.count--; /* Keys of an unfinished sync cannot be evicted. */
+        pool->walk = (struct cold_walk){0};
+    }
+    offer_samples(store, &samples);
+    return pool->count > 0 &&
+           pool->candidates[pool->count - 1].score + ADAPTIVE_SCORE_DOUBLING / 2 >
+               pool->usual_score;
 }
 
 /* ---- picking ---- */
@@ -309,6 +399,7 @@ static bool pick_random(struct store *store, struct eviction_victim *victim) {
     return false;
 }
 
+/* Returns the pool, which starts empty under each policy. */
 static struct eviction_pool *pool_of(struct store *store) {
     if (store->eviction_pool == NULL) {
         store->eviction_pool = memory_alloc_zeroed(sizeof(struct eviction_pool));
@@ -316,6 +407,7 @@ static struct eviction_pool *pool_of(struct store *store) {
     if (store->eviction_pool->policy != policy_of(store)) {
         store->eviction_pool->policy = policy_of(store);
         store->eviction_pool->count = 0;
+        store->eviction_pool->usual_score = UINT32_MAX; /* above all adaptive scores */
     }
     return store->eviction_pool;
 }
@@ -323,6 +415,9 @@ static struct eviction_pool *pool_of(struct store *store) {
 void eviction_look(struct store *store) {
     enum maxmemory_policy policy = policy_of(store);
     pool_of(store);
+    if (store->adaptive != NULL && fill_from_walk(store)) {
+        return;
+    }
     for (uint32_t i = 0; i < store->database_count && !maxmemory_policy_is_random(policy); i++) {
         if (evictable_keys(store, i) > 0) {
             fill_from(store, i);
@@ -353,4 +448,18 @@ uint64_t eviction_best(const struct store *store) {
     }
     uint64_t score = pool->candidates[pool->count - 1].score;
     return score < UINT64_MAX ? score + 1 : score;
+}
+
+bool eviction_defers(const struct store *store, const struct eviction_victim *victim,
+                     uint64_t other_best) {
+    if (other_best == 0) {
+        return false;
+    }
+    const uint64_t score = score_of(store, victim->entry);
+    return other_best - 1 > score + (score < ADAPTIVE_PROTECTED_TICKS ? 0 : FAR_BETTER_SCORE);
+}
+
+size_t eviction_history_bytes(const struct store *store) {
+    const struct adaptive *adaptive = store->adaptive;
+    return atomic_load(&store->sample_bytes) + (adaptive == NULL ? 0 : adaptive->ghosts.size_bytes);
 }

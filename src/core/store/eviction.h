@@ -2,12 +2,14 @@
  *
  *   allkeys-lru, volatile-lru        the longest without access, in seconds
  *   allkeys-lfu, volatile-lfu        the lowest access counter, decayed
+ *   *-adaptive                       the fewest expected hits per byte: adaptive/adaptive.h
  *   volatile-ttl                     the first to expire
  *   allkeys-random, volatile-random  any, of the used databases in turn
  *
  * The best is found as in Redis: not exactly, but among samples. Each pick takes maxmemory-samples
  * entries of each database by chance, or some more, and keeps the best that it ever met in a pool
- * of EVICTION_POOL_SIZE.
+ * of EVICTION_POOL_SIZE. The adaptive policies need more samples, and take most of them from a walk
+ * through the store, which is cheaper and does not repeat keys.
  *
  * The pool holds addresses, not keys: an entry that is gone, or was used since, is not what it was
  * when it came in, and is passed over. An address is never followed before the table says that it
@@ -24,9 +26,11 @@
 #ifndef TARN_STORE_EVICTION_H
 #define TARN_STORE_EVICTION_H
 
+#include "core/store/cold/cold_walk.h"
 #include "core/store/store.h"
 
 #define EVICTION_POOL_SIZE 16
+#define EVICTION_WALK_SAMPLES 20
 /* Tries by chance, then buckets that are searched, for one volatile entry. */
 #define EVICTION_TRIES_MAX 8
 #define EVICTION_BUCKETS_MAX 32
@@ -46,6 +50,9 @@ struct eviction_pool {
     uint32_t database;            /* where the last random victim was */
     uint64_t position;            /* of the search for volatile entries: table_scan()'s */
     uint64_t buckets;             /* searched so far: work, counted */
+    /* For the adaptive policies. */
+    struct cold_walk walk;
+    uint64_t usual_score; /* a moving average of the victims' scores */
 };
 
 struct eviction_victim {
@@ -53,6 +60,18 @@ struct eviction_victim {
     uint32_t database;
     uint16_t slot;
 };
+
+/* The properties of a key that policies rank by. */
+struct eviction_traits {
+    uint32_t access;
+    size_t size_bytes;
+    int64_t expiry_ms;
+};
+
+/* Returns a key's score under the store's policy. The highest score is evicted first. */
+uint64_t eviction_score(const struct store *store, const struct eviction_traits *traits);
+/* Estimates the bytes that evicting the entry would free, in memory and in tiered storage. */
+size_t eviction_size_bytes(const struct store *store, const struct entry *entry);
 
 /* False: none was found. Changes no data. */
 bool eviction_pick(struct store *store, struct eviction_victim *victim);
@@ -64,7 +83,15 @@ void eviction_look(struct store *store);
  * there are. */
 uint64_t eviction_best(const struct store *store);
 
+/* Whether the victim should stay, because another store has a far better one. `other_best` is that
+ * store's eviction_best(). Requires an adaptive policy. */
+bool eviction_defers(const struct store *store, const struct eviction_victim *victim,
+                     uint64_t other_best);
+
 /* There are keys that the policy allows to evict, though a pick may not have found them yet. */
 bool eviction_is_possible(const struct store *store);
+
+/* Returns the memory of the adaptive policy and of the shadow cache. */
+size_t eviction_history_bytes(const struct store *store);
 
 #endif

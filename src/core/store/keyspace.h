@@ -4,6 +4,7 @@
 #ifndef TARN_STORE_KEYSPACE_H
 #define TARN_STORE_KEYSPACE_H
 
+#include "core/store/adaptive/clock.h"
 #include "core/store/slot_set.h"
 #include "core/store/store.h"
 
@@ -24,6 +25,8 @@ struct keyspace {
     /* The databases that are spread over the slots; all of them without a cluster. Every other one
      * is stored on one shard. It changes under a stop of all workers. */
     struct database_set sharded;
+    enum maxmemory_policy policy; /* the last one that rebase_follow_policy() applied */
+    struct adaptive_clock adaptive_clock;
     uint8_t owners[SLOTS]; /* index of the store that owns the slot */
     /* With several stores, each change of a slot outside of a stop raises its version. Any thread
      * may read it: node/worker/steps.h. */

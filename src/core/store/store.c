@@ -2,17 +2,17 @@
 
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/store/adaptive/adaptive.h"
 #include "core/store/change_journal.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_drill.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/image/cut.h"
+#include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
 #include "core/store/value.h"
 
-#define LRU_CLOCK_MASK ((UINT32_C(1) << 24) - 1)
-#define LFU_START 5
 /* The bytes that a burial frees are looked at after so many elements. */
 #define BURY_PIECE_ELEMENTS 8
 
@@ -113,6 +113,11 @@ void store_free(struct store *store) {
     records_clear(store);
     shapes_free(&store->shapes);
     heap_free_all(&store->heap);
+    if (store->adaptive != NULL) {
+        adaptive_detach(store);
+    }
+    memory_free(store->rebase);
+    shadow_cache_free(store);
     memory_free(store->eviction_pool);
     memory_free(store->journal);
     memory_free(store->slot_bytes);
@@ -128,7 +133,7 @@ void store_count_slots(struct store *store) {
 
 void store_tick(struct store *store, int64_t now_ms) {
     store->now_ms = now_ms;
-    store->lru_clock = (uint32_t)(now_ms / 1000) & LRU_CLOCK_MASK;
+    store->lru_clock = (uint32_t)(now_ms / 1000) & ENTRY_ACCESS_MAX;
 }
 
 bool store_has(const struct store *store, uint32_t database, struct span key, int64_t now_ms) {
@@ -304,6 +309,7 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
     if (database == NULL) {
         return 0;
     }
+    shadow_cache_forget_database(store, database_index);
     uint64_t keys = database->keys;
     store->databases[database_index] = NULL;
     store->change_count++;
@@ -319,6 +325,8 @@ void store_swap(struct store *store, uint32_t first, uint32_t second) {
     struct database *database = store->databases[first];
     store->databases[first] = store->databases[second];
     store->databases[second] = database;
+    shadow_cache_forget_database(store, first);
+    shadow_cache_forget_database(store, second);
     store->change_count++;
 }
 
@@ -603,72 +611,4 @@ bool store_bury_step(struct store *store, size_t elements) {
         memory_free(grave);
     }
     return true;
-}
-
-/* ---- access ---- */
-
-static uint32_t lfu_minutes(const struct store *store) {
-    return (uint32_t)(store->now_ms / 60000) & 0xffff;
-}
-
-static uint32_t lfu_pack(uint32_t minutes, uint32_t counter) {
-    return minutes << 8 | counter;
-}
-
-static uint8_t lfu_decayed(const struct store *store, uint32_t access) {
-    uint32_t counter = access & 0xff;
-    uint32_t elapsed = (lfu_minutes(store) - (access >> 8)) & 0xffff;
-    if (store->options->lfu_decay_time == 0) {
-        return (uint8_t)counter;
-    }
-    int64_t periods = elapsed / store->options->lfu_decay_time;
-    return (uint8_t)(periods >= counter ? 0 : counter - (uint32_t)periods);
-}
-
-uint32_t store_access_new(const struct store *store) {
-    if (maxmemory_policy_is_lfu(store->options->maxmemory_policy)) {
-        return lfu_pack(lfu_minutes(store), LFU_START);
-    }
-    return store->lru_clock;
-}
-
-/* Longer than half a round of the clock would look like the future. */
-uint32_t store_access_idle(const struct store *store, uint64_t idle_seconds) {
-    uint64_t most = LRU_CLOCK_MASK / 2;
-    uint64_t idle = idle_seconds < most ? idle_seconds : most;
-    return (store->lru_clock - (uint32_t)idle) & LRU_CLOCK_MASK;
-}
-
-uint32_t store_access_frequency(const struct store *store, uint8_t frequency) {
-    return lfu_pack(lfu_minutes(store), frequency);
-}
-
-/* Morris counter: the larger the count, the less likely it rises. */
-static uint32_t lfu_raised(struct store *store, uint32_t counter) {
-    if (counter == UINT8_MAX) {
-        return counter;
-    }
-    uint64_t base = counter > LFU_START ? counter - LFU_START : 0;
-    uint64_t odds = base * (uint64_t)store->options->lfu_log_factor + 1;
-    return counter + (random_below(&store->random, odds) == 0);
-}
-
-void store_touch(struct store *store, struct entry *entry) {
-    if (UNLIKELY(maxmemory_policy_is_lfu(store->options->maxmemory_policy))) {
-        uint32_t counter = lfu_raised(store, lfu_decayed(store, entry_access(entry)));
-        entry_set_access(entry, lfu_pack(lfu_minutes(store), counter));
-        return;
-    }
-    /* Under LRM only effect_apply() sets the time. */
-    if (LIKELY(!maxmemory_policy_is_lrm(store->options->maxmemory_policy))) {
-        entry_set_access(entry, store->lru_clock);
-    }
-}
-
-uint64_t store_idle_seconds(const struct store *store, const struct entry *entry) {
-    return (store->lru_clock - entry_access(entry)) & LRU_CLOCK_MASK;
-}
-
-uint8_t store_frequency(const struct store *store, const struct entry *entry) {
-    return lfu_decayed(store, entry_access(entry));
 }

@@ -102,6 +102,7 @@ struct store_statistics {
     uint64_t expired_keys;
     uint64_t expired_fields;
     uint64_t evicted_keys;
+    uint64_t avoidable_misses; /* an estimate: shadow_cache.h */
     uint64_t lazyfreed_objects;
     uint64_t expired_time_cap_reached;
     double expired_stale_percent;
@@ -127,6 +128,12 @@ struct store {
     int64_t expiry_earliest_ms; /* of all databases: no entry expires before */
     struct expiry_pace paces[EXPIRY_WALKS];
     struct eviction_pool *eviction_pool; /* NULL until the first eviction */
+    struct adaptive *adaptive;           /* NULL under other policies: adaptive/adaptive.h */
+    struct rebase *rebase;               /* NULL if the policy has never been adaptive */
+    struct shadow_cache *shadow;         /* NULL until the first eviction */
+    /* The fixed-size parts of `adaptive` and `shadow`, which do not count toward maxmemory. Any
+     * thread may read this. */
+    atomic_size_t sample_bytes;
     struct watch_table watches;
     struct change_journal *journal; /* NULL until the first optimistic read */
     struct tracked_keys tracked;
@@ -281,16 +288,5 @@ bool store_bury_step(struct store *store, size_t elements);
 void store_bury_large(struct store *store, const struct type *type, void *large);
 /* The same for a slot's table that was dropped, with its entries: takes it over. */
 void store_bury_dropped(struct store *store, struct table *table);
-
-/* Access data of a new entry, and its update by a read. */
-uint32_t store_access_new(const struct store *store);
-/* Access data of an entry that was last used so long ago (LRU policies), or is used that often (LFU
- * policies). */
-uint32_t store_access_idle(const struct store *store, uint64_t idle_seconds);
-uint32_t store_access_frequency(const struct store *store, uint8_t frequency);
-void store_touch(struct store *store, struct entry *entry);
-/* Seconds since the last access (LRU policies), and the decayed counter (LFU policies). */
-uint64_t store_idle_seconds(const struct store *store, const struct entry *entry);
-uint8_t store_frequency(const struct store *store, const struct entry *entry);
 
 #endif

@@ -3,7 +3,7 @@
 #include "base/numbers.h"
 #include "core/store/stream/stream_producers.h"
 
-/* In the order in which redis-server names them in its error. */
+/* In the order in which redis-server names them in its error, followed by Tarn's own. */
 static const struct option_word policies[] = {
     {"volatile-lru", MAXMEMORY_VOLATILE_LRU},
     {"volatile-lfu", MAXMEMORY_VOLATILE_LFU},
@@ -15,6 +15,8 @@ static const struct option_word policies[] = {
     {"allkeys-random", MAXMEMORY_ALLKEYS_RANDOM},
     {"allkeys-lrm", MAXMEMORY_ALLKEYS_LRM},
     {"noeviction", MAXMEMORY_NO_EVICTION},
+    {"volatile-adaptive", MAXMEMORY_VOLATILE_ADAPTIVE},
+    {"allkeys-adaptive", MAXMEMORY_ALLKEYS_ADAPTIVE},
     {NULL, 0},
 };
 
@@ -60,10 +62,11 @@ static const struct option rows[] = {
         .offset = offsetof(struct store_options, maxmemory_policy),
         .words = policies,
         .default_text = "noeviction",
-        .help = "Selects which keys are evicted at maxmemory: least recently used (lru), least "
-                "frequently used (lfu), least recently modified (lrm), random, or soonest to "
-                "expire (ttl), among all keys (allkeys) or keys with a TTL (volatile). noeviction "
-                "rejects writes instead.",
+        .help = "Selects which keys are evicted at maxmemory: those with the fewest expected hits "
+                "per byte (adaptive), least recently used (lru), least frequently used (lfu), "
+                "least recently modified (lrm), random, or soonest to expire (ttl), among all keys "
+                "(allkeys) or keys with a TTL (volatile). noeviction rejects writes instead. "
+                "allkeys-adaptive is recommended for caches.",
     },
     {
         .name = "maxmemory-samples",
@@ -73,7 +76,8 @@ static const struct option rows[] = {
         .max = MAXMEMORY_SAMPLES_MAX,
         .default_text = "5",
         .help = "Number of keys sampled per eviction by the lru, lfu and ttl policies. Higher "
-                "values are more accurate but use more CPU time.",
+                "values are more accurate but use more CPU time. The adaptive policies need no "
+                "change of this option.",
     },
     {
         .name = "maxmemory-eviction-tenacity",

@@ -14,12 +14,18 @@ enum maxmemory_policy {
     MAXMEMORY_VOLATILE_LFU,
     MAXMEMORY_VOLATILE_RANDOM,
     MAXMEMORY_VOLATILE_TTL,
+    MAXMEMORY_VOLATILE_ADAPTIVE,
     MAXMEMORY_VOLATILE_LRM,
     MAXMEMORY_ALLKEYS_LRM,
     MAXMEMORY_ALLKEYS_LRU,
     MAXMEMORY_ALLKEYS_LFU,
     MAXMEMORY_ALLKEYS_RANDOM,
+    MAXMEMORY_ALLKEYS_ADAPTIVE,
 };
+
+static inline bool maxmemory_policy_is_adaptive(enum maxmemory_policy policy) {
+    return policy == MAXMEMORY_VOLATILE_ADAPTIVE || policy == MAXMEMORY_ALLKEYS_ADAPTIVE;
+}
 
 static inline bool maxmemory_policy_is_lfu(enum maxmemory_policy policy) {
     return policy == MAXMEMORY_VOLATILE_LFU || policy == MAXMEMORY_ALLKEYS_LFU;

@@ -1,6 +1,7 @@
 #include "core/store/value.h"
 
 #include "base/io/background.h"
+#include "core/store/access.h"
 #include "core/store/cold/cold.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/cut.h"

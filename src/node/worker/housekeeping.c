@@ -135,6 +135,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     if (!list_is_empty(&worker_store(worker)->graveyard)) {
         store_bury_step(worker_store(worker), TICK_BURIED_ELEMENTS_MAX);
     }
+    removal_rebase_step(worker);
     if (UNLIKELY(node_cold(worker->node) != NULL)) {
         spilling_step(worker);
     }

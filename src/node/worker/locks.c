@@ -261,6 +261,17 @@ bool locks_try_at_once(struct worker *worker, uint64_t stores) {
     return lock_each(worker, stores, lock) == 0 && !serving_is_due_in(worker, stores);
 }
 
+void locks_visit(struct worker *worker, struct worker *owner, void (*visit)(struct worker *owner)) {
+    if ((worker->locks.usable & worker_bit(owner)) != 0) {
+        visit(owner);
+    } else if (lock(worker, owner)) {
+        visit(owner);
+        leave(worker, owner);
+        worker->locks.taken &= ~worker_bit(owner);
+        worker->locks.usable &= ~worker_bit(owner);
+    }
+}
+
 bool locks_take_own(struct worker *worker, bool is_urgent) {
     return is_urgent ? locks_take(worker, worker_bit(worker)) == 0
                      : lock_each(worker, worker_bit(worker), lock) == 0;

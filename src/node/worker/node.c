@@ -83,11 +83,16 @@ uint64_t node_log_memory_all(const struct node *node) {
                : bytes + memory_disk_bytes(node_state(node)->log_memory);
 }
 
-/* Memory that workers allocate and that is not data: for images, for the log, and for reads of cold
- * values. The server's other threads have an arena of their own, which memory_totals_read() tells
- * apart. */
+/* Memory that workers allocate and that is not data: for images, for the log, for reads of cold
+ * values, and for the key samples of eviction. The server's other threads have an arena of their
+ * own, which memory_totals_read() tells apart. */
 static uint64_t own_bytes_of_workers(const struct node *node) {
-    return atomic_load_explicit(&node->counters.cutting_bytes, memory_order_relaxed) +
+    uint64_t sample_bytes = 0;
+    for (uint32_t i = 0; i < node->keyspace->store_count; i++) {
+        sample_bytes += atomic_load(&node->keyspace->stores[i]->sample_bytes);
+    }
+    return sample_bytes +
+           atomic_load_explicit(&node->counters.cutting_bytes, memory_order_relaxed) +
            atomic_load_explicit(&node->counters.former_log_bytes, memory_order_relaxed) +
            (node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.batch_bytes)) +
            node_log_memory_all(node);

@@ -1,6 +1,7 @@
 /* Creates, configures and frees a worker. worker.c runs its thread and its ticks. */
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/store/adaptive/rebase.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -40,6 +41,7 @@ void worker_configure(struct worker *worker) {
     hot_keys_configure(worker);
     read_leases_follow_quorum(worker->node);
     worker_configure_notes(worker);
+    rebase_follow_policy(worker->node->keyspace);
     removal_note_keys(worker);
     pubsub_notify_configure(worker);
     LIST_FOR_EACH(link, &worker->connections) {

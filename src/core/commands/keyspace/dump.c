@@ -4,6 +4,7 @@
 #include "core/commands/keyspace/restoring.h"
 #include "core/commands/string/string.h"
 #include "core/commands/value_needs.h"
+#include "core/store/access.h"
 #include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
@@ -189,10 +190,12 @@ static bool decode(struct call *call, const struct place *place, struct restorin
     }
 }
 
-/* The entry's access data, from whichever option fits the policy. */
+/* The entry's access data, from whichever option fits the policy. Adaptive policies use both. */
 static int64_t access_of(const struct call *call, const struct store *store,
                          const struct restore_options *options) {
-    if (maxmemory_policy_is_lfu(call->environment->options->maxmemory_policy)) {
+    const enum maxmemory_policy policy = call->environment->options->maxmemory_policy;
+    if (maxmemory_policy_is_lfu(policy) ||
+        (maxmemory_policy_is_adaptive(policy) && options->frequency >= 0)) {
         return options->frequency < 0
                    ? VALUE_ACCESS_NEW
                    : (int64_t)store_access_frequency(store, (uint8_t)options->frequency);

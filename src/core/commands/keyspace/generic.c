@@ -6,6 +6,7 @@
 #include "core/commands/value_needs.h"
 #include "core/store/cold/cold.h"
 #include "core/store/payload/value_codec.h"
+#include "core/store/shadow_cache.h"
 
 /* ---- deleting and asking ---- */
 
@@ -36,6 +37,8 @@ static void del(struct call *call) {
             has_large |= observer->large_deletion != NULL && is_large_collection(&place);
             deleted += call_emit(
                 call, &place, &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_DEL_ID});
+        } else if (place.store->shadow != NULL) {
+            shadow_cache_forget(&place);
         }
     }
     if (UNLIKELY(has_large)) {

@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "core/commands/call.h"
+#include "core/store/access.h"
 #include "core/store/hash/expiring_value.h"
 
 /* The entry, for a look that is no access. Counts a hit or miss, and tells keymiss. */
@@ -24,7 +25,7 @@ static inline struct entry *keys_write(struct call *call, struct span key, struc
     }
     struct entry *entry = table_cell_element(*place->cell);
     if (!call->no_touch) {
-        store_touch(place->store, entry);
+        store_touch(place, entry);
     }
     return entry;
 }

@@ -2,6 +2,7 @@
 
 #include "core/commands/command_help.h"
 #include "core/commands/value_needs.h"
+#include "core/store/access.h"
 
 /* The entry of argument 2; NULL, and the reply says so, when there is none. */
 static struct entry *object_of(struct call *call) {
@@ -49,9 +50,15 @@ static void object_freq(struct call *call) {
     reply_integer(call->reply, store_frequency(call_store(call, slot), entry));
 }
 
+/* Replies with the seconds since the last access, if the policy records them. */
 static void object_idletime(struct call *call) {
     const struct entry *entry = object_of(call);
     if (entry == NULL) {
+        return;
+    }
+    if (maxmemory_policy_is_adaptive(call->environment->options->maxmemory_policy)) {
+        reply_error(call->reply, "ERR An adaptive maxmemory policy is selected, idle time not "
+                                 "tracked. Select an LRU policy to track it.");
         return;
     }
     if (counts_frequency(call)) {

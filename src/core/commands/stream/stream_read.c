@@ -1,5 +1,6 @@
 #include "core/commands/stream/stream.h"
 #include "core/commands/wait.h"
+#include "core/store/access.h"
 
 #include <stdlib.h>
 
@@ -367,7 +368,7 @@ static bool open_group(struct call *call, const struct read *read, uint32_t key,
         return false;
     }
     if (entry != NULL && !call->no_touch) {
-        store_touch(group->place.store, entry);
+        store_touch(&group->place, entry);
     }
     group->stream = entry == NULL ? NULL : stream_of(entry);
     group->group =

@@ -3,6 +3,7 @@
 #include "core/commands/arguments.h"
 #include "core/commands/string/string_options.h"
 #include "core/commands/value_needs.h"
+#include "core/store/access.h"
 
 #define SET_ALLOWED (SET_NX | SET_XX | SET_COMPARISONS | SET_GET | SET_KEEPTTL | SET_EXPIRIES)
 #define GETEX_ALLOWED (SET_PERSIST | SET_EXPIRIES)
@@ -15,7 +16,7 @@ void string_put(struct call *call, struct place *place, uint32_t i, enum event e
     arguments_notify_put(call, place, VALUE_STRING);
     if (UNLIKELY(maxmemory_policy_is_lfu(call->environment->options->maxmemory_policy)) &&
         place->cell != NULL && !call->no_touch) {
-        store_touch(place->store, table_cell_element(*place->cell));
+        store_touch(place, table_cell_element(*place->cell));
     }
     call_emit(call, place,
               &(struct effect){

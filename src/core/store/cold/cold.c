@@ -1,6 +1,7 @@
 #include "core/store/cold/cold.h"
 
 #include "base/memory.h"
+#include "core/store/adaptive/adaptive.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_store.h"
@@ -211,8 +212,12 @@ void cold_put_value(const struct place *place, struct span value) {
 }
 
 void cold_warm_with(const struct place *place, struct span value) {
+    const size_t heap_bytes = place->store->heap.used_bytes;
     cold_visit_begin(place, value);
     cold_put_value(place, value);
+    if (place->store->adaptive != NULL) {
+        adaptive_note_growth(place->store, heap_bytes);
+    }
     cold_count(&place->store->cold->space->figures.warmings, 1);
 }
 

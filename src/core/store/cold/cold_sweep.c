@@ -1,8 +1,12 @@
 #include "core/store/cold/cold_sweep.h"
 
 #include "base/units.h"
+#include "core/store/access.h"
+#include "core/store/adaptive/adaptive.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_store.h"
+#include "core/store/eviction.h"
 #include "core/store/value.h"
 
 #include <stdlib.h>
@@ -36,20 +40,27 @@ static int64_t idle_of_score(unsigned score) {
                : (int64_t)(SCORE_STEPS + score % SCORE_STEPS) << (score / SCORE_STEPS - 1);
 }
 
-static bool is_lfu(const struct store *store) {
-    return maxmemory_policy_is_lfu(store->options->maxmemory_policy);
+/* Whether the policy records idle times in seconds. */
+static bool has_idle_times(const struct store *store) {
+    return store->adaptive == NULL && !maxmemory_policy_is_lfu(store->options->maxmemory_policy);
 }
 
+/* Returns a score below COLD_SCORES. Values with higher scores are spilled first. */
 static unsigned score_of(const struct store *store, const struct entry *entry) {
-    return is_lfu(store) ? UINT8_MAX - (unsigned)store_frequency(store, entry)
-                         : score_of_idle(store_idle_seconds(store, entry));
+    if (store->adaptive != NULL) {
+        return adaptive_score(store->adaptive, rebase_access(store, entry),
+                              eviction_size_bytes(store, entry)) /
+               (ADAPTIVE_SCORE_DOUBLING / SCORE_STEPS);
+    }
+    return has_idle_times(store) ? score_of_idle(store_idle_seconds(store, entry))
+                                 : UINT8_MAX - (unsigned)store_frequency(store, entry);
 }
 
 /* The warm values have aged since the threshold was set. A cold value must have been idle for less
  * than half as long as they, so that uniform reads do not cause a write each. */
 bool cold_sweep_wants(const struct store *store, const struct entry *entry) {
     const struct cold_sweep *sweep = &store->cold->sweep;
-    if (is_lfu(store)) {
+    if (!has_idle_times(store)) {
         return sweep->threshold == 0 || score_of(store, entry) < sweep->threshold;
     }
     const uint64_t aged = (uint64_t)llabs(store->now_ms - sweep->threshold_ms) / MS_PER_SECOND;
@@ -82,14 +93,15 @@ static unsigned find_threshold(const struct cold_sweep *sweep) {
     return is_coarse && above > total / 16 ? score + 1 : score;
 }
 
-/* Renews the threshold, and tells other stores. Under LFU one score counts as a second. */
+/* Renews the threshold, and tells other stores. Without idle times, one score counts as a
+ * second. */
 static void set_threshold(struct store *store) {
     struct cold_sweep *sweep = &store->cold->sweep;
     const unsigned idle_max = score_of_idle(ENTRY_ACCESS_MAX);
     sweep->threshold = find_threshold(sweep);
     sweep->threshold_ms = store->now_ms;
     /* Just after a change of the policy, the histogram may still have scores of LFU. */
-    const int64_t idle = is_lfu(store) || sweep->threshold > idle_max
+    const int64_t idle = !has_idle_times(store) || sweep->threshold > idle_max
                              ? sweep->threshold
                              : idle_of_score(sweep->threshold);
     atomic_store_explicit(&sweep->last_use_ms, store->now_ms - idle * MS_PER_SECOND,

@@ -2,8 +2,8 @@
  * and spills about the idlest quarter of the warm bytes that it passes. So the values of
  * neighbouring slots lie side by side in the files, and a cut can read them in runs.
  *
- * A value's score is its idle time on a logarithmic scale, or under LFU its rarity. A histogram of
- * the scores that the sweep has passed lately gives the threshold.
+ * A value's score is its idle time on a logarithmic scale, or its eviction score under the LFU and
+ * adaptive policies. A histogram of the recently passed scores gives the threshold.
  *
  * One thread: the store's.
  */

@@ -1,6 +1,7 @@
 #include "core/store/hash/hash_value.h"
 
 #include "base/structures/listpack.h"
+#include "core/store/access.h"
 #include "core/store/entry_pack.h"
 #include "core/store/fields.h"
 #include "core/store/hash/shaped_hash.h"

@@ -1,5 +1,6 @@
 #include "core/store/hash/shaped_hash.h"
 
+#include "core/store/access.h"
 #include "core/store/entry_pack.h"
 
 #define ADDRESS_BYTES ((size_t)6)

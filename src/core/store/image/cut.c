@@ -236,7 +236,8 @@ static struct elements_record record_begin(struct cut *cut, struct cut_value *va
 static void record_visit(struct span name, struct span value, void *context) {
     struct elements_record *record = context;
     if (!record->has_elements) {
-        struct image_key key = image_key_of(record->value->entry, record->cut->plan.has_access);
+        struct image_key key =
+            image_key_of(record->value->entry, cut_access_owner(&record->cut->plan));
         image_write_elements(record->chunk, &key, record->value->is_begun);
         record->value->is_begun = true;
         record->has_elements = true;
@@ -294,7 +295,7 @@ static bool reference_step(struct cut *cut, struct cut_value *value) {
 
 static bool string_step(struct cut *cut, struct cut_value *value) {
     struct image_chunk *chunk = chunk_for(cut, value->database);
-    struct image_key key = image_key_of(value->entry, cut->plan.has_access);
+    struct image_key key = image_key_of(value->entry, cut_access_owner(&cut->plan));
     struct block *block = entry_block(value->entry);
     size_t left = block->length - value->position;
     size_t length = left < CUT_BYTES_AT_ONCE ? left : CUT_BYTES_AT_ONCE;
@@ -359,12 +360,12 @@ static void entry_visit(void *element, void *context) {
     if (UNLIKELY(kind == ENTRY_COLD)) {
         cut_backlog_add_hole(&cut->backlog, chunk, entry);
     } else if (entry_kind_is_large(kind) || (cut->plan.has_no_packs && kind > ENTRY_BLOCK)) {
-        struct image_key key = image_key_of(entry, cut->plan.has_access);
+        struct image_key key = image_key_of(entry, cut_access_owner(&cut->plan));
         image_write_elements(chunk, &key, false);
         value_each(entry, write_element, chunk);
         image_write_elements_end(chunk);
     } else {
-        image_write_entry(chunk, entry, cut->plan.has_access);
+        image_write_entry(chunk, entry, cut_access_owner(&cut->plan));
     }
     if (cut->work != NULL) {
         cut->work->bytes += image_chunk_bytes(chunk) - before;

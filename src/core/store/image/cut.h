@@ -76,6 +76,11 @@ struct cut_plan {
     atomic_uint_least64_t *memory_bytes;
 };
 
+/* Returns the `owner` argument for the functions of image.h. */
+static inline const struct store *cut_access_owner(const struct cut_plan *plan) {
+    return plan->has_access ? plan->store : NULL;
+}
+
 struct cut *cut_new(const struct cut_plan *plan);
 /* Ends the cut where it is. */
 void cut_free(struct cut *cut);

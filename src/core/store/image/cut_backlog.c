@@ -199,7 +199,7 @@ bool cut_backlog_is_long(const struct entry *entry) {
 
 void cut_backlog_add_hole(struct cut_backlog *backlog, struct image_chunk *chunk,
                           const struct entry *entry) {
-    const size_t at = image_write_cold(chunk, entry, backlog->plan->has_access);
+    const size_t at = image_write_cold(chunk, entry, cut_access_owner(backlog->plan));
     holes_add(&backlog->holes, backlog->plan->store, entry, at);
 }
 
@@ -223,7 +223,7 @@ void cut_backlog_add_long(struct cut_backlog *backlog, const struct entry *entry
     const struct span name = entry_key(entry);
     struct item *item = memory_alloc_zeroed(sizeof(*item) + name.length);
     item->database = database;
-    item->key = image_key_of(entry, backlog->plan->has_access);
+    item->key = image_key_of(entry, cut_access_owner(backlog->plan));
     item->key.key = span_of(memcpy(item->name, name.bytes, name.length), name.length);
     item->image_bytes = entry_locator(entry).length;
     holes_add(&item->holes, backlog->plan->store, entry, 0);

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/memory.h"
 #include "base/varint.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/features.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/payload/value_codec.h"
@@ -128,13 +129,13 @@ static void begin_collection(struct buffer *bytes, enum image_kind kind,
     write_key(bytes, key);
 }
 
-struct image_key image_key_of(const struct entry *entry, bool has_access) {
+struct image_key image_key_of(const struct entry *entry, const struct store *owner) {
     return (struct image_key){
         .key = entry_key(entry),
         .type = value_type_of(entry),
         .expiry_ms = entry_expiry(entry),
-        .access = entry_access(entry),
-        .has_access = has_access,
+        .access = owner == NULL ? 0 : rebase_export(owner, entry_access(entry)),
+        .has_access = owner != NULL,
         .is_raw = entry_is_raw(entry),
     };
 }
@@ -179,8 +180,9 @@ static void write_pack(struct buffer *bytes, const struct entry *entry) {
     }
 }
 
-void image_write_entry(struct image_chunk *chunk, const struct entry *entry, bool has_access) {
-    struct image_key key = image_key_of(entry, has_access);
+void image_write_entry(struct image_chunk *chunk, const struct entry *entry,
+                       const struct store *owner) {
+    struct image_key key = image_key_of(entry, owner);
     note_type(chunk, key.type);
     switch (entry_kind_bits(entry)) {
     case ENTRY_BYTES:
@@ -202,8 +204,9 @@ void image_write_entry(struct image_chunk *chunk, const struct entry *entry, boo
     }
 }
 
-size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry, bool has_access) {
-    const struct image_key key = image_key_of(entry, has_access);
+size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry,
+                        const struct store *owner) {
+    const struct image_key key = image_key_of(entry, owner);
     const struct cold_locator locator = entry_locator(entry);
     const bool is_large = entry_kind_is_large((enum entry_kind)locator.kind);
     note_type(chunk, key.type);

@@ -126,10 +126,12 @@ struct image_key {
 
 void image_write_slot(struct image_chunk *chunk, uint16_t slot, uint32_t database);
 /* A string up to IMAGE_CHUNK_BYTES or a pack. */
-void image_write_entry(struct image_chunk *chunk, const struct entry *entry, bool has_access);
+void image_write_entry(struct image_chunk *chunk, const struct entry *entry,
+                       const struct store *owner);
 /* Writes a cold entry's record with a hole for the value. Returns the hole's offset in the content.
  * image_chunk_bytes() counts holes, and image_chunk_join() leaves them out. */
-size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry, bool has_access);
+size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry,
+                        const struct store *owner);
 void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,
                              struct block *block, size_t offset, size_t length);
 /* Begins a record of elements; then the elements, then the end. */
@@ -141,7 +143,8 @@ void image_append_element(struct buffer *bytes, struct span name, struct span va
 void image_write_library(struct image_chunk *chunk, const struct library *library);
 void image_write_transaction_record(struct image_chunk *chunk, const struct record *record);
 
-struct image_key image_key_of(const struct entry *entry, bool has_access);
+/* Describes an entry. Here and above, `owner` is the entry's store, or NULL to omit access data. */
+struct image_key image_key_of(const struct entry *entry, const struct store *owner);
 
 /* ---- reading ---- */
 

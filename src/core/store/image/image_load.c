@@ -1,3 +1,5 @@
+#include "core/store/access.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_arrivals.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/image.h"
@@ -11,13 +13,15 @@ struct load {
     struct table_cell *cell;
 };
 
+/* Returns the plan for the record's entry, without a value. */
 static struct entry_plan plan_of(const struct load *load, enum entry_kind kind) {
     const struct image_key *key = &load->record->key;
     return (struct entry_plan){
         .kind = kind,
         .is_raw = key->is_raw,
         .expiry_ms = key->expiry_ms,
-        .access = key->has_access ? key->access : store_access_new(load->store),
+        .access = key->has_access ? rebase_import(load->store, key->access)
+                                  : store_access_new(load->store),
         .key = key->key,
     };
 }
@@ -108,11 +112,12 @@ static bool are_few(const struct store_options *options, const struct type *type
     return false;
 }
 
+/* Gives a new collection the record's access data and expiration time. */
 static void set_key_data(struct load *load) {
     const struct image_record *record = load->record;
     struct entry *entry = table_cell_element(*load->cell);
     if (record->key.has_access) {
-        entry_set_access(entry, record->key.access);
+        entry_set_access(entry, rebase_import(load->store, record->key.access));
     }
     if (record->key.expiry_ms != ENTRY_NO_EXPIRY) {
         entry = entry_with_expiry(&load->store->heap, entry, record->key.expiry_ms);

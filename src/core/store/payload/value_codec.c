@@ -1,6 +1,8 @@
 #include "core/store/payload/value_codec.h"
 
 #include "base/memory.h"
+#include "core/store/access.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/bloom/bloom_codec.h"
 #include "core/store/features.h"
 #include "core/store/hash/expiring_codec.h"
@@ -615,9 +617,10 @@ void value_content_put(struct place *place, const struct value_content_put *put)
         /* The entry has the table now. */
         content->kind = ENTRY_KINDS;
     }
-    entry_set_access(table_cell_element(*place->cell), put->access == VALUE_ACCESS_NEW
-                                                           ? store_access_new(place->store)
-                                                           : (uint32_t)put->access);
+    entry_set_access(table_cell_element(*place->cell),
+                     put->access == VALUE_ACCESS_NEW
+                         ? store_access_new(place->store)
+                         : rebase_import(place->store, (uint32_t)put->access));
     place->change_count = place->store->change_count;
     value_content_free(place->store, content);
 }

@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/commands/command_help.h"
+#include "core/store/access.h"
 #include "core/store/cold/cold.h"
 #include "core/store/value.h"
 #include "node/moves/moves.h"
@@ -64,6 +65,7 @@ static size_t string_serialized_bytes(const struct entry *entry) {
     return length + (length <= SHORT_LENGTH_MAX ? 1 : length <= MIDDLE_LENGTH_MAX ? 2 : 5);
 }
 
+/* DEBUG OBJECT. The adaptive policies record no idle time, so it is shown as 0. */
 static void object_command(struct session *session) {
     struct place place;
     const struct entry *entry = find_key(session, session->args[2], &place);
@@ -77,7 +79,9 @@ static void object_command(struct session *session) {
     snprintf(text, sizeof(text),
              "Value at:%p refcount:1 encoding:%s serializedlength:%zu lru:%u lru_seconds_idle:%llu",
              (const void *)entry, value_encoding(entry), serialized, entry_access(entry),
-             (unsigned long long)store_idle_seconds(place.store, entry));
+             place.store->adaptive != NULL
+                 ? 0
+                 : (unsigned long long)store_idle_seconds(place.store, entry));
     reply_status(session->reply, text);
 }
 

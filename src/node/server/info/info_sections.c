@@ -206,6 +206,7 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "tarn_shaped_hashes", sums.shaped_hashes);
     info_unsigned(info, "tarn_hash_shapes", sums.shapes);
     info_unsigned(info, "tarn_hash_shapes_bytes", sums.shapes_bytes);
+    info_unsigned(info, "tarn_eviction_history_bytes", sums.eviction_history_bytes);
     memory_limit_append_info(server->memory_limit, info);
 }
 
@@ -214,6 +215,17 @@ static uint64_t over_memory(const struct figures_samples *samples) {
     return samples->over_since_us == 0
                ? 0
                : (uint64_t)(clock_monotonic_us() - samples->over_since_us) / US_PER_MS;
+}
+
+/* Appends the estimate for twice the memory. It comes from a sample, so it needs an upper limit. */
+static void append_avoidable_misses(struct buffer *info, const struct tally_sums *sums) {
+    const uint64_t avoidable =
+        sums->avoidable_misses < sums->misses ? sums->avoidable_misses : sums->misses;
+    info_unsigned(info, "tarn_misses_recently_evicted", avoidable);
+    info_ratio(info, "tarn_misses_recently_evicted_perc",
+               100 * memory_figures_ratio(avoidable, sums->misses));
+    info_ratio(info, "tarn_double_memory_hit_perc",
+               100 * memory_figures_ratio(sums->hits + avoidable, sums->hits + sums->misses));
 }
 
 void info_stats(struct buffer *info, struct server *server, const struct tally *tally) {
@@ -257,6 +269,7 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     info_unsigned(info, "current_eviction_exceeded_time", over_memory_ms);
     info_unsigned(info, "keyspace_hits", sums.hits);
     info_unsigned(info, "keyspace_misses", sums.misses);
+    append_avoidable_misses(info, &sums);
     info_unsigned(info, "pubsub_channels", sums.topics[PUBSUB_CHANNEL]);
     info_unsigned(info, "pubsub_patterns", sums.topics[PUBSUB_PATTERN]);
     info_unsigned(info, "pubsubshard_channels", sums.topics[PUBSUB_SHARD_CHANNEL]);

@@ -1,6 +1,7 @@
 #include "node/server/info/tally.h"
 
 #include "base/memory.h"
+#include "core/store/eviction.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/spread_keys.h"
 #include "node/cluster/cluster.h"
@@ -104,12 +105,15 @@ static void add_errors(struct tally *tally, const struct executor *executor) {
 
 /* ---- a worker and its store ---- */
 
+/* Adds a store's counters. */
 static void add_store(struct tally *tally, const struct store *store) {
     const struct store_statistics *statistics = &store->statistics;
     struct tally_sums *sums = &tally->sums;
     sums->expired_keys += statistics->expired_keys;
     sums->expired_fields += statistics->expired_fields;
     sums->evicted_keys += statistics->evicted_keys;
+    sums->avoidable_misses += statistics->avoidable_misses;
+    sums->eviction_history_bytes += eviction_history_bytes(store);
     sums->lazyfreed += statistics->lazyfreed_objects;
     sums->lazyfree_pending += store->graveyard_count;
     sums->shaped_hashes += store->shapes.hashes;

@@ -75,6 +75,8 @@ struct tally_sums {
     uint64_t expired_fields;
     uint64_t expired_time_cap_reached;
     uint64_t evicted_keys;
+    uint64_t avoidable_misses;
+    uint64_t eviction_history_bytes;
 };
 
 struct tally_database {

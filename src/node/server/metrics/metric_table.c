@@ -10,6 +10,7 @@
 #define SUMMARY(text, meaning) .name = (text), .type = METRIC_SUMMARY, .help = (meaning)
 #define IN_MS .units_per_value = 1e3
 #define IN_US .units_per_value = 1e6
+#define IN_PERCENT .units_per_value = 100
 
 #define OF_COMMAND .labels = {{"cmd", NULL}}
 #define OF_DATABASE .lines = "db", .labels = {{"db", METRIC_LINE_NAME}}
@@ -210,6 +211,21 @@ const struct metric metric_table[] = {
                "rate(redis_keyspace_misses_total{}[$__rate_interval]))"}},
     {COUNTER("redis_keyspace_misses_total", "Reads that found no key."),
      .field = "keyspace_misses"},
+    {COUNTER("tarn_misses_recently_evicted_total",
+             "Estimated misses for recently evicted keys, which twice the memory would have kept."),
+     .field = "tarn_misses_recently_evicted",
+     .panel = {"Estimated hit rate with twice the memory", "percentunit",
+               "clamp_max((rate(redis_keyspace_hits_total{}[$__rate_interval]) + "
+               "rate(tarn_misses_recently_evicted_total{}[$__rate_interval])) / "
+               "(rate(redis_keyspace_hits_total{}[$__rate_interval]) + "
+               "rate(redis_keyspace_misses_total{}[$__rate_interval])), 1)"}},
+    {GAUGE("tarn_misses_recently_evicted_ratio",
+           "Estimated fraction of misses that were for recently evicted keys, since startup or "
+           "CONFIG RESETSTAT."),
+     .field = "tarn_misses_recently_evicted_perc", IN_PERCENT},
+    {GAUGE("tarn_double_memory_hit_ratio",
+           "Estimated hit ratio with twice the memory, since startup or CONFIG RESETSTAT."),
+     .field = "tarn_double_memory_hit_perc", IN_PERCENT},
     {COUNTER("redis_expired_keys_total", "Keys that have expired."), .field = "expired_keys",
      PANEL("Expired keys", "ops")},
     {COUNTER("redis_evicted_keys_total", "Keys evicted because of maxmemory."),
@@ -271,6 +287,9 @@ const struct metric metric_table[] = {
     {GAUGE("redis_mem_not_counted_for_eviction_bytes",
            "Memory in use that maxmemory does not limit."),
      .field = "mem_not_counted_for_evict"},
+    {GAUGE("tarn_eviction_history_bytes",
+           "Memory used for adaptive eviction and for estimating the hit ratio."),
+     .field = "tarn_eviction_history_bytes"},
     {GAUGE("redis_mem_fragmentation_ratio", "Resident memory divided by memory in use."),
      .field = "mem_fragmentation_ratio"},
     {GAUGE("redis_memory_fragmentation_ratio", "Alias of redis_mem_fragmentation_ratio."),

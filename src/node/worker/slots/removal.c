@@ -1,9 +1,12 @@
 #include "node/worker/slots/removal.h"
 
 #include "base/memory.h"
+#include "core/store/adaptive/adaptive.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
+#include "core/store/shadow_cache.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/key_holds.h"
@@ -36,7 +39,7 @@ struct departure {
     const char *latency_event;
 };
 
-/* Only fields of it, if that is why it is handed over. */
+/* Deletes an entry by an effect. For EVENT_HEXPIRED_ID, deletes only its expired fields. */
 static void delete_entry(struct worker *worker, const struct departure *departure,
                          struct span key) {
     struct call call = {
@@ -56,6 +59,9 @@ static void delete_entry(struct worker *worker, const struct departure *departur
     place.hash = store_hash(place.store, place.key);
     place_find(&place);
     ASSERT(place.cell != NULL && table_cell_element(*place.cell) == departure->entry);
+    if (departure->event == EVENT_EVICTED_ID) {
+        shadow_cache_add(&place);
+    }
     if (departure->event == EVENT_HEXPIRED_ID) {
         call_expire_fields(&call, &place, EXPIRY_BUCKET_ENTRIES_MAX);
     } else {
@@ -218,6 +224,33 @@ static uint64_t best_of(const struct worker *worker) {
                                                            : UINT64_MAX;
 }
 
+/* Renews the published scores of all stores once per tick of the adaptive clock. Otherwise a store
+ * that once found no good victim would be passed over, while the others lose useful keys. */
+static void refresh_owners(struct worker *worker) {
+    const struct node *node = worker->node;
+    if (node->worker_count == 1 ||
+        !maxmemory_policy_is_adaptive(node->store_options->maxmemory_policy) ||
+        !adaptive_clock_claim_tick(&node->keyspace->adaptive_clock)) {
+        return;
+    }
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        locks_visit(worker, node->workers[i], removal_publish);
+    }
+}
+
+/* Returns the best published score of the other stores, or 0. */
+static uint64_t best_elsewhere(const struct node *node, const struct store *store) {
+    uint64_t best = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (node->keyspace->stores[i] != store) {
+            const uint64_t told =
+                atomic_load_explicit(&node->workers[i]->eviction_best, memory_order_relaxed);
+            best = told > best ? told : best;
+        }
+    }
+    return best;
+}
+
 /* The worker whose store has the best keys to evict, or NULL if no store has any. Among equals, one
  * whose store is usable. */
 static struct worker *best_owner(const struct worker *worker) {
@@ -250,12 +283,8 @@ static bool lock_or_ask(struct worker *worker, struct worker *owner) {
     return false;
 }
 
-/* Evicts one key of the store. False: none was found. */
-static bool evict_one(struct worker *worker, struct store *store) {
-    struct eviction_victim victim;
-    if (!eviction_pick(store, &victim)) {
-        return false;
-    }
+/* Evicts one key of the store. */
+static void evict_one(struct worker *worker, struct store *store, struct eviction_victim victim) {
     memory_warning_before_eviction(worker);
     store->statistics.evicted_keys++;
     let_go(worker, &(struct departure){
@@ -265,7 +294,6 @@ static bool evict_one(struct worker *worker, struct store *store) {
                        .event = EVENT_EVICTED_ID,
                        .latency_event = "eviction-del",
                    });
-    return true;
 }
 
 /* Of the whole tick, whoever evicts in it. */
@@ -281,7 +309,7 @@ static bool spares_keys(const struct node *node) {
 }
 
 /* Evicts from the store until memory is short by no more than so many bytes. False: it still is,
- * and the store has nothing left to evict. */
+ * and the store has nothing left to evict. Stops early if another store has far better victims. */
 static bool evict_some(struct worker *worker, struct store *store, uint32_t steps_max,
                        int64_t bytes) {
     uint64_t tick_max = tick_evictions_max(store->options);
@@ -294,11 +322,20 @@ static bool evict_some(struct worker *worker, struct store *store, uint32_t step
             return true;
         }
         worker->work.evictions++;
+        struct eviction_victim victim;
         if (!list_is_empty(&store->graveyard)) {
             /* What is on its way out goes before what is not. */
             store_bury_step(store, REMOVAL_BURIED_ELEMENTS);
-        } else if (!evict_one(worker, store) && !eviction_is_possible(store)) {
-            return false;
+        } else if (!eviction_pick(store, &victim)) {
+            if (!eviction_is_possible(store)) {
+                return false;
+            }
+        } else if (store->adaptive != NULL &&
+                   eviction_defers(store, &victim, best_elsewhere(worker->node, store))) {
+            worker->evicts_on = true;
+            return true;
+        } else {
+            evict_one(worker, store, victim);
         }
     }
     return true;
@@ -361,6 +398,7 @@ enum removal_room removal_make_room(struct worker *worker) {
     /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
      * its evictions would make room for later writes, which would overtake it. */
     bool is_held = node_counted_memory(worker->node) > worker->memory_ceiling;
+    refresh_owners(worker);
     for (struct worker *owner; (owner = best_owner(worker)) != NULL;) {
         if (!lock_or_ask(worker, owner)) {
             return removal_is_short_by(worker, slack_of(options)) ? room_meanwhile(worker)
@@ -409,6 +447,7 @@ void removal_evict_step(struct worker *worker) {
     bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
     if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes)) {
+        refresh_owners(worker);
         struct worker *owner = best_owner(worker);
         if (owner != NULL && lock_or_ask(worker, owner)) {
             evict(worker, owner, UINT32_MAX, bytes);
@@ -422,7 +461,18 @@ void removal_evict_step(struct worker *worker) {
     }
 }
 
+void removal_rebase_step(struct worker *worker) {
+    if (rebase_step(worker_store(worker),
+                    node_is_led(worker->node) || node_has_flag(worker->node, NODE_IS_LOADING))) {
+        worker_ask_chores(worker);
+    }
+}
+
 void removal_publish(struct worker *worker) {
+    if (worker_store(worker)->adaptive != NULL) {
+        removal_rebase_step(worker); /* An idle worker may have missed a promotion. */
+        adaptive_review(worker_store(worker));
+    }
     uint64_t best = 1;
     if (worker->node->store_options->maxmemory != 0) {
         eviction_look(worker_store(worker));

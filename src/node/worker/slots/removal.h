@@ -40,7 +40,10 @@ void removal_delete(struct worker *worker, uint32_t database, uint16_t slot,
 void removal_expire_step(struct worker *worker);
 /* A bounded piece of eviction, when memory is short and nobody runs commands here. */
 void removal_evict_step(struct worker *worker);
-/* In each housekeeping period: what other workers are told. */
+/* A bounded step of core/store/adaptive/rebase.h in the worker's store, which must be usable. */
+void removal_rebase_step(struct worker *worker);
+/* Samples the worker's store, and publishes its best score. At least once per housekeeping
+ * period. */
 void removal_publish(struct worker *worker);
 /* Publishes the store's memory, and how good its keys are to evict, without waiting for the next
  * period. The worker's store must be usable for the caller. */

@@ -2,6 +2,7 @@
 
 #include "core/commands/command.h"
 
+#include "core/store/access.h"
 #include "tests/unit/unit.h"
 
 #include <stdio.h>

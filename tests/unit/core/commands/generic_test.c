@@ -6,6 +6,7 @@
 #include "core/commands/string/string.h"
 #include "core/store/hash/hash_value.h"
 
+#include "core/store/access.h"
 #include "tests/unit/core/commands/call_harness.h"
 #include "tests/unit/unit.h"
 

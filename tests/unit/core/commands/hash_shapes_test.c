@@ -99,7 +99,7 @@ static void check_stored_forms(struct model *model, const struct model_hash *has
     struct image_reader reader;
     struct image_record record;
     image_write_slot(&chunk, 0, 0);
-    image_write_entry(&chunk, entry, false);
+    image_write_entry(&chunk, entry, NULL);
     image_reader_init(&reader, buffer_span(&chunk.bytes));
     CHECK(model, image_read(&reader, &record) == IMAGE_DONE && span_equal(record.value, wanted));
     buffer_free(&chunk.bytes);
@@ -264,9 +264,9 @@ static void reload(struct model *model, size_t key) {
     struct image_chunk chunk = {.bytes = BUFFER_EMPTY};
     image_write_slot(&chunk, place.slot, 0);
     if (draw(model, 2) == 0) {
-        image_write_entry(&chunk, entry, true);
+        image_write_entry(&chunk, entry, place.store);
     } else {
-        const struct image_key head = image_key_of(entry, true);
+        const struct image_key head = image_key_of(entry, place.store);
         image_write_elements(&chunk, &head, false);
         for (size_t i = 0; i < hash->count; i++) {
             image_write_element(&chunk, span_of_string(hash->fields[i].name),

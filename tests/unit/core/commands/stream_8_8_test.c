@@ -133,7 +133,7 @@ static void write_element(struct span name, struct span value, void *chunk) {
 /* The level that an image of the stream s needs, and the version of its RDB file. */
 static void expect_image(const struct call_harness *harness, bool is_later) {
     const struct entry *entry = call_harness_entry(harness, "s");
-    const struct image_key key = image_key_of(entry, false);
+    const struct image_key key = image_key_of(entry, NULL);
     struct image_chunk *chunk = image_chunk_new();
     image_write_slot(chunk, slot_of_key(key.key), 0);
     image_write_elements(chunk, &key, false);

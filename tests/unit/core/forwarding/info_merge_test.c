@@ -80,6 +80,19 @@ START_TEST(internal_steps_and_the_calls_of_an_earlier_version_are_omitted) {
 }
 END_TEST
 
+#define READS(hits, misses, evicted)                                                               \
+    "# Stats\nkeyspace_hits:" #hits "\nkeyspace_misses:" #misses                                   \
+    "\ntarn_misses_recently_evicted:" #evicted                                                     \
+    "\ntarn_misses_recently_evicted_perc:1.00\ntarn_double_memory_hit_perc:1.00\n" LEDGER
+
+START_TEST(the_estimate_for_twice_the_memory_follows_the_sums) {
+    struct fixture fixture = {.removed = 0};
+    expect_part("evicted_perc:25.00\r\ntarn_double_memory_hit_perc:70.00\r",
+                MERGED(&fixture, READS(0, 0, 0), READS(50, 10, 10), READS(10, 30, 0)));
+    fixture_free(&fixture);
+}
+END_TEST
+
 START_TEST(percentiles_come_from_the_merged_histogram) {
     struct fixture fixture = {.removed = 0};
     ck_assert_str_eq(MERGED(&fixture, "# Latencystats\n+histogram_get:calls=10\n" LEDGER,
@@ -132,6 +145,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {memory_covers_primaries_and_derived_fields_follow_the_sums,
                             internal_steps_and_the_calls_of_an_earlier_version_are_omitted,
+                            the_estimate_for_twice_the_memory_follows_the_sums,
                             percentiles_come_from_the_merged_histogram,
                             counters_survive_a_slow_failed_restarted_and_removed_node,
                             entry_nodes_agree_on_retired_counters_until_a_reset};

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/hash/crc64.h"
 
+#include "core/store/access.h"
 #include "tests/unit/core/snapshot/memory_disk.h"
 #include "tests/unit/core/snapshot/rdb_fixture.h"
 #include "tests/unit/unit.h"

@@ -227,23 +227,23 @@ START_TEST(records_outside_their_chunk_or_slot_are_refused) {
     const struct entry *entry = store_fixture_entry(&store, 0, "key");
     struct image_chunk *chunk = image_chunk_new();
     image_write_slot(chunk, slot, 0);
-    image_write_entry(chunk, entry, false);
+    image_write_entry(chunk, entry, NULL);
     ck_assert_int_eq(walk_image(chunk, slot, slot, slot), SNAPSHOT_READ_DONE);
     ck_assert_int_eq(walk_image(chunk, slot + 1, slot + 1, slot + 1), SNAPSHOT_READ_DAMAGED);
     ck_assert_int_eq(walk_image(chunk, slot, slot + 1, slot + 1), SNAPSHOT_READ_DAMAGED);
-    image_write_entry(chunk, entry, false);
+    image_write_entry(chunk, entry, NULL);
     ck_assert_int_eq(walk_image(chunk, slot, slot, slot), SNAPSHOT_READ_DAMAGED);
     image_chunk_free(chunk);
 
     chunk = image_chunk_new();
     image_write_slot(chunk, slot + 1, 0);
-    image_write_entry(chunk, entry, false);
+    image_write_entry(chunk, entry, NULL);
     ck_assert_int_eq(walk_image(chunk, slot, slot + 1, slot + 1), SNAPSHOT_READ_DAMAGED);
     image_chunk_free(chunk);
 
     chunk = image_chunk_new();
     image_write_slot(chunk, slot, FIXTURE_DATABASES);
-    image_write_entry(chunk, entry, false);
+    image_write_entry(chunk, entry, NULL);
     ck_assert_int_eq(walk_image(chunk, slot, slot, slot), SNAPSHOT_READ_DAMAGED);
     image_chunk_free(chunk);
     store_fixture_close(&store);

@@ -1,5 +1,6 @@
 #include "core/store/eviction.h"
 
+#include "core/store/access.h"
 #include "tests/unit/core/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -27,7 +28,7 @@ static unsigned evict(struct store_fixture *fixture, struct fixture_key *key, ui
 }
 
 static void touch(struct store_fixture *fixture, const char *key) {
-    store_touch(fixture->store, store_fixture_entry(fixture, 0, key));
+    store_touch(&(struct place){.store = fixture->store}, store_fixture_entry(fixture, 0, key));
 }
 
 /* How many of the first KEYS / 4 evicted keys belong to the quarter that should go first. */

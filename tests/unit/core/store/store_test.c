@@ -4,6 +4,7 @@
 #include "core/store/hash/hash_value.h"
 #include "core/store/value.h"
 
+#include "core/store/access.h"
 #include "tests/unit/unit.h"
 
 #include <stdio.h>
@@ -515,11 +516,11 @@ START_TEST(store_lru_access_tells_the_seconds_since_the_last_touch) {
     ck_assert_uint_eq(store_idle_seconds(store, entry), 0);
     store_tick(store, NOW_MS + 5999);
     ck_assert_uint_eq(store_idle_seconds(store, entry), 5);
-    store_touch(store, entry);
+    store_touch(&(struct place){.store = store}, entry);
     ck_assert_uint_eq(store_idle_seconds(store, entry), 0);
     /* The clock of 24 bits goes round. */
     store_tick(store, ((INT64_C(1) << 24) - 1) * 1000);
-    store_touch(store, entry);
+    store_touch(&(struct place){.store = store}, entry);
     store_tick(store, ((INT64_C(1) << 24) + 9) * 1000);
     ck_assert_uint_eq(store_idle_seconds(store, entry), 10);
     fixture_close(fixture);
@@ -535,7 +536,7 @@ START_TEST(store_lfu_counter_rises_with_touches_and_falls_with_minutes) {
     uint8_t fresh = store_frequency(store, entry);
     ck_assert_uint_eq(fresh, 5);
     for (int i = 0; i < 1000; i++) {
-        store_touch(store, entry);
+        store_touch(&(struct place){.store = store}, entry);
     }
     uint8_t hot = store_frequency(store, entry);
     /* Logarithmic: a thousand touches at factor 10 make about 18. */
@@ -549,7 +550,7 @@ START_TEST(store_lfu_counter_rises_with_touches_and_falls_with_minutes) {
     ck_assert_uint_eq(store_frequency(store, entry), hot);
     fixture->options.lfu_log_factor = 0;
     for (int i = 0; i < 300; i++) {
-        store_touch(store, entry);
+        store_touch(&(struct place){.store = store}, entry);
     }
     ck_assert_uint_eq(store_frequency(store, entry), UINT8_MAX);
     fixture_close(fixture);

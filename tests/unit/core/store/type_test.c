@@ -212,7 +212,7 @@ START_TEST(type_s_level_is_that_of_its_images_payloads_and_effects) {
     image_write_slot(chunk, place.slot, 0);
     image_chunk_join(chunk, &bytes);
     ck_assert_uint_eq(image_features(buffer_span(&bytes)), 0);
-    image_write_entry(chunk, place_entry(&place), false);
+    image_write_entry(chunk, place_entry(&place), NULL);
     buffer_clear(&bytes);
     image_chunk_join(chunk, &bytes);
     ck_assert_uint_eq(image_features(buffer_span(&bytes)), FEATURES_ROLL);
@@ -261,9 +261,9 @@ START_TEST(escaped_records_have_these_bytes) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     struct place place = make_roll(&fixture, "k", 1);
-    const struct image_key key = image_key_of(place_entry(&place), false);
+    const struct image_key key = image_key_of(place_entry(&place), NULL);
     struct image_chunk *chunk = image_chunk_new();
-    image_write_entry(chunk, place_entry(&place), false);
+    image_write_entry(chunk, place_entry(&place), NULL);
     image_write_elements(chunk, &key, true);
     image_write_element(chunk, span_of("", 0), span_of_string("abcd"));
     image_write_elements_end(chunk);

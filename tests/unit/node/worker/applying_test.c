@@ -207,7 +207,7 @@ START_TEST(what_an_image_holds_is_left_out_of_frames) {
     settle(&bench);
     const struct table_cell *cell =
         store_find(store, 0, slot_of_key(key), store_hash(store, key), key);
-    image_write_entry(chunk, table_cell_element(*cell), false);
+    image_write_entry(chunk, table_cell_element(*cell), NULL);
     struct buffer bytes = BUFFER_EMPTY;
     image_chunk_join(chunk, &bytes);
     struct slot_set slots = {{0}};
@@ -240,7 +240,7 @@ static void image_come(struct bench *bench, const char *name, int64_t number) {
                                                                 .fixed = (uint64_t)number,
                                                                 .expiry_ms = ENTRY_NO_EXPIRY});
     image_write_slot(chunk, slot_of_key(key), 0);
-    image_write_entry(chunk, entry, false);
+    image_write_entry(chunk, entry, NULL);
     applying_image(bench->applying, buffer_span(&chunk->bytes));
     image_chunk_free(chunk);
     entry_free(&heap, entry);

@@ -10,7 +10,7 @@ import { healthSection, judge } from "./health.js";
 import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
 import { slotsSection } from "./slots.js";
-import { coldSection, storageSection } from "./storage.js";
+import { cacheSection, coldSection, storageSection } from "./storage.js";
 
 const PATIENCE_MS = 8000;
 const BAR_PIXELS_MIN = 4;
@@ -49,6 +49,7 @@ function sections(shown) {
         eventsSection(shown, view),
         shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report?.replicas ?? []),
         element("div", {}, storageSection(shown, members)),
+        element("div", {}, cacheSection(shown, members)),
         element("div", {}, coldSection(shown, members)),
         element("div", {}, cluster && movesSection(shown, view, cluster)),
         element("div", {}, forwardingSection(shown, members)),

@@ -1,4 +1,4 @@
-// The tables of each node's memory, disk, snapshot and undo window, and of its values on disk.
+// The tables of each node's memory, disk, snapshot and undo window, of its hit ratio, and of its values on disk.
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
@@ -102,6 +102,18 @@ const COLD_CELLS = {
         `${format.duration(sample.wait_memory_us)}/s for memory`),
 };
 
+/** @param {Info} info */
+const readsOf = (info) => Number(info.keyspace_hits) + Number(info.keyspace_misses);
+
+/** @type {typeof CELLS} */
+const CACHE_CELLS = {
+    "Hit ratio": ({ info }) => cell(format.percent(Number(info.keyspace_hits) / readsOf(info)),
+        `of ${format.count(readsOf(info))} reads since startup or reset`),
+    "Misses for recently evicted keys": ({ info }) => cell(format.percent(Number(info.tarn_misses_recently_evicted_perc) / 100),
+        `of ${format.count(Number(info.keyspace_misses))} misses`),
+    "Hit ratio with twice the memory": ({ info }) => cell(format.percent(Number(info.tarn_double_memory_hit_perc) / 100), "estimated"),
+};
+
 /**
  * Nodes without figures are left out. A single node needs no name.
  * @param {Model} model
@@ -136,3 +148,11 @@ export const storageSection = (model, members) =>
  */
 export const coldSection = (model, members) => figuresSection(model, members,
     { id: "cold", title: "Tiered storage", cells: COLD_CELLS, shows: (info) => (info.tarn_cold_status ?? "off") !== "off" });
+
+/**
+ * Lists the nodes that have evicted keys and served reads.
+ * @param {Model} model
+ * @param {Member[]} members
+ */
+export const cacheSection = (model, members) => figuresSection(model, members,
+    { id: "cache", title: "Would more memory help?", cells: CACHE_CELLS, shows: (info) => Number(info.evicted_keys) > 0 && readsOf(info) > 0 });
