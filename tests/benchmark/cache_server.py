@@ -74,7 +74,7 @@ class Cache:
 
     def limit(self, policy: str, sizes: str) -> int:
         """Sets maxmemory to the baseline plus the capacity, and returns it. The policy is set after the warm-up, so
-        it learns nothing there, and its own memory counts as data."""
+        it learns nothing there, and its memory per key counts as data."""
         maxmemory = self.baseline_measure(sizes) + self.capacity_bytes
         self.ask("CONFIG", "SET", "maxmemory-policy", policy, "maxmemory", str(maxmemory))
         self.ask("CONFIG", "RESETSTAT")

@@ -13,6 +13,7 @@ import misses_chart
 import misses_cost
 import misses_recovery
 import misses_tables
+import misses_tiered
 import trace_files
 import trace_generators
 from cache_server import cache_start
@@ -20,6 +21,7 @@ from cache_workload import Workload
 from misses_results import (ESTIMATE, EXACT_LRU, MAIN_PERCENT, RECENTLY_EVICTED, REDIS_LFU, REDIS_LRU, S3_FIFO, TARN,
                             TARN_DOUBLE, Case)
 from peers import Bench
+from server import Refused
 
 PERCENTS = (1, MAIN_PERCENT, 50)
 # In a smaller cache, changes in client buffers would decide the result.
@@ -61,13 +63,23 @@ def tarn_measure(bench: Bench, workload: Workload, capacity_bytes: int) -> dict[
         return cache.replay(workload) | cache.metrics("stats", ESTIMATE, RECENTLY_EVICTED)
 
 
-def others_measure(bench: Bench, workload: Workload, capacity_bytes: int) -> dict[str, dict[str, int]]:
-    """Replays the workload on Redis and on the simulators."""
-    runs = {}
-    for name, policy in ((REDIS_LRU, "allkeys-lru"), (REDIS_LFU, "allkeys-lfu")):
+def redis_measure(bench: Bench, workload: Workload, capacity_bytes: int, policy: str, retries: int = 2) -> dict[str, int]:
+    """Replays the workload on a new Redis server. In the smallest caches, Redis occasionally rejects a write."""
+    try:
         with cache_start(bench, bench.redis, capacity_bytes) as cache:
             cache.limit(policy, workload.sizes)
-            runs[name] = cache.replay(workload)
+            return cache.replay(workload)
+    except Refused as error:
+        if retries == 0 or "-OOM" not in str(error):
+            raise
+        print(f"repeated: {error}")
+        return redis_measure(bench, workload, capacity_bytes, policy, retries - 1)
+
+
+def others_measure(bench: Bench, workload: Workload, capacity_bytes: int) -> dict[str, dict[str, int]]:
+    """Replays the workload on Redis and on the simulators."""
+    runs = {name: redis_measure(bench, workload, capacity_bytes, policy)
+            for name, policy in ((REDIS_LRU, "allkeys-lru"), (REDIS_LFU, "allkeys-lfu"))}
     for name, simulate in ((EXACT_LRU, cache_simulation.lru), (S3_FIFO, cache_simulation.s3_fifo)):
         missed, resident_keys = simulate(workload.requests, workload.footprints, capacity_bytes)
         runs[name] = {"misses": len(missed), "missed_bytes": sum(workload.value_bytes[key] for key in missed),
@@ -116,10 +128,12 @@ def run(bench: Bench) -> None:
     """Measures all rows, or those of --rows."""
     wants_replays = bench.wants_row("replay") or bench.wants_row("estimate")
     events = [event for event in misses_recovery.EVENTS if bench.wants_row(event)]
-    setups = setups_choose(bench) if wants_replays or events else []
+    setups = setups_choose(bench) if wants_replays or events or bench.wants_row("tiered") else []
     if wants_replays:
         replays_run(bench, setups)
     if events:
         misses_recovery.run(bench, setups, events)
+    if bench.wants_row("tiered"):
+        misses_tiered.run(bench, setups)
     if bench.wants_row("cpu") or bench.wants_row("memory"):
         misses_cost.run(bench)

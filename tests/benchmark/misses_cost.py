@@ -11,7 +11,7 @@ from misses_tables import line, verdict
 from peers import Bench, in_turns
 
 REFERENCE_POLICY = "allkeys-lfu"
-HISTORY = "mem_eviction_history"
+HISTORY = "tarn_eviction_history_bytes"
 KEYS = 400_000
 KEYS_MIN = 50_000       # in a smaller cache, the load generator's connections would evict too many keys
 BYTES_PER_KEY = 100     # approximately, with the load generator's keys and 64-byte values

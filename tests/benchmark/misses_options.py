@@ -10,12 +10,13 @@ import trace_files
 from cache_workload import EQUAL_BYTES, SIZES
 from trace_generators import GENERATORS
 
-REQUESTS = 150_000
+REQUESTS = 1_000_000
 CHECKED_REQUESTS = 1000
 DESCRIPTION = """Replays traces cache-aside (GET, then SET on a miss). Each server gets memory for a share of the
 trace's data on top of its own empty baseline. --rows selects among: replay (misses against Redis' LRU and LFU, and
 against simulated exact LRU and S3-FIFO), estimate (the estimated hit ratio against a run with twice the memory),
-failover, restart, crash (misses after the event against an undisturbed run), cpu and memory (against Tarn's
+failover, restart, crash (misses after the event against an undisturbed run), tiered (reads from tiered storage),
+cpu and memory (against Tarn's
 allkeys-lfu)."""
 
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 TARN, TARN_DOUBLE = "Tarn", "Tarn, twice the memory"
 REDIS_LRU, REDIS_LFU, EXACT_LRU, S3_FIFO = "Redis LRU", "Redis LFU", "exact LRU", "S3-FIFO"
 CACHES = (TARN, REDIS_LRU, REDIS_LFU, EXACT_LRU, S3_FIFO)
-ESTIMATE, RECENTLY_EVICTED = "estimated_hit_ratio_double_memory", "keyspace_misses_recently_evicted"
+ESTIMATE, RECENTLY_EVICTED = "tarn_double_memory_hit_perc", "tarn_misses_recently_evicted"
 MAIN_PERCENT = 10
 
 
@@ -36,7 +36,7 @@ class Case(NamedTuple):
 
     def estimate_error(self) -> float:
         """The estimated hit ratio with twice the memory minus the real one, in percentage points."""
-        return 100 * self.runs[TARN][ESTIMATE] - (100 - self.miss_percent(TARN_DOUBLE))
+        return self.runs[TARN][ESTIMATE] - (100 - self.miss_percent(TARN_DOUBLE))
 
 
 def mean_of_redis(cases: list[Case], cache: str = TARN, field: str = "misses") -> float:

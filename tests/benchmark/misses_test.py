@@ -102,7 +102,7 @@ class Simulators(unittest.TestCase):
 class Results(unittest.TestCase):
     def test_the_estimate_is_compared_with_the_larger_cache(self) -> None:
         measured = case(50)
-        measured.runs[misses_results.TARN][misses_results.ESTIMATE] = 0.75
+        measured.runs[misses_results.TARN][misses_results.ESTIMATE] = 75
         measured.runs[misses_results.TARN_DOUBLE] = {"misses": 30}
         self.assertEqual(measured.estimate_error(), 5)
 
