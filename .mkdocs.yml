@@ -33,6 +33,7 @@ nav:
       - Automatic formation and repair: peers.md
       - Cluster: cluster.md
       - Slot migration: moves.md
+      - Eviction: eviction.md
       - Tiered storage: cold.md
   - Using:
       - Standalone port: one-server.md

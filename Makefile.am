@@ -221,7 +221,7 @@ nobase_dist_doc_DATA = \
 	docs/peers.md \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/health.md docs/helm.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
-	docs/access.md docs/cold.md docs/containers.md docs/notifications.md docs/tracking.md \
+	docs/access.md docs/cold.md docs/containers.md docs/eviction.md docs/notifications.md docs/tracking.md \
 	docs/one-server.md docs/pipelines.md docs/sentinel.md docs/databases.md docs/differences.md \
 	docs/commands.md docs/options.md docs/info.md docs/undo-command.md \
 	docs/operations.md docs/page.md docs/production.md \
@@ -229,6 +229,7 @@ nobase_dist_doc_DATA = \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
 	docs/architecture.md docs/guarantees.md \
 	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
+	docs/images/misses.svg \
 	docs/images/performance-cpu.svg docs/images/performance-memory.svg docs/images/performance-throughput.svg \
 	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md \
 	tests/integration/README.md tests/README.md docs/compatibility.md \
@@ -242,7 +243,7 @@ nobase_dist_doc_DATA = \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
-	src/core/store/cold/README.md src/core/store/json/README.md \
+	src/core/store/adaptive/README.md src/core/store/cold/README.md src/core/store/json/README.md \
 	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \
 	src/node/moves/migrate/README.md src/node/replication/README.md src/node/scripts/README.md \
 	src/node/server/README.md src/node/snapshot/README.md src/node/undo/README.md \

@@ -76,6 +76,7 @@ sentinel:
   masterSet: mymaster
 
 # Lines in redis.conf format, which override the chart's own. They are stored in a ConfigMap.
+# For a cache, add "maxmemory-policy allkeys-adaptive".
 commonConfiguration: ""
 # Additional arguments of tarn-server.
 extraFlags: []
