@@ -610,7 +610,8 @@ static void note_modification(struct place *place, const struct effect *effect) 
     }
 }
 
-/* Whether the effect resets its key's age. RESTORE can bring access data, and fields can expire. */
+/* Whether the effect resets its key's age. RESTORE can bring access data. A deleted field may have
+ * expired, and HDEL touches the key by itself. */
 static bool is_use(const struct effect *effect) {
     return effect->kind == EFFECT_VALUE_RESTORE ? effect->number == VALUE_ACCESS_NEW
                                                 : effect->kind != EFFECT_HASH_DELETE;
@@ -628,7 +629,7 @@ static __attribute__((noinline)) int64_t apply_in_cache(struct place *place,
     }
     struct adaptive_change change = {
         .is_eviction = effect->event == EVENT_EVICTED_ID,
-        .is_rename = effect->event == EVENT_RENAME_FROM_ID,
+        .is_rename = effect->event == EVENT_RENAME_FROM_ID || effect->event == EVENT_MOVE_FROM_ID,
         .is_use = is_use(effect),
         .needs_value = kind_rows[effect->kind].types != 0,
     };

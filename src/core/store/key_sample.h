@@ -1,7 +1,7 @@
 /* Key sample: records about a fixed-size random subset of keys, whether or not the keys exist.
  *
  * A key belongs to the subset if its hash is at most a threshold. The sample therefore sees every
- * event of its keys, and one comparison rejects any other key. Source: Waldspurger et al.,
+ * event of its keys. Source: Waldspurger et al.,
  * Efficient MRC Construction with SHARDS, FAST 2015.
  *
  * The records have the indexes 0 to count - 1. The owner keeps their contents in an array.

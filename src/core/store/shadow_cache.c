@@ -7,7 +7,7 @@
 
 /* The sampling rate doubles if a full cache has fewer records. */
 #define RECORDS_MIN (KEY_SAMPLE_RECORDS_MAX * 3 / 8)
-/* A record stands for at most this fraction of the cache's bytes, unless one key is larger. */
+/* A record stands for at most 1/RECORD_PARTS_MIN of the cache, unless one key is larger. */
 #define RECORD_PARTS_MIN (KEY_SAMPLE_RECORDS_MAX / 8)
 #define WEIGHT_BITS_MAX 31
 #define VICTIM_CANDIDATES 24
@@ -29,7 +29,7 @@ struct shadow_cache {
     struct shadow_record records[KEY_SAMPLE_RECORDS_MAX];
 };
 
-/* Returns the weight for a key of this size. Large keys are sampled more often, because a few of
+/* Returns weight_bits for a key of this size. Large keys are sampled more often, because a few of
  * them can decide how many other keys fit. */
 static uint8_t weight_bits_for(const struct store *store, uint64_t size_bytes) {
     uint8_t bits = store->shadow->weight_bits_max;

@@ -6,7 +6,7 @@
  * does not count toward maxmemory. Source: Waldspurger et al., Cache Modeling and Optimization
  * using Miniature Simulations, USENIX ATC 2017.
  *
- * store.shadow is NULL until the first eviction. The caller has the store's lock.
+ * store.shadow is NULL until the current policy has evicted a key. The caller has the store's lock.
  */
 #ifndef TARN_STORE_SHADOW_CACHE_H
 #define TARN_STORE_SHADOW_CACHE_H

@@ -86,7 +86,7 @@ bool locks_try(struct worker *worker, uint64_t stores);
 /* The same without any wait. */
 bool locks_try_at_once(struct worker *worker, uint64_t stores);
 /* Calls `visit` for the owner, unless its store is busy, and keeps no new lock. The function must
- * not change data. */
+ * not emit log records or key events. */
 void locks_visit(struct worker *worker, struct worker *owner, void (*visit)(struct worker *owner));
 /* Locks the worker's own store for its housekeeping. If that is urgent and the store is busy, the
  * store is reserved. */

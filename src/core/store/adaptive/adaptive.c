@@ -1,6 +1,7 @@
 #include "core/store/adaptive/adaptive.h"
 
 #include "base/memory.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_store.h"
 #include "core/store/eviction.h"
 
@@ -41,9 +42,7 @@ static bool is_volatile(const struct store *store) {
 static size_t evictable_bytes(const struct store *store, uint64_t evictable_keys) {
     const struct adaptive *adaptive = store->adaptive;
     const size_t all = store->heap.used_bytes;
-    const size_t bytes =
-        all / EVICTABLE_PARTS_MAX +
-        evictable_keys * (adaptive->has_evicted ? adaptive->victim_bytes : adaptive->mean_bytes);
+    const size_t bytes = all / EVICTABLE_PARTS_MAX + evictable_keys * adaptive->victim_bytes;
     return evictable_keys < adaptive->keys && bytes < all ? bytes : all;
 }
 
@@ -60,6 +59,9 @@ void adaptive_review(struct store *store) {
     }
     const size_t cold_bytes = store->cold == NULL ? 0 : store->cold->live_bytes;
     adaptive->mean_bytes = (store->heap.used_bytes + cold_bytes) / (adaptive->keys + 1);
+    if (!adaptive->has_evicted) {
+        adaptive->victim_bytes = adaptive->mean_bytes;
+    }
 
     /* The difference may wrap, which the addition undoes. */
     const size_t growth = evictable_bytes(store, evictable_keys) - adaptive->reported_bytes;
@@ -109,8 +111,9 @@ static void observe_use(const struct place *place, uint32_t access, bool is_hit)
 }
 
 void adaptive_note_hit(const struct place *place, struct entry *entry) {
+    const uint32_t before = rebase_access(place->store, entry);
     const uint32_t now = adaptive_now(place->store->adaptive);
-    const struct usage usage = usage_unpack(entry_access(entry), now);
+    const struct usage usage = usage_unpack(before, now);
     const bool counts =
         usage.age >= USAGE_BURST_TICKS ||
         (random_next(&place->store->random) & ((BURST_ODDS << usage.counter) - 1)) == 0;
@@ -155,7 +158,7 @@ void adaptive_before_change(const struct place *place, struct adaptive_change *c
         return;
     }
     const struct entry *entry = table_cell_element(*place->cell);
-    change->access_before = entry_access(entry);
+    change->access_before = rebase_access(place->store, entry);
     change->was_evictable = is_evictable(place);
     if (change->is_eviction) {
         adaptive->victim_bytes += eviction_size_bytes(place->store, entry) / AVERAGED_VICTIMS -
@@ -171,7 +174,7 @@ static void note_removal(const struct place *place, const struct adaptive_change
     if (!change->is_eviction) {
         observe_end(place, false); /* No policy could prevent the next miss. */
     }
-    if (adaptive->has_evicted && !change->is_rename) {
+    if (adaptive->has_evicted && change->was_evictable && !change->is_rename) {
         ghosts_add(&adaptive->ghosts, key_identity(place->database, place->hash),
                    change->access_before % USAGE_COUNTERS);
     }

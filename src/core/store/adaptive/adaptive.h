@@ -59,7 +59,7 @@ void adaptive_note_growth(struct store *store, size_t heap_bytes_before);
 struct adaptive_change {
     /* Set by the caller. */
     bool is_eviction;
-    bool is_rename;   /* the key's counter moves to another name */
+    bool is_rename;   /* the key's counter moves to another name or database */
     bool is_use;      /* the change resets the key's age */
     bool needs_value; /* the change builds on the previous value, if there is one */
     /* Set by adaptive_before_change(). */

@@ -12,7 +12,7 @@
 struct adaptive_clock {
     atomic_uint_least64_t steps;
     atomic_size_t data_bytes; /* the evictable data of all stores */
-    atomic_uint claimed;      /* the last tick that was claimed */
+    atomic_uint claimed;      /* the last period that was claimed */
 };
 
 static inline uint32_t adaptive_clock_ticks(const struct adaptive_clock *clock) {
@@ -20,9 +20,9 @@ static inline uint32_t adaptive_clock_ticks(const struct adaptive_clock *clock) 
                       ADAPTIVE_TICK_STEPS);
 }
 
-/* Returns true for one caller in each tick. */
-static inline bool adaptive_clock_claim_tick(struct adaptive_clock *clock) {
-    const uint32_t now = adaptive_clock_ticks(clock);
+/* Returns true for one caller in each period of so many ticks. */
+static inline bool adaptive_clock_claim(struct adaptive_clock *clock, uint32_t ticks) {
+    const uint32_t now = adaptive_clock_ticks(clock) / ticks;
     return atomic_load_explicit(&clock->claimed, memory_order_relaxed) != now &&
            atomic_exchange(&clock->claimed, now) != now;
 }

@@ -20,6 +20,7 @@ uint32_t rebase_export(const struct store *store, uint32_t access) {
     if (LIKELY(store->adaptive == NULL)) {
         return access;
     }
+    access = rebase_apply(store, access);
     const struct usage usage = usage_unpack(access, adaptive_now(store->adaptive));
     return PORTABLE_FIRST + (USAGE_AGE_GROUPS - 1 - usage_age_group(usage.age)) * USAGE_COUNTERS +
            usage.counter;
@@ -82,6 +83,7 @@ uint32_t rebase_apply(const struct store *store, uint32_t access) {
     struct usage usage = usage_unpack(access, now);
     if (rebase->changes_policy && usage.age >= now - rebase->policy_changed + FOREIGN_AGE_MIN) {
         usage = usage_of_imported(store, access);
+        usage.age = usage.age < FOREIGN_AGE_MIN ? usage.age : FOREIGN_AGE_MIN - 1;
     } else if (rebase->ends_replay) {
         usage = usage_after_replay(store, usage, now);
     }
@@ -170,7 +172,7 @@ void rebase_follow_policy(struct keyspace *keyspace) {
     keyspace->policy = keyspace->stores[0]->options->maxmemory_policy;
     const bool is_adaptive = maxmemory_policy_is_adaptive(keyspace->policy);
     for (uint32_t i = 0; i < keyspace->store_count && keyspace->policy != previous; i++) {
-        shadow_cache_free(keyspace->stores[i]);
+        shadow_cache_free(keyspace->stores[i]); /* Its records have the previous policy's bits. */
     }
     if (is_adaptive == maxmemory_policy_is_adaptive(previous)) {
         return;

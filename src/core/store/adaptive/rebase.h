@@ -44,7 +44,8 @@ void rebase_follow_policy(struct keyspace *keyspace);
  * Returns true if the next step should follow at once. */
 bool rebase_step(struct store *store, bool is_replaying);
 
-/* Returns access bits as the current round will leave them. Requires an adaptive policy. */
+/* Returns access bits as the current round will leave them. The bits may already have been
+ * converted. Requires an adaptive policy. */
 uint32_t rebase_apply(const struct store *store, uint32_t access);
 
 /* Returns an entry's access bits, corrected in case the sweep has not reached the entry yet.

@@ -11,7 +11,7 @@
 
 #define USAGE_COUNTERS 8U
 #define USAGE_TIME_MASK (ENTRY_ACCESS_MAX / USAGE_COUNTERS)
-/* The ticks that pass while as much data is written as the node holds. */
+/* The ticks that pass while as much data is written as the node could evict. */
 #define USAGE_TURNOVER_TICKS 1024U
 /* Hits that follow each other this closely are a burst, which says little about later use. */
 #define USAGE_BURST_TICKS 16U

@@ -13,6 +13,7 @@
 #include "node/worker/slots/memory_warning.h"
 #include "node/worker/slots/replica_expiry.h"
 
+#define REFRESHES_PER_CLOCK_TICK 4
 #define TENACITY_MAX 100
 #define TENACITY_LINEAR_MAX 10
 /* Keys up to this length are copied without an allocation. */
@@ -224,13 +225,14 @@ static uint64_t best_of(const struct worker *worker) {
                                                            : UINT64_MAX;
 }
 
-/* Renews the published scores of all stores once per tick of the adaptive clock. Otherwise a store
+/* Renews the published scores of all stores as the adaptive clock advances. Otherwise a store
  * that once found no good victim would be passed over, while the others lose useful keys. */
 static void refresh_owners(struct worker *worker) {
     const struct node *node = worker->node;
     if (node->worker_count == 1 ||
         !maxmemory_policy_is_adaptive(node->store_options->maxmemory_policy) ||
-        !adaptive_clock_claim_tick(&node->keyspace->adaptive_clock)) {
+        !adaptive_clock_claim(&node->keyspace->adaptive_clock,
+                              (node->worker_count - 1) / REFRESHES_PER_CLOCK_TICK + 1)) {
         return;
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
