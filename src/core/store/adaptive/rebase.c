@@ -9,7 +9,8 @@
 /* After a change of the policy, the bits of the previous policy appear at least this old. Converted
  * bits are younger, so the sweep can tell them apart. */
 #define FOREIGN_AGE_MIN (2 * USAGE_TURNOVER_TICKS)
-/* The highest age that a key is assumed to have gained during a replay. */
+/* The highest age after a replay. It also applies to keys from a snapshot: the new model has yet to
+ * learn why its predecessor kept the old ones. */
 #define REPLAY_AGE_MAX (USAGE_TURNOVER_TICKS / 3)
 /* The slow sweep visits every key about once in this time. */
 #define ROUND_TICKS (USAGE_AGE_MAX / 4)
@@ -65,7 +66,7 @@ static struct usage usage_after_replay(const struct store *store, struct usage u
     const uint32_t duration = rebase->replay_ended - rebase->replay_began;
     const uint32_t age_at_end = usage.age > since ? usage.age - since : 0;
     const uint32_t unseen = age_at_end < duration ? age_at_end : duration;
-    if (unseen > REPLAY_AGE_MAX) {
+    if (age_at_end > REPLAY_AGE_MAX) {
         usage.age = since + REPLAY_AGE_MAX;
     }
     if (unseen > rebase->quiet_ticks) {
