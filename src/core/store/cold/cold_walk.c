@@ -2,6 +2,7 @@
 
 /* Enough for the head and the locator of an entry with a short key. */
 #define PREFETCH_BYTES 48
+#define PREFETCH_BUCKETS 4
 
 /* Visits the rest of the walk's bucket, and counts the cells. False: `visit` has ended the step. */
 static bool visit_bucket(struct cold_walk *walk, const struct table *table,
@@ -28,13 +29,20 @@ static bool visit_bucket(struct cold_walk *walk, const struct table *table,
     return true;
 }
 
-/* Goes on to the next slot that has keys, or to the next database. */
+/* Goes on to the next slot that has keys, or to the next database. Prefetches the first buckets of
+ * the slot after that. */
 static void next_table(struct cold_walk *walk, const struct store *store,
                        const struct cold_walk_plan *plan) {
     const uint32_t from = walk->slot < plan->slot_min ? plan->slot_min : walk->slot + 1;
     const uint32_t slot = store_next_slot(store, walk->database, from);
     *walk = slot <= plan->slot_max ? (struct cold_walk){.database = walk->database, .slot = slot}
                                    : (struct cold_walk){.database = walk->database + 1};
+    if (slot < plan->slot_max) {
+        const struct table *next = store_table(store, walk->database, (uint16_t)(slot + 1));
+        for (uint32_t i = 0; i < next->bucket_count && i < PREFETCH_BUCKETS; i++) {
+            __builtin_prefetch(table_bucket(next, i));
+        }
+    }
 }
 
 bool cold_walk_step(struct cold_walk *walk, const struct store *store,
