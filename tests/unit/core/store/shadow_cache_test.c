@@ -51,18 +51,22 @@ START_TEST(the_sampling_rate_follows_the_size_of_the_cache) {
 }
 END_TEST
 
-START_TEST(a_few_large_values_take_their_share_of_the_space) {
+START_TEST(large_values_are_tracked_individually_among_many_small_ones) {
     struct cache cache;
     cache_open(&cache, MAXMEMORY_ALLKEYS_LRU, 8000);
-    for (unsigned key = 1; key <= 160000; key++) {
+    for (unsigned key = 1; key <= 80000; key++) {
         cache.value_bytes = key % 1500 == 0 ? CACHE_VALUE_BYTES_MAX : 100;
         store_tick(cache.store, cache.store->now_ms + 10);
         cache_write(&cache, key);
-        if (key >= 80000 && key % 40000 == 0) {
-            const double keys = (double)store_keys(cache.store, 0);
-            ck_assert_double_eq_tol((double)avoidable_in(&cache, 0, key), keys, keys / 5);
-        }
     }
+    uint64_t found = 0;
+    for (unsigned key = 1500; key <= 80000; key += 1500) {
+        const uint64_t weight = avoidable_in(&cache, key, key + 1);
+        ck_assert_uint_le(weight, 1);
+        found += weight;
+    }
+    /* Large values are half of the data, so about 20 of them fit. */
+    ck_assert_uint_ge(found, 10);
     cache_close(&cache);
 }
 END_TEST
@@ -113,7 +117,7 @@ int main(void) {
     const TTest *tests[] = {
         the_estimate_is_within_three_points_under_lru_lfu_and_adaptive,
         the_sampling_rate_follows_the_size_of_the_cache,
-        a_few_large_values_take_their_share_of_the_space,
+        large_values_are_tracked_individually_among_many_small_ones,
         only_keys_that_more_memory_would_have_kept_count,
         a_sample_of_a_billion_keys_finds_exactly_its_records,
     };
