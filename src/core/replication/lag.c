@@ -16,11 +16,14 @@ static void thin_out(struct lag *lag) {
 
 void lag_note(struct lag *lag, uint64_t end, int64_t now_ms) {
     struct lag_mark *last = lag->count == 0 ? NULL : &lag->marks[lag->count - 1];
-    if (last == NULL) {
+    /* Under steady writes, a distant reader catches up without ever passing the last mark. */
+    if (lag->count < LAG_MARKS_MAX / 4) {
         lag->apart_ms = LAG_MARK_MS;
-    } else if (end <= last->position) {
+    }
+    if (last != NULL && end <= last->position) {
         return;
-    } else if (now_ms - last->at_ms < lag->apart_ms) {
+    }
+    if (last != NULL && now_ms - last->at_ms < lag->apart_ms) {
         last->position = end;
         return;
     }

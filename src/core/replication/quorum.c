@@ -22,6 +22,7 @@ void quorum_init(struct quorum *quorum, void (*progress)(void *context), void *c
     forget_lacking(quorum);
     quorum->progress = progress;
     quorum->context = context;
+    quorum->standby = STANDBY_PROGRESS_NONE;
 }
 
 /* ---- reports ---- */
@@ -157,6 +158,22 @@ void quorum_set_heirs(struct quorum *quorum, const unsigned char (*heirs)[QUORUM
     }
     atomic_store(&quorum->is_known, is_known);
     mutex_unlock(&quorum->mutex);
+}
+
+void quorum_set_standby(struct quorum *quorum, const struct standby_progress *progress) {
+    mutex_lock(&quorum->mutex);
+    quorum->standby = *progress;
+    mutex_unlock(&quorum->mutex);
+    if (quorum->progress != NULL && quorum_is_awaited(quorum)) {
+        quorum->progress(quorum->context);
+    }
+}
+
+struct standby_progress quorum_standby(struct quorum *quorum) {
+    mutex_lock(&quorum->mutex);
+    const struct standby_progress progress = quorum->standby;
+    mutex_unlock(&quorum->mutex);
+    return progress;
 }
 
 /* With the mutex. Returns what that replica holds, or 0 if it is not connected. */

@@ -30,6 +30,7 @@
 #define TARN_REPLICATION_QUORUM_H
 
 #include "base/io/mutex.h"
+#include "core/replication/standby_progress.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -75,6 +76,7 @@ struct quorum {
     unsigned char heirs[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
     uint32_t heirs_count;
     struct quorum_demand demand;
+    struct standby_progress standby;
     atomic_bool is_known;
     struct quorum_columns all; /* for WAIT: no position is beyond its member's applied one */
     struct quorum_columns of_peers;
@@ -117,6 +119,10 @@ uint64_t quorum_demand_kept(struct quorum *quorum, struct quorum_demand demand);
  * that delay transactions from the in-sync set. */
 struct quorum_demand quorum_take_demand(struct quorum *quorum);
 bool quorum_is_known(const struct quorum *quorum);
+/* Publishes what the other site has, and wakes those who may wait for it. */
+void quorum_set_standby(struct quorum *quorum, const struct standby_progress *progress);
+/* Returns what was published last. Takes the mutex. */
+struct standby_progress quorum_standby(struct quorum *quorum);
 /* The node became a primary, as it is at first, or a replica. */
 void quorum_set_primary(struct quorum *quorum, bool is_primary);
 bool quorum_is_primary(const struct quorum *quorum);

@@ -19,6 +19,8 @@
  *   9      0.3.0  cluster-peers: listings in the map, their changes and messages
  *   10     0.3.0  a set of sharded databases; bus messages for unsafe scripts and batches of
  *                 PUBLISH; probes, subsets, previews and group marks in cross-shard commands
+ *   11     0.3.0  sites: their state and changes in the map, their bus message, and compressed
+ *                 replication links
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -39,8 +41,9 @@ enum {
     FEATURES_OVERRIDES = 8,
     FEATURES_PEERS = 9,
     FEATURES_SHARDING = 10,
+    FEATURES_SITES = 11,
     FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level that a command or value needs */
-    FEATURES_KNOWN = FEATURES_SHARDING, /* by this version */
+    FEATURES_KNOWN = FEATURES_SITES,    /* by this version */
 };
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/units.h"
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_peers.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/member_file.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
@@ -143,6 +144,7 @@ void cluster_settings_read(const struct cluster_seat *seat, struct cluster_setti
                    .balance = balance_read(options),
                    .ports = cluster_announced_ports(seat->server->options)},
     };
+    map_site_name_set(settings->member.site, span_of_string(options->site));
     facts_read(seat, &settings->facts);
     links_read(seat->server->options, &settings->links);
     settings->links.tls =

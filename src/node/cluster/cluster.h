@@ -62,6 +62,7 @@ enum cluster_wish_kind {
     CLUSTER_WISH_STEP_DOWN, /* SENTINEL FAILOVER */
     CLUSTER_WISH_RESET,
     CLUSTER_WISH_OVERRIDE,
+    CLUSTER_WISH_PROMOTE, /* CLUSTER SITE PROMOTE */
 };
 
 struct cluster_wish {
@@ -71,7 +72,8 @@ struct cluster_wish {
     uint16_t bus_port;
     bool old_data_wins; /* likewise: member.h */
     enum member_failover failover;
-    bool is_hard; /* RESET: under a new name, and with no epoch */
+    bool is_hard;   /* RESET: under a new name, and with no epoch */
+    bool is_forced; /* PROMOTE */
 };
 
 /* What the options say: of the node itself, and of how it takes part. */
@@ -103,6 +105,7 @@ struct cluster_figures {
     char weakness[CLUSTER_WEAKNESS_BYTES];     /* sentences of core/cluster/member/weakness.h ... */
     char weaknesses[CLUSTER_WEAKNESSES_BYTES]; /* ... and how many there are of each kind */
     char waiting_for[MEMBER_WAITING_BYTES];    /* see struct member_status */
+    struct member_site_status sites;
 };
 
 /* The node's role, according to the workers' copy of the cluster map. */

@@ -7,6 +7,7 @@
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/cluster/cluster_scripts.h"
+#include "node/cluster/cluster_sites.h"
 #include "node/cluster/cluster_slot_stats.h"
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
@@ -50,6 +51,7 @@ static const struct {
     {"set-databases", plan_set_databases, 0},
     {"set-sharded-databases", plan_set_sharded_databases, 0},
     {"setslot", plan_set_slot, 0},
+    {"site", plan_site, 4},
 };
 
 /* Of a row; its session function is change_command(). */
@@ -220,6 +222,14 @@ static void links_command(struct session *session) {
     struct reply_mark mark = reply_mark_here(session->reply);
     size_t count = cluster_member_reply_links(seat->member, session->reply);
     reply_array_at(session->reply, mark, count);
+}
+
+/* CLUSTER SITES. */
+static void sites_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        cluster_sites_reply(seat->face.map, session->reply);
+    }
 }
 
 static void rebalance_command(struct session *session) {
@@ -496,6 +506,13 @@ static const struct command cluster_subcommands[] = {
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
     {MAP_QUESTION("shards", 2, shards_command, "", "7.0.0",
                   "Returns the cluster topology by shard."),
+     .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips},
+    {CHANGE("site", -3, "<SWITCH site|<promotion=PROMOTE [FORCE]>|DETACH>", "7.2.4",
+            "Starts a switchover to a site, promotes this node's site, or stops waiting for an "
+            "unreachable standby site."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_NODES},
+    {MAP_QUESTION("sites", 2, sites_command, "", "7.2.4",
+                  "Returns the home site, the standby site, and the site of each node."),
      .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips},
     {MAP_QUESTION("slaves", 3, replicas_command, "node-id", "3.0.0", "Lists a primary's replicas."),
      .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips,

@@ -6,6 +6,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/member_stop.h"
 #include "core/cluster/member/weakness.h"
 #include "node/cluster/cluster_balance.h"
@@ -44,7 +45,6 @@ struct cluster_member {
     struct offload *raft_writer;
     struct loop_timer timer;
     uint64_t timer_ms; /* when it fires; 0: it does not run */
-    uint64_t heartbeat_ms;
     uint64_t reported_ms;
     bool has_news; /* for the member: the local replication has another role */
     bool has_map;  /* for the workers */
@@ -130,6 +130,12 @@ static void outlet_lease(void *context, uint64_t until_ms) {
     cluster_role_lease(part->seat, until_ms);
 }
 
+/* Publishes what the other site has, for slot migrations and waiting clients. */
+static void outlet_standby(void *context, const struct standby_progress *progress) {
+    const struct cluster_member *part = context;
+    quorum_set_standby(&part->seat->server->node.quorum, progress);
+}
+
 static void outlet_targets(void *context) {
     struct cluster_member *part = context;
     part->has_targets = true;
@@ -196,6 +202,7 @@ static struct member_plan plan_of(struct cluster_member *part,
                 .answer = outlet_answer,
                 .role = outlet_role,
                 .lease = outlet_lease,
+                .standby = outlet_standby,
                 .targets = outlet_targets,
                 .say = outlet_say,
                 .draw = outlet_draw,
@@ -368,7 +375,7 @@ static void report(struct cluster_member *part) {
     struct member_replication state;
     part->has_news = false;
     part->reported_ms = now_ms(part);
-    cluster_role_read(part->seat, &state);
+    cluster_role_read(part->seat, member_map(part->member), &part->self, &state);
     member_replication_set(part->member, &state, part->reported_ms);
     part->connectivity.workers_ms = state.workers_ms;
     judge_connectivity(part);
@@ -384,10 +391,15 @@ static void targets_set(struct cluster_member *part) {
     cluster_links_set_targets(part->links, part->targets, count);
 }
 
+/* Sets the timer for the next step. With two sites, readings may be due between heartbeats. */
 static void timer_arm(struct cluster_member *part) {
     uint64_t due_ms = member_tick_ms(part->member);
     uint64_t links_ms = cluster_links_due_ms(part->links);
     due_ms = links_ms < due_ms ? links_ms : due_ms;
+    if (map_has_standby(member_map(part->member))) {
+        const uint64_t reading_ms = part->reported_ms + member_reading_period_ms(part->member);
+        due_ms = reading_ms < due_ms ? reading_ms : due_ms;
+    }
     uint64_t now = now_ms(part);
     if (due_ms != part->timer_ms) {
         part->timer_ms = due_ms;
@@ -485,6 +497,7 @@ static void figures_show(struct cluster_member *part) {
              problem[0] != '\0' && weakness[0] != '\0' ? WEAKNESS_SEPARATOR : "", weakness);
     snprintf(figures.weaknesses, sizeof(figures.weaknesses), "%s", status.weakness_counts);
     snprintf(figures.waiting_for, sizeof(figures.waiting_for), "%s", status.waiting_for);
+    member_site_status_read(part->member, &figures.sites);
     cluster_set_figures(part->seat, &figures);
 }
 
@@ -538,7 +551,7 @@ void cluster_member_step(struct cluster_member *part) {
     }
     cluster_links_step(part->links, now_ms(part));
     uint64_t now = now_ms(part);
-    if (now >= part->reported_ms + part->heartbeat_ms) {
+    if (now >= part->reported_ms + member_reading_period_ms(part->member)) {
         report(part);
     }
     if (now >= member_tick_ms(part->member)) {
@@ -581,7 +594,6 @@ void cluster_member_replication_changed(struct cluster_seat *seat) {
 
 void cluster_member_configure(struct cluster_member *part,
                               const struct cluster_settings *settings) {
-    part->heartbeat_ms = member_timing_of(settings->member.node_timeout_ms).heartbeat_ms;
     part->announces_address = settings->facts.ip[0] != '\0';
     part->connectivity.settings = settings->member;
     cluster_connectivity_announce(&part->connectivity, part->seat, part->member);
@@ -659,6 +671,11 @@ void cluster_member_override(struct cluster_member *part, uint64_t ticket) {
     settle(part);
 }
 
+void cluster_member_promote_site(struct cluster_member *part, bool is_forced, uint64_t ticket) {
+    member_promote_site(part->member, ticket, is_forced, now_ms(part));
+    settle(part);
+}
+
 /* ---- lifecycle ---- */
 
 void cluster_member_end(struct cluster_member *part) {
@@ -685,7 +702,6 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
     part->seat = seat;
     part->connectivity.settings = settings->member;
     part->raft_writer = offload_new(THREAD_RAFT_WRITER);
-    part->heartbeat_ms = member_timing_of(settings->member.node_timeout_ms).heartbeat_ms;
     part->announces_address = settings->facts.ip[0] != '\0';
     /* Until the group's log says more. */
     features_limit(&seat->server->node.features, FEATURES_OF_CLUSTER,

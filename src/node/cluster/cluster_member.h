@@ -51,6 +51,7 @@ void cluster_member_stay(struct cluster_member *part); /* The node does not end 
 void cluster_member_reset(struct cluster_member *part, bool is_hard, uint64_t ticket);
 /* A majority of the voters is lost for good: founds a group of the others. */
 void cluster_member_override(struct cluster_member *part, uint64_t ticket);
+void cluster_member_promote_site(struct cluster_member *part, bool is_forced, uint64_t ticket);
 
 /* Sends a BUS_PAGE frame to a node. A target that is none stands for all other nodes. */
 void cluster_member_send_page(struct cluster_member *part, const struct raft_id *target,

@@ -88,6 +88,9 @@ static void planned(void *owner, void *argument) {
     case CLUSTER_WISH_OVERRIDE:
         cluster_member_override(seat->member, ticket);
         return;
+    case CLUSTER_WISH_PROMOTE:
+        cluster_member_promote_site(seat->member, question->wish.is_forced, ticket);
+        return;
     case CLUSTER_WISH_NOTHING:
         cluster_member_propose(seat->member, buffer_span(&question->entry), ticket);
         return;

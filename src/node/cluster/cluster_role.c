@@ -5,6 +5,8 @@
 #include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/weakness.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/role_step.h"
@@ -274,16 +276,20 @@ static uint64_t workers_seen_ms(const struct cluster_role *role) {
     return seen_ms;
 }
 
-/* Fills role->followers with the replicas that follow the log, and returns their number. Sets
- * *is_copying if another replica gets its copy, or waits for one. */
-static size_t read_followers(struct cluster_role *role, bool *is_copying) {
+/* Fills role->followers with the replicas that follow the log, and returns their number. Notes
+ * in the state whether another replica gets its copy, or waits for one. */
+static size_t read_followers(struct cluster_role *role, const struct map *map,
+                             struct member_replication *state) {
     uint32_t count = replication_links_read(role->server->replication, role->links);
     int64_t ago_ms = (int64_t)now_ms(role) - clock_monotonic_us() / 1000;
     size_t found = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct feed_figures *figures = &role->links[i].figures;
         if (role->links[i].is_redis || role->links[i].waits || !figures->follows) {
-            *is_copying |= !role->links[i].is_redis;
+            const uint16_t place = map_find(map, figures->node_id);
+            const bool is_remote = place != MAP_NOBODY && map_is_remote_copy(map, place);
+            state->is_copying |= !role->links[i].is_redis && !is_remote;
+            state->is_copying_remote |= is_remote && map->nodes[place].is_head;
             continue;
         }
         struct member_follower *follower = &role->followers[found++];
@@ -297,7 +303,26 @@ static size_t read_followers(struct cluster_role *role, bool *is_copying) {
     return found;
 }
 
-void cluster_role_read(struct cluster_seat *seat, struct member_replication *state) {
+/* Reads what a node reports to a primary in the other site. The WAL is synced without delay while
+ * that primary waits for it: before the node is complete, and while slots migrate to the shard. */
+static void read_durability(const struct server *server, const struct map *map, uint16_t me,
+                            struct member_replication *state) {
+    struct slot_set arriving = {.bits = {0}};
+    map_add_arriving_slots(map, map->nodes[me].shard, &arriving);
+    const bool is_awaited = !map->nodes[me].is_complete || !slot_set_is_empty(&arriving);
+    const bool has_disk = atomic_load(&node_state(&server->node)->log_gates);
+    const struct follower_progress log =
+        replication_log_progress(server->replication, has_disk && is_awaited);
+    state->written = log.written;
+    state->synced = has_disk ? log.synced : log.written;
+    /* Read last, so that a sync that began meanwhile invalidates the offsets. */
+    const unsigned signs = replica_signs(server->replica);
+    state->is_whole &= (signs & REPLICA_WHOLE) != 0;
+    state->lacks_base = (signs & REPLICA_LACKS_BASE) != 0;
+}
+
+void cluster_role_read(struct cluster_seat *seat, const struct map *map, const struct raft_id *self,
+                       struct member_replication *state) {
     struct cluster_role *role = seat->role;
     struct server *server = role->server;
     memset(state, 0, sizeof(*state));
@@ -324,7 +349,11 @@ void cluster_role_read(struct cluster_seat *seat, struct member_replication *sta
     disk_measure(role);
     state->is_disk_low = role->is_disk_low;
     state->followers = role->followers;
-    state->follower_count = read_followers(role, &state->is_copying);
+    state->follower_count = read_followers(role, map, state);
+    const uint16_t me = map_find(map, self->bytes);
+    if (me != MAP_NOBODY && map_is_remote(map, me)) {
+        read_durability(server, map, me, state);
+    }
 }
 
 /* What the part waits for is looked at whenever something may have moved, else with its

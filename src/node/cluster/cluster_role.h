@@ -34,7 +34,8 @@ void cluster_role_loaded(struct cluster_seat *seat);
 void cluster_role_take(struct cluster_seat *seat, const struct member_role *role);
 void cluster_role_lease(struct cluster_seat *seat, uint64_t until_ms);
 /* The arrays stay valid until the next call. */
-void cluster_role_read(struct cluster_seat *seat, struct member_replication *state);
+void cluster_role_read(struct cluster_seat *seat, const struct map *map, const struct raft_id *self,
+                       struct member_replication *state);
 
 /* Links, positions or the log may be others than before: the part is told if it waits for that.
  * For replicator_watch(); the context is the seat. */

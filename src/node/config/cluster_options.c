@@ -1,6 +1,7 @@
 #include "node/config/cluster_options.h"
 
 #include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/map_view.h"
 #include "core/cluster/member/balance/balance_settings.h"
 #include "core/cluster/member/peers/peer_address.h"
@@ -119,6 +120,18 @@ static bool settle_zone(const struct option *row, void *place, struct buffer *er
         }
     }
     return true;
+}
+
+/* Checks cluster-site, which appears in INFO and in metric labels. */
+static bool settle_site(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    char *const *name = place;
+    const bool is_valid = map_site_name_is_valid(span_of_string(*name));
+    if (!is_valid) {
+        buffer_format(error, "A site name has at most %d letters, digits, '-', '_' or '.'",
+                      MAP_SITE_BYTES - 1);
+    }
+    return is_valid;
 }
 
 /* The name is one word of Sentinel's events and of a line of INFO. */
@@ -303,6 +316,10 @@ static const struct option rows[] = {
            "Name of this node's failure domain, such as a rack or cloud zone. The cluster "
            "distributes voters and automatically placed replicas across zones. Only the first 63 "
            "bytes are significant."),
+    STRING("cluster-site", site, settle_site,
+           "Name of this node's data center. A cluster has at most two. Nodes outside the home "
+           "site are asynchronous standby replicas that never vote. A new node without this option "
+           "is in the site named default."),
     {ROW("cluster-preferred-endpoint-type", preferred_endpoint_type, 0, "ip",
          "Selects the kind of node address that clients receive in redirections and in CLUSTER "
          "SLOTS."),

@@ -42,6 +42,7 @@ struct cluster_options {
     char *announce_hostname;
     char *announce_human_nodename;
     char *availability_zone;
+    char *site;
     int preferred_endpoint_type; /* enum map_endpoint */
     int64_t migration_barrier;
     bool allow_replica_migration;

@@ -310,6 +310,21 @@ uint64_t replication_log_end(struct replication *replication) {
     return end;
 }
 
+struct follower_progress replication_log_progress(struct replication *replication,
+                                                  bool wants_sync) {
+    struct follower_progress progress = {.written = 0};
+    mutex_lock(&replication->mutex);
+    if (replication->log != NULL) {
+        progress.synced = oplog_synced_position(replication->log);
+        progress.written = oplog_written_position(replication->log);
+        if (wants_sync && progress.synced < progress.written) {
+            oplog_sync_soon((struct oplog *)replication->log);
+        }
+    }
+    mutex_unlock(&replication->mutex);
+    return progress;
+}
+
 /* The first position of the oldest segment that no trim has released. */
 static uint64_t backlog_start(const struct replication *replication, struct oplog *log) {
     ASSERT_HELD(&replication->mutex);

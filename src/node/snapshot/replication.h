@@ -15,6 +15,7 @@
 #include "core/oplog/retention.h"
 #include "core/replication/digest_rounds.h"
 #include "core/replication/feed.h"
+#include "core/replication/follower.h"
 #include "core/replication/quorum.h"
 #include "node/worker/connection/client_links.h"
 
@@ -189,6 +190,8 @@ void replication_set_backlog(struct replication *replication, bool has_backlog);
 void replication_set_log(struct replication *replication, const struct oplog *log);
 /* Where the log ends; 0: there is none. */
 uint64_t replication_log_end(struct replication *replication);
+/* How far the log is written and synced. With wants_sync, also starts a sync of the rest. */
+struct follower_progress replication_log_progress(struct replication *replication, bool wants_sync);
 /* The first position from which a replica can go on. The undo window may keep older segments, but
  * replicas do not get those segments. */
 uint64_t replication_backlog_start(struct replication *replication, struct oplog *log);

@@ -40,6 +40,7 @@
 #define MAP_IP_BYTES 46    /* the longest IPv6 address, with its zero */
 #define MAP_NAME_BYTES 256 /* of a host, or a node's name for people; with its zero */
 #define MAP_ZONE_BYTES 64  /* with its zero */
+#define MAP_SITE_BYTES 32  /* with its zero */
 #define MAP_REMOVED_MAX 32
 #define MAP_NOBODY UINT16_MAX /* no node, no shard */
 
@@ -96,6 +97,10 @@ struct map_node {
     bool is_reserve;  /* not in sync, but counts in an election that the in-sync set cannot hold */
     bool has_failed;  /* so the group has found */
     bool no_failover; /* as a replica it takes over by hand only: cluster-replica-no-failover */
+    /* map_sites.h */
+    uint8_t site; /* 0 or 1 */
+    bool is_head;
+    bool is_complete;
 };
 
 struct map_shard {
@@ -115,6 +120,22 @@ struct map_slot {
     uint16_t migrating_to;   /* a node, as the owner's mark says */
     uint16_t importing_from; /* a node, as the importer's mark says ... */
     uint16_t importer;       /* ... and who that is */
+};
+
+/* Orders the Raft groups that promotions of a site create. */
+struct map_generation {
+    uint64_t cluster; /* the same in all of them; 0: the cluster has never had two sites */
+    uint64_t number;  /* of promotions so far */
+    uint64_t nonce;   /* decides between two concurrent promotions */
+};
+
+/* map_sites.h */
+struct map_sites {
+    char names[2][MAP_SITE_BYTES];
+    uint8_t home;
+    bool has_standby;  /* the other site has nodes */
+    bool is_switching; /* primaries or voters may still be in the standby site */
+    struct map_generation generation;
 };
 
 struct map_move;
@@ -148,6 +169,7 @@ struct map {
     struct database_set sharded; /* cluster-sharded-databases */
     uint32_t used_databases;     /* each node must have so many */
     bool is_anchored;            /* whole databases have keys, so only a move takes SLOT_ANCHOR */
+    struct map_sites sites;
     struct map_lookup lookup;
     struct map_slot slots[SLOTS];
 };

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_databases.h"
+#include "core/cluster/map/map_sites.h"
 
 #define HEAD_BYTES 5
 
@@ -20,6 +21,7 @@ enum field {
     FIELD_PORTS = 256,
     FIELD_LISTING = 512,
     FIELD_DATABASES = 1024,
+    FIELD_SITE = 2048,
 };
 
 static const uint16_t fields_of[] = {
@@ -53,6 +55,11 @@ static const uint16_t fields_of[] = {
     [MAP_NODE_LISTING] = FIELD_NODE | FIELD_LISTING,
     [MAP_EXPECT] = FIELD_PEER | FIELD_EPOCH,
     [MAP_SHARDED] = FIELD_DATABASES,
+    [MAP_NODE_SITE] = FIELD_NODE | FIELD_FLAG | FIELD_SITE,
+    [MAP_SITE_HEAD] = FIELD_NODE | FIELD_PEER | FIELD_EPOCH,
+    [MAP_SITE_COMPLETE] = FIELD_NODE | FIELD_PEER | FIELD_EPOCH | FIELD_FLAG,
+    [MAP_SITE_SWITCH] = FIELD_FLAG | FIELD_SITE,
+    [MAP_SITE_DETACH] = FIELD_NODE,
 };
 
 #define KINDS (sizeof(fields_of) / sizeof(fields_of[0]))
@@ -117,6 +124,9 @@ void map_change_write(const struct map_change *change, struct buffer *out) {
     if ((fields & FIELD_DATABASES) != 0) {
         database_set_write(&change->databases, out);
     }
+    if ((fields & FIELD_SITE) != 0) {
+        buffer_append(out, change->site, MAP_SITE_BYTES);
+    }
     out->bytes[start] = (char)change->kind;
     bytes_store_u32(out->bytes + start + 1, (uint32_t)(out->length - start - HEAD_BYTES));
 }
@@ -176,6 +186,7 @@ static bool read_fields(struct span body, unsigned fields, struct map_change *ch
            ((fields & FIELD_PORTS) == 0 || map_ports_read(&body, &change->ports)) &&
            ((fields & FIELD_LISTING) == 0 || map_listing_read(&body, &change->listing)) &&
            ((fields & FIELD_DATABASES) == 0 || database_set_read(&body, &change->databases)) &&
+           ((fields & FIELD_SITE) == 0 || map_site_name_read(&body, change->site)) &&
            body.length == 0 && change->slot < SLOTS;
 }
 
@@ -395,6 +406,7 @@ static void removed_take(struct map *map, const unsigned char id[MAP_ID_BYTES]) 
     }
 }
 
+/* Adds a node to the home site, as the primary of a new shard. */
 static bool apply_node_add(struct application *apply) {
     struct map *map = apply->map;
     if (apply->node != MAP_NOBODY) {
@@ -412,7 +424,8 @@ static bool apply_node_add(struct application *apply) {
     while (map->shards[shard].epoch != 0) {
         shard++;
     }
-    map->nodes[node] = (struct map_node){.facts = apply->change->facts, .shard = shard};
+    map->nodes[node] =
+        (struct map_node){.facts = apply->change->facts, .shard = shard, .site = map->sites.home};
     memcpy(map->nodes[node].id, apply->change->node, MAP_ID_BYTES);
     map->shards[shard] = (struct map_shard){.primary = node, .quorum = 1};
     memcpy(map->shards[shard].id, apply->change->peer, MAP_ID_BYTES);
@@ -703,6 +716,8 @@ static void shard_join(struct application *apply, uint16_t from, uint16_t to) {
         if (i == apply->node || (is_whole && map->nodes[i].shard == from)) {
             map->nodes[i].shard = to;
             map->nodes[i].is_in_sync = false;
+            map->nodes[i].is_head = false;
+            map->nodes[i].is_complete = false;
         }
     }
     if (is_whole) {
@@ -920,6 +935,12 @@ static bool apply_anchor(struct application *apply) {
     return map_databases_anchor(map, apply->change->epoch, apply->report);
 }
 
+/* ---- sites ---- */
+
+static bool apply_site(struct application *apply) {
+    return map_sites_apply(apply->map, apply->change, apply->report);
+}
+
 static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_NODE_ADD] = apply_node_add,       [MAP_NODE_FACTS] = apply_node_facts,
     [MAP_NODE_REMOVE] = apply_node_remove, [MAP_NODE_HEALTH] = apply_node_health,
@@ -936,6 +957,9 @@ static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_SPREAD] = apply_spread,           [MAP_ANCHOR] = apply_anchor,
     [MAP_NODE_PORTS] = apply_node_ports,   [MAP_NODE_LISTING] = apply_node_listing,
     [MAP_EXPECT] = apply_expect,           [MAP_SHARDED] = apply_sharded,
+    [MAP_NODE_SITE] = apply_site,          [MAP_SITE_HEAD] = apply_site,
+    [MAP_SITE_COMPLETE] = apply_site,      [MAP_SITE_SWITCH] = apply_site,
+    [MAP_SITE_DETACH] = apply_site,
 };
 
 static bool has_gaps(const struct map *map) {
@@ -983,7 +1007,7 @@ struct map *map_change_apply(const struct map *map, uint64_t index, struct span 
         }
         apply.node = map_find(apply.map, change->node);
         apply.peer = map_find(apply.map, change->peer);
-        is_done = appliers[change->kind](&apply);
+        is_done = map_sites_admit(apply.map, change, report) && appliers[change->kind](&apply);
     }
     memory_free(change);
     if (!is_done) {
@@ -997,6 +1021,7 @@ struct map *map_change_apply(const struct map *map, uint64_t index, struct span 
     map_moves_settle(apply.map);
     map_lookup_renew(apply.map);
     map_listings_settle(apply.map);
+    map_sites_settle(apply.map);
     map_check(apply.map);
     return apply.map;
 }

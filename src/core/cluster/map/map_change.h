@@ -18,6 +18,7 @@
  *   ports  12    map_ports_write()
  *   listing 12   map_listing_write()
  *   databases    database_set_write()
+ *   site   32    a name, padded with zeros
  *
  *   KIND  NAME          FIELDS
  *   1     node_add      node, peer (its new shard's id), facts
@@ -55,10 +56,16 @@
  *   56    node_listing  node, listing: its entry in cluster-peers
  *   57    expect        peer (a group), epoch (an index): the entry is void for any other map
  *   64    sharded       databases: the set of sharded databases
+ *   72    node_site     node, site, flag: the node is new, so it does not name an unnamed site
+ *   73    site_head     node, peer (its primary), epoch (of its shard)
+ *   74    site_complete node, peer, epoch (as above), flag: the node is complete (map_sites.h)
+ *   75    site_switch   site, flag: it becomes the home site; otherwise its switchover has ended
+ *   76    site_detach   node (that asks): no node is a head or complete any more
  *
  * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
  * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS, those from 48 on
- * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS, those from 64 on FEATURES_SHARDING.
+ * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS, those from 64 on FEATURES_SHARDING, and
+ * those from 72 on FEATURES_SITES.
  */
 #ifndef TARN_MAP_MAP_CHANGE_H
 #define TARN_MAP_MAP_CHANGE_H
@@ -99,6 +106,11 @@ enum map_change_kind {
     MAP_NODE_LISTING = 56,
     MAP_EXPECT = 57,
     MAP_SHARDED = 64,
+    MAP_NODE_SITE = 72,
+    MAP_SITE_HEAD = 73,
+    MAP_SITE_COMPLETE = 74,
+    MAP_SITE_SWITCH = 75,
+    MAP_SITE_DETACH = 76,
 };
 
 struct map_change {
@@ -114,6 +126,7 @@ struct map_change {
     struct map_ports ports;
     struct map_listing listing;
     struct database_set databases;
+    char site[MAP_SITE_BYTES];
 };
 
 /* Makes `change` set the sharded databases, using the oldest kind that can express the set. */

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/cluster/map/map_databases.h"
+#include "core/cluster/map/map_sites.h"
 
 struct merge {
     const struct map *map;
@@ -46,6 +47,13 @@ static void add_node(struct merge *merge, uint16_t node, const unsigned char sha
     memcpy(change->peer, shard, MAP_ID_BYTES);
     change->facts = merge->other->nodes[node].facts;
     end(merge);
+    if (map_sites_are_used(merge->map) || map_sites_are_used(merge->other)) {
+        change = begin(merge, MAP_NODE_SITE, node);
+        change->flag = true;
+        memcpy(change->site, merge->other->sites.names[merge->other->nodes[node].site],
+               MAP_SITE_BYTES);
+        end(merge);
+    }
     if (map_ports_any(&merge->other->nodes[node].ports)) {
         begin(merge, MAP_NODE_PORTS, node)->ports = merge->other->nodes[node].ports;
         end(merge);
@@ -129,6 +137,9 @@ struct map *map_merge(const struct map *map, uint64_t index, const struct map *o
     add_marks(&merge);
     struct map *loose = map_copy(map); /* A node that comes anew may be the anchor's. */
     loose->is_anchored = false;
+    if (other->sites.generation.number > map->sites.generation.number) {
+        loose->sites.generation = other->sites.generation;
+    }
     struct map *merged = map_change_apply(loose, index, buffer_span(&merge.entry), report);
     map_return(loose);
     if (merged != NULL && !map_databases_merge(merged, map, other, report)) {

@@ -196,8 +196,10 @@ void member_settle(struct member *member) {
         member_overrides_settle(member);
         is_moving |= member_proposals_settle(member);
         is_moving |= member_join_settle(member);
+        is_moving |= site_promotion_settle(member);
         map_settle(member);
         is_moving |= member_role_settle(member);
+        member_sites_settle(member);
         member_lease_settle(member);
         if (!is_moving) {
             break;
@@ -298,6 +300,7 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     member->replication.workers_ms = now_ms;
     member->beat_ms = now_ms;
     member->role = MEMBER_WAITS;
+    member->sites.told = STANDBY_PROGRESS_NONE;
     member->file = MEMBER_FILE_EMPTY;
     member->next = MEMBER_FILE_EMPTY;
     member->nodes = memory_alloc(MEMBER_PEERS_MAX * sizeof(*member->nodes));
@@ -472,6 +475,9 @@ static void own_received(struct member *member, struct member_node *node,
         break;
     case MEMBER_SCRIPTS:
         member_scripts_received(member, message->bytes);
+        break;
+    case MEMBER_SITE:
+        member_sites_received(member, node, message->bytes);
         break;
     case MEMBER_WHERE:
     case MEMBER_ADDRESSES:

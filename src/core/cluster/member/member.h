@@ -30,6 +30,7 @@
  *   member_moves       whether a new node is known everywhere; moves whose source is gone
  *   member_spares      shards that lack a replica, and who gives them one
  *   peers/             forming and repairing a cluster from cluster-peers
+ *   sites/             a standby site: its copies, switchover, promotion and fencing
  *   balance/           figures of slots, and moves that the leader begins by itself
  *   member_profiles    which nodes have other users or options than the rest
  *   member_overrides   users and options that the cluster stores
@@ -67,6 +68,7 @@
 #include "core/cluster/member/peers/peer_address.h"
 #include "core/cluster/raft/raft_store.h"
 #include "core/oplog/history.h"
+#include "core/replication/standby_progress.h"
 
 struct member;
 struct profile;
@@ -97,7 +99,7 @@ enum member_role_kind {
 struct member_role {
     enum member_role_kind kind;
     uint64_t epoch;              /* of the shard, as the map has it */
-    struct raft_id primary;      /* whom a replica follows ... */
+    struct raft_id primary;      /* whom a replica follows: map_source_of() ... */
     struct map_facts facts;      /* ... and where that is */
     bool is_paused;              /* writes (not reads) wait: a hand-over is under way */
     uint16_t quorum;             /* as the cluster knows it: replies wait for the larger of it and
@@ -148,6 +150,9 @@ struct member_outlet {
      * while the role stays, as it is alone in its set. Never told between the time of a role and
      * that of its lease: a new role begins with none. */
     void (*lease)(void *context, uint64_t until_ms);
+    /* What the other site has of this shard has changed. It begins as STANDBY_PROGRESS_NONE. May be
+     * NULL. */
+    void (*standby)(void *context, const struct standby_progress *progress);
     /* member_targets() has changed. */
     void (*targets)(void *context);
     /* A sentence for the log. */
@@ -175,7 +180,8 @@ struct member_settings {
     bool migrates_replicas;   /* cluster-allow-replica-migration */
     uint16_t migration_barrier;
     struct balance_settings balance;
-    struct map_ports ports; /* as this node announces them */
+    struct map_ports ports;    /* as this node announces them */
+    char site[MAP_SITE_BYTES]; /* cluster-site: map_site_name_set() */
 };
 
 struct member_peers_plan {
@@ -294,8 +300,15 @@ struct member_replication {
     bool is_disk_low;                        /* weakness_disk_is_low(): only people act on it */
     const struct member_follower *followers; /* linked, following the log, without missing images */
     size_t follower_count;
-    bool is_copying; /* a replica is linked, and still lacks images */
+    bool is_copying;        /* a replica of this site is linked, and still lacks images */
+    bool is_copying_remote; /* likewise in the other site */
+    /* For the reports of a node whose primary is in the other site. */
+    bool lacks_base;  /* its data is not on disk yet after a sync */
+    uint64_t written; /* WAL offset */
+    uint64_t synced;  /* WAL offset; without appendonly, the same as written */
 };
+/* How often member_replication_set() must be called, at least. */
+uint64_t member_reading_period_ms(const struct member *member);
 void member_replication_set(struct member *member, const struct member_replication *replication,
                             uint64_t now_ms);
 
@@ -364,6 +377,11 @@ void member_stay(struct member *member, uint64_t now_ms);
  * are two clusters. Refused while the group has a leader. */
 void member_override(struct member *member, uint64_t ticket, uint64_t now_ms);
 
+/* CLUSTER SITE PROMOTE: makes this node's site the home site without the other site's consent. Each
+ * shard loses the writes that have not arrived. Unless forced, the promotion is rejected if the
+ * other site has a leader, or if older data could be lost. */
+void member_promote_site(struct member *member, uint64_t ticket, bool is_forced, uint64_t now_ms);
+
 /* A command needs this level of core/store/features.h: if all nodes of the map know it, the group
  * is asked to agree on it. Ask again until member_features() says that it is used. */
 void member_want_features(struct member *member, uint16_t features, uint64_t now_ms);
@@ -405,6 +423,22 @@ struct member_status {
     const char *waiting_for; /* in MEMBER_PEERS_WAITING. Valid until the next event */
 };
 void member_status_read(const struct member *member, struct member_status *status);
+
+/* The sites as this node sees them. */
+struct member_site_status {
+    char site[MAP_SITE_BYTES];    /* this node's */
+    char home[MAP_SITE_BYTES];    /* "" while the node has no topology */
+    char standby[MAP_SITE_BYTES]; /* "": there is none */
+    bool is_switching;
+    uint64_t generation;
+    bool is_fenced;         /* the node has heard of a promotion, and lacks the new topology */
+    bool is_candidate;      /* a promotion of its site could choose it without losing older data */
+    bool is_promotable;     /* as far as it knows, each shard has a candidate in the other site */
+    bool awaits_other_site; /* elections wait for the other site after a restart */
+    int64_t lag_ms; /* of the other site on a primary, and its own on a remote node; -1: unknown */
+    int64_t lag_bytes; /* likewise */
+};
+void member_site_status_read(struct member *member, struct member_site_status *status);
 
 /* What a node says of databases in its hello. All are 0 from an earlier version. */
 struct member_databases {

@@ -1,5 +1,6 @@
 #include "core/cluster/member/member_bus.h"
 
+#include "core/cluster/map/map_sites.h"
 #include "core/store/features.h"
 
 #define COUNT_HEARD 1
@@ -14,6 +15,7 @@
 
 /* ---- writing ---- */
 
+/* Appends a hello with the optional fields that the sender has. */
 static void put_hello(struct buffer *out, const struct member_hello *hello) {
     fields_put_u16(out, hello->nodes);
     fields_put_u64(out, hello->merge);
@@ -28,6 +30,9 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
         fields_put_u32(out, hello->databases.own);
         fields_put_u32(out, hello->databases.least);
         fields_put_u32(out, hello->databases.needed);
+    }
+    if (hello->generation.cluster != 0) {
+        map_generation_write(&hello->generation, out);
     }
 }
 
@@ -105,6 +110,7 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_PROFILE:
     case MEMBER_OVERRIDES:
     case MEMBER_SCRIPTS:
+    case MEMBER_SITE:
         fields_put_span(out, message->bytes);
         break;
     case MEMBER_WELCOME:
@@ -173,6 +179,7 @@ void member_count_write(const struct member_count *count, struct buffer *out) {
 
 /* ---- reading ---- */
 
+/* Reads a hello. Fields that the sender lacks stay zero. */
 static void take_hello(struct fields *fields, unsigned version, struct member_hello *hello) {
     hello->nodes = fields_take_u16(fields);
     hello->merge = fields_take_u64(fields);
@@ -187,6 +194,9 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
         hello->databases.own = fields_take_u32(fields);
         hello->databases.least = fields_take_u32(fields);
         hello->databases.needed = fields_take_u32(fields);
+    }
+    if (hello->features.known >= FEATURES_SITES) {
+        (void)map_generation_read(&fields->rest, &hello->generation);
     }
 }
 
@@ -280,6 +290,7 @@ static void take_content(struct fields *fields, unsigned version, struct member_
     case MEMBER_PROFILE:
     case MEMBER_OVERRIDES:
     case MEMBER_SCRIPTS:
+    case MEMBER_SITE:
         message->bytes = fields_take_span(fields);
         break;
     case MEMBER_WELCOME:
@@ -350,7 +361,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_SCRIPTS);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_SITE);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

@@ -13,7 +13,8 @@
  *                        the sender sees the receiver (length 1 before it), facts (map.h); from
  *                        version 2 on levels of core/store/features.h: what the sender knows 2,
  *                        what all nodes of its group know 2, what the group writes 2; from a
- *                        sender that knows FEATURES_ONE_SERVER, struct member_databases: 4, 4, 4
+ *                        sender that knows FEATURES_ONE_SERVER, struct member_databases: 4, 4, 4;
+ *                        from a cluster that has had two sites, map_generation_write()
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
  *                        granted: sent 8
@@ -47,6 +48,7 @@
  *   29    peer status    the same, in answer to a query
  *   30    overrides      length 4, bytes of member_overrides.h
  *   31    scripts        length 4, bytes of unsafe_scripts.h. Needs FEATURES_SHARDING
+ *   32    site           length 4, bytes of sites/member_sites.h. Needs FEATURES_SITES
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
  * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
@@ -99,6 +101,7 @@ enum member_message_kind {
     MEMBER_PEER_STATUS = 29,
     MEMBER_OVERRIDES = 30,
     MEMBER_SCRIPTS = 31,
+    MEMBER_SITE = 32,
 };
 
 struct member_hello {
@@ -108,6 +111,7 @@ struct member_hello {
     struct map_facts facts;
     struct member_features features; /* 0: it is of version 0.1.0 */
     struct member_databases databases;
+    struct map_generation generation;
 };
 
 enum member_pulse_flag {
@@ -127,7 +131,8 @@ enum member_pulse_flag {
     MEMBER_PULSE_BUSY = 8192,   /* one of its workers is held up by a long command or the disk */
     /* Its disk blocks requests. Earlier versions ignore this, and see only DISK_FAILS. */
     MEMBER_PULSE_DISK_HANGS = 16384,
-    MEMBER_PULSE_FLAGS = 32767,
+    MEMBER_PULSE_MET_OTHER_SITE = 32768, /* see struct member_sites */
+    MEMBER_PULSE_FLAGS = 65535,
 };
 
 struct member_pulse {

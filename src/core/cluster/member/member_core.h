@@ -14,6 +14,7 @@
 #include "core/cluster/member/member_overrides.h"
 #include "core/cluster/member/member_scripts.h"
 #include "core/cluster/member/peers/member_peers.h"
+#include "core/cluster/member/sites/member_sites.h"
 #include "core/cluster/member/weakness.h"
 #include "core/cluster/raft/raft_member.h"
 
@@ -91,6 +92,7 @@ struct member_node {
     uint64_t overrides_awaited; /* it waits for this node to apply that version; 0: it does not */
     struct peer_contact contact;
     struct member_scripts_sent scripts_sent;
+    struct site_message site_answer; /* to this node's promotion */
     /* As a member of the own shard, while this node is its primary. */
     uint64_t granted_until_ms;
     bool is_joining;          /* perhaps it is in the in-sync set: a proposal is on its way */
@@ -104,6 +106,7 @@ struct member_node {
     uint64_t position; /* it has reported as a follower in this epoch */
     uint64_t moved_ms; /* it has come to hold more, or held all, last */
     struct member_progress progress;
+    struct site_copy copy;
     /* Of member.readings, when it became an heir on its way into the set; 0: it is not ... */
     uint64_t heir_reading;
     uint64_t heir_mark; /* ... and where the log ended at the next one, 0: not read yet */
@@ -282,6 +285,8 @@ struct member {
     struct member_scripts scripts;
     struct member_overrides overrides;
     struct member_peers peers;
+    struct member_sites sites;
+    struct member_wish promotion;
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
     unsigned char bereft[MAP_REMOVED_MAX][MAP_ID_BYTES];
     size_t bereft_count;

@@ -147,6 +147,7 @@ static unsigned flags_of(struct member *member) {
            (member_yields(member) ? (unsigned)MEMBER_PULSE_YIELDS : 0) |
            (is_held_up ? (unsigned)MEMBER_PULSE_BUSY : 0) |
            (member->is_disk_hung ? (unsigned)MEMBER_PULSE_DISK_HANGS : 0) |
+           (member->sites.has_met_other_site ? (unsigned)MEMBER_PULSE_MET_OTHER_SITE : 0) |
            (reports ? (unsigned)MEMBER_PULSE_REPORTS : 0) |
            (replication->is_loaded ? 0 : (unsigned)MEMBER_PULSE_LOADING) |
            (replication->disk == MEMBER_DISK_FULL ? (unsigned)MEMBER_PULSE_DISK_FULL : 0) |
@@ -232,6 +233,7 @@ void member_pulse_received(struct member *member, struct member_node *node,
     node->pulse = *pulse;
     node->is_pulse_stale = false;
     stop_received(member, node, pulse);
+    site_note_pulse(member, node);
     member_lease_granted(member, node, pulse);
     if (has_new_epoch) {
         member_lease_epoch_heard(member, node);
@@ -301,9 +303,14 @@ bool member_is_heard(const struct member *member, const struct member_node *node
 }
 
 /* How long a node may be silent before the map shows it as failed. The lease that the voters give a
- * primary with reserves begins to run out only then, so such a primary gets less time. */
+ * primary with reserves begins to run out only then, so such a primary gets less time. A node of
+ * the other site gets more. */
 static uint64_t failed_after_ms(const struct member *member, uint16_t node) {
     const struct map *map = member->state.map;
+    const uint16_t me = member_me(member);
+    if (me != MAP_NOBODY && !map_same_site(map, node, me)) {
+        return member_sites_patience_ms(member);
+    }
     return map_is_primary(map, node) && map_has_reserves(map, map->nodes[node].shard)
                ? member->timing.silent_ms
                : member->timing.failed_ms;
@@ -383,7 +390,8 @@ static bool is_deaf(struct member *member) {
     const struct member_node *leader = member_node_find(member, &id);
     bool is = leader == NULL || member_is_silent(member, leader, member->timing.lease_ms);
     MEMBER_FOR_MATES(member, i) {
-        is = is && member_is_silent(member, member_node_at(member, i), member->timing.lease_ms);
+        is = is && (map_is_remote_copy(member->state.map, i) ||
+                    member_is_silent(member, member_node_at(member, i), member->timing.lease_ms));
     }
     return is;
 }

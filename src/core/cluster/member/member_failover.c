@@ -78,7 +78,7 @@ void member_failover_explain(struct member *member) {
     uint16_t me = member_me(member);
     if (shard == NULL || shard->primary == me || !map->nodes[shard->primary].has_failed ||
         map->nodes[me].is_in_sync || map->nodes[me].is_reserve || shard->slots == 0 ||
-        member->explained_epoch == shard->epoch) {
+        map_is_remote(map, me) || member->explained_epoch == shard->epoch) {
         return;
     }
     member->explained_epoch = shard->epoch;
@@ -333,14 +333,16 @@ static void lead_shard(struct member *member, uint16_t shard) {
     bool was_proposed = primary->proposed_ms != 0 &&
                         member->now_ms - primary->proposed_ms < member->timing.election_ms;
     if (has_result(&election) && !waits && !election.is_contradicted && !was_proposed &&
-        member_hears_voters(member)) {
+        member_hears_voters(member) && !site_may_be_superseded(member)) {
         decide(member, &election);
     }
 }
 
 uint64_t member_epoch_asked(struct member *member, const struct member_node *node) {
     uint16_t place = map_find(member->state.map, node->id.bytes);
-    if (member->leads_since_ms == 0 || place == MAP_NOBODY) {
+    if (member->leads_since_ms == 0 || place == MAP_NOBODY ||
+        (map_is_remote_copy(member->state.map, place) &&
+         !member->state.map->nodes[place].is_reserve)) {
         return 0;
     }
     const struct map_shard *shard =

@@ -17,7 +17,14 @@ void member_file_free(struct member_file *file) {
 
 #define REFUSAL_BYTES (2 * sizeof(uint64_t))
 
+/* Writes the variable part. A node that refuses an epoch has a topology, which has the
+ * generation. */
 static void put_state(const struct member_file *file, struct buffer *out) {
+    if (file->phase != MEMBER_FOUNDS && file->refused_epoch == 0 && file->generation.number != 0) {
+        fields_put_u32(out, MAP_GENERATION_BYTES);
+        map_generation_write(&file->generation, out);
+        return;
+    }
     if (file->phase != MEMBER_KEEPS || file->refused_epoch == 0) {
         fields_put_span(out, buffer_span(&file->state));
         return;
@@ -27,8 +34,10 @@ static void put_state(const struct member_file *file, struct buffer *out) {
     fields_put_u64(out, file->refused_index);
 }
 
+/* Reads the variable part, whose meaning follows from the phase and its length. */
 static void take_state(struct member_file *file, struct span state) {
     struct fields refusal = {.rest = state};
+    struct span generation = state;
     buffer_clear(&file->state);
     file->refused_epoch = 0;
     file->refused_index = 0;
@@ -36,7 +45,11 @@ static void take_state(struct member_file *file, struct span state) {
         file->refused_epoch = fields_take_u64(&refusal);
         file->refused_index = fields_take_u64(&refusal);
     }
-    if (file->refused_epoch == 0) {
+    file->generation = (struct map_generation){.number = 0};
+    if (file->phase != MEMBER_FOUNDS && state.length == MAP_GENERATION_BYTES) {
+        map_generation_read(&generation, &file->generation);
+    }
+    if (file->refused_epoch == 0 && file->generation.number == 0) {
         buffer_append_span(&file->state, state);
     }
 }

@@ -20,7 +20,8 @@
  *   72      4     length of the state
  *   76      ...   of a node that FOUNDS: the state that the group begins with (member_state.h);
  *                 of one that KEEPS: the epoch that it refuses (member_failover.c), and the index
- *                 of the map that said so, 8 bytes each; or nothing
+ *                 of the map that said so, 8 bytes each; otherwise the generation for which the
+ *                 node was fenced (map_generation_write()); or nothing
  *   ...     8     checksum of all before it: XXH3, 64 bits
  * The file is written as member.temporary and renamed. Blocks.
  */
@@ -28,6 +29,7 @@
 #define TARN_MEMBER_MEMBER_FILE_H
 
 #include "base/io/disk.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/raft/fields.h"
 
 #define MEMBER_FILE_NAME "member.node"
@@ -47,6 +49,7 @@ struct member_file {
     uint64_t promise_ms;
     uint64_t refused_epoch; /* 0: none */
     uint64_t refused_index;
+    struct map_generation generation; /* known before the group's topology is; number 0: none */
     struct buffer state;
 };
 

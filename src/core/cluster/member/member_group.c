@@ -106,6 +106,15 @@ static bool machine_has_saved(void *context, bool must_wait) {
     return outlet->await_offload(outlet->context, must_wait ? UINT64_MAX : 0);
 }
 
+/* A promotion starts from the topology on the disks of its site, without a leader to complete
+ * it. */
+static bool machine_syncs_commit(void *context) {
+    const struct member *member = context;
+    const uint16_t me = member_me(member);
+    return me == MAP_NOBODY || member->state.map->sites.is_switching ||
+           map_is_standby(member->state.map, me);
+}
+
 /* ---- opening ---- */
 
 static struct raft_store_plan store_plan(const struct member *member) {
@@ -130,6 +139,7 @@ static struct raft_member_plan log_plan(struct member *member) {
                     .send = machine_send,
                     .flush = machine_flush,
                     .read = machine_read,
+                    .syncs_commit = machine_syncs_commit,
                     .offload = member->plan.outlet.offload == NULL ? NULL : machine_offload,
                     .has_saved = machine_has_saved},
     };
@@ -148,7 +158,11 @@ static enum raft_store_status make_log(struct member *member, struct buffer *rep
     if (member->file.phase == MEMBER_FOUNDS) {
         struct raft_config config = RAFT_CONFIG_EMPTY;
         raft_config_found(&config, &member->file.id);
-        raft_found(&saved, &config, buffer_span(&member->file.state));
+        struct member_state first = MEMBER_STATE_EMPTY;
+        const struct span bytes = buffer_span(&member->file.state);
+        raft_found_at(&saved, &config, bytes,
+                      member_state_read(&first, bytes) ? first.map->index : 1);
+        member_state_free(&first);
         raft_config_free(&config);
     }
     struct raft_store_plan plan = store_plan(member);
@@ -238,6 +252,7 @@ static struct map *map_alone(const struct member *member, const struct raft_id *
     struct map *map = map_change_apply(empty, 1, buffer_span(&entry), &report);
     ASSERT(map != NULL);
     memcpy(map->shards[0].granted, member->start.bytes, MAP_ID_BYTES);
+    memcpy(map->sites.names[0], member->plan.settings.site, MAP_SITE_BYTES);
     map->shards[0].quorum = member->plan.settings.quorum == 0 ? 1 : member->plan.settings.quorum;
     if (member->plan.sharded != NULL) {
         const bool is_set = map_databases_shard(map, member->plan.sharded, &report);
@@ -275,7 +290,8 @@ void member_group_found_alone(struct member *member, bool is_new_id) {
     if (member->peers.count > 0 && old != NULL && (!map_is_vacant(old) || map_marks_removal(old))) {
         memcpy(state.map->removed[state.map->removed_count++], old->group, MAP_ID_BYTES);
     }
-    state.features = map_databases_level(state.map);
+    state.features =
+        map_sites_are_used(state.map) ? (uint16_t)FEATURES_SITES : map_databases_level(state.map);
     member_overrides_keep(member, &state);
     member_state_write(&state, &bytes);
     member_state_free(&state);

@@ -120,7 +120,7 @@ static bool hand_settle(struct member *member) {
         return true;
     }
     /* A link that has just ended may come back. */
-    if (to != NULL && !member_reaches(to) &&
+    if (to != NULL && (!member_reaches(to) || map_is_remote(map_of(member), place)) &&
         member_is_silent(member, to, member->timing.silent_ms)) {
         hand_end(member, "ERR The replica is no longer available");
         return true;
@@ -275,6 +275,10 @@ static bool fail_over_settle(struct member *member) {
 
 /* NULL, or why the writes of this replica's primary need not wait for it. */
 static const char *refusal(const struct member *member, enum member_failover how) {
+    const uint16_t me = member_me(member);
+    if (how != MEMBER_TAKEOVER && me != MAP_NOBODY && map_is_remote_copy(map_of(member), me)) {
+        return "ERR This replica is in another site than its primary. Use tarn-cluster site switch";
+    }
     if (how != MEMBER_HAND_OVER || member->replication.disk == MEMBER_DISK_WRITES) {
         return NULL;
     }
@@ -413,6 +417,35 @@ bool member_relief_is_stuck(const struct member *member) {
             member->now_ms - to->moved_ms >= member->timing.failed_ms);
 }
 
+/* ---- a switchover of the sites ---- */
+
+/* Begins a planned failover from a primary in the standby site to an in-sync replica in the home
+ * site. After a failed attempt, writes run for a while. */
+static bool switchover_settle(struct member *member) {
+    const struct map *map = map_of(member);
+    uint64_t *due_ms = &member->sites.epoch.hand_due_ms;
+    if (member->hand.is_active) {
+        *due_ms = member->now_ms + member_sites_patience_ms(member);
+    }
+    if (member->role != MEMBER_PRIMARY || !map_is_standby(map, member_me(member)) ||
+        member->now_ms < *due_ms) {
+        return false;
+    }
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = member_node_at(member, i);
+        if (!map_is_standby(map, i) && map->nodes[i].is_in_sync && node->is_follower &&
+            !node->is_leaving && node->stops_ms == 0 && member_is_heard(member, node) &&
+            member_disk_of(node) == MEMBER_DISK_WRITES) {
+            char text[MAP_ID_TEXT_BYTES];
+            member_say(member, MEMBER_NOTICE, "Failing over to replica %s in the home site, %s.",
+                       map_id_format(text, node->id.bytes), map_site_name(map, map->sites.home));
+            hand_begin(member, &node->id);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- before the node stops ---- */
 
 /* The others may need this vote: member_voters.c. A leader of version 0.1.0 spares nobody: it
@@ -460,7 +493,7 @@ static bool nobody_leads(const struct member *member) {
  * replica may be of an earlier process, so then only its link to the log counts. */
 static bool may_come(struct member *member, uint16_t place) {
     const struct member_node *node = member_node_at(member, place);
-    if (map_of(member)->nodes[place].no_failover) {
+    if (map_of(member)->nodes[place].no_failover || !site_copies_may_join(member, place)) {
         return false;
     }
     if (member_is_silent(member, node, member->timing.silent_ms)) {
@@ -584,6 +617,6 @@ bool member_handover_settle(struct member *member) {
     }
     bool has_fail_over = fail_over_settle(member);
     bool has_leave = leave_settle(member);
-    bool has_relief = relief_settle(member);
+    bool has_relief = relief_settle(member) || switchover_settle(member);
     return hand_settle(member) || has_fail_over || has_leave || has_relief;
 }

@@ -41,6 +41,7 @@ static bool may_tell(struct member *member, struct member_node *node) {
     return true;
 }
 
+/* Describes this node and its group. */
 static struct member_message hello_of(const struct member *member) {
     struct member_message message = {.kind = MEMBER_HELLO};
     message.hello.nodes = member->state.map == NULL ? 0 : member->state.map->nodes_count;
@@ -48,6 +49,7 @@ static struct member_message hello_of(const struct member *member) {
     message.hello.facts = member->facts;
     message.hello.features = member_features(member);
     message.hello.databases = member_databases(member);
+    message.hello.generation = site_generation(member);
     return message;
 }
 
@@ -166,6 +168,7 @@ void member_foreign_received(struct member *member, struct member_node *node,
     }
 }
 
+/* Notes what a node says about itself and its group, which may have superseded this one. */
 static void hello_received(struct member *member, struct member_node *node,
                            const struct member_message *message) {
     const struct member_hello *hello = &message->hello;
@@ -176,6 +179,7 @@ static void hello_received(struct member *member, struct member_node *node,
     node->merge = hello->merge;
     node->facts = hello->facts;
     member_features_told(member, node, hello);
+    site_fence_if_superseded(member, message);
     if (hello->facts.bus_port != 0) {
         node->bus_port = hello->facts.bus_port;
     }
@@ -715,6 +719,11 @@ void member_override(struct member *member, uint64_t ticket, uint64_t now_ms) {
                member->override.is_active) {
         member->plan.outlet.answer(member->plan.outlet.context, ticket,
                                    "ERR This node is not part of a cluster yet");
+    } else if (map_is_standby(member->state.map, member_me(member)) ||
+               member->state.map->sites.is_switching) {
+        member->plan.outlet.answer(
+            member->plan.outlet.context, ticket,
+            "ERR CLUSTER OVERRIDE would not fence the other site. Use tarn-cluster site promote");
     } else {
         member_wish_begin(member, &member->override, ticket, 0);
         found_survivors(member);

@@ -97,7 +97,9 @@ static bool asks_for_lease(const struct member *member) {
 void member_lease_ask(const struct member *member, const struct member_node *node,
                       struct member_pulse *pulse) {
     uint16_t place = map_find(member->state.map, node->id.bytes);
-    if (place != MAP_NOBODY && member_is_mate(member, place) && asks_for_lease(member)) {
+    if (place != MAP_NOBODY && member_is_mate(member, place) && asks_for_lease(member) &&
+        (member->state.map->nodes[place].is_in_sync || node->is_joining ||
+         site_copies_may_join(member, place))) {
         pulse->lease_sent_ms = member->now_ms;
         pulse->lease_ms = (uint32_t)member->timing.lease_ms;
     }

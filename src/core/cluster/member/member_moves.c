@@ -55,7 +55,8 @@ static void survey(struct member *member) {
         if (!is_absent(member, node)) {
             node->present_ms = member->now_ms;
         }
-        if (!map->nodes[i].has_failed && node->pulse.map_index < member->index_of_all) {
+        if (!map->nodes[i].has_failed && !map_is_remote_copy(map, i) &&
+            node->pulse.map_index < member->index_of_all) {
             member->index_of_all = node->pulse.map_index;
         }
     }

@@ -142,7 +142,8 @@ void member_overrides_applied(struct member *member, uint64_t version, uint64_t 
     member_tick(member, now_ms);
 }
 
-/* Asks the running nodes that have not applied the change yet, and answers when none is left. */
+/* Asks the running nodes of this site that have not applied the change yet, and answers when none
+ * is left. */
 static void await_nodes(struct member *member) {
     struct member_overrides *own = &member->overrides;
     const struct map *map = member->state.map;
@@ -151,7 +152,9 @@ static void await_nodes(struct member *member) {
     for (uint16_t i = 0; map != NULL && i < map->nodes_count; i++) {
         const struct member_node *node = member_node_at(member, i);
         const bool is_down = node->is_dead || (map->nodes[i].has_failed && !member_reaches(node));
-        if (!is_down && node->overrides_applied < own->committed) {
+        const uint16_t me = member_me(member);
+        const bool is_local = me == MAP_NOBODY || map_same_site(map, i, me);
+        if (!is_down && is_local && node->overrides_applied < own->committed) {
             is_complete = false;
             if (asks) {
                 send_version(member, node, true, own->committed);

@@ -16,7 +16,11 @@ static void epoch_set(struct member *member, uint64_t epoch) {
     member_sync_forget(member);
 }
 
+/* Returns the role that the topology gives this node. A fenced node has none. */
 static enum member_role_kind role_of(const struct member *member) {
+    if (member->next.generation.number != 0) {
+        return MEMBER_WAITS;
+    }
     const struct map_shard *shard = member_shard(member);
     bool refuses = member->file.refused_epoch == shard->epoch;
     if (shard->primary == member_me(member)) {
@@ -57,6 +61,7 @@ static size_t list_heirs(struct member *member, struct raft_id *heirs) {
     return count;
 }
 
+/* Describes the role, except for its lists of nodes. */
 static void role_fill(const struct member *member, struct member_role *role) {
     const struct map *map = member->state.map;
     const struct map_shard *shard = member_shard(member);
@@ -67,8 +72,9 @@ static void role_fill(const struct member *member, struct member_role *role) {
     role->quorum = shard->quorum;
     role->is_known = member_may_move(member) && member_is_known(member);
     if (member->role == MEMBER_REPLICA) {
-        memcpy(role->primary.bytes, map->nodes[shard->primary].id, MAP_ID_BYTES);
-        role->facts = map->nodes[shard->primary].facts;
+        const struct map_node *source = &map->nodes[map_source_of(map, member_me(member))];
+        memcpy(role->primary.bytes, source->id, MAP_ID_BYTES);
+        role->facts = source->facts;
     }
 }
 

@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_merge.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/moves_codec.h"
 #include "core/store/features.h"
 
@@ -251,6 +252,10 @@ static bool apply_changes(struct member_state *state, uint64_t index,
         map_return(next);
         return refuse(report, MEMBER_DATABASES_NOT_AGREED);
     }
+    if (next != NULL && state->features < FEATURES_SITES && map_sites_are_used(next)) {
+        map_return(next);
+        return refuse(report, "TRYAGAIN The cluster has not yet enabled support for sites");
+    }
     return map_set(state, next);
 }
 
@@ -456,6 +461,9 @@ void member_state_write(const struct member_state *state, struct buffer *out) {
     if (state->features >= FEATURES_PEERS) {
         map_listings_write(state->map, out);
     }
+    if (state->features >= FEATURES_SITES) {
+        map_sites_write(state->map, out);
+    }
 }
 
 static void take_merge(struct fields *fields, struct member_merge *merge) {
@@ -532,6 +540,9 @@ bool member_state_read(struct member_state *state, struct span bytes) {
     }
     if (reading.map != NULL && reading.features >= FEATURES_PEERS) {
         fields.is_bad = fields.is_bad || !map_listings_read(reading.map, &fields.rest);
+    }
+    if (reading.map != NULL && reading.features >= FEATURES_SITES) {
+        fields.is_bad = fields.is_bad || !map_sites_read(reading.map, &fields.rest);
     }
     if (reading.map == NULL || !fields_end(&fields)) {
         member_state_free(&reading);

@@ -30,7 +30,8 @@
  * MEMBER_STATE_FORMAT_FEATURES the level 2 of what the group writes, else that is 0; from
  * FEATURES_MOVES on the moves (moves_codec.h); from FEATURES_ONE_SERVER on the ports of each node,
  * in the order of the map (map_ports_write()), and the databases (map_databases_write()); from
- * FEATURES_OVERRIDES on the overrides; from FEATURES_PEERS on the listings (map_listing.h). So a
+ * FEATURES_OVERRIDES on the overrides; from FEATURES_PEERS on the listings (map_listing.h); from
+ * FEATURES_SITES on the sites (map_sites.h). So a
  * group has no bytes that one of its nodes cannot read.
  */
 #ifndef TARN_MEMBER_MEMBER_STATE_H

@@ -38,7 +38,7 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
     uint32_t others = 0;
     uint32_t copies = 0;
     MAP_FOR_SHARD(map, map->nodes[me].shard, i) {
-        if (i != me) {
+        if (i != me && !map_is_remote_copy(map, i)) {
             others++;
             copies += has_copy(member, &map->nodes[i]);
         }
@@ -80,7 +80,8 @@ enum stop_risk member_stop_risk(const struct member *member) {
     if (raft_id_is_none(&status.leader)) {
         return STOP_RISK_UNKNOWN;
     }
-    const bool is_vote_needed = status.is_voter && map->nodes_count >= MAJORITY_NODES_MIN &&
+    const bool is_vote_needed = status.is_voter &&
+                                map_site_nodes(map, map->nodes[me].site) >= MAJORITY_NODES_MIN &&
                                 !has_majority_without(member, me, status.voters);
     return is_vote_needed ? STOP_RISK_MAJORITY : STOP_RISK_NONE;
 }

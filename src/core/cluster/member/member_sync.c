@@ -20,6 +20,7 @@ void member_sync_forget(struct member *member) {
         node->orphan_ms = 0;
     }
     member->sync_index = 0;
+    site_copies_forget(member);
     member->sync_set_hash = 0;
     member->quorum_reading = 0;
 }
@@ -186,7 +187,9 @@ static bool mark_leaving(struct member *member) {
     bool has_changed = false;
     MEMBER_FOR_MATES(member, i) {
         struct member_node *node = member_node_at(member, i);
-        bool is_leaving = map->nodes[i].is_in_sync && must_leave(member, node, is_any_gone, left);
+        bool is_leaving =
+            map->nodes[i].is_in_sync && (must_leave(member, node, is_any_gone, left) ||
+                                         (!is_any_gone && site_copies_must_leave(member, i)));
         left -= is_leaving && !is_gone(member, node);
         if (is_leaving != node->is_leaving) {
             node->is_leaving = is_leaving;
@@ -306,21 +309,23 @@ static bool has_moved_slots(struct member *member, struct member_node *node) {
 static void drop_heirs(struct member *member) {
     MEMBER_FOR_MATES(member, i) {
         struct member_node *node = member_node_at(member, i);
-        if (node->heir_reading != 0 && (!node->is_follower || is_stuck(member, node) ||
-                                        member_stall_of(member, node) != NULL)) {
+        if (node->heir_reading != 0 &&
+            (!node->is_follower || !site_copies_may_join(member, i) || is_stuck(member, node) ||
+             member_stall_of(member, node) != NULL)) {
             node->heir_reading = 0;
             node->has_mark = false;
         }
     }
 }
 
+/* Writes the changes by which replicas that have caught up join the in-sync set. */
 static void add_followers(struct member *member, struct buffer *changes) {
     const struct map *map = member->state.map;
     MEMBER_FOR_MATES(member, i) {
         struct member_node *node = member_node_at(member, i);
-        if (!map->nodes[i].is_in_sync && node->is_follower && node->has_mark &&
-            node->position >= node->mark && node->is_heard && node->pulse.epoch == member->epoch &&
-            node->granted_until_ms > member->now_ms &&
+        if (!map->nodes[i].is_in_sync && site_copies_may_join(member, i) && node->is_follower &&
+            node->has_mark && node->position >= node->mark && node->is_heard &&
+            node->pulse.epoch == member->epoch && node->granted_until_ms > member->now_ms &&
             (node->pulse.flags & (MEMBER_PULSE_REFUSES | MEMBER_PULSE_LOADING)) == 0 &&
             !member_is_silent(member, node, member->timing.silent_ms) &&
             member_stall_of(member, node) == NULL && has_moved_slots(member, node)) {
@@ -406,6 +411,9 @@ bool member_sync_settle(struct member *member) {
     }
     if (changes.length == 0) {
         give_replica(member, &changes);
+    }
+    if (changes.length == 0) {
+        site_copies_plan(member, &changes);
     }
     member->is_sync_proposed = changes.length > 0;
     if (member->is_sync_proposed) {

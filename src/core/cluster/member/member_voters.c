@@ -7,6 +7,7 @@
  *   - a voter that has failed is replaced by a node that has not;
  *   - they stand in as many zones as there are, and there on as many hosts;
  *   - one that votes alone is a primary with slots: it serves whoever else is lost.
+ * With two sites, the nodes of the site that must not vote count as retiring.
  * One change at a time, each once the one before it is committed, and only where a majority of
  * those that vote then is there.
  *
@@ -35,6 +36,14 @@ struct stay {
     bool anybody_stays;
 };
 
+/* Whether the node is in the site that must not vote. */
+static bool is_barred(const struct member *member, const struct raft_id *id) {
+    const struct map *map = member->state.map;
+    const uint16_t place =
+        map != NULL && map_has_standby(map) ? map_find(map, id->bytes) : (uint16_t)MAP_NOBODY;
+    return place != MAP_NOBODY && !member_sites_may_vote(member, place);
+}
+
 /* Until a new leader hears a voter, it does not count on it. */
 static struct stay stay_of(const struct member *member, const struct raft_config *config) {
     struct stay stay = {.voters = 0};
@@ -45,7 +54,7 @@ static struct stay stay_of(const struct member *member, const struct raft_config
                      !member_is_silent(member, node, member->timing.silent_ms);
         stay.voters += other->is_voter;
         stay.voters_stay += other->is_voter && stays && member_is_heard(member, node);
-        stay.anybody_stays |= stays;
+        stay.anybody_stays |= stays && !is_barred(member, &other->id);
     }
     return stay;
 }
@@ -62,7 +71,11 @@ struct choice {
     size_t place_count;
 };
 
+/* Whether the node must give up its vote, or must not get one. */
 static bool is_retiring(const struct member *member, const struct raft_id *id) {
+    if (is_barred(member, id)) {
+        return true;
+    }
     const struct member_node *node = member_node_find(member, id);
     return node != NULL && node->retires_ms != 0 &&
            member->now_ms - node->retires_ms < RETIRE_ELECTIONS * member->timing.election_ms;
@@ -200,9 +213,15 @@ static bool goes_before(const struct member *member, const struct member_node *a
                : a->heard_ms < b->heard_ms;
 }
 
-/* A voter that retires, but the leader: it hands over first. */
+/* A voter that retires, but the leader: it hands over first. In a switchover, the new site gets
+ * its votes before the old site loses any, so the number of voters never dips. */
 static bool change_retiring(struct member *member, const struct choice *choice,
                             struct raft_change *change) {
+    size_t crowd = 0;
+    if (choice->map->sites.is_switching && choice->voters < choice->wanted &&
+        choice->place_count < RAFT_VOTERS_MAX && best_learner(member, choice, &crowd) != NULL) {
+        return false;
+    }
     const struct member_node *first = NULL;
     for (size_t i = 0; choice->voters > 0 && i < choice->config->count; i++) {
         const struct raft_id *id = &choice->config->members[i].id;

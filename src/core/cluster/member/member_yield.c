@@ -26,12 +26,14 @@ static bool is_heard(const struct member *member, const struct member_follower *
     return follower->heard_ms + LINK_SILENT_MS + member->timing.heartbeat_ms > member->now_ms;
 }
 
-/* Counts the replication links that work. */
+/* Counts the working replication links that could be part of a quorum. */
 static size_t links_of(const struct member *member) {
     const struct member_replication *replication = &member->replication;
     size_t links = 0;
     for (size_t i = 0; i < replication->follower_count; i++) {
-        links += is_heard(member, &replication->followers[i]);
+        const uint16_t place = map_find(member->state.map, replication->followers[i].id.bytes);
+        links += is_heard(member, &replication->followers[i]) &&
+                 (place == MAP_NOBODY || !map_is_remote_copy(member->state.map, place));
     }
     return links;
 }
@@ -63,7 +65,7 @@ static bool others_could_serve(struct member *member) {
     uint32_t reports = 0;
     bool has_candidate = false;
     MEMBER_FOR_MATES(member, i) {
-        bool is_there = is_ready(member, member_node_at(member, i));
+        bool is_there = !map_is_remote_copy(map, i) && is_ready(member, member_node_at(member, i));
         /* With a hung disk, this node cannot learn that its proposal has been committed. */
         bool is_member = map->nodes[i].is_in_sync || map->nodes[i].is_reserve ||
                          (member->is_disk_hung && member_node_at(member, i)->is_joining);

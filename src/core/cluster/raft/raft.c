@@ -8,9 +8,14 @@
 /* ---- lifecycle ---- */
 
 void raft_found(struct raft_saved *saved, const struct raft_config *config, struct span state) {
+    raft_found_at(saved, config, state, 1);
+}
+
+void raft_found_at(struct raft_saved *saved, const struct raft_config *config, struct span state,
+                   uint64_t index) {
     *saved = (struct raft_saved){
-        .term = 1, .commit = 1, .snapshot = raft_snapshot_new(1, 1, config, state)};
-    raft_log_reset(&saved->log, 1, 1);
+        .term = 1, .commit = index, .snapshot = raft_snapshot_new(index, 1, config, state)};
+    raft_log_reset(&saved->log, index, 1);
 }
 
 void raft_saved_free(struct raft_saved *saved) {

@@ -86,6 +86,9 @@ struct raft_saved {
 
 /* What the founder of a group saves, and all of its first members may. */
 void raft_found(struct raft_saved *saved, const struct raft_config *config, struct span state);
+/* Likewise, with a log that begins at this index instead of 1. */
+void raft_found_at(struct raft_saved *saved, const struct raft_config *config, struct span state,
+                   uint64_t index);
 void raft_saved_free(struct raft_saved *saved);
 
 /* Takes over snapshot and log of saved. raft_output() gives the entries up to commit to be applied;

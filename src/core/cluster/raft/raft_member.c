@@ -10,6 +10,7 @@ struct raft_member {
     const struct raft_output *output; /* that is being carried out */
     bool has_sent;                    /* its messages left before its save */
     bool is_saving;                   /* another thread owns the store and save_status */
+    bool syncs_commit;                /* in the current save */
     int save_status;
     struct buffer problem; /* a sentence with its zero, or empty */
 };
@@ -75,7 +76,9 @@ static bool may_send_first(const struct raft_member *member, const struct raft_o
 /* Writes the current output to disk. May run on another thread, and only reads the consensus. */
 static void save_run(void *argument) {
     struct raft_member *member = argument;
-    member->save_status = raft_store_save(member->store, member->output, raft_log_of(member->raft));
+    struct raft_output output = *member->output;
+    output.is_sync_needed |= member->syncs_commit;
+    member->save_status = raft_store_save(member->store, &output, raft_log_of(member->raft));
 }
 
 /* Sends what need not wait for the disk, and starts saving the current output. */
@@ -88,6 +91,8 @@ static void output_begin(struct raft_member *member) {
     if (!output->is_sync_needed && output->apply_to <= output->apply_from) {
         return;
     }
+    member->syncs_commit = member->machine.syncs_commit != NULL &&
+                           member->machine.syncs_commit(member->machine.context);
     if (member->machine.offload == NULL) {
         save_run(member);
     } else {

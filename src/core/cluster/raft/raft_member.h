@@ -48,6 +48,8 @@ struct raft_machine {
     void (*flush)(void *context);
     /* All that was committed when the read was asked for is applied; or nobody could tell. */
     void (*read)(void *context, uint64_t id, bool is_confirmed);
+    /* Whether the commit index must be synced before entries are applied. NULL: never. */
+    bool (*syncs_commit)(void *context);
     /* Starts a save on another thread. Returns true if it has already finished. NULL: saves run on
      * the calling thread. */
     bool (*offload)(void *context, void (*run)(void *argument), void *argument);

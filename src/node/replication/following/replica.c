@@ -461,6 +461,7 @@ void replica_give_signs(struct replica *replica) {
     uint64_t applied = applying == NULL ? 0 : applying_reap(applying);
     unsigned signs = is_whole(replica, applied) ? (unsigned)REPLICA_WHOLE : 0;
     signs |= stands_still(replica) ? (unsigned)REPLICA_STILL : 0;
+    signs |= replica->copy.needs_base ? (unsigned)REPLICA_LACKS_BASE : 0;
     atomic_store(&replica->signs, signs);
 }
 

@@ -188,6 +188,7 @@ enum replica_sign {
     REPLICA_WHOLE = 1, /* replica_is_whole() */
     REPLICA_STILL = 2, /* it follows nobody, the last link has been closed, and all that it brought
                           is applied */
+    REPLICA_LACKS_BASE = 4, /* after a sync, its data is not on disk yet */
 };
 unsigned replica_signs(const struct replica *replica);
 

@@ -355,6 +355,23 @@ static void info_moves(struct buffer *info, const struct server *server) {
     info_unsigned(info, "tarn_move_hold_max_usec", totals.holds_us.max);
 }
 
+/* Writes the sites as this node sees them. A lag of -1 is unknown. */
+static void info_sites(struct buffer *info, const struct member_site_status *sites) {
+    info_text(info, "tarn_site", sites->site);
+    info_text(info, "tarn_site_home", sites->home);
+    info_text(info, "tarn_site_standby", sites->standby);
+    info_unsigned(info, "tarn_site_generation", sites->generation);
+    info_bool(info, "tarn_site_fenced", sites->is_fenced);
+    if (sites->standby[0] != '\0') {
+        info_bool(info, "tarn_site_switching", sites->is_switching);
+        info_bool(info, "tarn_site_candidate", sites->is_candidate);
+        info_bool(info, "tarn_site_promotable", sites->is_promotable);
+        info_bool(info, "tarn_site_awaits_contact", sites->awaits_other_site);
+        info_signed(info, "tarn_site_lag_ms", sites->lag_ms);
+        info_signed(info, "tarn_site_lag_bytes", sites->lag_bytes);
+    }
+}
+
 void info_cluster(struct buffer *info, struct server *server) {
     struct cluster_figures cluster;
     info_bool(info, "cluster_enabled", server->seat != NULL);
@@ -384,6 +401,7 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cluster_failing_scripts", atomic_load(&evidence->failing_count));
     info_unsigned(info, "tarn_cluster_script_failures", atomic_load(&evidence->failures));
     info_moves(info, server);
+    info_sites(info, &cluster.sites);
     struct read_leases *leases = read_leases_of(&server->node);
     if (leases != NULL) {
         info_unsigned(info, "tarn_read_leases_granted", read_leases_granted(leases));
