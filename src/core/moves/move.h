@@ -20,6 +20,8 @@
  *  2. From "ready" on, the target holds all requests for the batch and leaves its data alone. This
  *     lasts until its map shows the commit or another fence, or the source says "resume".
  *  3. The target takes a batch only if its own map has these slots left in the move.
+ *  4. With a standby site, the target empties no slot before its complete nodes know of the move,
+ *     and is not "ready" before they have synced the batch. So a promotion loses no whole slot.
  *
  * Both sides are pure steps. They never block, and have one owner and one thread. A callback must
  * not call the step that called it.
@@ -28,6 +30,8 @@
 #define TARN_MOVE_MOVE_H
 
 #include "core/cluster/map/map_change.h"
+#include "core/cluster/map/map_sites.h"
+#include "core/replication/standby_progress.h"
 
 /* The longest pause between two steps of a side. */
 #define MOVE_TICK_MS 50
@@ -37,13 +41,14 @@
 
 /* The node's state, as a side gets it for one step. */
 struct move_view {
-    const struct map *map;     /* the one that the workers see, or an earlier one */
-    const unsigned char *node; /* this node's id */
-    uint64_t epoch;            /* in which the workers act as a primary; 0: they do not */
-    bool is_known;             /* member_role.is_known: clients can be sent to this node */
-    uint64_t now_us;           /* a steady clock */
-    uint64_t wall_ms;          /* since 1970 */
-    uint64_t node_timeout_ms;  /* cluster-node-timeout, or 0 */
+    const struct map *map;           /* the one that the workers see, or an earlier one */
+    const unsigned char *node;       /* this node's id */
+    uint64_t epoch;                  /* in which the workers act as a primary; 0: they do not */
+    bool is_known;                   /* member_role.is_known: clients can be sent to this node */
+    uint64_t now_us;                 /* a steady clock */
+    uint64_t wall_ms;                /* since 1970 */
+    uint64_t node_timeout_ms;        /* cluster-node-timeout, or 0 */
+    struct standby_progress standby; /* read only if the map has a standby site */
 };
 
 /* The levels of holding back requests for a batch's slots. Each level includes those before it. */

@@ -15,6 +15,9 @@
 #define LOOKS_IN_VAIN_MAX 8
 /* A batch is copied anew after so many holds were given up. */
 #define RESUMES_MAX 8
+/* A slow standby site must not hold up clients for long, so the limit of a hold then doubles only
+ * this often. */
+#define STANDBY_DOUBLINGS_MAX 2
 /* A hold that waits for transactions over shards is given up like any other, but its limit doubles
  * only so often. Writers then run for a multiple of that limit, since a transaction stays open for
  * as long as its decider is down. After the last such hold the attempt ends. */
@@ -347,7 +350,7 @@ static void send_payloads(struct move_source *source, size_t room) {
 }
 
 /* Slows the batch's writers if the lag does not shrink by itself. While digests are computed it
- * grows anyway. */
+ * grows anyway, and also while the slot snapshots are on their way to a standby site. */
 static void look_at_lag(struct move_source *source, uint64_t lag_bytes) {
     struct batch *batch = &source->batch;
     if (since_us(source, batch->looked_us) < LOOK_US) {
@@ -357,7 +360,9 @@ static void look_at_lag(struct move_source *source, uint64_t lag_bytes) {
     if (lag_bytes < batch->lag_bytes_min) {
         batch->advanced_us = source->view->now_us;
     }
-    if (batch->is_compared && lag_bytes > MOVE_LAG_BYTES && lag_bytes >= batch->lag_bytes_min) {
+    const bool awaits_standby = map_has_standby(source->view->map) && !batch->has_kept_mark;
+    if (batch->is_compared && !awaits_standby && lag_bytes > MOVE_LAG_BYTES &&
+        lag_bytes >= batch->lag_bytes_min) {
         batch->looks_in_vain++;
         set_hold(source, MOVE_HOLD_SLOW);
     }
@@ -435,6 +440,7 @@ static void check_transactions(struct move_source *source) {
     begin_catching_up(source);
 }
 
+/* Gives up a hold or an attempt that makes no progress. */
 static void check_stall(struct move_source *source) {
     struct batch *batch = &source->batch;
     if (source->stage == MOVE_SOURCE_COPYING && batch->applied_bytes == batch->sent_bytes) {
@@ -443,8 +449,10 @@ static void check_stall(struct move_source *source) {
     if (source->stage == MOVE_SOURCE_DRAINING && batch->awaits_transactions) {
         check_transactions(source);
     } else if (source->hold >= MOVE_HOLD_WRITES) {
-        if (since_us(source, batch->advanced_us) >= (MOVE_HOLD_MS * UINT64_C(1000))
-                                                        << batch->resumes) {
+        const bool is_capped =
+            map_has_standby(source->view->map) && batch->resumes > STANDBY_DOUBLINGS_MAX;
+        const uint32_t doublings = is_capped ? STANDBY_DOUBLINGS_MAX : batch->resumes;
+        if (since_us(source, batch->advanced_us) >= (MOVE_HOLD_MS * UINT64_C(1000)) << doublings) {
             resume(source);
         }
     } else if (has_stalled(source)) {

@@ -7,6 +7,9 @@
 
 /* After the link is lost, a commit that is on its way gets so long before a retry fences it. */
 #define COMMIT_GRACE_US UINT64_C(500000)
+#define STANDBY_IS_BEHIND                                                                          \
+    "The standby site is not following the target shard. Restore it, or run tarn-cluster site "    \
+    "detach"
 
 enum greeting {
     GREETING_AWAITED,
@@ -23,6 +26,8 @@ struct batch {
     uint64_t kept_mark;
     bool has_sent_digest;
     bool is_held;
+    uint64_t standby_synced; /* at the last look */
+    uint64_t standby_us;     /* when the standby site last advanced, or was not awaited */
 };
 
 struct move_target {
@@ -36,6 +41,7 @@ struct move_target {
     enum greeting greeting;
     uint64_t greeting_us; /* when the hello came, or was refused */
     struct move_fence hello;
+    uint64_t hello_index; /* of the first map that fitted the hello; 0: none has */
 
     struct batch batch;
     struct buffer parts; /* of a payload */
@@ -104,6 +110,7 @@ static void offer(struct move_target *target) {
 
 /* ---- messages of the source ---- */
 
+/* Starts to take these slots. Returns false if the move does not have them left. */
 static bool begin_batch(struct move_target *target, struct span bytes) {
     const struct map_move *move = move_find_running(target->view->map, target->plan.id);
     struct batch *batch = &target->batch;
@@ -112,6 +119,7 @@ static bool begin_batch(struct move_target *target, struct span bytes) {
         return false;
     }
     batch->is_open = true;
+    batch->standby_us = target->view->now_us;
     target->stage = MOVE_TARGET_TAKING;
     target->plan.data.begin(target->plan.outlet.context, &batch->slots);
     return true;
@@ -165,6 +173,7 @@ static bool take_message(struct move_target *target, const struct move_message *
         target->greeting = GREETING_RECEIVED;
         target->greeting_us = target->view->now_us;
         target->hello = message->fence;
+        target->hello_index = 0;
         return memcmp(message->id, target->plan.id, MAP_ID_BYTES) == 0;
     }
     if (target->greeting != GREETING_ACCEPTED) {
@@ -216,12 +225,25 @@ static const char *find_obstacle(const struct move_target *target, const struct 
     return NULL;
 }
 
+/* Whether the standby site knows of the move. In an earlier topology, this shard may still own the
+ * slots that it is about to empty. */
+static bool check_standby_topology(struct move_target *target) {
+    const struct move_view *view = target->view;
+    if (target->hello_index == 0) {
+        target->hello_index = view->map->index;
+    }
+    return !map_has_standby(view->map) || view->standby.map_index >= target->hello_index;
+}
+
 /* The two maps may differ for a moment, so a hello waits. It is refused before the source gives up,
  * so that the move's error names the cause. */
 static void answer_hello(struct move_target *target) {
     const char *obstacle = find_obstacle(target, &target->hello);
     if (obstacle == NULL && !target->view->is_known) {
         obstacle = "Some cluster nodes have not learned about the target node yet";
+    }
+    if (obstacle == NULL && !check_standby_topology(target)) {
+        obstacle = STANDBY_IS_BEHIND;
     }
     if (obstacle == NULL) {
         target->greeting = GREETING_ACCEPTED;
@@ -274,10 +296,28 @@ static void follow_map(struct move_target *target) {
     }
 }
 
+/* Withholds is_kept until the standby site has the batch. Fails the attempt if that site stalls. */
+static void await_standby(struct move_target *target, struct move_target_progress *progress) {
+    const struct move_view *view = target->view;
+    struct batch *batch = &target->batch;
+    const bool waits = progress->is_kept && map_has_standby(view->map) &&
+                       view->standby.synced < progress->kept_position;
+    progress->is_kept &= !waits;
+    if (!waits || view->standby.synced > batch->standby_synced) {
+        batch->standby_us = view->now_us;
+    } else if (view->now_us - batch->standby_us >= move_patience_us(view) &&
+               progress->failure.error == NULL) {
+        progress->failure.error = STANDBY_IS_BEHIND;
+    }
+    batch->standby_synced = view->standby.synced;
+}
+
+/* Tells the source how far the batch has come. */
 static void report(struct move_target *target) {
     struct batch *batch = &target->batch;
     struct move_target_progress progress = {.is_kept = false};
     target->plan.data.progress(target->plan.outlet.context, &progress);
+    await_standby(target, &progress);
     if (progress.failure.error != NULL) {
         refuse(target, progress.failure);
         return;

@@ -32,6 +32,7 @@ struct move_target_progress {
     /* All payloads before the last keep() are applied, as durable as this node can make them, and
      * at every replica that could succeed this node (quorum_kept(), core/replication/quorum.h). */
     bool is_kept;
+    uint64_t kept_position; /* with is_kept: the WAL offset after those payloads */
     bool has_digest;
     uint64_t digest;
     struct move_failure failure;

@@ -17,6 +17,7 @@
 #include "node/cluster/cluster_scripts.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
+#include "node/replication/replicator.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -134,6 +135,9 @@ static void outlet_lease(void *context, uint64_t until_ms) {
 static void outlet_standby(void *context, const struct standby_progress *progress) {
     const struct cluster_member *part = context;
     quorum_set_standby(&part->seat->server->node.quorum, progress);
+    if (part->seat->is_running && map_moves_running(member_map(part->member)) > 0) {
+        loop_wake(part->seat->server->replicator->loop);
+    }
 }
 
 static void outlet_targets(void *context) {

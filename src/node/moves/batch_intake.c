@@ -139,6 +139,7 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
     *progress = (struct move_target_progress){
         .applied_bytes = work.done_bytes + intake->libraries_bytes,
         .is_kept = intake->is_kept,
+        .kept_position = intake->position,
         .has_digest = work.has_digest,
         .digest = work.digest,
         .failure = {.error = intake->error[0] == '\0' ? NULL : intake->error,

@@ -177,6 +177,7 @@ bool moves_has_node(struct moves *moves, const unsigned char id[MAP_ID_BYTES]) {
     return is_found;
 }
 
+/* Collects the state that both sides of a move decide by. */
 static struct move_view view_of(const struct moves *moves) {
     const struct moves_cluster *cluster = &moves->cluster;
     const struct node *node = moves->node;
@@ -190,6 +191,7 @@ static struct move_view view_of(const struct moves *moves) {
         .now_us = (uint64_t)clock_monotonic_us(),
         .wall_ms = (uint64_t)clock_wall_ms(),
         .node_timeout_ms = cluster->node_timeout_ms,
+        .standby = quorum_standby(&moves->node->quorum),
     };
 }
 

@@ -37,6 +37,7 @@ struct cluster {
     struct slot_set hidden; /* slots of other shards of which a move may have left keys here ... */
     struct slot_set stale;  /* ... and those of them that no move is bringing: moved_slots.h */
     uint32_t stale_seconds[SLOTS]; /* on `clock`: from then on a stale slot's keys are deleted */
+    uint64_t stale_index;          /* of the map that last added a stale slot */
     struct slot_holds holds;
     struct pin_waits pin_waits;
     int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */

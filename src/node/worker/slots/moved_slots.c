@@ -9,7 +9,8 @@
 #include "node/worker/slots/removal.h"
 
 #define DELETION_SECONDS 5U /* that the deletion of a slot's keys is given */
-#define AT_ONCE_MS 1        /* a time that has always passed */
+#define STANDBY_POLL_MS 50
+#define AT_ONCE_MS 1 /* a time that has always passed */
 
 /* Notes the slots whose keys are to be deleted, and for new ones from when on. */
 static void set_stale(struct cluster *cluster, const struct slot_set *stale) {
@@ -18,6 +19,10 @@ static void set_stale(struct cluster *cluster, const struct slot_set *stale) {
     slot_set_remove_all(&added, &cluster->stale);
     for (uint32_t slot = 0; (slot = slot_set_next(&added, slot)) < SLOTS; slot++) {
         cluster->stale_seconds[slot] = (uint32_t)(from_ms / MS_PER_SECOND + 1);
+    }
+    /* CLUSTER OVERRIDE lowers the index. */
+    if (!slot_set_is_empty(&added) || cluster->map->index < cluster->stale_index) {
+        cluster->stale_index = cluster->map->index;
     }
     cluster->stale = *stale;
 }
@@ -135,6 +140,10 @@ static void delete_due_keys(struct worker *worker, uint32_t database, struct del
 void moved_slots_step(struct worker *worker) {
     if (worker->boot_ms < worker->drop_due_ms || node_is_led(worker->node) || worker->lacks_lease ||
         worker->is_paused) {
+        return;
+    }
+    if (quorum_standby(&worker->node->quorum).map_index < worker->node->cluster->stale_index) {
+        worker->drop_due_ms = worker->boot_ms + STANDBY_POLL_MS;
         return;
     }
     struct deletion deletion = {.keys_left = MOVED_SLOTS_STEP_KEYS};

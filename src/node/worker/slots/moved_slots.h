@@ -5,6 +5,8 @@
  *  2. A primary deletes them in bounded steps, by effects without events. Its replicas follow.
  *  3. The map alone says which slots these are (map.moved). So a restart or a new primary goes on
  *     with the work.
+ *  4. Deletion waits until the shard's complete standby nodes have that map. A promotion from an
+ *     earlier one would give this shard the slot without its keys.
  *
  * The keys of whole databases count as keys of SLOT_ANCHOR.
  *

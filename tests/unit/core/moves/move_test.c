@@ -222,6 +222,49 @@ START_TEST(target_takes_nothing_before_all_nodes_know_it) {
 }
 END_TEST
 
+#define STANDBY_IS_BEHIND                                                                          \
+    "The standby site is not following the target shard. Restore it, or run tarn-cluster site "    \
+    "detach"
+
+static void add_standby_site(void) {
+    struct map_change changes[] = {maps_node_add('d'), maps_change(MAP_NODE_SITE, 'd'),
+                                   maps_pair(MAP_REPLICATE, 'd', 'b', 0)};
+    changes[1].flag = true;
+    map_site_name_set(changes[1].site, span_of_string("west"));
+    ck_assert(maps_apply_all(changes, UNIT_COUNT(changes)));
+    sides.standby = STANDBY_PROGRESS_NONE;
+    sides.position = 100;
+}
+
+START_TEST(target_takes_nothing_before_the_standby_site_knows_of_the_move) {
+    add_standby_site();
+    sides.standby.map_index = 1;
+    await_retry(STANDBY_IS_BEHIND);
+    ck_assert_uint_eq(sides.taker.batches, 0);
+    sides.standby.map_index = maps.map->index;
+    await_end(MAP_MOVE_COMPLETED);
+}
+END_TEST
+
+START_TEST(standby_site_without_the_batch_stops_the_move_but_no_writer) {
+    add_standby_site();
+    sides.standby.synced = sides.position - 1;
+    sides.payload_bytes = MOVE_LAG_BYTES;
+    await_retry(STANDBY_IS_BEHIND);
+    ck_assert_int_eq(sides.giver.strongest_hold, MOVE_HOLD_NONE);
+    sides.standby.synced = sides.position + 1;
+    await_end(MAP_MOVE_COMPLETED);
+}
+END_TEST
+
+START_TEST(standby_site_that_misses_the_last_writes_causes_only_short_holds) {
+    add_standby_site();
+    sides.standby.synced = sides.position;
+    await_retry("Timed out waiting for the target to apply the final writes");
+    ck_assert_uint_lt(the_move()->hold_us_max, UINT64_C(5000) * MOVE_HOLD_MS);
+}
+END_TEST
+
 START_TEST(target_whose_map_is_late_costs_no_attempt) {
     sides.taker.misses_maps = true;
     pass_ms(1000);
@@ -352,6 +395,9 @@ int main(void) {
         ready_target_takes_no_batch_from_another_link,
         target_refuses_slots_that_are_not_left_in_the_move,
         target_takes_nothing_before_all_nodes_know_it,
+        target_takes_nothing_before_the_standby_site_knows_of_the_move,
+        standby_site_without_the_batch_stops_the_move_but_no_writer,
+        standby_site_that_misses_the_last_writes_causes_only_short_holds,
         target_whose_map_is_late_costs_no_attempt,
         target_that_does_not_act_as_a_primary_takes_nothing,
         move_to_an_absent_target_fails_after_about_a_minute,

@@ -45,6 +45,8 @@ struct sides {
     bool refuses_links;
     bool has_no_leader;
     bool is_unknown;
+    struct standby_progress standby;
+    uint64_t position; /* of the target's WAL; the last writes of a batch add 1 */
 
     uint64_t slot_bytes;
     size_t payload_bytes;
@@ -171,6 +173,7 @@ static void taker_progress(void *context, struct move_target_progress *progress)
     (void)context;
     progress->applied_bytes = sides.is_stuck ? 0 : sides.taker.bytes;
     progress->is_kept = !sides.is_stuck && !sides.is_unkept;
+    progress->kept_position = sides.position + (sides.taker.hold == MOVE_HOLD_ALL);
     progress->has_digest = sides.has_asked_digest && !sides.delays_digest;
     progress->digest = sides.digest_error;
     progress->failure = sides.taker.failure;
@@ -198,6 +201,7 @@ static inline struct move_view side_view(struct side *side) {
         .epoch = side->is_no_primary ? 0 : map_primary_epoch(side->map, side->id),
         .is_known = !sides.is_unknown,
         .now_us = sides.now_us,
+        .standby = sides.standby,
     };
 }
 
