@@ -102,6 +102,7 @@ include tests/history/tests.am
 include tests/crash/tests.am
 include tests/integration/tests.am
 include tests/tarn_cluster/tests.am
+include tests/sites/tests.am
 
 if HAVE_TEST_LIBRARIES
 check_PROGRAMS = $(unit_tests) $(integration_tests) $(crash_programs) $(test_servers)

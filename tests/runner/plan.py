@@ -24,6 +24,7 @@ PACKAGES = {
     "integration": "servers tls",
     "scenarios": "servers tls",
     "cluster": "servers cluster tls",
+    "sites": "servers cluster tls",
     "monitoring": "servers cluster monitoring tls",
     "applications": "servers clients cluster applications",
     "page": "page",
@@ -62,7 +63,7 @@ def arguments_of(run: Run) -> list[str]:
     """The command line of a test."""
     row = run.row
     arguments = list(row.command)
-    if row.program.startswith("tests/tarn_cluster/"):
+    if row.program.startswith(("tests/tarn_cluster/", "tests/sites/")):
         arguments.insert(0, "tests/tarn_cluster/run")
     if row.stage == "fuzz":
         arguments += [os.path.abspath(f"tests/fuzz/corpus/{Path(row.program).name}"),
