@@ -75,9 +75,10 @@ bool map_is_promotable(const struct map *map) {
     return is_promotable;
 }
 
-bool map_primaries_are_home(const struct map *map) {
-    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        if (map->shards[shard].slots > 0 && map_is_standby(map, map->shards[shard].primary)) {
+bool map_shards_are_home(const struct map *map) {
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        if (map_is_standby(map, i) && map->nodes[i].is_in_sync &&
+            map->shards[map->nodes[i].shard].slots > 0) {
             return false;
         }
     }

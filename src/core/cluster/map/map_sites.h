@@ -66,8 +66,8 @@ uint16_t map_source_of(const struct map *map, uint16_t node);
 bool map_has_complete_node(const struct map *map);
 /* Whether each shard with slots has a complete node that has not failed. */
 bool map_is_promotable(const struct map *map);
-/* Whether the primaries of all shards with slots are in the home site. */
-bool map_primaries_are_home(const struct map *map);
+/* Whether the in-sync sets of all shards with slots are in the home site. */
+bool map_shards_are_home(const struct map *map);
 
 /* Whether both generations are of one cluster, and the first has replaced the second. */
 bool map_generation_supersedes(const struct map_generation *one,

@@ -165,11 +165,12 @@ static void propose_name(struct member *member, uint16_t me) {
 
 /* ---- the leader during a switchover ---- */
 
-/* The votes move last. Until then the old home site can turn back without the other site. */
+/* The votes move last. Until then the old home site can turn back without the other site, and no
+ * change of leader delays the entries for which writes wait. */
 bool member_sites_may_vote(const struct member *member, uint16_t node) {
     const struct map *map = member->state.map;
     const uint16_t me = member_me(member);
-    return map->sites.is_switching && me != MAP_NOBODY && !map_primaries_are_home(map)
+    return map->sites.is_switching && me != MAP_NOBODY && !map_shards_are_home(map)
                ? map_same_site(map, node, me)
                : !map_is_standby(map, node);
 }
@@ -178,13 +179,11 @@ bool member_sites_may_vote(const struct member *member, uint16_t node) {
 static bool has_switched(struct member *member) {
     const struct map *map = member->state.map;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
-        const bool counts = map->nodes[i].is_in_sync && map->shards[map->nodes[i].shard].slots > 0;
-        if (map_is_standby(map, i) &&
-            (counts || member_is_voter(member, &member_node_at(member, i)->id))) {
+        if (map_is_standby(map, i) && member_is_voter(member, &member_node_at(member, i)->id)) {
             return false;
         }
     }
-    return true;
+    return map_shards_are_home(map);
 }
 
 /* Proposes the end of a switchover that has nothing left to move. */
