@@ -1,5 +1,7 @@
 #include "core/cluster/map/placement.h"
 
+#include "core/cluster/map/map_sites.h"
+
 bool placement_is_one_host(const struct map_facts *a, const struct map_facts *b) {
     return a->ip[0] != '\0' && strcmp(a->ip, b->ip) == 0;
 }
@@ -16,12 +18,13 @@ uint32_t placement_nearness(const struct map_facts *a, const struct map_facts *b
 
 /* ---- groups of nodes ---- */
 
-/* The nodes of one or two shards that are there, with and without one node. */
+/* The nodes of one or two shards that are up in a site, with and without one node. */
 struct group {
     uint16_t shard;
     uint16_t other_shard;
     uint16_t with;
     uint16_t without;
+    unsigned site;
 };
 
 /* The zones and hosts of the nodes that were examined so far. */
@@ -33,7 +36,7 @@ struct places {
 
 static void places_add(struct places *places, const struct map *map, const struct group *group,
                        uint16_t i) {
-    if (map->nodes[i].has_failed || i == group->without) {
+    if (map->nodes[i].has_failed || i == group->without || map->nodes[i].site != group->site) {
         return;
     }
     const struct map_facts *facts = &map->nodes[i].facts;
@@ -62,10 +65,11 @@ static uint32_t together(const struct map *map, struct group group) {
     return (places.is_one_zone ? ZONE_WEIGHT : 0) + (uint32_t)places.is_one_host;
 }
 
-uint32_t placement_replicas(const struct map *map, uint16_t shard) {
+uint32_t placement_replicas(const struct map *map, uint16_t shard, unsigned site) {
     uint32_t count = 0;
     MAP_FOR_SHARD(map, shard, i) {
-        count += !map->nodes[i].has_failed && map->shards[shard].primary != i;
+        count += !map->nodes[i].has_failed && map->shards[shard].primary != i &&
+                 map->nodes[i].site == site;
     }
     return count;
 }
@@ -80,18 +84,28 @@ static uint32_t price_of(uint32_t place, uint32_t count, bool flag) {
 /* The price of the places of both shards' nodes once this replica is in the shard `to`. */
 static uint32_t place_after(const struct map *map, uint16_t replica, uint16_t to) {
     uint16_t from = map->nodes[replica].shard;
-    return together(map, (struct group){to, MAP_NOBODY, replica, MAP_NOBODY}) +
-           together(map, (struct group){from, MAP_NOBODY, MAP_NOBODY, replica});
+    const unsigned site = map->nodes[replica].site;
+    return together(map, (struct group){to, MAP_NOBODY, replica, MAP_NOBODY, site}) +
+           together(map, (struct group){from, MAP_NOBODY, MAP_NOBODY, replica, site});
 }
 
-uint16_t placement_spare(const struct map *map, uint16_t to, uint32_t barrier) {
+/* Whether the replica is in the site, and a promotion of that site would not depend on it. */
+static bool is_movable(const struct map *map, uint16_t replica, unsigned site) {
+    const struct map_node *node = &map->nodes[replica];
+    const uint16_t head = map_shard_head(map, node->shard);
+    const bool has_complete_head =
+        head != MAP_NOBODY && map->nodes[head].is_complete && !map->nodes[head].has_failed;
+    return node->site == site && !node->is_head && (!node->is_complete || has_complete_head);
+}
+
+uint16_t placement_spare(const struct map *map, uint16_t to, unsigned site, uint32_t barrier) {
     uint16_t best = MAP_NOBODY;
     uint32_t lowest = UINT32_MAX;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const struct map_node *node = &map->nodes[i];
-        uint32_t replicas = placement_replicas(map, node->shard);
+        uint32_t replicas = placement_replicas(map, node->shard, site);
         if (node->shard == to || node->has_failed || map_is_primary(map, i) || replicas < 2 ||
-            replicas <= barrier) {
+            replicas <= barrier || !is_movable(map, i, site)) {
             continue;
         }
         uint32_t price =
@@ -126,7 +140,7 @@ uint16_t placement_least(const struct map *map, uint16_t spare, uint16_t to,
     uint64_t lowest = UINT64_MAX;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         if (!is_replica_of(map, i, map->nodes[spare].shard) || place_after(map, i, to) != place ||
-            !is_dispensable(map, i, positions)) {
+            !is_movable(map, i, map->nodes[spare].site) || !is_dispensable(map, i, positions)) {
             continue;
         }
         uint64_t held = map->nodes[i].is_in_sync ? positions[i] + 1 : 0;
@@ -149,6 +163,7 @@ static bool has_got_any(const struct map *map, uint16_t shard, const struct slot
 
 uint16_t placement_new_primary(const struct map *map, uint16_t node, const struct slot_set *given) {
     uint16_t mine = map->nodes[node].shard;
+    const unsigned site = map->nodes[node].site;
     uint16_t best = MAP_NOBODY;
     uint32_t lowest = UINT32_MAX;
     bool has_receiver = false;
@@ -159,9 +174,9 @@ uint16_t placement_new_primary(const struct map *map, uint16_t node, const struc
         }
         bool is_receiver = has_got_any(map, shard, given);
         has_receiver |= is_receiver;
-        uint32_t there = together(map, (struct group){shard, mine, MAP_NOBODY, MAP_NOBODY});
+        uint32_t there = together(map, (struct group){shard, mine, MAP_NOBODY, MAP_NOBODY, site});
         uint32_t price =
-            price_of(there, is_receiver ? 0 : 1 + placement_replicas(map, shard), false);
+            price_of(there, is_receiver ? 0 : 1 + placement_replicas(map, shard, site), false);
         if (price < lowest && !map->nodes[place->primary].has_failed) {
             lowest = price;
             best = place->primary;

@@ -18,13 +18,14 @@ bool placement_is_one_zone(const struct map_facts *a, const struct map_facts *b)
  * first, then hosts. */
 uint32_t placement_nearness(const struct map_facts *a, const struct map_facts *b);
 
-/* How many replicas of the shard are there. */
-uint32_t placement_replicas(const struct map *map, uint16_t shard);
+/* How many replicas of the shard are in the site and have not failed. */
+uint32_t placement_replicas(const struct map *map, uint16_t shard, unsigned site);
 
 /* The replica that is to move to the shard `to`, which has lost its own. It is of a shard with more
  * than `barrier` replicas, and with two at least. Rather than in one zone, or else on one host, it
- * leaves the copies of both shards apart. MAP_NOBODY: there is none to spare. */
-uint16_t placement_spare(const struct map *map, uint16_t to, uint32_t barrier);
+ * leaves the copies of both shards apart. MAP_NOBODY: there is none to spare. Only nodes of
+ * the site count. A head never moves, and a complete node only if its head is complete, too. */
+uint16_t placement_spare(const struct map *map, uint16_t to, unsigned site, uint32_t barrier);
 
 /* The replica that the spare's primary gives away in its place: of those that leave the copies as
  * far apart, the one that holds least. positions[node]: up to where each replica of this shard has

@@ -111,8 +111,8 @@ struct member_node {
     uint64_t heir_reading;
     uint64_t heir_mark; /* ... and where the log ended at the next one, 0: not read yet */
     /* As the primary of any shard, while this node is one. */
-    uint64_t orphan_ms;  /* since then its shard lacks a replica; 0: it does not */
-    uint64_t trouble_ms; /* its disk took no writes, last; 0: it always did */
+    uint64_t orphan_ms[2]; /* by site: since then its shard lacks a replica; 0: it does not */
+    uint64_t trouble_ms;   /* its disk took no writes, last; 0: it always did */
     /* When its CLUSTER FAILOVER stops waiting for a replication link; 0: it is not waiting. */
     uint64_t reconnect_due_ms;
     uint64_t stops_ms; /* its process is about to end, or has by now, since then; 0: not so */

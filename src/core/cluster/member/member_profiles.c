@@ -75,6 +75,7 @@ static void compare(struct member *member) {
     struct profile_node *nodes = memory_alloc_zeroed(map->nodes_count * sizeof(*nodes));
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         nodes[i].profile = profile_at(member, i);
+        nodes[i].is_standby = map_is_standby(map, i);
         nodes[i].slots = map_is_primary(map, i) ? map->shards[map->nodes[i].shard].slots : 0;
     }
     profile_compare(nodes, map->nodes_count);

@@ -7,6 +7,8 @@
  *     that never had one is left as it is, as in Redis.
  *   - With cluster-rebalance auto, each shard gets one that has two fewer than another shard. So a
  *     shard also replaces one of several replicas, and a new shard gets its first.
+ *   - Replicas are counted and moved within each site. In the standby site, a shard that never had
+ *     a replica gets one too, because a promotion needs every shard. Nothing moves in a switchover.
  *
  * Each primary finds the same spare (core/cluster/map/placement.h), and the spare's own primary
  * gives it away.
@@ -32,9 +34,17 @@ static bool is_bereft(const struct member *member, const unsigned char shard_id[
     return false;
 }
 
+/* Whether the shard has exactly one node in the site of its primary. */
 static bool has_one_node(const struct map *map, const unsigned char shard_id[MAP_ID_BYTES]) {
     uint16_t shard = map_find_shard(map, shard_id);
-    return shard != MAP_NOBODY && map_shard_nodes(map, shard) == 1;
+    if (shard == MAP_NOBODY) {
+        return false;
+    }
+    uint32_t count = 0;
+    MAP_FOR_SHARD(map, shard, i) {
+        count += !map_is_remote(map, i);
+    }
+    return count == 1;
 }
 
 void member_spares_follow(struct member *member, const struct map *before, const struct map *map) {
@@ -45,7 +55,8 @@ void member_spares_follow(struct member *member, const struct map *before, const
     }
     for (uint16_t i = 0; before != NULL && i < map->removed_count; i++) {
         uint16_t node = map_find(before, map->removed[i]);
-        if (node == MAP_NOBODY || map_find(map, map->removed[i]) != MAP_NOBODY) {
+        if (node == MAP_NOBODY || map_is_remote(before, node) ||
+            map_find(map, map->removed[i]) != MAP_NOBODY) {
             continue;
         }
         const unsigned char *shard_id = before->shards[before->nodes[node].shard].id;
@@ -61,16 +72,18 @@ void member_spares_follow(struct member *member, const struct map *before, const
 /* ---- shards that lack a replica ---- */
 
 struct replica_counts {
+    unsigned site;
     uint16_t all[MAP_NODES_MAX];    /* of each shard */
     uint16_t living[MAP_NODES_MAX]; /* those that have not failed */
     uint16_t living_max;
 };
 
-static void count_replicas(const struct map *map, struct replica_counts *counts) {
-    *counts = (struct replica_counts){.living_max = 0};
+/* Counts each shard's replicas in the site. */
+static void count_replicas(const struct map *map, unsigned site, struct replica_counts *counts) {
+    *counts = (struct replica_counts){.site = site};
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         uint16_t shard = map->nodes[i].shard;
-        if (map_is_primary(map, i)) {
+        if (map_is_primary(map, i) || map->nodes[i].site != site) {
             continue;
         }
         counts->all[shard]++;
@@ -80,16 +93,19 @@ static void count_replicas(const struct map *map, struct replica_counts *counts)
     }
 }
 
+/* Whether the shard should get a replica in the counted site. While the whole standby site is
+ * unreachable, no shard lacks one there, so the wait begins only when that site returns. */
 static bool lacks_replica(const struct member *member, const struct replica_counts *counts,
                           uint16_t shard) {
     const struct map *map = member->state.map;
     const struct map_shard *place = &map->shards[shard];
-    if (place->slots == 0 || map->nodes[place->primary].has_failed) {
+    if (place->slots == 0 || map->nodes[place->primary].has_failed || map->sites.is_switching) {
         return false;
     }
-    bool has_lost_all =
-        counts->living[shard] == 0 && (counts->all[shard] > 0 || is_bereft(member, place->id));
-    return has_lost_all ||
+    const bool needs_one = counts->site == map->sites.home
+                               ? counts->all[shard] > 0 || is_bereft(member, place->id)
+                               : counts->living_max > 0;
+    return (needs_one && counts->living[shard] == 0) ||
            (member_balance_is_auto(member) && counts->living[shard] + 2 <= counts->living_max);
 }
 
@@ -99,13 +115,15 @@ static uint16_t neediest_shard(struct member *member, const struct replica_count
     const struct map *map = member->state.map;
     uint16_t found = MAP_NOBODY;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        struct member_node *primary = member_node_at(member, map->shards[shard].primary);
-        uint64_t wait_ms = counts->living[shard] == 0 ? ORPHAN_MS : MEMBER_LOST_MS;
+        uint64_t *orphan_ms =
+            &member_node_at(member, map->shards[shard].primary)->orphan_ms[counts->site];
+        const bool is_urgent = counts->living[shard] == 0 && counts->site == map->sites.home;
+        uint64_t wait_ms = is_urgent ? ORPHAN_MS : MEMBER_LOST_MS;
         if (!lacks_replica(member, counts, shard)) {
-            primary->orphan_ms = 0;
-        } else if (primary->orphan_ms == 0) {
-            primary->orphan_ms = member->now_ms;
-        } else if (member->now_ms - primary->orphan_ms >= wait_ms &&
+            *orphan_ms = 0;
+        } else if (*orphan_ms == 0) {
+            *orphan_ms = member->now_ms;
+        } else if (member->now_ms - *orphan_ms >= wait_ms &&
                    (found == MAP_NOBODY || counts->living[shard] < counts->living[found])) {
             found = shard;
         }
@@ -113,13 +131,16 @@ static uint16_t neediest_shard(struct member *member, const struct replica_count
     return found;
 }
 
-/* The replica of this shard that goes to the shard `to`, which has so many. MAP_NOBODY: the spare
+/* The replica of this shard that goes to the shard `to` in the counted site. MAP_NOBODY: the spare
  * is another primary's, or there is none. A primary knows better than the map what its replicas
  * have. */
-static uint16_t find_spare(struct member *member, uint16_t to, uint32_t replicas) {
+static uint16_t find_spare(struct member *member, uint16_t to,
+                           const struct replica_counts *counts) {
+    const uint32_t replicas = counts->living[to];
     const struct map *map = member->state.map;
     uint32_t barrier = member->plan.settings.migration_barrier;
-    uint16_t node = placement_spare(map, to, barrier > replicas ? barrier : replicas + 1);
+    uint16_t node =
+        placement_spare(map, to, counts->site, barrier > replicas ? barrier : replicas + 1);
     if (node == MAP_NOBODY || !member_is_mate(member, node)) {
         return MAP_NOBODY;
     }
@@ -130,12 +151,13 @@ static uint16_t find_spare(struct member *member, uint16_t to, uint32_t replicas
     return placement_least(map, node, to, positions);
 }
 
-bool member_spares_give(struct member *member, struct map_change *change) {
+/* Writes the change that gives away one of this shard's replicas in the site, if one is due. */
+static bool give_in_site(struct member *member, unsigned site, struct map_change *change) {
     const struct map *map = member->state.map;
     struct replica_counts counts;
-    count_replicas(map, &counts);
+    count_replicas(map, site, &counts);
     uint16_t to = neediest_shard(member, &counts);
-    uint16_t spare = to == MAP_NOBODY ? to : find_spare(member, to, counts.living[to]);
+    uint16_t spare = to == MAP_NOBODY ? to : find_spare(member, to, &counts);
     if (spare == MAP_NOBODY) {
         return false;
     }
@@ -146,4 +168,9 @@ bool member_spares_give(struct member *member, struct map_change *change) {
     member_say(member, MEMBER_NOTICE, "Reassigning replica %s to a primary that has %s replicas.",
                map_id_format(text, change->node), counts.living[to] == 0 ? "no" : "fewer");
     return true;
+}
+
+bool member_spares_give(struct member *member, struct map_change *change) {
+    const unsigned home = member->state.map->sites.home;
+    return give_in_site(member, home, change) || give_in_site(member, !home, change);
 }

@@ -17,7 +17,7 @@ void member_sync_forget(struct member *member) {
         node->position = 0;
         node->moved_ms = member->now_ms;
         node->progress = (struct member_progress){.owed = 0};
-        node->orphan_ms = 0;
+        memset(node->orphan_ms, 0, sizeof(node->orphan_ms));
     }
     member->sync_index = 0;
     site_copies_forget(member);

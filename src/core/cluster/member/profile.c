@@ -163,7 +163,7 @@ static uint64_t digest_at(const struct comparison *all, size_t node, enum profil
     return has_other_key ? 0 : digests[digest];
 }
 
-/* Returns the value that most nodes have for this digest. */
+/* Returns the value that most nodes of the home site have for this digest, or 0. */
 static uint64_t find_usual(const struct comparison *all, enum profile_digest digest) {
     uint64_t usual = 0;
     size_t most_nodes = 0;
@@ -173,7 +173,7 @@ static uint64_t find_usual(const struct comparison *all, enum profile_digest dig
         size_t nodes = 0;
         uint32_t slots = 0;
         for (size_t j = i; value != 0 && value != usual && j < all->count; j++) {
-            if (digest_at(all, j, digest) == value) {
+            if (!all->nodes[j].is_standby && digest_at(all, j, digest) == value) {
                 nodes++;
                 slots += all->nodes[j].slots;
             }
@@ -193,7 +193,7 @@ static bool mark_unusual(const struct comparison *all, enum profile_digest diges
     bool has_marked = false;
     for (size_t i = 0; i < all->count; i++) {
         uint64_t value = digest_at(all, i, digest);
-        if (value != 0 && value != usual) {
+        if (value != 0 && usual != 0 && value != usual) {
             all->nodes[i].verdict.has_other_users |= digest < PROFILE_SECRET;
             all->nodes[i].verdict.has_other_options |= digest >= PROFILE_SECRET;
             has_marked = true;

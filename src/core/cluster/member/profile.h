@@ -56,7 +56,8 @@ struct profile_verdict {
 
 struct profile_node {
     const struct profile *profile;
-    uint32_t slots; /* that the node owns as a primary */
+    uint32_t slots;  /* that the node owns as a primary */
+    bool is_standby; /* it is compared with the usual values, but has no say in them */
     struct profile_verdict verdict;
 };
 

@@ -2,6 +2,7 @@
 
 #include "base/hash/hash.h"
 #include "core/cluster/map/map_databases.h"
+#include "core/cluster/map/map_sites.h"
 
 /* The time of a command does not include reading its request and sending its reply. */
 #define OPERATION_US 1
@@ -13,10 +14,15 @@ static const struct map_node *primary_of(const struct map *map, uint16_t shard) 
     return &map->nodes[map->shards[shard].primary];
 }
 
+/* Whether the shard's primary has failed, or is in the standby site. It then gets no slots. */
+static bool is_unavailable(const struct map *map, uint16_t shard) {
+    return primary_of(map, shard)->has_failed || map_is_standby(map, map->shards[shard].primary);
+}
+
 bool balance_gauge_follow(struct balance_gauge *gauge, const struct map *map) {
     uint64_t shape = 1;
     for (uint16_t i = 0; i < map->shards_count; i++) {
-        uint64_t seed = shape + 2 * map->shards[i].epoch + primary_of(map, i)->has_failed;
+        uint64_t seed = shape + 2 * map->shards[i].epoch + is_unavailable(map, i);
         shape = XXH3_64bits_withSeed(primary_of(map, i)->id, MAP_ID_BYTES, seed);
     }
     if (shape == gauge->shape) {
@@ -62,8 +68,7 @@ bool balance_gauge_take(struct balance_gauge *gauge, const struct map *map, uint
 
 uint16_t balance_gauge_missing(const struct balance_gauge *gauge, const struct map *map) {
     for (uint16_t i = 0; i < map->shards_count; i++) {
-        if (primary_of(map, i)->has_failed ? map->shards[i].slots > 0
-                                           : !gauge->shards[i].is_fresh) {
+        if (is_unavailable(map, i) ? map->shards[i].slots > 0 : !gauge->shards[i].is_fresh) {
             return i;
         }
     }
@@ -90,7 +95,7 @@ void balance_gauge_state(const struct balance_gauge *gauge, const struct map *ma
     problem->holder_count = map->shards_count;
     for (uint16_t i = 0; i < map->shards_count; i++) {
         problem->holders[i] = (struct balance_holder){
-            .weight = primary_of(map, i)->has_failed ? 0 : gauge->shards[i].weight,
+            .weight = is_unavailable(map, i) ? 0 : gauge->shards[i].weight,
             .zone = zone_of(map, i),
         };
     }

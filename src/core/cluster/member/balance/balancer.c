@@ -153,14 +153,15 @@ static void wait_for_shard(struct balancer *balancer, const struct map *map, uin
         enter(balancer, BALANCE_IS_WAITING, BALANCER_AWAITS_DECISION);
         return;
     }
-    enter(balancer, BALANCE_IS_WAITING,
-          "No slots are migrated to primary %s:%u because it lacks %s", map_facts_host(facts),
-          map_facts_port(facts, false),
-          balancer->bars[shard] == BALANCER_LACKS_USER
-              ? "an ACL user that other nodes have: see tarn-cluster users"
-          : balancer->bars[shard] == BALANCER_IS_SPARE
-              ? "enough other spare nodes to form a shard (cluster-copies)"
-              : "enough replicas for its write-quorum");
+    enter(
+        balancer, BALANCE_IS_WAITING, "No slots are migrated to primary %s:%u because it lacks %s",
+        map_facts_host(facts), map_facts_port(facts, false),
+        balancer->bars[shard] == BALANCER_LACKS_USER
+            ? "an ACL user that other nodes have: see tarn-cluster users"
+        : balancer->bars[shard] == BALANCER_LACKS_STANDBY ? "a complete replica in the standby site"
+        : balancer->bars[shard] == BALANCER_IS_SPARE
+            ? "enough other spare nodes to form a shard (cluster-copies)"
+            : "enough replicas for its write-quorum");
 }
 
 /* Chooses the slots that are to move, by their mean loads. */

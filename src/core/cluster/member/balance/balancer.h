@@ -45,6 +45,7 @@ enum balancer_bar {
     BALANCER_NOT_BARRED,
     BALANCER_LACKS_USER,
     BALANCER_LACKS_QUORUM,
+    BALANCER_LACKS_STANDBY,
     BALANCER_IS_SPARE,
     BALANCER_BREAKS_SCRIPTS, /* it would be the second shard with slots: member_scripts.h */
 };

@@ -104,17 +104,21 @@ static void send_reports(struct member *member) {
     buffer_free(&bytes);
 }
 
-/* Tells the balancer which primaries are spares, lack a user or replicas for their write quorum, or
- * would break scripts by getting slots. */
+/* Tells the balancer which primaries are spares, lack a user, a standby replica or replicas for
+ * their write quorum, or would break scripts by getting slots. */
 static void bar_shards(struct member *member) {
     const struct map *map = member->state.map;
     uint16_t living_counts[MAP_NODES_MAX] = {0};
+    bool has_complete[MAP_NODES_MAX] = {false};
     for (uint16_t i = 0; i < map->nodes_count; i++) {
-        if (!map->nodes[i].has_failed) {
+        if (!map->nodes[i].has_failed && !map_is_remote(map, i)) {
             living_counts[map->nodes[i].shard]++;
+        } else if (!map->nodes[i].has_failed) {
+            has_complete[map->nodes[i].shard] |= map->nodes[i].is_complete;
         }
     }
     enum balancer_bar bars[MAP_NODES_MAX] = {BALANCER_NOT_BARRED};
+    const bool needs_standby = map_has_complete_node(map);
     const bool is_held = member_scripts_hold_balancer(member);
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         if (member_node_at(member, map->shards[shard].primary)->verdict.lacks_user) {
@@ -125,9 +129,23 @@ static void bar_shards(struct member *member) {
             bars[shard] = BALANCER_LACKS_QUORUM;
         } else if (is_held && map->shards[shard].slots == 0) {
             bars[shard] = BALANCER_BREAKS_SCRIPTS;
+        } else if (needs_standby && !has_complete[shard]) {
+            bars[shard] = BALANCER_LACKS_STANDBY;
         }
     }
     balancer_bar(member->balance.balancer, map, bars);
+}
+
+/* Returns why the state of the sites allows no migration, or NULL. */
+static const char *site_obstacle(const struct map *map) {
+    if (map->sites.is_switching) {
+        return "No slots are migrated during a site switchover";
+    }
+    if (map_has_complete_node(map) && !map_is_promotable(map)) {
+        return "No slots are migrated while the standby site is unreachable or lacks a complete "
+               "replica of a shard. See tarn-cluster site status";
+    }
+    return NULL;
 }
 
 static void look(struct member *member) {
@@ -205,9 +223,15 @@ void member_balance_beat(struct member *member) {
     }
     balancer_configure(balance->balancer, settings);
     bar_shards(member);
+    const char *obstacle = site_obstacle(member->state.map);
+    if (obstacle != NULL) {
+        balancer_wait(balance->balancer, obstacle);
+    }
     if (balance->period_ms == 0 || member->now_ms - balance->period_ms >= settings->period_ms) {
         balance->period_ms = member->now_ms;
-        look(member);
+        if (obstacle == NULL) {
+            look(member);
+        }
         send_reports(member);
     }
     say_news(member);

@@ -40,7 +40,8 @@ static char name_of(uint16_t node) {
 }
 
 static char spare_for(char primary, uint32_t barrier) {
-    return name_of(placement_spare(maps.map, maps.map->nodes[maps_find(primary)].shard, barrier));
+    return name_of(
+        placement_spare(maps.map, maps.map->nodes[maps_find(primary)].shard, 0, barrier));
 }
 
 START_TEST(a_spare_replica_goes_where_it_stands_apart_and_leaves_the_others_apart) {
@@ -84,7 +85,7 @@ static void join_in_sync(char node, char primary) {
 static char least_for_b(uint64_t c, uint64_t d, uint64_t e) {
     uint64_t positions[] = {0, 0, c, d, e};
     uint16_t to = maps.map->nodes[maps_find('b')].shard;
-    return name_of(placement_least(maps.map, placement_spare(maps.map, to, 1), to, positions));
+    return name_of(placement_least(maps.map, placement_spare(maps.map, to, 0, 1), to, positions));
 }
 
 START_TEST(of_replicas_that_are_placed_equally_well_the_one_that_holds_least_goes) {
@@ -202,12 +203,31 @@ START_TEST(no_other_choice_would_leave_fewer_shards_in_one_zone) {
         ck_assert_int_ne(chosen, '-');
         uint32_t best = after_move(chosen, 'a');
         for (uint16_t i = PRIMARIES; i < NODES; i++) {
-            if (placement_replicas(maps.map, maps.map->nodes[i].shard) > 1) {
+            if (placement_replicas(maps.map, maps.map->nodes[i].shard, 0) > 1) {
                 ck_assert_msg(after_move((char)('a' + i), 'a') >= best, "seed %llu",
                               (unsigned long long)seed);
             }
         }
     }
+}
+END_TEST
+
+START_TEST(a_standby_replica_moves_within_its_site_and_leaves_a_complete_head) {
+    add_in_zones("12333");
+    own('a', 0);
+    own('b', 1);
+    for (const char *node = "cde"; *node != '\0'; node++) {
+        replicate(*node, 'a');
+    }
+    struct map_node *nodes = maps.map->nodes;
+    const uint16_t to = nodes[1].shard;
+    nodes[3].site = nodes[4].site = 1;
+    nodes[3].is_head = nodes[4].is_complete = true;
+    ck_assert_int_eq(spare_for('b', 1), '-');
+    ck_assert_int_eq(name_of(placement_spare(maps.map, to, 1, 1)), '-');
+    nodes[3].is_complete = true;
+    ck_assert_int_eq(name_of(placement_spare(maps.map, to, 1, 1)), 'e');
+    ck_assert_int_eq(name_of(placement_least(maps.map, 4, to, (uint64_t[5]){0})), 'e');
 }
 END_TEST
 
@@ -220,6 +240,7 @@ int main(void) {
         an_emptied_primary_follows_who_has_got_its_slots_if_they_stand_apart,
         where_all_stand_on_one_host_the_receiver_of_the_slots_is_followed,
         no_other_choice_would_leave_fewer_shards_in_one_zone,
+        a_standby_replica_moves_within_its_site_and_leaves_a_complete_head,
     };
     return unit_run(maps_suite("placement", tests, UNIT_COUNT(tests)));
 }

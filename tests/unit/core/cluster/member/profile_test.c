@@ -15,6 +15,7 @@ struct sample {
     const char *key;
     uint64_t option;
     bool is_unknown;
+    bool is_standby;
 };
 
 static struct user *shop_with(const char *text) {
@@ -56,7 +57,8 @@ static void expect(const char *letters, const struct sample *samples) {
     size_t count = strlen(letters);
     for (size_t i = 0; i < count; i++) {
         profiles[i] = profile_of(samples[i]);
-        nodes[i] = (struct profile_node){.profile = profiles[i], .slots = samples[i].slots};
+        nodes[i] = (struct profile_node){
+            .profile = profiles[i], .slots = samples[i].slots, .is_standby = samples[i].is_standby};
     }
     profile_compare(nodes, count);
     for (size_t i = 0; i < count; i++) {
@@ -95,6 +97,9 @@ END_TEST
 
 START_TEST(most_nodes_decide_what_is_usual_and_then_most_slots) {
     EXPECT("O--", {.option = 1, .slots = 9}, {.option = 2}, {.option = 2});
+    EXPECT("OO-", {.option = 2, .is_standby = true}, {.option = 2, .is_standby = true},
+           {.option = 1});
+    EXPECT("--", {.is_unknown = true}, {.option = 2, .is_standby = true});
     EXPECT("O-", {.option = 1}, {.option = 2, .slots = 1});
     EXPECT("---", {.is_unknown = true}, {.is_unknown = true}, {.option = 2});
 }
