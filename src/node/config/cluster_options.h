@@ -12,6 +12,7 @@ enum replica_reads { REPLICA_READS_STALE, REPLICA_READS_LEASE };
 struct cluster_options {
     bool enabled;
     struct option_list peers;
+    struct option_list remote_peers;
     int64_t copies;
     bool bootstrap;
     bool shared_config;

@@ -108,6 +108,9 @@ void config_imply_defaults(struct config *config) {
     if (!config_find(config, span_of_string("cluster-shared-config"))->is_given) {
         cluster->shared_config = cluster->peers.count > 0;
     }
+    if (!config_find(config, span_of_string("cluster-bootstrap"))->is_given) {
+        cluster->bootstrap = cluster->remote_peers.count == 0;
+    }
 }
 
 bool config_entry_is(const struct config_entry *entry, struct span text) {

@@ -76,13 +76,34 @@ static bool log_file_check(struct loading *loading) {
     return fits;
 }
 
+/* Checks that cluster-remote-peers comes with cluster-peers, and repeats none of its entries. */
+static bool remote_peers_check(struct loading *loading) {
+    const struct option_list *local = &loading->config->options->cluster.peers;
+    const struct option_list *remote = &loading->config->options->cluster.remote_peers;
+    bool is_valid = remote->count == 0 || local->count > 0;
+    for (size_t i = 0; i < remote->count; i++) {
+        for (size_t j = 0; j < local->count; j++) {
+            is_valid &= strcmp(remote->items[i], local->items[j]) != 0;
+        }
+    }
+    if (!is_valid) {
+        const struct mistake mistake = {
+            .line = span_of_string("cluster-remote-peers"),
+            .reason = span_of_string("List this site's nodes in cluster-peers, and the other "
+                                     "site's nodes only in cluster-remote-peers")};
+        mistake_report(loading->config, &mistake, loading->error);
+    }
+    return is_valid;
+}
+
+/* Loads the file, standard input and the arguments, and checks options that depend on others. */
 static bool sources_load(struct loading *loading, size_t first, bool reads_standard_input) {
     struct config *config = loading->config;
     source_start(config);
     if ((config->file[0] != '\0' && !loading_file(loading, config->file)) ||
         (reads_standard_input && !standard_input_load(loading)) ||
         !loading_arguments(loading, first) || !log_file_check(loading) ||
-        !loading_settle_users(loading)) {
+        !remote_peers_check(loading) || !loading_settle_users(loading)) {
         return false;
     }
     loading->config->options->cluster.enabled |= loading->config->options->cluster.peers.count > 0;

@@ -1,6 +1,7 @@
 #include "core/cluster/map/map_peers.h"
 
 #include "core/cluster/map/map_change.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/placement.h"
 
 /* ---- writing changes ---- */
@@ -55,15 +56,27 @@ uint16_t map_peers_predecessor(const struct map *map, const struct map_node *new
     uint16_t found = MAP_NOBODY;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const struct map_node *node = &map->nodes[i];
-        if (!node->listing.is_replaced && is_same_peer(node, newcomer) &&
-            (found == MAP_NOBODY || node->has_failed)) {
+        if (!node->listing.is_replaced && node->site == newcomer->site &&
+            is_same_peer(node, newcomer) && (found == MAP_NOBODY || node->has_failed)) {
             found = i;
         }
     }
     return found;
 }
 
-void map_peers_admit(const struct map *map, const struct map_node *newcomer,
+bool map_peers_site_fits(const struct map *map, const struct map_node *newcomer,
+                         const char *site_name) {
+    const unsigned other = !newcomer->site;
+    if (map_site_nodes(map, other) > 0 && strcmp(site_name, map->sites.names[other]) == 0) {
+        return false;
+    }
+    const char *stored = map->sites.names[newcomer->site];
+    return map_site_nodes(map, newcomer->site) == 0 || strcmp(site_name, stored) == 0 ||
+           ((site_name[0] == '\0' || stored[0] == '\0') &&
+            map_peers_predecessor(map, newcomer) != MAP_NOBODY);
+}
+
+void map_peers_admit(const struct map *map, const struct map_node *newcomer, const char *site_name,
                      struct buffer *changes) {
     struct map_change change = {
         .kind = MAP_NODE_ADD, .facts = newcomer->facts, .listing = newcomer->listing};
@@ -76,6 +89,14 @@ void map_peers_admit(const struct map *map, const struct map_node *newcomer,
     change.listing.is_spare = true;
     change.listing.is_initial = map_is_vacant(map) || map_is_forming(map);
     put(map, newcomer, &change, changes);
+    if (newcomer->site != map->sites.home) {
+        change.kind = MAP_NODE_SITE;
+        change.flag = true;
+        map_site_name_set(
+            change.site,
+            span_of_string(map_has_standby(map) ? map->sites.names[newcomer->site] : site_name));
+        put(map, newcomer, &change, changes);
+    }
 
     const uint16_t old = map_peers_predecessor(map, newcomer);
     if (old == MAP_NOBODY || !map->nodes[old].has_failed) {
@@ -96,6 +117,7 @@ struct plan {
     const struct map *map;
     struct buffer *changes;
     struct buffer *note;
+    unsigned site;                  /* whose spares are being placed */
     uint16_t spares[MAP_NODES_MAX]; /* those that can be placed now */
     size_t spare_count;
     bool replaces_lost; /* members that are MAP_LOST do not count as copies */
@@ -120,7 +142,7 @@ static bool remove_replaced(const struct plan *plan) {
         if (!node->listing.is_replaced) {
             continue;
         }
-        const bool is_needed = node->is_in_sync || node->is_reserve ||
+        const bool is_needed = node->is_in_sync || node->is_reserve || node->is_complete ||
                                plan->view->presence[map_primary_of(map, i)] != MAP_PRESENT;
         if (!is_needed || !may_have_data(map, node->shard)) {
             char id[MAP_ID_TEXT_BYTES];
@@ -133,12 +155,12 @@ static bool remove_replaced(const struct plan *plan) {
     return false;
 }
 
-/* Lists the spares in the order of cluster-peers. */
+/* Lists the site's spares in the order of cluster-peers. */
 static void find_spares(struct plan *plan) {
     const struct map_node *nodes = plan->map->nodes;
     for (uint16_t i = 0; i < plan->map->nodes_count; i++) {
-        if (!nodes[i].listing.is_spare || plan->view->presence[i] != MAP_PRESENT ||
-            may_have_data(plan->map, nodes[i].shard)) {
+        if (!nodes[i].listing.is_spare || nodes[i].site != plan->site ||
+            plan->view->presence[i] != MAP_PRESENT || may_have_data(plan->map, nodes[i].shard)) {
             continue;
         }
         size_t at = plan->spare_count++;
@@ -182,11 +204,12 @@ static uint16_t take_spare(struct plan *plan, const uint16_t *members, size_t co
     return taken;
 }
 
-/* Lists the shard's members, without those that are not expected back. Returns their number. */
+/* Lists the shard's members in the site, without those that are not expected back. Returns their
+ * number. */
 static size_t list_copies(const struct plan *plan, uint16_t shard, uint16_t *members) {
     size_t count = 0;
     MAP_FOR_SHARD(plan->map, shard, i) {
-        if (!plan->map->nodes[i].listing.is_replaced &&
+        if (plan->map->nodes[i].site == plan->site && !plan->map->nodes[i].listing.is_replaced &&
             !(plan->replaces_lost && plan->view->presence[i] == MAP_LOST)) {
             members[count++] = i;
         }
@@ -195,19 +218,21 @@ static size_t list_copies(const struct plan *plan, uint16_t shard, uint16_t *mem
 }
 
 /* Gives a spare to the working shard with the fewest copies, if that has too few. Shards with
- * slots come first. */
+ * slots come first. In the standby site they only win a tie, because a new shard gets no slots
+ * before it has a replica there. */
 static bool fill_shard(struct plan *plan, size_t copies) {
     const struct map *map = plan->map;
     uint16_t members[MAP_NODES_MAX];
     uint16_t neediest = MAP_NOBODY;
     size_t lowest = SIZE_MAX;
+    const size_t slotless_rank = plan->site == map->sites.home ? 2 * copies : 1;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         const struct map_node *primary = &map->nodes[map->shards[shard].primary];
         /* A node that CLUSTER MEET has just added may be about to declare itself a spare. */
         const bool is_placed = map->shards[shard].slots > 0 ||
                                (primary->listing.copies != 0 && !primary->listing.is_spare);
         const size_t count = list_copies(plan, shard, members);
-        const size_t rank = count + (map->shards[shard].slots > 0 ? 0 : copies);
+        const size_t rank = 2 * count + (map->shards[shard].slots > 0 ? 0 : slotless_rank);
         if (is_placed && !primary->has_failed && count < copies && rank < lowest) {
             lowest = rank;
             neediest = shard;
@@ -224,11 +249,11 @@ static bool fill_shard(struct plan *plan, size_t copies) {
     return true;
 }
 
-/* Lists the primaries that are not spares. Returns their number. */
+/* Lists the home site's primaries that are not spares. Returns their number. */
 static size_t list_primaries(const struct map *map, uint16_t *primaries) {
     size_t count = 0;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
-        if (map_is_primary(map, i) && !map->nodes[i].listing.is_spare) {
+        if (map_is_primary(map, i) && !map_is_standby(map, i) && !map->nodes[i].listing.is_spare) {
             primaries[count++] = i;
         }
     }
@@ -237,7 +262,7 @@ static size_t list_primaries(const struct map *map, uint16_t *primaries) {
 
 /* Forms a shard if there are enough spares. Its primary is the farthest from the others. */
 static bool form_shard(struct plan *plan, size_t copies) {
-    if (plan->spare_count < copies) {
+    if (plan->site != plan->map->sites.home || plan->spare_count < copies) {
         return false;
     }
     const struct map *map = plan->map;
@@ -268,8 +293,11 @@ static bool form_shard(struct plan *plan, size_t copies) {
     return true;
 }
 
-/* Places one or more spares, as their cluster-copies asks. */
-static bool place_spares(struct plan *plan) {
+/* Places one or more spares of the site, as their cluster-copies asks. */
+static bool place_spares(struct plan *plan, unsigned site) {
+    plan->site = site;
+    plan->spare_count = 0;
+    plan->replaces_lost = false;
     find_spares(plan);
     if (plan->spare_count == 0) {
         return false;
@@ -308,8 +336,9 @@ void map_peers_plan(const struct map_peers_view *view, struct buffer *changes,
         return;
     }
     if (!map_is_forming(map)) {
-        if (!view->expects_more) {
-            place_spares(&plan);
+        if (!view->expects_more && !map->sites.is_switching &&
+            !place_spares(&plan, map->sites.home)) {
+            place_spares(&plan, !map->sites.home);
         }
         return;
     }
@@ -319,7 +348,7 @@ void map_peers_plan(const struct map_peers_view *view, struct buffer *changes,
         are_present &= view->presence[i] == MAP_PRESENT;
         are_in_sync &= map->nodes[i].is_in_sync;
     }
-    if (are_present && !place_spares(&plan) && are_in_sync && view->has_voters) {
+    if (are_present && !place_spares(&plan, map->sites.home) && are_in_sync && view->has_voters) {
         assign_slots(&plan);
     }
 }

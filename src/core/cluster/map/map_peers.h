@@ -10,6 +10,8 @@
  *  2. A replaced member leaves a shard with data only after the serving primary has taken it out of
  *     the in-sync set and the reserves. Until then, elections count it as a missing report.
  *  3. Slots are assigned only in a new cluster, and only when all of its nodes are in sync.
+ *  4. Copies are counted per site. Only the home site forms shards.
+ *  5. A complete standby node is not removed, because slot migrations would stop waiting for it.
  *
  * Pure functions. Thread: any.
  */
@@ -40,8 +42,13 @@ static inline bool map_awaits_peers(const struct map *map) {
 /* Returns the member that the newcomer would replace, preferably a failed one, or MAP_NOBODY. */
 uint16_t map_peers_predecessor(const struct map *map, const struct map_node *newcomer);
 
-/* Appends the changes that add a node with the newcomer's id, facts and listing. */
-void map_peers_admit(const struct map *map, const struct map_node *newcomer,
+/* Whether a node with this cluster-site may enter the newcomer's site. The names must match, except
+ * that one may be unset if the node replaces a member: a site gets its name node by node. */
+bool map_peers_site_fits(const struct map *map, const struct map_node *newcomer,
+                         const char *site_name);
+/* Appends the changes that add a node with the newcomer's id, facts, listing and site. The first
+ * node of the standby site gives it the name. */
+void map_peers_admit(const struct map *map, const struct map_node *newcomer, const char *site_name,
                      struct buffer *changes);
 /* Appends the changes that set a member's listing. */
 void map_peers_relist(const struct map *map, uint16_t node, struct map_listing listing,

@@ -126,7 +126,7 @@ struct member_target {
 };
 /* Address and hostname of each node, MEETs, a merge, the voters' new addresses, and the peers. */
 #define MEMBER_TARGETS_MAX                                                                         \
-    (2 * MAP_NODES_MAX + MEMBER_MEETS_MAX + 1 + RAFT_VOTERS_MAX + PEER_ADDRESSES_MAX)
+    (2 * MAP_NODES_MAX + MEMBER_MEETS_MAX + 1 + RAFT_VOTERS_MAX + 2 * PEER_ADDRESSES_MAX)
 
 enum member_weight { MEMBER_NOTICE, MEMBER_WARNING };
 
@@ -187,6 +187,8 @@ struct member_settings {
 struct member_peers_plan {
     char *const *addresses; /* cluster-peers: valid entries that outlive the member */
     size_t count;
+    char *const *remote_addresses; /* cluster-remote-peers, likewise */
+    size_t remote_count;
     size_t copies;   /* cluster-copies */
     bool may_create; /* cluster-bootstrap */
 };

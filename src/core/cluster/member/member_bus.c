@@ -92,6 +92,9 @@ static void put_peering(struct buffer *out, const struct member_peering *peering
     map_listing_write(&peering->listing, out);
     fields_put_u64(out, peering->receiver_name);
     fields_put_id(out, &peering->cluster);
+    buffer_append(out, peering->site, MAP_SITE_BYTES);
+    fields_put_u8(out, peering->is_remote);
+    fields_put_u8(out, peering->rejects_site);
 }
 
 /* Appends the body that the message's kind has. */
@@ -272,6 +275,9 @@ static void take_peering(struct fields *fields, struct member_peering *peering) 
                      !map_listing_read(&fields->rest, &peering->listing);
     peering->receiver_name = fields_take_u64(fields);
     peering->cluster = fields_take_id(fields);
+    fields->is_bad = fields->is_bad || !map_site_name_read(&fields->rest, peering->site);
+    peering->is_remote = fields_take_u8(fields) != 0;
+    peering->rejects_site = fields_take_u8(fields) != 0;
 }
 
 /* Reads the body that the message's kind has. */

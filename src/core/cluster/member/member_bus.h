@@ -44,7 +44,8 @@
  *         answer
  *   27    profile        of the sender, for the leader (length 4 before it): profile.h
  *   28    peer query     struct member_peering: condition 1, list hash 8, listing (map_listing.h),
- *                        receiver's name 8, cluster 20. Only for nodes that know FEATURES_PEERS
+ *                        receiver's name 8, cluster 20, site 32, is remote 1, rejects site 1.
+ *                        Only for nodes that know FEATURES_PEERS
  *   29    peer status    the same, in answer to a query
  *   30    overrides      length 4, bytes of member_overrides.h
  *   31    scripts        length 4, bytes of unsafe_scripts.h. Needs FEATURES_SHARDING
@@ -210,6 +211,9 @@ struct member_peering {
     /* In a query, the cluster that the sender wants to join. In a status, the cluster that has
      * admitted the receiver. Otherwise none. */
     struct raft_id cluster;
+    char site[MAP_SITE_BYTES]; /* the sender's cluster-site */
+    bool is_remote;            /* the receiver is not one of the sender's cluster-peers */
+    bool rejects_site; /* in a status: those two fields of the query do not fit the topology */
 };
 
 struct member_message {

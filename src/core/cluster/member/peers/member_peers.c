@@ -18,22 +18,26 @@ void member_peers_open(struct member *member) {
     const struct member_peers_plan *plan = &member->plan.peers;
     struct member_peers *peers = &member->peers;
     ASSERT(plan->count <= PEER_ADDRESSES_MAX);
-    peers->list = memory_alloc_zeroed((plan->count + 1) * sizeof(*peers->list));
-    peers->count = plan->count;
+    ASSERT(plan->remote_count <= PEER_ADDRESSES_MAX);
+    peers->count = plan->count + plan->remote_count;
+    peers->list = memory_alloc_zeroed((peers->count + 1) * sizeof(*peers->list));
     peers->list_hash = copies_of(member);
-    for (size_t i = 0; i < plan->count; i++) {
+    for (size_t i = 0; i < peers->count; i++) {
         struct listed_peer *peer = &peers->list[i];
-        peer->text = plan->addresses[i];
+        peer->is_remote = i >= plan->count;
+        peer->text = peer->is_remote ? plan->remote_addresses[i - plan->count] : plan->addresses[i];
         const char *error = peer_address_parse(span_of_string(peer->text), &peer->address);
         ASSERT(error == NULL);
-        peers->list_hash = XXH3_64bits_withSeed(peer->address.host, strlen(peer->address.host),
-                                                peers->list_hash ^ peer->address.name);
+        if (!peer->is_remote) {
+            peers->list_hash = XXH3_64bits_withSeed(peer->address.host, strlen(peer->address.host),
+                                                    peers->list_hash ^ peer->address.name);
+        }
     }
 }
 
-/* Returns the first entry at which the node has answered, or NULL. */
+/* Returns the first entry of cluster-peers at which the node has answered, or NULL. */
 static const struct listed_peer *entry_of(const struct member *member, const struct raft_id *id) {
-    for (size_t i = 0; i < member->peers.count; i++) {
+    for (size_t i = 0; i < member->plan.peers.count; i++) {
         if (raft_id_equal(&member->peers.list[i].id, id)) {
             return &member->peers.list[i];
         }
@@ -50,11 +54,14 @@ void member_peer_found(struct member *member, uint64_t name, const struct raft_i
 }
 
 /* Whether the node at the entry claims another entry as its own. A member checks only itself,
- * because a new dial can replace a working link. */
+ * because a new dial can replace a working link. A remote entry may be any name of a node. */
 static bool is_contradicted(const struct member *member, const struct listed_peer *peer) {
     const struct member_node *node = member_node_find(member, &peer->id);
     if (node == member_self(member)) {
         return entry_of(member, &peer->id) != peer;
+    }
+    if (peer->is_remote) {
+        return node != NULL && map_is_vacant(member->map) && entry_of(member, &peer->id) != NULL;
     }
     return node != NULL && map_is_vacant(member->map) && node->contact.status.listing.name != 0 &&
            node->contact.status.listing.name != peer->address.name;
@@ -68,7 +75,7 @@ static void recheck_entries(struct member *member) {
     for (size_t i = 0; i < peers->count; i++) {
         if (is_contradicted(member, &peers->list[i])) {
             peers->list[i].id = RAFT_ID_NONE;
-            has_doubt = true;
+            has_doubt |= !peers->list[i].is_remote;
         }
     }
     for (size_t i = 0; has_doubt && i < peers->count; i++) {
@@ -132,15 +139,19 @@ struct member_peering member_peers_describe(const struct member *member,
     const struct member_peers *peers = &member->peers;
     const struct listed_peer *own = entry_of(member, &member->file.id);
     const struct listed_peer *other = entry_of(member, receiver);
-    return (struct member_peering){
+    const size_t count = member->plan.peers.count;
+    struct member_peering peering = {
         .condition = condition_of(member),
         .list_hash = peers->list_hash,
         .listing = {.name = own == NULL ? 0 : own->address.name,
-                    .position = (uint8_t)(own == NULL ? peers->count : (size_t)(own - peers->list)),
-                    .peers = (uint8_t)peers->count,
+                    .position = (uint8_t)(own == NULL ? count : (size_t)(own - peers->list)),
+                    .peers = (uint8_t)count,
                     .copies = copies_of(member)},
         .receiver_name = other == NULL ? 0 : other->address.name,
+        .is_remote = other == NULL,
     };
+    memcpy(peering.site, member->plan.settings.site, MAP_SITE_BYTES);
+    return peering;
 }
 
 /* ---- events ---- */
@@ -170,9 +181,8 @@ void member_peers_received(struct member *member, struct member_node *node,
                                     .peering = member_peers_describe(member, &node->id)};
     if (member->state.map != NULL && map_find(member->state.map, node->id.bytes) != MAP_NOBODY) {
         answer.peering.cluster = member->file.group;
-    } else if (answer.peering.condition == PEER_MEMBER &&
-               raft_id_equal(&message->peering.cluster, &member->file.group)) {
-        peers_upkeep_admit(member, node);
+    } else if (answer.peering.condition == PEER_MEMBER) {
+        answer.peering.rejects_site = !peers_upkeep_admit(member, node);
     }
     member_send_direct(member, &node->id, &answer);
 }

@@ -12,6 +12,9 @@
  * If all peers are empty, the first one adds the others to its own one-node cluster. They accept
  * that cluster's ID by joining it, which is durable.
  *
+ * cluster-peers lists one site. The entries of cluster-remote-peers lead to the other site. They
+ * can admit a node or prevent a new cluster, but take no part in creating one.
+ *
  * Invariants
  *  1. A node joins by itself only while it has no keys and has never had a membership.
  *  2. A new cluster gets slots only after every listed peer has joined it. None of these reports
@@ -30,6 +33,7 @@ struct listed_peer {
     const char *text; /* as configured */
     struct peer_address address;
     struct raft_id id; /* of the node that answered there last, or none */
+    bool is_remote;    /* an entry of cluster-remote-peers */
 };
 
 /* The last status of another node. */
@@ -41,19 +45,20 @@ struct peer_contact {
 };
 
 struct member_peers {
-    struct listed_peer *list;
-    size_t count; /* 0: the option is not set */
+    struct listed_peer *list; /* cluster-peers, and then cluster-remote-peers */
+    size_t count;             /* 0: the option is not set */
     uint64_t list_hash;
     uint64_t first_query_ms; /* 0: none was sent */
-    bool needs_all_answers;  /* this node has keys, and has met another that may have data */
+    bool needs_all_answers;  /* this node has met another that may have data */
     bool may_claim;          /* see struct member_status */
     char waiting_for[MEMBER_WAITING_BYTES];
-    uint64_t waiting_hash; /* of that text */
-    uint64_t log_ms;       /* when it is logged next */
-    bool is_proposed;      /* an admission, or this node's listing */
-    uint16_t known_nodes;  /* the size of the cluster ... */
-    uint64_t grown_ms;     /* ... and when it last grew */
-    uint64_t noted_index;  /* of the topology whose plan was logged last */
+    uint64_t waiting_hash;    /* of that text */
+    uint64_t log_ms;          /* when it is logged next */
+    bool is_proposed;         /* an admission, or this node's listing */
+    uint16_t known_nodes;     /* the size of the cluster ... */
+    uint64_t grown_ms;        /* ... and when it last grew */
+    uint64_t standby_down_ms; /* when the whole standby site was last seen as failed */
+    uint64_t noted_index;     /* of the topology whose plan was logged last */
 };
 
 /* ---- member_peers.c ---- */
@@ -86,8 +91,9 @@ void peers_waiting_beat(struct member *member);
 
 /* ---- peers_upkeep.c ---- */
 
-/* Proposes to add the empty node, unless that is not possible yet. The node asks again. */
-void peers_upkeep_admit(struct member *member, struct member_node *node);
+/* Proposes to add the empty node if its query asks for that, and it is possible by now. The node
+ * asks again. Returns false if its site does not fit the topology. */
+bool peers_upkeep_admit(struct member *member, struct member_node *node);
 /* Keeps this node's listing current. The leader also carries out the next step of its plan. */
 void peers_upkeep_beat(struct member *member);
 

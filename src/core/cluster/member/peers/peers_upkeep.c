@@ -15,9 +15,9 @@ static void propose_done(struct member *member, uint64_t ticket, const char *err
 }
 
 /* Takes over the changes and proposes them, or first the feature level that they need. */
-static void propose(struct member *member, struct buffer *changes) {
-    if (member->state.features < FEATURES_PEERS) {
-        member_features_propose(member, FEATURES_PEERS);
+static void propose(struct member *member, struct buffer *changes, uint16_t level) {
+    if (member->state.features < level) {
+        member_features_propose(member, level);
     } else if (!member->peers.is_proposed) {
         member->peers.is_proposed = true;
         member_propose_changes(member, changes, propose_done, 0);
@@ -38,17 +38,30 @@ static bool has_undecided_predecessor(struct member *member, const struct map_no
     return heard_ms < first_asked_ms + member_wish_ms(member);
 }
 
-void peers_upkeep_admit(struct member *member, struct member_node *node) {
+bool peers_upkeep_admit(struct member *member, struct member_node *node) {
+    const struct map *map = member->state.map;
+    const struct member_peering *query = &node->contact.status;
+    struct map_node newcomer = member_peers_newcomer(node);
+    newcomer.site = map->nodes[member_me(member)].site != query->is_remote;
+    if (!map_peers_site_fits(map, &newcomer, query->site)) {
+        return false;
+    }
+    /* A new cluster waits for all of its nodes, so the standby site joins afterwards. */
+    const bool is_standby = newcomer.site != map->sites.home;
+    if (!raft_id_equal(&query->cluster, &member->file.group) ||
+        (is_standby && map->slots_owned == 0)) {
+        return true;
+    }
     if (node->contact.first_asked_ms == 0) {
         node->contact.first_asked_ms = member->now_ms;
     }
-    const struct map_node newcomer = member_peers_newcomer(node);
     if (node->has_current_features &&
         !has_undecided_predecessor(member, &newcomer, node->contact.first_asked_ms)) {
         struct buffer changes = BUFFER_EMPTY;
-        map_peers_admit(member->state.map, &newcomer, &changes);
-        propose(member, &changes);
+        map_peers_admit(map, &newcomer, query->site, &changes);
+        propose(member, &changes, is_standby ? FEATURES_SITES : FEATURES_PEERS);
     }
+    return true;
 }
 
 /* Proposes this node's listing after its options have changed. A node that CLUSTER MEET has added
@@ -69,17 +82,21 @@ static void update_listing(struct member *member) {
     own.is_initial = stored->is_initial;
     struct buffer changes = BUFFER_EMPTY;
     map_peers_relist(map, me, own, &changes);
-    propose(member, &changes);
+    propose(member, &changes, FEATURES_PEERS);
 }
 
 /* ---- the leader ---- */
 
+/* Rates a member. Time in which its whole site was unreachable does not make it lost. */
 static enum map_presence presence_of(struct member *member, uint16_t place) {
     const struct map *map = member->state.map;
     const struct member_node *node = member_node_at(member, place);
     if (map->nodes[place].has_failed) {
-        const uint64_t since_ms =
+        uint64_t since_ms =
             node->heard_ms > member->leads_since_ms ? node->heard_ms : member->leads_since_ms;
+        if (map_is_standby(map, place) && since_ms < member->peers.standby_down_ms) {
+            since_ms = member->peers.standby_down_ms;
+        }
         return member->now_ms - since_ms >= MEMBER_LOST_MS ? MAP_LOST : MAP_ABSENT;
     }
     const bool is_working = member_is_heard(member, node) &&
@@ -92,18 +109,25 @@ static enum map_presence presence_of(struct member *member, uint16_t place) {
 static void lead(struct member *member) {
     const struct map *map = member->state.map;
     enum map_presence presence[MAP_NODES_MAX];
+    const uint32_t site_nodes[] = {map_site_nodes(map, 0), map_site_nodes(map, 1)};
     bool is_incomplete = false;
+    bool is_standby_up = false;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const struct map_listing *listing = &map->nodes[i].listing;
         presence[i] = presence_of(member, i);
-        is_incomplete |=
-            listing->is_spare && (listing->peers > map->nodes_count || presence[i] != MAP_PRESENT);
+        is_incomplete |= listing->is_spare && (listing->peers > site_nodes[map->nodes[i].site] ||
+                                               presence[i] != MAP_PRESENT);
+        is_standby_up |= map_is_standby(map, i) && !map->nodes[i].has_failed;
+    }
+    if (!is_standby_up) {
+        member->peers.standby_down_ms = member->now_ms;
     }
     const struct map_peers_view view = {
         .map = map,
         .presence = presence,
         .expects_more = is_incomplete && member->now_ms - member->peers.grown_ms < GATHER_MS,
-        .has_voters = map->nodes_count < VOTERS_MIN || member_votes_with(member) >= VOTERS_MIN,
+        .has_voters =
+            site_nodes[map->sites.home] < VOTERS_MIN || member_votes_with(member) >= VOTERS_MIN,
     };
     struct buffer changes = BUFFER_EMPTY;
     struct buffer note = BUFFER_EMPTY;

@@ -10,6 +10,8 @@
 /* The first peer waits this long after startup, so that members that are not on its list can dial
  * it. They do so once a second. */
 #define CREATE_DELAY_MS 1200
+/* With cluster-bootstrap yes, remote peers have this long to report an existing cluster. */
+#define REMOTE_DELAY_MS 10000
 /* A reason to wait is logged once it has lasted this long, and is then repeated. */
 #define LOG_DELAY_MS 1000
 #define LOG_REPEAT_MS 60000
@@ -77,22 +79,25 @@ static void query_peers(struct member *member) {
 }
 
 struct survey {
-    const struct listed_peer *silent;    /* the first peer without a status */
+    const struct listed_peer *silent; /* the first local peer without a status */
+    const struct listed_peer *silent_remote;
     const struct listed_peer *sponsor;   /* a member of a cluster, preferably one that can admit */
     const struct listed_peer *rival;     /* a member of another cluster than the sponsor's */
     const struct listed_peer *undecided; /* a peer that is loading, or has keys but no cluster */
     bool is_admitted;                    /* a member has this node in its topology */
 };
 
+/* Summarizes the recent statuses of the peers in both sites. */
 static struct survey survey_peers(const struct member *member) {
     struct survey survey = {.silent = NULL};
     const struct peer_contact *sponsor = NULL;
     for (size_t i = 0; i < member->peers.count; i++) {
         const struct listed_peer *peer = &member->peers.list[i];
         const struct peer_contact *contact = contact_at(member, peer);
-        if (contact == NULL && survey.silent == NULL &&
-            !raft_id_equal(&peer->id, &member->file.id)) {
-            survey.silent = peer;
+        const struct listed_peer **silent =
+            peer->is_remote ? &survey.silent_remote : &survey.silent;
+        if (contact == NULL && *silent == NULL && !raft_id_equal(&peer->id, &member->file.id)) {
+            *silent = peer;
         }
         if (contact != NULL && contact->status.condition == PEER_UNDECIDED) {
             survey.undecided = peer;
@@ -156,6 +161,12 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
                  "peer %s to finish joining its cluster. If that cluster is gone, restart that "
                  "peer with an empty data directory",
                  sponsor);
+    } else if (node->contact.status.condition == PEER_LEADERLESS &&
+               member->plan.peers.remote_count > 0) {
+        wait_for(member,
+                 "peer %s to reach a leader. If the home site is lost, run tarn-cluster site "
+                 "promote in the standby site",
+                 sponsor);
     } else if (node->contact.status.condition == PEER_LEADERLESS) {
         wait_for(member,
                  "the cluster of peer %s to elect a leader. If most of its nodes are lost, run: "
@@ -167,6 +178,12 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
                  sponsor);
     } else if (member_databases_clash(member, node)) {
         wait_for(member, "a restart with the databases settings of peer %s", sponsor);
+    } else if (node->contact.status.rejects_site) {
+        wait_for(member,
+                 "a cluster-site that fits the cluster of peer %s (see CLUSTER SITES there). All "
+                 "cluster-peers must be in this node's site, and all cluster-remote-peers in the "
+                 "other site",
+                 sponsor);
     } else {
         wait_for(member, "the cluster of peer %s to admit this node", sponsor);
         query(member, survey->sponsor, node->contact.group);
@@ -175,14 +192,30 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
 
 /* ---- creating a cluster ---- */
 
+/* Returns why a remote peer with this status prevents a new cluster, or NULL. */
+static const char *remote_objection_of(const struct peer_contact *contact) {
+    if (contact != NULL && contact->status.condition == PEER_EMPTY) {
+        return "would also create a cluster. Only one site may have cluster-bootstrap yes";
+    }
+    return contact != NULL && contact->status.condition == PEER_UNDECIDED
+               ? "is still starting, or has keys"
+               : NULL;
+}
+
 /* Returns why the peer at this position prevents a new cluster, or NULL. */
 static const char *objection_of(const struct member *member, size_t position) {
     const struct listed_peer *peer = &member->peers.list[position];
     const struct member_node *node = node_at(member, peer);
+    if (peer->is_remote) {
+        return remote_objection_of(contact_at(member, peer));
+    }
     const struct member_peering status =
         node == NULL ? member_peers_describe(member, &peer->id) : node->contact.status;
     if (status.list_hash != member->peers.list_hash) {
         return "has different cluster-peers or cluster-copies. The lists must match, in order";
+    }
+    if (strcmp(status.site, member->plan.settings.site) != 0) {
+        return "has a different cluster-site. List the other site in cluster-remote-peers";
     }
     if (status.condition == PEER_JOIN_ONLY) {
         return "has cluster-bootstrap no, while no peer belongs to a cluster";
@@ -199,7 +232,7 @@ static const char *objection_of(const struct member *member, size_t position) {
     return node != NULL && member_databases_clash(member, node) ? "has too few databases" : NULL;
 }
 
-/* Adds all other peers to this node's own cluster. */
+/* Adds all other local peers to this node's own cluster. */
 static void add_peers(struct member *member, struct map_listing own) {
     if (member->state.features < FEATURES_PEERS) {
         member_features_propose(member, FEATURES_PEERS);
@@ -209,16 +242,17 @@ static void add_peers(struct member *member, struct map_listing own) {
     own.is_spare = true;
     own.is_initial = true;
     map_peers_relist(member->state.map, member_me(member), own, &changes);
-    for (size_t i = 1; i < member->peers.count; i++) {
-        const struct map_node newcomer =
-            member_peers_newcomer(node_at(member, &member->peers.list[i]));
-        map_peers_admit(member->state.map, &newcomer, &changes);
+    for (size_t i = 1; i < member->plan.peers.count; i++) {
+        struct map_node newcomer = member_peers_newcomer(node_at(member, &member->peers.list[i]));
+        newcomer.site = member->state.map->sites.home;
+        map_peers_admit(member->state.map, &newcomer, member->plan.settings.site, &changes);
     }
     member_say(member, MEMBER_NOTICE, "All peers are empty. Creating a new cluster.");
     member_lead_changes(member, &changes);
 }
 
-/* Creates a cluster if all peers agree and this node is the first. All have sent a status. */
+/* Creates a cluster if all peers agree and this node is the first. All local peers have sent a
+ * status. */
 static void create(struct member *member, struct map_listing own) {
     for (size_t i = 0; i < member->peers.count; i++) {
         const char *objection = objection_of(member, i);
@@ -229,8 +263,10 @@ static void create(struct member *member, struct map_listing own) {
     }
     const struct member_node *node = linked_member(member);
     if (node != NULL) {
-        wait_for(member, "cluster-peers to include %s:%u, which belongs to a cluster", node->ip,
-                 map_facts_port(&node->facts, false));
+        wait_for(
+            member,
+            "cluster-peers or cluster-remote-peers to include %s:%u, which belongs to a cluster",
+            node->ip, map_facts_port(&node->facts, false));
         return;
     }
     wait_for(member, "the first peer to create the cluster");
@@ -248,8 +284,7 @@ static bool may_claim(struct member *member, const struct survey *survey) {
     const char *remedy = "To join a cluster, restart this node with an empty data directory";
     struct member_peers *peers = &member->peers;
     const struct member_node *node = linked_member(member);
-    peers->needs_all_answers |=
-        survey->sponsor != NULL || node != NULL || survey->undecided != NULL;
+    peers->needs_all_answers |= node != NULL || survey->undecided != NULL;
     if (survey->sponsor != NULL || node != NULL) {
         wait_for(member, "an operator: this node has keys, but peer %s already has a cluster. %s",
                  survey->sponsor != NULL ? survey->sponsor->text : node->ip, remedy);
@@ -274,6 +309,10 @@ static bool may_claim(struct member *member, const struct survey *survey) {
 
 /* Explains why the cluster that this node has joined does not serve yet. */
 static void wait_in_cluster(struct member *member, enum peer_condition condition) {
+    if (condition == PEER_JOINING && site_generation(member).number > 0) {
+        wait_for(member, "the cluster topology from the site that was promoted");
+        return;
+    }
     if (condition == PEER_JOINING) {
         wait_for(member, "the leader of the cluster that this node has joined. If that cluster is "
                          "gone, restart this node with an empty data directory");
@@ -304,13 +343,22 @@ void peers_waiting_beat(struct member *member) {
         return;
     }
     query_peers(member);
-    const struct survey survey = survey_peers(member);
+    struct survey survey = survey_peers(member);
+    member->peers.needs_all_answers |= survey.sponsor != NULL;
+    const bool needs_remote = !member->plan.peers.may_create || member->peers.needs_all_answers ||
+                              member->now_ms - member->peers.first_query_ms < REMOTE_DELAY_MS;
+    if (survey.sponsor == NULL && survey.silent == NULL && needs_remote) {
+        survey.silent = survey.silent_remote;
+    }
     if (has_keys) {
         member->peers.may_claim = may_claim(member, &survey);
     } else if (survey.sponsor != NULL) {
         join(member, &survey, own.listing.name != 0);
     } else if (survey.silent != NULL) {
         wait_for_silent(member, survey.silent);
+    } else if (member->plan.peers.remote_count > 0 && !member->plan.peers.may_create) {
+        wait_for(member, "the other site to create the cluster. To create it in this site, set "
+                         "cluster-bootstrap yes");
     } else {
         create(member, own.listing);
     }

@@ -1,6 +1,7 @@
 #include "core/cluster/map/map_peers.h"
 
 #include "core/cluster/map/map_change.h"
+#include "core/cluster/map/map_sites.h"
 #include "tests/unit/unit.h"
 
 static struct map *map;
@@ -30,7 +31,7 @@ static struct map_node peer(uint8_t position, char zone) {
 static void admit(struct map_node node) {
     struct buffer changes = BUFFER_EMPTY;
     presence[map->nodes_count] = MAP_PRESENT;
-    map_peers_admit(map, &node, &changes);
+    map_peers_admit(map, &node, "west", &changes);
     ck_assert(apply(&changes));
 }
 
@@ -138,7 +139,7 @@ START_TEST(a_plan_for_an_earlier_topology_is_void) {
     form("abc");
     struct buffer late = BUFFER_EMPTY;
     const struct map_node node = peer(3, 'a');
-    map_peers_admit(map, &node, &late);
+    map_peers_admit(map, &node, "", &late);
     admit(node);
     ck_assert(!apply(&late));
 }
@@ -157,6 +158,63 @@ START_TEST(slots_that_an_operator_has_deleted_stay_unassigned) {
 }
 END_TEST
 
+/* Returns a peer of the second site. Its name also occurs in the first site. */
+static struct map_node remote_peer(uint8_t position) {
+    struct map_node node = peer(position, 'x');
+    node.site = 1;
+    return node;
+}
+
+START_TEST(standby_peers_are_spread_over_the_shards_and_form_none) {
+    form("abcabc");
+    for (uint8_t i = 6; i < 9; i++) {
+        admit(peer(i, 'a'));
+    }
+    plan();
+    lose(0);
+    ck_assert_uint_eq(map_peers_predecessor(map, &(struct map_node){.listing.name = 1, .site = 1}),
+                      MAP_NOBODY);
+    map->nodes[0].has_failed = false;
+    for (uint8_t i = 0; i < 12; i++) {
+        admit(remote_peer(i));
+        plan();
+        const struct map_node *node = &map->nodes[map->nodes_count - 1];
+        ck_assert_uint_eq(map_shard_nodes(map, node->shard), i < 9 ? 4U + i / 3U : 1);
+    }
+    ck_assert_str_eq(map_site_name(map, 0), "default");
+    ck_assert_str_eq(map_site_name(map, 1), "west");
+}
+END_TEST
+
+START_TEST(a_replaced_standby_node_stays_while_it_is_complete) {
+    form("abc");
+    admit(remote_peer(0));
+    plan();
+    lose(3);
+    admit(remote_peer(0));
+    for (int is_complete = 1; is_complete >= 0; is_complete--) {
+        map->nodes[3].is_complete = is_complete;
+        plan();
+        ck_assert_int_eq(map->nodes_count, 4 + is_complete);
+    }
+}
+END_TEST
+
+START_TEST(the_site_name_must_agree_with_the_lists) {
+    form("abc");
+    const struct map_node wiped = peer(0, 'a');
+    const struct map_node added = peer(3, 'a');
+    const struct map_node remote = remote_peer(1);
+    ck_assert(map_peers_site_fits(map, &wiped, "east"));
+    ck_assert(!map_peers_site_fits(map, &added, "west"));
+    ck_assert(!map_peers_site_fits(map, &remote, ""));
+    admit(remote_peer(0));
+    ck_assert(map_peers_site_fits(map, &remote, "west"));
+    ck_assert(!map_peers_site_fits(map, &remote, "north"));
+    ck_assert(!map_peers_site_fits(map, &wiped, "west"));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         copies_and_primaries_are_spread_over_zones_in_any_list_order,
@@ -166,6 +224,9 @@ int main(void) {
         enough_spares_form_a_shard_although_a_member_is_lost,
         a_plan_for_an_earlier_topology_is_void,
         slots_that_an_operator_has_deleted_stay_unassigned,
+        standby_peers_are_spread_over_the_shards_and_form_none,
+        a_replaced_standby_node_stays_while_it_is_complete,
+        the_site_name_must_agree_with_the_lists,
     };
     return unit_run(unit_suite("map_peers", tests, UNIT_COUNT(tests)));
 }
