@@ -123,7 +123,8 @@ class AtomicMover:
         if self._failure:
             total = sum(len(task.move.slots) for task in self._tasks)
             raise NodeError(f"{self._failure}\n{self.done.slots:,} of {total:,} slots have moved. Run the same command "
-                            "again to resume, or add --key-by-key to migrate the slots with MIGRATE.")
+                            "again to resume" + ("." if self.cluster.sites.standby else
+                                                 ", or add --key-by-key to migrate the slots with MIGRATE."))
 
     def _admit(self, waiting: List[Task], active: Sequence[Task]) -> List[Task]:
         """Takes the waiting tasks whose nodes have room for another job."""

@@ -61,7 +61,8 @@ def sources(cluster: Cluster) -> List[Source]:
             raise NodeError(f"{primary.address} has failed, so the backup would be missing its {len(primary.slots)} slots")
         written = primary.number("master_repl_offset")
         whole = [node for node in copies if not node.failed and node.info.get("master_link_status") == "up"
-                 and written - node.number("slave_repl_offset") <= LAG_BYTES_MAX]
+                 and written - node.number("slave_repl_offset") <= LAG_BYTES_MAX
+                 and node.is_standby == cluster.is_asked_in_standby and (node.is_complete or not node.is_standby)]
         whole.sort(key=lambda node: -node.number("slave_repl_offset"))
         found.append(Source(primary.slots, (*whole, primary)))
     return found

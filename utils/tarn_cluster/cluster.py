@@ -6,12 +6,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
-from typing import Dict, Iterable, List, Mapping, Optional, Tuple
+from typing import Callable, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple
 
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal
-from .node import Node, database_keys, is_replacement, owners_of, parse_info, parse_peers, parse_zones, read_nodes
+from .node import (Node, Sites, database_keys, is_replacement, owners_of, parse_info, parse_peers, parse_zones, read_nodes,
+                   read_sites)
 from .plan import ANCHOR, SLOTS, Holder
 from .suggestion import suggest
 
@@ -35,6 +36,7 @@ class Cluster:
     asked: Optional[Address] = None     # the node that has named the others
     is_single: bool = False             # a server without a cluster, and its replicas
     foreign_peer: Optional[Address] = None      # of a lone node: one of its cluster-peers that is in another cluster
+    sites: Sites = Sites()
 
     def suggest(self, *words: object) -> str:
         """Returns a command line of tarn-cluster for this cluster, which the user can paste."""
@@ -50,7 +52,7 @@ class Cluster:
         """Each primary with its replicas. Their order depends on addresses alone: it stays when slots move
         and when a replica takes over."""
         found = [[primary] + sorted((node for node in self.nodes.values()
-                                     if node.primary_id == primary.id), key=lambda node: node.address)
+                                     if node.primary_id == primary.id), key=lambda node: (node.is_standby, node.address))
                  for primary in self.nodes.values() if not primary.primary_id]
         return sorted(found, key=lambda shard: min(node.address for node in shard))
 
@@ -71,9 +73,31 @@ class Cluster:
     @property
     def lacks_majority(self) -> bool:
         """No reachable node knows a leader, and this is more than a brief election."""
-        nodes = self.nodes.values()
+        nodes = [node for node in self.nodes.values() if not node.is_standby or node.info or self.sites.is_switching]
         return (not any(node.info.get("tarn_cluster_leader") for node in nodes)
                 and any(node.warns("no_majority") or node.problem and not node.is_loading for node in nodes) and self.is_tarn)
+
+    @property
+    def is_cut_off(self) -> bool:
+        """The asked node is in the standby site, which knows no leader, and this is more than a brief election."""
+        standby = self.site_nodes(self.sites.standby)
+        return (self.is_asked_in_standby and not any(node.info.get("tarn_cluster_leader") for node in standby)
+                and (self.lacks_majority or any(node.warns("home_unreachable") for node in standby)))
+
+    @property
+    def is_asked_in_standby(self) -> bool:
+        """The topology comes from a node of the standby site."""
+        return any(node.is_standby and "myself" in node.flags for node in self.nodes.values())
+
+    def site_nodes(self, site: str) -> List[Node]:
+        """Returns the nodes of a site, ordered by address."""
+        return sorted((node for node in self.nodes.values() if node.site == site), key=lambda node: node.address)
+
+    def require_standby(self) -> None:
+        """Raises NodeError unless the cluster has two sites."""
+        if not self.sites.standby:
+            raise NodeError("the cluster has no standby site. To add one, start Tarn nodes with another cluster-site, and "
+                            "run: " + self.suggest("site", "add", "HOST:PORT..."))
 
     @property
     def spares(self) -> List[Node]:
@@ -131,29 +155,40 @@ class Cluster:
         anchored = self.anchored
         return {shard[0].id: Holder(shard[0].slots, shares.get(shard[0].id, 1.0), shard[0].zone,
                                     (ANCHOR,) if shard[0] is anchored else ())
-                for shard in self.shards if not shard[0].failed}
+                for shard in self.shards if not shard[0].failed and (shard[0].slots or not shard[0].is_standby)}
+
+
+def local_nodes(shard: Sequence[Node]) -> List[Node]:
+    """Returns the primary and the replicas that count for quorums and failovers: not those of the other site."""
+    return [node for node in shard if node.is_standby == shard[0].is_standby or node.is_in_sync]
 
 
 def living_shards(cluster: Cluster) -> List[List[Node]]:
-    """Shards with slots whose primary lives, without the nodes that have failed."""
-    return [[node for node in shard if not node.failed] for shard in cluster.shards
+    """Shards with slots whose primary lives, without failed nodes and nodes of the other site."""
+    return [[node for node in local_nodes(shard) if not node.failed] for shard in cluster.shards
             if shard[0].slots and not shard[0].failed]
 
 
-def read_cluster(address: Address, access: Access, counts_slots: bool = True) -> Cluster:
-    """Asks one node for the others, and then each of them. The figures of the slots take most of the time."""
+def read_cluster(address: Address, access: Access, counts_slots: bool = True,
+                 skips: Optional[Callable[[Node, Node], bool]] = None) -> Cluster:
+    """Asks one node for the others, and then each of them. The statistics of the slots take most of the time.
+    A node is not contacted if `skips` is true of it and the first node."""
     link = Link(address, access)
     try:
         nodes = read_nodes(link)
+        sites = read_sites(link, nodes)
         zones = parse_zones(link.ask_each([("CLUSTER", "SHARDS")])[0])
         lacks_leader = parse_info(link.text("INFO", "cluster")).get("tarn_cluster_leader") == ""
     finally:
         link.close()
-    cluster = Cluster({node.id: node for node in nodes}, access, asked=address)
+    cluster = Cluster({node.id: node for node in nodes}, access, asked=address, sites=sites)
+    own = next(node for node in nodes if "myself" in node.flags)
     for node in nodes:
         node.zone = zones.get(node.id, "")
+        if skips and skips(node, own):
+            node.problem = f"{node.address} was not contacted"
     with ThreadPoolExecutor(READERS) as readers:
-        for stats in readers.map(lambda node: _read_node(node, access, counts_slots), nodes):
+        for stats in readers.map(lambda node: _read_node(node, access, counts_slots), [node for node in nodes if not node.problem]):
             for slot, facts in stats.items():
                 cluster.keys[slot] = facts["key-count"]
                 if "memory-bytes" in facts:
@@ -256,6 +291,9 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
                             + ("the node was reset or replaced" if node.successor_id else "another node uses its address"))
         node.owners, node.migrating, node.importing = owners_of(view), own.migrating, own.importing
         node.info.update(_cluster_info(link))
+        if node.info.get("tarn_site_standby") and not node.zone:
+            # CLUSTER SHARDS leaves out the replicas of the other site.
+            node.zone = parse_zones(link.ask_each([("CLUSTER", "SHARDS")])[0]).get(node.id, "")
         node.dialect, node.jobs = find_dialect(link)
         if not counts_slots:
             return {}

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from typing import Dict, Iterator, List, Optional, Tuple
 
-from .cluster import Cluster, living_shards
+from .cluster import Cluster, living_shards, local_nodes
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
 from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership
+from .findings_sites import SITE_WARNINGS, of_site_outage, of_standby
 from .forwarding import troubles
 from .heal import spare_replicas
 from .jobs import Job
@@ -17,6 +18,7 @@ from .members import VOTERS_LEAST
 from .node import Node, brief_ranges, count_text, named, parse_peers
 from .plan import ANCHOR
 from .settings import USER, Setting, differences, is_secret
+from .sites import is_standby_down
 from .suggestion import suggest
 from .trouble import Finding, Trouble, either
 
@@ -30,7 +32,7 @@ FOUND_IN_SETTINGS = "Some nodes have other"
 # Health warnings that `status` quotes, and for which `check` has findings of its own.
 ADVISED_HERE = ("The node is joining a cluster", "The cluster was re-created", "No majority of the voters",
                 "A primary has failed", "The write quorum cannot", "The disk is nearly full", "Fewer than three voters",
-                FOUND_IN_SETTINGS)
+                FOUND_IN_SETTINGS, *SITE_WARNINGS)
 LINK_SECONDS_MAX = 10           # a replica that is new, or moves to another primary, needs a moment
 CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
 
@@ -39,17 +41,17 @@ def findings(cluster: Cluster) -> List[Finding]:
     """Returns all problems, the worst first."""
     if cluster.is_single:
         return [*_of_nodes(cluster), *of_settings(cluster), *_of_clocks(cluster)]
-    return of_membership(cluster) or list(dict.fromkeys([
+    return of_site_outage(cluster) or of_membership(cluster) or list(dict.fromkeys([
         *_of_shards(cluster), *_of_slots(cluster), *_of_fences(cluster), *_of_databases(cluster), *_of_nodes(cluster),
         *_of_copies(cluster), *_of_voters(cluster), *_of_warnings(cluster), *_of_clocks(cluster), *troubles(cluster),
-        *of_settings(cluster)]))
+        *of_settings(cluster), *of_standby(cluster)]))
 
 
 def growth_notes(cluster: Cluster) -> List[str]:
     """Describes the nodes that cluster-peers has added but that hold no data yet. They are not a problem."""
     spares = [node.address for node in cluster.spares]
     idle = [node.address for node, *_ in cluster.shards if node.peers_state == "member" and not node.slots
-            and not node.failed and node.address not in spares]
+            and not node.failed and not node.is_standby and node.address not in spares]
     notes = [f"Note: spare nodes wait until cluster-copies of them can form a shard: {named(spares)}"] if spares else []
     if idle and any(cluster.owners):
         text = (f"the shard of {named(idle)} owns no slots. To use it" if len(idle) == 1 else
@@ -80,7 +82,7 @@ def _lacks_quorum(shard: List[Node]) -> bool:
 def _needs_recovery(cluster: Cluster) -> bool:
     """Whether a shard is out of service. Removing or replacing single nodes could then promote a stale replica."""
     return cluster.is_tarn and any(_is_down(shard) or _lacks_quorum(shard) or shard[0].slots and shard[0].problem
-                                   for shard in cluster.shards)
+                                   for shard in map(local_nodes, cluster.shards))
 
 
 def _start_peers(cluster: Cluster) -> str:
@@ -98,7 +100,7 @@ def _add_replica(cluster: Cluster) -> str:
 
 def _of_shards(cluster: Cluster) -> Iterator[Finding]:
     """Shards that do not serve their slots."""
-    for shard in cluster.shards:
+    for shard in map(local_nodes, cluster.shards):
         primary = shard[0]
         if _is_down(shard):
             yield Finding(Trouble.SHARD_DOWN,
@@ -208,7 +210,8 @@ def _of_absence(cluster: Cluster, node: Node, needs_recovery: bool) -> Iterator[
         yield Finding(Trouble.NODE_UNREACHABLE, node.problem,
                       "the node is running, but rejects this login: check its requirepass, its ACL users and its server log"
                       if node.rejects_login else "restart the node, or check the network connection to it")
-    elif node.failed and node.info or node.warns("no_majority") and not node.info.get("tarn_cluster_leader"):
+    elif node.failed and node.info or (any(map(node.warns, ("no_majority", "home_unreachable")))
+                                       and not node.info.get("tarn_cluster_leader")):
         yield Finding(Trouble.NODE_ISOLATED, f"{node.address} runs, but the other nodes do not hear from it", CHECK_BUS)
     elif node.failed and not node.slots:
         yield Finding(Trouble.NODE_FAILED, f"{node.address} has failed",
@@ -217,15 +220,16 @@ def _of_absence(cluster: Cluster, node: Node, needs_recovery: bool) -> Iterator[
 
 
 def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
-    """Nodes that do not serve, or will not for long."""
+    """Nodes that do not serve, or will not for long. An unreachable standby site has one finding for all its nodes."""
     needs_recovery = _needs_recovery(cluster)
-    for node in cluster.nodes.values():
+    skips_standby = is_standby_down(cluster)
+    for node in (node for node in cluster.nodes.values() if not (skips_standby and node.is_standby and not node.successor_id)):
         if node.is_loading:
             percent = node.info.get("loading_loaded_perc", "0").partition(".")[0]
             yield Finding(Trouble.LOADING, f"{node.address} is loading its data: {percent} % so far",
                           "wait for loading to finish; a restart would start it over")
             continue
-        yield from _of_absence(cluster, node, needs_recovery)
+        yield from _of_absence(cluster, node, needs_recovery and not node.is_standby)
         # -1: it has never had a connection.
         down_seconds = node.number("master_link_down_since_seconds")
         if down_seconds > LINK_SECONDS_MAX or down_seconds < 0 and not node.number("master_sync_in_progress"):
@@ -287,7 +291,7 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
     moves = moves_apart(shards, [shard[0].quorum for shard in living_shards(cluster)])
     moved = {place for place, _ in moves} | {shards[target][0] for _, target in moves}
     has_spare = {primary.id for _, primary in spare_replicas(cluster)}
-    for shard in cluster.shards:
+    for shard in map(local_nodes, cluster.shards):
         primary, copies = shard[0], [node for node in shard[1:] if not node.failed]
         if not primary.slots or primary.failed:
             continue
@@ -306,15 +310,15 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _only_place(cluster: Cluster, primary: Node, copies: List[Node]) -> str:
-    """The zone or host without which the shard would stop, though the cluster has others; or nothing."""
+    """The zone or host without which the shard would stop, though its site has others; or nothing."""
     members = [node.place for node in (primary, *copies)]
     close = closeness(members, primary.quorum)
     zone, host = (Counter(names).most_common(1)[0][0] for names in
                   ([place.zone for place in members], [place.host for place in members]))
-    if close >= 4 and zone and any(node.zone != zone for node in cluster.nodes.values()):
+    if close >= 4 and zone and any(node.zone != zone for node in cluster.site_nodes(primary.site)):
         return f"zone {zone}"
     if close % 4 and len({place.zone for place in members}) == 1 \
-            and any(node.address.host != host for node in cluster.nodes.values()):
+            and any(node.address.host != host for node in cluster.site_nodes(primary.site)):
         return f"host {host}"
     return ""
 
@@ -322,7 +326,7 @@ def _only_place(cluster: Cluster, primary: Node, copies: List[Node]) -> str:
 def _of_voters(cluster: Cluster) -> Iterator[Finding]:
     """A majority of the nodes that decide on a failover in one of several zones, or else on one of several hosts.
     In Redis Cluster these are the primaries with slots."""
-    nodes = list(cluster.nodes.values())
+    nodes = [node for node in cluster.nodes.values() if not node.is_standby]
     voters = [node for node in nodes if node.number("tarn_cluster_is_voter")]
     count = max(node.number("tarn_cluster_voters") for node in nodes)
     if not count:
@@ -368,8 +372,9 @@ def remedy_of(cluster: Cluster, setting: Setting) -> str:
 
 
 def _warnings(cluster: Cluster, title: str) -> List[str]:
-    """Returns the health warnings of all nodes that begin with this title."""
-    return sorted({text for node in cluster.nodes.values()
+    """Returns the health warnings of all nodes that begin with this title. A node that is cut off from the asked
+    node's site is ignored."""
+    return sorted({text for node in cluster.nodes.values() if not node.warns("home_unreachable") or cluster.is_cut_off
                    for text in node.info.get("tarn_cluster_weakness", "").split(" | ") if text.startswith(title)})
 
 
@@ -387,7 +392,7 @@ def _of_warnings(cluster: Cluster) -> Iterator[Finding]:
                          for node in cluster.nodes.values())
         yield Finding(Trouble.FEW_VOTERS, text,
                       (_start_peers(cluster) or _add_replica(cluster))
-                      if len(cluster.nodes) < VOTERS_LEAST and living_shards(cluster) else
+                      if len(cluster.site_nodes(cluster.sites.home)) < VOTERS_LEAST and living_shards(cluster) else
                       cluster.suggest("config", "set", "cluster-voters", 0) if is_limited else
                       "bring back or replace any failed nodes; the cluster then chooses more voters")
     for text in (text for text in weaknesses(cluster) if text.startswith(FOUND_IN_SETTINGS)):
@@ -422,8 +427,8 @@ def weaknesses(cluster: Cluster) -> List[str]:
 
 
 def not_survived(cluster: Cluster) -> List[str]:
-    """Nodes, hosts and zones whose loss would take the last copy of a slot."""
-    shards = [[node.place for node in shard if not node.failed]
+    """Nodes, hosts and zones whose loss would take the last copy of a slot. Standby copies lag, so they do not count."""
+    shards = [[node.place for node in local_nodes(shard) if not node.failed]
               for shard in cluster.shards if shard[0].slots]
     found = [f"node {places[0].address}" for places in shards if len(places) == 1]
     for kind, name_of in (("host", lambda place: place.host), ("zone", lambda place: place.zone)):

@@ -57,7 +57,7 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
                           either("check that its cluster bus port is reachable",
                                  "if the node was removed as lost: " + _rejoin(cluster, node, must_empty=True)))
     if cluster.lacks_majority:
-        missing = named(sorted(node.address for node in nodes if node.problem and not node.is_loading))
+        missing = named(sorted(node.address for node in nodes if node.problem and not node.is_loading and not node.is_standby))
         loading = named(sorted(node.address for node in nodes if node.is_loading))
         remedies = [f"wait for loading to finish on {loading}"] if loading else []
         if missing:

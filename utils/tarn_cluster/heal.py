@@ -6,7 +6,7 @@ from contextlib import closing
 from functools import partial
 from typing import Callable, Container, Dict, List, NamedTuple, Sequence, Set, Tuple
 
-from . import plan
+from . import plan, site_layout
 from .cluster import Cluster, living_shards
 from .layout import moves_apart, spare_moves
 from .link import DatabaseLink, NodeError, Refusal
@@ -122,10 +122,10 @@ def free_slots(cluster: Cluster) -> Slots:
 
 
 def _new_replicas(cluster: Cluster, busy: Set[str]) -> List[Step]:
-    """Primaries that have nothing, and replicas of shards with several, go to shards without any."""
+    """Primaries that have nothing, and replicas of shards with several, go to shards that lack replicas in their site."""
     return [Step(f"{node.address} becomes a replica of {primary.address}",
                  partial(replicate, cluster, node, primary.id))
-            for node, primary in spare_replicas(cluster, busy)]
+            for node, primary in (*spare_replicas(cluster, busy), *site_layout.repairs(cluster))]
 
 
 def spare_replicas(cluster: Cluster, busy: Container[str] = ()) -> List[Tuple[Node, Node]]:
@@ -133,7 +133,7 @@ def spare_replicas(cluster: Cluster, busy: Container[str] = ()) -> List[Tuple[No
     nodes = {node.place: node for node in cluster.nodes.values() if not node.failed}
     shards = living_shards(cluster)
     idle = [shard[0].place for shard in cluster.shards if len(shard) == 1 and shard[0].id not in busy
-            and not shard[0].slots and not shard[0].keys and not shard[0].failed]
+            and not shard[0].slots and not shard[0].keys and not shard[0].failed and not shard[0].is_standby]
     return [(nodes[place], shards[target][0])
             for place, target in spare_moves([[node.place for node in shard] for shard in shards],
                                              [shard[0].quorum for shard in shards], idle)]

@@ -9,6 +9,7 @@ from .link import Address, Link, NodeError, PasswordError
 from .members import Newcomer, join
 from .node import own_row
 from .settings_change import Alignment, find_newcomer_access
+from .site_layout import joins_standby
 
 
 class Joiner:
@@ -28,6 +29,7 @@ class Joiner:
             link.close()
             self._newcomer = Newcomer(address, link.access if copies_config else cluster.access)
             member, link = self._newcomer.row, self._newcomer.link
+            member.is_standby = joins_standby(cluster, member)
         self.node = member      # with the options that the node will have
         self._alignment = Alignment(cluster, member, link)
         for line in self._alignment.plan_lines(copies_config):

@@ -13,6 +13,7 @@ class Place(NamedTuple):
 
     address: Address
     zone: str
+    is_standby: bool = False
 
     @property
     def host(self) -> str:
@@ -42,11 +43,17 @@ def shards_of(places: Sequence[Place], replicas: int) -> List[List[Place]]:
     return sorted(shards, key=lambda shard: order[shard[0]])
 
 
+def with_standby(shards: Sequence[Sequence[Place]], standby: Sequence[Place]) -> List[List[Place]]:
+    """Deals the standby nodes to the shards of a new cluster, so that nodes of one zone or host go to different shards."""
+    dealt = sorted(standby, key=lambda place: (place.zone, place.host))
+    return [[*shard, *dealt[i::len(shards)]] for i, shard in enumerate(shards)]
+
+
 def neediest_shard(place: Place, shards: Mapping[str, Sequence[Place]]) -> str:
     """The shard, by its primary's ID, that gains most by a copy at that place: one with few copies, and none
-    in this zone or on this host."""
+    in this zone or on this host. Only copies in the same site count."""
     def gain(primary: str) -> Tuple[int, bool, bool, str]:
-        members = shards[primary]
+        members = [member for member in shards[primary] if member.is_standby == place.is_standby]
         return (len(members), any(member.host == place.host for member in members),
                 any(member.zone == place.zone for member in members), primary)
     return min(shards, key=gain)

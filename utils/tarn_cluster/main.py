@@ -15,6 +15,8 @@ from .node import parse_slots
 from .recovery import RecoveryRun
 from .screen import new_console
 from .settings_verbs import SettingsRun
+from .site_promotion import PromotionRun
+from .site_verbs import SiteRun
 from .undo_verbs import UndoRun
 from .verbs import Run
 
@@ -55,6 +57,31 @@ def _percent(text: str) -> float:
     if not 0 <= number <= 100:
         raise ValueError(f"'{text}' is not between 0 and 100 %")
     return number
+
+
+def _add_site_actions(parser: Parser, common: Parser, changes: Parser) -> None:
+    """Adds the actions of the subcommand `site`."""
+    actions = parser.add_subparsers(dest="action", metavar="ACTION", required=True)
+
+    def action(name: str, text: str, parents: Parser = changes) -> Parser:
+        return actions.add_parser(name, help=text, description=text, parents=[parents])
+
+    status = action("status", "show the sites, the lag of each shard, and whether a promotion is possible", common)
+    status.add_argument("--json", action="store_true", help="print the output as JSON")
+    add = action("add", "add empty nodes with another cluster-site as standby replicas, spread over the shards")
+    add.add_argument("address", nargs="+", type=checked(Address.parse), metavar="HOST:PORT")
+    add.add_argument("--copy-config", action="store_true",
+                     help="copy the cluster's ACL users and options to the new nodes before they join")
+    action("remove", "remove all nodes of the standby site").add_argument("site", metavar="SITE")
+    switch = action("switch", "make SITE the home site without losing writes; also resumes or reverses a switchover")
+    switch.add_argument("site", metavar="SITE")
+    switch.add_argument("--force", action="store_true", help="switch even if the lag is high, or users or options differ")
+    switch.add_argument("--timeout", type=checked(_count), default=120, metavar="SECONDS",
+                        help="stop waiting after this time; the switchover continues (default: 120)")
+    promote = action("promote", "make the site of --node the home site after the other site is lost; loses the latest writes")
+    promote.add_argument("--force", action="store_true",
+                         help="promote even if the other site is running, a node is down, or a copy is incomplete")
+    action("detach", "let the home site restart and migrate slots while the standby site is unreachable")
 
 
 def new_parser() -> Parser:
@@ -98,7 +125,8 @@ def new_parser() -> Parser:
 
     create = verb("create", "create a cluster from empty nodes")
     create.add_argument("address", nargs="+", type=checked(Address.parse), metavar="HOST:PORT")
-    create.add_argument("--replicas", type=checked(_count), default=0, help="number of replicas per primary (default: 0)")
+    create.add_argument("--replicas", type=checked(_count), default=0,
+                        help="number of replicas per primary, not counting nodes of a standby site (default: 0)")
     create.add_argument("--zones", action="store_true",
                         help="fail if two nodes of a shard would be in the same availability zone")
     create.add_argument("--sharded-databases", type=checked(parse_databases), metavar="LIST",
@@ -171,6 +199,7 @@ def new_parser() -> Parser:
                               "copy of each shard, and restore the write quorum")
     recover.add_argument("address", nargs="*", type=checked(Address.parse), metavar="HOST:PORT",
                          help="a surviving node that --node does not know, or an empty node to add as a replacement")
+    _add_site_actions(verb("site", "add, inspect, switch to or promote a standby site", Parser(add_help=False)), common, changes)
     sizing.add_options(verb("plan", "estimate the memory and disk space for a dataset, without connecting to a server",
                             Parser(add_help=False)))
     return parser
@@ -203,6 +232,9 @@ def main(words: Optional[Sequence[str]] = None) -> int:
             return RecoveryRun(args, new_console(), access).recover()
         if args.verb == "databases":
             return database_verbs.DatabasesRun(args, new_console(), access).databases()
+        if args.verb == "site":
+            site_run = PromotionRun if args.action == "promote" else SiteRun
+            return int(getattr(site_run(args, new_console(), access), args.action)())
         if is_about_settings:
             return int(getattr(SettingsRun(args, new_console(), access), args.verb)())
         if args.verb in ("backup", "restore") and not args.at:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from functools import partial
 from typing import Callable, Container, Dict, Iterable, List, Optional, Sequence, Tuple
 
 from .cluster import Cluster, read_cluster
@@ -11,7 +12,7 @@ from .database_set import INFO_FIELD, DatabaseSet, databases_text, sharded_in, t
 from .jobs import find_dialect
 from .layout import Place, neediest_shard
 from .link import Access, Address, Link, LoadingError, NodeError, Refusal, ip_address
-from .node import Node, are_all_online, count_text, database_keys, own_row, owners_of, parse_info, read_nodes
+from .node import Node, count_text, database_keys, online_ids, own_row, owners_of, parse_info, read_nodes, read_sites
 from .plan import SLOTS
 from .suggestion import suggest
 
@@ -49,7 +50,12 @@ class Newcomer:
             raise NodeError(f"{address} has cluster-peers, so a new cluster would compete with theirs: see "
                             + suggest(address, access, "tarn-cluster", "check"))
         self.row.dialect = find_dialect(self.link)[0]
-        self.place = self.row.place
+        read_sites(self.link, [self.row])
+
+    @property
+    def place(self) -> Place:
+        """The node's address, zone and site."""
+        return self.row.place
 
 
 def _member_error(address: Address, access: Access, others: int) -> NodeError:
@@ -58,13 +64,19 @@ def _member_error(address: Address, access: Access, others: int) -> NodeError:
 
 
 def new_nodes(addresses: Sequence[Address], access: Access) -> List[Newcomer]:
-    """Nodes for a new cluster. They may know each other from a run that was interrupted."""
+    """Nodes for a new cluster. They may know each other from a run that was interrupted. The first node's site
+    becomes the home site."""
     company = set()
     for address in addresses:
         link = Link(address, access)
         company.add(own_row(link).id)
         link.close()
-    return [Newcomer(address, access, company) for address in addresses]
+    nodes = [Newcomer(address, access, company) for address in addresses]
+    if len(sites := sorted({node.row.site for node in nodes})) > 2:
+        raise NodeError(f"a cluster has at most two sites, but these nodes are in {', '.join(sites)}: check their cluster-site")
+    for node in nodes:
+        node.row.is_standby = node.row.site != nodes[0].row.site
+    return nodes
 
 
 def is_begun(shards: Sequence[Sequence[Newcomer]]) -> bool:
@@ -129,6 +141,41 @@ def choose_sharded(nodes: Iterable[Newcomer], wanted: Optional[DatabaseSet]) -> 
 
 
 def create(shards: Sequence[Sequence[Newcomer]]) -> None:
+    """Creates a cluster. The standby nodes join last, because the first site that owns slots becomes the home site."""
+    home = [[node for node in shard if not node.row.is_standby] for shard in shards]
+    _create_home(home)
+    standby = [(node, shard[0]) for shard in shards for node in shard if node.row.is_standby]
+    if not standby:
+        return
+    _meet(shards[0][0].link, [node for node, _ in standby])
+    for node, primary in standby:
+        wait_until(f"{node.place.address} has joined the cluster", partial(_knows, node.link, primary.row.id))
+        _replicate(node.link, node.row.id, primary.row.id, [primary.link])
+    wait_for_standby([node.link for node, _ in standby])
+    _wait_for_group([node.link for shard in home for node in shard], all(len(shard) > 1 for shard in home),
+                    [node.link for node, _ in standby])
+
+
+def _knows(link: Link, node_id: str) -> bool:
+    return node_id in link.text("CLUSTER", "NODES")
+
+
+def wait_for_standby(links: Sequence[Link]) -> None:
+    """Waits until these standby replicas have complete copies. A full sync may take any time, so only time without
+    one counts toward the timeout."""
+    waiting = list(links)
+
+    def has_advanced() -> bool:
+        texts = {link: link.text("INFO", "cluster", "replication") for link in waiting}
+        waiting[:] = (link for link, text in texts.items()
+                      if "tarn_site_candidate:1" not in text or "master_link_status:up" not in text)
+        return not waiting or any("master_sync_in_progress:1" in text for text in texts.values())
+    while waiting:
+        wait_until("the standby nodes have synchronized. Check their server logs", has_advanced)
+        time.sleep(0.2 if waiting else 0)
+
+
+def _create_home(shards: Sequence[Sequence[Newcomer]]) -> None:
     """Joins new nodes, the primary of each shard first, and gives the shards equal numbers of slots. What an
     interrupted run has done stays. Returns when the cluster could replace a lost primary."""
     nodes = [node for shard in shards for node in shard]
@@ -137,7 +184,7 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
         node.link.ask_each([("CLUSTER", "SET-CONFIG-EPOCH", epoch)])
     _meet(nodes[0].link, nodes[1:])
     wait_until("all nodes know each other", lambda: all(
-        len(read_nodes(node.link)) == len(nodes) for node in nodes))
+        len(read_nodes(node.link)) >= len(nodes) for node in nodes))
     for i, shard in enumerate(shards):
         if not shard[0].row.slots:
             slots = _slots_of(i, len(shards))
@@ -159,21 +206,23 @@ def wait_for_copies(links: Sequence[Link]) -> None:
                lambda: all("master_link_status:down" not in link.text("INFO", "replication") for link in links))
 
 
-def _wait_for_group(links: Sequence[Link], has_replicas: bool) -> None:
+def _wait_for_group(links: Sequence[Link], has_replicas: bool, standby: Sequence[Link] = ()) -> None:
     """Waits until nodes of Tarn have their in-sync sets and voters, and no longer report the weaknesses of their
     beginning."""
-    wait_until("all replicas are in sync", lambda: all(are_all_online(link.ask("CLUSTER", "SHARDS")) for link in links))
+    ids = {own_row(link).id for link in links}
+    wait_until("all replicas are in sync", lambda: all(ids <= online_ids(link.ask("CLUSTER", "SHARDS")) for link in links))
     options = [link.ask_each([("CONFIG", "GET", "cluster-voters")])[0] for link in links]
     wants_voters = len(links) >= VOTERS_LEAST and all(
         isinstance(option, list) and not 0 < int(option[1]) < VOTERS_LEAST for option in options)
-    passing = ["no_map", "no_majority", *["few_voters"] * wants_voters, *["single_copy"] * has_replicas]
+    passing = ["no_map", "no_majority", *["no_standby_copy"] * bool(standby),
+               *["few_voters"] * wants_voters, *["single_copy"] * has_replicas]
 
     def is_whole(link: Link) -> bool:
         info = parse_info(link.text("INFO", "cluster"))
         counts = dict(pair.partition("=")[::2] for pair in info.get("tarn_cluster_weaknesses", "").split(","))
         return (all(counts.get(kind, "0") == "0" for kind in passing)
                 and (not wants_voters or int(info["tarn_cluster_voters"]) >= VOTERS_LEAST))
-    wait_until("the nodes have chosen their voters", lambda: all(map(is_whole, links)))
+    wait_until("the nodes have chosen their voters", lambda: all(map(is_whole, [*links, *standby])))
 
 
 def join(cluster: Cluster, node: Newcomer) -> Cluster:
@@ -240,8 +289,8 @@ def shard_for(cluster: Cluster, place: Place, leaving: Iterable[str] = ()) -> st
     return neediest_shard(place, shards)
 
 
-def forget(cluster: Cluster, old: Node) -> None:
-    """Takes a node out of the cluster. If it lives, it is alone afterwards, and empty."""
+def forget(cluster: Cluster, old: Node, resets: bool = True) -> None:
+    """Takes a node out of the cluster. With `resets`, a running node is alone and empty afterwards."""
     for node in cluster.nodes.values():
         if node.id == old.id or node.failed:
             continue
@@ -250,7 +299,7 @@ def forget(cluster: Cluster, old: Node) -> None:
         link.close()
         if isinstance(answer, Refusal) and "Unknown node" not in str(answer):
             raise NodeError(f"{node.address} rejected CLUSTER FORGET for {old.address}: {answer}")
-    if not old.problem:
+    if resets and not old.problem:
         link = cluster.link(old)
         # With a new ID it can join again at once: the others refuse the old one for a minute.
         link.ask("CLUSTER", "RESET", "HARD")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, Dict, FrozenSet, Iterable, List, Optional, Sequence, Set, Tuple
+from typing import Any, Dict, FrozenSet, Iterable, List, NamedTuple, Optional, Sequence, Set, Tuple
 
 from .database_set import DatabaseSet, is_sharded, sharded_in
 from .jobs import Dialect, Job
@@ -16,6 +16,20 @@ from .plan import SLOTS
 STANDALONE = ("cluster-standalone-port", "cluster-standalone-tls-port")
 SENTINEL = ("sentinel-port", "sentinel-tls-port")
 NAMED_MAX = 6                   # addresses in one line
+DEFAULT_SITE = "default"        # of a node without cluster-site
+
+
+class Sites(NamedTuple):
+    """The sites in one node's topology."""
+
+    home: str = DEFAULT_SITE    # during a switchover, its target
+    standby: str = ""           # empty if there is none
+    is_switching: bool = False
+    generation: int = 0         # the number of promotions
+
+    def other(self, site: str) -> str:
+        """Returns the name of the other site."""
+        return self.standby if site == self.home else self.home
 
 
 @dataclass
@@ -47,6 +61,11 @@ class Node:  # pylint: disable=too-many-instance-attributes
     occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
     rejects_login: bool = False
     owned_keys: Dict[int, int] = field(default_factory=dict)    # by database, if INFO also counts a migration's copies
+    site: str = DEFAULT_SITE
+    # These three are known only in a cluster with two sites.
+    is_standby: bool = False
+    is_in_sync: bool = False
+    is_complete: bool = False       # it lacks at most the latest writes of its shard
 
     def warns(self, kind: str) -> bool:
         """Whether the node reports a health warning of this kind, such as no_majority."""
@@ -117,7 +136,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     @property
     def place(self) -> Place:
         """Where it stands."""
-        return Place(self.address, self.zone)
+        return Place(self.address, self.zone, self.is_standby)
 
     @property
     def failed(self) -> bool:
@@ -214,6 +233,22 @@ def read_nodes(link: Link) -> List[Node]:
         if "cluster support disabled" in str(error):
             raise NodeError(f"{link.address} is not a cluster node: start it with cluster-enabled yes") from None
         raise
+
+
+def read_sites(link: Link, nodes: Iterable[Node]) -> Sites:
+    """Returns the sites that a server knows, and fills in the site of each node. Other servers have one site."""
+    info = parse_info(link.text("INFO", "cluster"))
+    if not info.get("tarn_site_standby"):
+        for node in nodes:
+            node.site = info.get("tarn_site", DEFAULT_SITE)
+        return Sites(info.get("tarn_site_home", DEFAULT_SITE))
+    reply = _named(link.ask("CLUSTER", "SITES"))
+    rows = {row["id"].decode(): row for row in map(_named, reply["nodes"])}
+    for node in nodes:
+        if row := rows.get(node.id):
+            node.site, node.is_standby = row["site"].decode(), row["site"] != reply["home"]
+            node.is_in_sync, node.is_complete = bool(row["in-sync"]), bool(row["complete"] or row["in-sync"])
+    return Sites(reply["home"].decode(), reply["standby"].decode(), bool(reply["switching"]), reply["generation"])
 
 
 def own_row(link: Link) -> Node:

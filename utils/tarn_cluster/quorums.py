@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import List, Sequence
 
-from .cluster import Cluster, living_shards
+from . import site_layout
+from .cluster import Cluster, living_shards, local_nodes
 from .node import Node, count_text
 from .plan import Move
 
@@ -13,11 +14,13 @@ def move_warnings(cluster: Cluster, moves: Sequence[Move]) -> List[str]:
     """Names each shard that gets slots, but could not serve them."""
     targets = {move.target for move in moves}
     return [line for shard in cluster.shards if shard[0].id in targets
-            for line in _warnings(shard, _quorum_of(shard[0]))]
+            for line in _warnings(local_nodes(shard), _quorum_of(shard[0]))]
 
 
 def removal_warnings(cluster: Cluster, leaving: Node) -> List[str]:
-    """Names the shard that needs this replica for its quorum."""
+    """Names the shard that needs this replica for its quorum, or as a standby copy."""
+    if leaving.is_standby:
+        return site_layout.removal_warnings(cluster, leaving)
     return [line for shard in living_shards(cluster) if shard[0].id == leaving.primary_id
             for line in _warnings([node for node in shard if node is not leaving], shard[0].quorum)]
 

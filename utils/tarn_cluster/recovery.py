@@ -21,6 +21,7 @@ from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
 from .node import Node, named, online_ids, parse_info, read_nodes, slot_ranges
 from .plan import SLOTS
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
+from .recovery_sites import home_survivors
 from .settings import OPTION, USER
 from .settings_change import Alignment
 from .settings_overrides import Overrides
@@ -76,7 +77,7 @@ class RecoveryRun(Run):
     def _survey(self) -> Survivors:
         found = survey(self.args.node, self.args.address, self.access)
         found.merged.update(self._merged)
-        return found
+        return home_survivors(found)
 
     def _plan(self, found: Survivors) -> Tuple[Survivors, RecoveryPlan]:
         deadline = time.monotonic() + SETTLE_SECONDS
@@ -96,8 +97,9 @@ class RecoveryRun(Run):
                              ("New nodes", differences),
                              ("Plan", [f"{i}. {line}" for i, line in enumerate(step_lines(plan), 1)]),
                              ("What will be lost", losses or ["No data."])):
-            if lines:
-                self.say("\n    ".join([f"{title}:", *lines]))
+            self.say_list(title, lines)
+        if found.standby and all(node.problem for node in found.standby):
+            self.say(f"Site {found.cluster.sites.standby} is unreachable. Make sure that nobody has promoted it.")
         if found.skipped:
             self.say(f"Waiting nodes join by themselves, which may make some steps unnecessary: {named(found.skipped)}")
         if any(losses or not node.successor_id for node in plan.lost):
@@ -335,7 +337,7 @@ def _separated(found: Survivors) -> List[View]:
 
 
 def _serves(cluster: Cluster) -> bool:
-    """Whether all nodes serve, and their health warnings about the outage have ended."""
+    """Whether all nodes of the home site serve, and their health warnings about the outage have ended."""
     return all(node.info.get("cluster_state") == "ok" and (is_serving(node) or not node.slots)
                and not any(map(node.warns, ("no_majority", "shard_down", "no_quorum", "two_clusters")))
-               for node in cluster.nodes.values())
+               for node in cluster.nodes.values() if not node.is_standby)

@@ -11,6 +11,7 @@ from .layout import neediest_shard
 from .link import NodeError
 from .node import Node, count_text, named, slot_ranges
 from .plan import ANCHOR
+from .recovery_sites import better_standby_error
 from .survivors import Survivors, is_serving
 
 # Options that require several nodes per shard, each with the number of nodes that its value does not count.
@@ -80,6 +81,8 @@ def make_plan(found: Survivors) -> RecoveryPlan:
     if not shards:
         raise NodeError("no node of this cluster owns slots, so there is nothing to recover. See: "
                         + found.cluster.suggest("check"))
+    for shard in shards:
+        _protect_standby(found, shard)
     seed = None if found.newest.leads else _choose_seed(found, shards)
     _place_newcomers(found, shards)
     _fill_quorums(found, shards)
@@ -135,6 +138,19 @@ def _plan_shard(found: Survivors, shard: Sequence[Node]) -> ShardPlan:
     best = max((node for node in nodes if node is nodes[0] or _history(node) == _history(nodes[0]) != ""
                 and copies[nodes[0].id].is_complete), key=lambda node: copies[node.id].offset)
     return ShardPlan(shard[0], [best, *(node for node in nodes if node is not best)], copy=copies[best.id])
+
+
+def _protect_standby(found: Survivors, shard: ShardPlan) -> None:
+    """Raises NodeError if the shard has no in-sync copy left, and a standby node has a better one than the plan."""
+    own = shard.copy
+    if shard.nodes and (not own or own.has_data and own.is_complete and own.is_in_sync):
+        return
+    copies = [(_copy_of(found, node)._replace(is_in_sync=False), node) for node in found.standby
+              if node.primary_id == shard.primary.id and not node.problem]
+    if copies:
+        best, node = max(copies, key=lambda pair: pair[0])
+        if not own or best > own._replace(is_in_sync=False):
+            raise better_standby_error(found, shard.primary, node)
 
 
 def _spares(found: Survivors) -> List[Node]:

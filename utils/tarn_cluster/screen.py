@@ -16,6 +16,7 @@ from rich.progress import BarColumn, Progress, TextColumn
 from rich.table import Table
 from rich.text import Text
 
+from . import sites
 from .cluster import Cluster
 from .database_set import databases_text
 from .effort import Amount, progress_text, size_text
@@ -35,10 +36,10 @@ COLOURS = ("cyan", "yellow", "green", "magenta", "blue", "red", "white")
 LEVELS = " ▁▂▃▄▅▆▇█"
 LEVELS_ASCII = " .:-=+*#@"
 PLAIN_WIDTH = 160
-WORDS = ("shard", "node", "role", "zone", "version")
+WORDS = ("shard", "node", "role", "site", "zone", "version")
 NUMBERS = ("slots", "keys", "memory", "on disk", "ops/s", "lag")
 # What a narrow terminal does without, first the first.
-SPARE_COLUMNS = ("version", "zone", "lag", "ops/s", "on disk", "memory", "role")
+SPARE_COLUMNS = ("version", "zone", "lag", "ops/s", "on disk", "memory", "site", "role")
 LINE_SECONDS = 5
 POLL_SECONDS = 0.2
 
@@ -80,7 +81,7 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
         if node.problem:
             console.print(node.problem, soft_wrap=True)
     for text in (*version_lines(cluster), *database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster),
-                 *ordering_lines(cluster)):
+                 *ordering_lines(cluster), *sites.status_lines(cluster)):
         console.print(text, soft_wrap=True)
     for job in cluster.running_jobs:
         console.print(f"In progress: {job_text(cluster, job)}, {job.slots_left:,} left"
@@ -140,6 +141,8 @@ def nodes_table(cluster: Cluster, console: Console) -> Table:
     names = [*WORDS, *NUMBERS]
     if not any(node.number("tarn_cold_bytes") for node in cluster.nodes.values()):
         names.remove("on disk")
+    if not cluster.sites.standby:
+        names.remove("site")
     for spare in ("", *SPARE_COLUMNS):
         names = [name for name in names if name != spare]
         table = _nodes_table(cluster, names)
@@ -159,7 +162,7 @@ def _nodes_table(cluster: Cluster, names: Sequence[str]) -> Table:
             behind = shard[0].number("master_repl_offset") - node.number("slave_repl_offset")
             role = "replica" if node.primary_id else "primary"
             row = {"shard": MARKS[i % len(MARKS)] if node is shard[0] else "", "node": str(node.address),
-                   "role": role, "zone": node.zone, "slots": str(len(node.slots) or "")}
+                   "role": role, "site": node.site, "zone": node.zone, "slots": str(len(node.slots) or "")}
             if node.failed:
                 row["keys"] = "failed" if "fail" in node.flags else "no answer"
             else:
@@ -212,12 +215,13 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
         "sharded_databases": None if cluster.sharded_databases is None else sorted(cluster.sharded_databases),
         "forwarding": [peer._asdict() for peer in peers(cluster)],
         "ordering_losses": [loss._asdict() for loss in ordering_losses(cluster)],
+        "sites": sites.as_json(cluster),
         "not_survived": not_survived(cluster),
         "findings": [finding._asdict() for finding in found],
         "notes": version_notes(cluster),
         "moves": [{**job._asdict(), "slots": slot_ranges(job.slots)} for job in cluster.running_jobs],
         "members": [{
-            "id": node.id, "address": str(node.address), "shard": shard[0].id, "zone": node.zone,
+            "id": node.id, "address": str(node.address), "shard": shard[0].id, "zone": node.zone, "site": node.site,
             "role": "replica" if node.primary_id else "primary", "failed": node.failed,
             "problem": node.problem, "slots": slot_ranges(node.slots), "keys": node.keys, "ports": node.ports,
             "bytes": node.number("used_memory"), "cold_bytes": node.number("tarn_cold_bytes"),

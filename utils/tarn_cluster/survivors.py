@@ -10,7 +10,7 @@ from typing import Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, Union
 from .cluster import READERS, Cluster, read_info
 from .heal import count_keys
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError, RejectedError, WaitingError
-from .node import Node, is_replacement, online_ids, parse_info, parse_peers, parse_zones, read_nodes
+from .node import Node, Sites, is_replacement, online_ids, parse_info, parse_peers, parse_zones, read_nodes, read_sites
 from .plan import ANCHOR
 
 BUS_PORT_DISTANCE = 10000
@@ -26,6 +26,7 @@ class View(NamedTuple):
     rows: Dict[str, Node]       # its topology
     in_sync: Set[str]           # IDs
     version: Tuple[int, ...]
+    sites: Sites = Sites()
 
     @property
     def is_alone(self) -> bool:
@@ -60,6 +61,7 @@ class Survivors:
     merged: Set[str] = field(default_factory=set)               # IDs of the nodes of clusters that were just merged
     shard_keys: Dict[str, int] = field(default_factory=dict)    # by node ID, for shards without a serving primary
     skipped: List[Address] = field(default_factory=list)        # waiting peers that do not know our login yet
+    standby: List[Node] = field(default_factory=list)           # nodes that the recovery leaves alone
 
     @property
     def lost(self) -> List[Node]:
@@ -111,9 +113,9 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
     if not informed:
         raise NodeError(f"{start} belongs to no cluster, and no surviving node was found. Add the address of a node that "
                         "still has its data. If there is none, set up a new cluster and restore a backup")
-    newest = max(informed, key=lambda view: (view.leads, view.version))
+    newest = max(informed, key=lambda view: (view.sites.generation, view.leads, not view.node.is_standby, view.version))
     cluster = Cluster({name: _member(row, members.get(name), answers.get(row.address))
-                       for name, row in newest.rows.items()}, access, asked=newest.node.address)
+                       for name, row in newest.rows.items()}, access, asked=newest.node.address, sites=newest.sites)
     successors = {node.successor_id for node in cluster.nodes.values()}
     empty = [view.node for view in views if view.is_alone and not view.node.keys and view.node.id not in cluster.nodes
              and (view.node.id in named | successors or view.node.peers_state == "waiting")]
@@ -176,6 +178,7 @@ def _ask(address: Address, access: Access) -> Union[View, NodeError]:
         if is_loading:
             raise LoadingError(f"{address} is loading its data: wait for it, because it may have the best copy")
         rows = {row.id: row for row in read_nodes(link)}
+        sites = read_sites(link, rows.values())
         shards = link.ask("CLUSTER", "SHARDS")
         node = replace(next(row for row in rows.values() if "myself" in row.flags), address=address)
         node.zone = parse_zones(shards).get(node.id, "")
@@ -187,7 +190,7 @@ def _ask(address: Address, access: Access) -> Union[View, NodeError]:
         node.options = {name.decode(): value.decode(errors="replace") for name, value in zip(options[::2], options[1::2])}
         if address.port != rows[node.id].address.port and len(rows) > 1:
             node.bus_port = _configured_bus_port(node)
-        return View(node, rows, online_ids(shards), tuple(map(node.number, VERSION_FIELDS)))
+        return View(node, rows, online_ids(shards), tuple(map(node.number, VERSION_FIELDS)), sites)
 
 
 def _configured_bus_port(node: Node) -> int:
@@ -200,7 +203,8 @@ def _configured_bus_port(node: Node) -> int:
 def _member(row: Node, view: Optional[View], occupant: Union[View, NodeError, None]) -> Node:
     """Combines a row of the newest topology with the node's own answer, or with the answer from its address."""
     if view:
-        return replace(view.node, flags=row.flags - {"fail"}, primary_id=row.primary_id, slots=row.slots)
+        return replace(view.node, flags=row.flags - {"fail"}, primary_id=row.primary_id, slots=row.slots,
+                       is_standby=row.is_standby)
     if isinstance(occupant, View):
         if not is_replacement(row, list(occupant.rows.values()), occupant.node.keys > 0):
             return replace(row, problem=f"{row.address} (old node ID {row.id[:8]}) is missing: another node now uses its address")

@@ -52,6 +52,15 @@ class Trouble(str, enum.Enum):
     COPIES_TOGETHER = "copies_together"
     FEW_VOTERS = "few_voters"
     VOTERS_TOGETHER = "voters_together"
+    # Sites
+    HOME_UNREACHABLE = "home_unreachable"
+    STANDBY_UNREACHABLE = "standby_unreachable"
+    SITE_NOT_FENCED = "site_not_fenced"
+    SITE_AWAITS_CONTACT = "site_awaits_contact"
+    SWITCHOVER_UNFINISHED = "switchover_unfinished"
+    NO_STANDBY_COPY = "no_standby_copy"
+    FEW_STANDBY_NODES = "few_standby_nodes"
+    STANDBY_LAGGING = "standby_lagging"
     # Configuration and the standalone port
     SETTING_DIFFERS = "setting_differs"
     UNREADABLE_SETTING_DIFFERS = "unreadable_setting_differs"

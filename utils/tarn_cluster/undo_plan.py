@@ -52,8 +52,9 @@ class Sources:
         self.logs = {**shards.cluster.nodes, **{log.id: log for log in former}}
         asked = {node.id for node in self._owners}
         others = [node for node in shards.cluster.nodes.values() if node.id not in asked]
-        for nodes in (self._owners, [node for node in others if not node.primary_id],
-                      [node for node in others if node.primary_id], former):
+        for nodes in (self._owners, [node for node in others if not node.primary_id and not node.is_standby],
+                      [node for node in others if node.primary_id and not node.is_standby], former,
+                      [node for node in others if node.primary_id and node.is_standby]):
             if self.missing:
                 self._ask(nodes)
 

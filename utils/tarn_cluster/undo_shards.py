@@ -58,7 +58,7 @@ class Shards:
         for turn in range(int(JOIN_SECONDS_MAX / JOIN_PAUSE_SECONDS)):
             primaries = {node.id for node in self.primaries if not node.failed and FORMER_COUNT in node.info}
             joiners = [node for node in self.cluster.nodes.values() if node.primary_id in primaries and not node.failed
-                       and (node.is_loading or node.info.get("master_link_status") != "up")]
+                       and not node.is_standby and (node.is_loading or node.info.get("master_link_status") != "up")]
             if self.is_single or not joiners:
                 return
             if turn == 0:

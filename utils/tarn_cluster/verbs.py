@@ -10,7 +10,7 @@ from typing import List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
-from . import heal, plan, quorums, unsafe_scripts
+from . import heal, plan, quorums, site_layout, unsafe_scripts
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
@@ -18,18 +18,20 @@ from .database_set import databases_text
 from .effort import amount_of, measure_echo, plan_text
 from .findings import findings, growth_notes, unsharded_notes, of_settings
 from .findings_membership import LONE_NODE_WARNING, outsider_finding
+from .findings_sites import require_leader
 from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
-from .layout import Place, shards_of
+from .layout import Place, shards_of, with_standby
 from .link import Access, Address, NodeError
 from .members import (choose_sharded, create, forget, is_begun, new_nodes, replicate, set_sharded, settle, shard_for,
-                      wait_for_copies)
+                      wait_for_copies, wait_for_standby)
 from .move import Mover
-from .node import Node, count_text, slot_ranges
+from .node import Node, count_text, named, slot_ranges
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .settings_overrides import lowered_quorum_notes
 from .single_server import read_servers
+from .sites import status_lines as site_lines
 from .undo_logs import FORMER_COUNT
 from .versions import version_notes
 
@@ -59,6 +61,11 @@ class Run:
     def say(self, text: str) -> None:
         """A line for the user."""
         self.console.print(text, soft_wrap=True)
+
+    def say_list(self, title: str, lines: Sequence[str]) -> None:
+        """Prints indented lines under a title, or nothing if there are none."""
+        if lines:
+            self.say("\n    ".join([f"{title}:", *lines]))
 
     def read(self) -> Cluster:
         """The cluster of --node."""
@@ -100,7 +107,7 @@ class Run:
         """Lists the problems that need attention. Notes do not affect the exit code."""
         cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
         script_notes = unsafe_scripts.check_notes(cluster)
-        for note in (*version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
+        for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
                      *lowered_quorum_notes(cluster), *script_notes):
             self.say(note)
         found = findings(cluster)
@@ -196,17 +203,22 @@ class Run:
         if len(set(self.args.address)) < len(self.args.address):
             raise NodeError("the same address is listed twice")
         nodes = {node.place: node for node in new_nodes(self.args.address, self.access)}
-        if len(nodes) <= self.args.replicas:
+        home, standby = ([place for place in nodes if place.is_standby == wanted] for wanted in (False, True))
+        if len(home) <= self.args.replicas:
             raise NodeError(f"a cluster with {count_text(self.args.replicas, 'replica')} per primary needs at least "
-                            f"{self.args.replicas + 1} nodes, but got {len(nodes)}")
+                            f"{self.args.replicas + 1} nodes{' in the home site' if standby else ''}, but got {len(home)}")
         if len({node.row.id for node in nodes.values()}) < len(nodes):
             raise NodeError("two of these addresses belong to the same node")
-        shards = shards_of(list(nodes), self.args.replicas)
+        shards = with_standby(shards_of(home, self.args.replicas), standby)
+        if standby:
+            self.say(f"Home site: {nodes[home[0]].row.site}. Standby site: {nodes[standby[0]].row.site}.")
+        if 0 < len(standby) < len(shards):
+            raise NodeError(f"the standby site needs a node for each of the {len(shards)} shards, but has {len(standby)}")
         for i, shard in enumerate(shards):
             first, last = (plan.SLOTS * j // len(shards) for j in (i, i + 1))
             self.say(f"{_place_text(shard[0])}: slots {first}-{last - 1}"
-                     + "".join(f"\n    replica {_place_text(place)}" for place in shard[1:]))
-            if self.args.zones and len({place.zone for place in shard}) < len(shard):
+                     + "".join(f"\n    {'standby' if place.is_standby else 'replica'} {_place_text(place)}" for place in shard[1:]))
+            if self.args.zones and len({(place.is_standby, place.zone) for place in shard}) < len(shard):
                 raise NodeError("two nodes of this shard would be in the same zone; check the availability-zone option "
                                 "of each node")
         new = [[nodes[place] for place in shard] for shard in shards]
@@ -232,14 +244,38 @@ class Run:
     def add(self) -> int:
         """Joins a node, or goes on with one that joined, and gives it slots or a primary."""
         cluster = self._read_to_move()
-        joiners = [self._joiner(cluster, address) for address in (self.args.address, *self.args.with_replica)]
-        if len({joiner.node.id for joiner in joiners}) < len(joiners):
-            raise NodeError("two of these addresses belong to the same node")
-        cluster.nodes.update({joiner.node.id: joiner.node for joiner in joiners})
+        joiners = self._joiners(cluster, [self.args.address, *self.args.with_replica])
         if not self.args.as_replica_of and any(joiner.node.peers_state and (joiner.is_new or joiner.node in cluster.spares)
                                                for joiner in joiners):
             return self._add_peers(joiners)
+        if joiners[0].node.is_standby and not self.args.as_replica_of:
+            if self.args.with_replica:
+                raise NodeError(f"the primary of a new shard must be in the home site, {cluster.sites.home}")
+            return self._add_standby(cluster, joiners)
         return self._add_replica(cluster, joiners[0]) if self.args.as_replica_of else self._add_shard(cluster, *joiners)
+
+    def _add_standby(self, cluster: Cluster, joiners: Sequence[Joiner]) -> int:
+        """Makes nodes of the standby site replicas of the shards that need them most, and waits for their copies."""
+        nodes = [joiner.node for joiner in joiners]
+        if home := [node.address for node in nodes if not node.is_standby or node.slots]:
+            raise NodeError(f"a standby node needs another cluster-site than {cluster.sites.home}, and no slots: {named(home)}")
+        pairs = site_layout.assign(cluster, [node for node in nodes if not node.primary_id])
+        self.say(f"Home site: {cluster.sites.home}. Standby site: {nodes[0].site}.")
+        for node, primary in pairs:
+            self._plan_replica(cluster, node, primary)
+        if bare := [shard[0].address for shard in cluster.shards if shard[0].slots and not any(node.is_standby for node in shard)]:
+            self.say(f"Warning: the site cannot be promoted until it also has replicas of {named(bare)}.")
+        if not agreed(self.args):
+            return 0
+        joined = self.read_nodes()
+        for joiner in joiners:
+            joined = joiner.admit(joined)
+        for node, primary in pairs:
+            replicate(joined, node, primary.id)
+        self.say("Waiting for the standby nodes to synchronize. They continue if you interrupt this command.")
+        wait_for_standby([cluster.link(node) for node in nodes])
+        self.say("\n".join(site_lines(self.read_nodes())))
+        return 0
 
     def _add_peers(self, joiners: Sequence[Joiner]) -> int:
         """Admits nodes with cluster-peers. The cluster chooses their shards, so no slots are migrated."""
@@ -283,6 +319,7 @@ class Run:
             joined = replica.admit(joined)
             replicate(joined, replica.node, member.id)
         wait_for_copies([cluster.link(replica.node) for replica in replicas])
+        wait_for_standby([cluster.link(replica.node) for replica in replicas if replica.node.is_standby])
         return self._carry_out(cluster, moves)
 
     def _plan_replica(self, cluster: Cluster, node: Node, primary: Node) -> None:
@@ -343,6 +380,8 @@ class Run:
         member = joiner.node
         if member.slots or member.primary_id not in ("", old.primary_id):
             raise NodeError(f"{member.address} is already a primary or replica in this cluster")
+        if member.is_standby != old.is_standby:
+            raise NodeError(f"{member.address} cannot replace a node of another site. Restart it with cluster-site {old.site}")
         primary_id = "" if old.slots else old.primary_id or shard_for(cluster, member.place)
         # A slot that was on its way from the lost node has keys where it went.
         owners = [(node, sorted(set(node.importing) & set(old.slots)))
@@ -394,6 +433,7 @@ class Run:
     def _read_to_move(self) -> Cluster:
         """The cluster as it is once the slots that are on their way have arrived. Fails if it has lost its majority."""
         cluster = self.read()
+        require_leader(cluster)
         if cluster.lacks_majority and any(node.warns("no_majority") for node in cluster.nodes.values()):
             raise NodeError("no majority of the voters is reachable, so the cluster topology cannot change. Restart the "
                             "missing nodes or, if they are permanently lost, run: " + cluster.suggest("recover"))
@@ -408,12 +448,24 @@ class Run:
     def _joiner(self, cluster: Cluster, address: Address) -> Joiner:
         return Joiner(cluster, address, self.args.copy_config, self.say)
 
+    def _joiners(self, cluster: Cluster, addresses: Sequence[Address]) -> List[Joiner]:
+        """Prepares new nodes, and counts them as members for the rest of the plan."""
+        joiners = [self._joiner(cluster, address) for address in addresses]
+        if len({joiner.node.id for joiner in joiners}) < len(joiners):
+            raise NodeError("two of these addresses belong to the same node")
+        if len({joiner.node.site for joiner in joiners if joiner.node.is_standby}) > 1:
+            raise NodeError("a cluster has at most two sites: give all standby nodes the same cluster-site")
+        cluster.nodes.update({joiner.node.id: joiner.node for joiner in joiners})
+        return joiners
+
     def _primary(self, cluster: Cluster, name: str) -> Node:
         node = cluster.find(name)
         if node.primary_id:
             raise NodeError(f"{node.address} is a replica: specify its primary, {cluster.nodes[node.primary_id].address}")
         if node.failed:
             raise NodeError(node.problem or f"{node.address} has failed")
+        if node.is_standby and not node.slots:
+            raise NodeError(f"{node.address} is in the standby site: specify a primary in {cluster.sites.home}")
         return node
 
     def _drain(self, cluster: Cluster, node: Node) -> int | None:
@@ -464,6 +516,7 @@ class Run:
         if self._half_moved:
             self.say("An interrupted run left some of these slots partially migrated; they are migrated first.")
         why_not = self._why_not_atomic(cluster)
+        site_layout.check_moves(cluster, moves, why_not)
         anchored = cluster.anchored
         takes_whole = anchored is not None and any(plan.ANCHOR in move.slots for move in moves)
         if takes_whole and why_not:

@@ -1,0 +1,110 @@
+"""Decides whether a switchover or a promotion is safe, and describes its risks. Pure functions."""
+
+from __future__ import annotations
+
+from typing import Iterator, List, NamedTuple, Optional, Sequence, Tuple
+
+from .cluster import Cluster
+from .findings import of_settings
+from .node import Node, count_text, named
+from .sites import LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
+
+
+def switch_errors(cluster: Cluster) -> Iterator[str]:
+    """Returns the reasons why the standby site could not accept writes."""
+    for shard in standby_shards(cluster):
+        ready = sum("fail" not in node.flags for node in shard.candidates)
+        if "fail" in shard.primary.flags:
+            yield f"The primary of {shard.title} has failed."
+        elif ready < shard.quorum:
+            yield (f"Site {cluster.sites.standby} has {count_text(ready, 'ready node')} for {shard.title}, but writes need "
+                   f"{shard.quorum}.")
+
+
+def switch_objections(cluster: Cluster) -> Iterator[str]:
+    """Returns the reasons against a switchover that --force overrides."""
+    for shard in standby_shards(cluster):
+        if not shard.lag or shard.lag.seconds > LAG_SECONDS_MAX:
+            yield f"The lag of {shard.title} is {shard.lag or 'unknown'}. The limit is {LAG_SECONDS_MAX} s."
+    for finding in of_settings(cluster):
+        yield f"Clients may fail after the switchover, because {finding.text}\n    {finding.command}"
+    if unread := [node.address for node in cluster.nodes.values()
+                  if "fail" not in node.flags and (node.users is None or node.options is None)]:
+        yield f"Users and options were not compared, because ACL LIST or CONFIG GET failed on {named(unread)}."
+
+
+class Promotion(NamedTuple):
+    """The expected result of promoting a site. The nodes make the final choice of primaries."""
+
+    promoter: Node              # has the newest topology, and receives the command
+    shards: List[str]
+    risks: List[str]
+    objections: List[str]       # risks that need --force
+
+
+def running(shard: SiteShard) -> List[Node]:
+    """Returns the nodes that answer. Failure flags come from the lost site, so they do not count."""
+    return [node for node in shard.nodes if not node.problem]
+
+
+def _best_copy(shard: SiteShard) -> Optional[Node]:
+    def rank(node: Node) -> Tuple[int, ...]:
+        return (is_candidate(node), node is shard.primary,
+                int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset"))
+    return max(running(shard), key=rank, default=None)
+
+
+def _shard_line(shard: SiteShard) -> str:
+    best = _best_copy(shard)
+    if not best:
+        return f"{shard.title}: no running node"
+    state = "already the primary" if best is shard.primary else f"lag {lag_of(best) or 'unknown'}"
+    return f"{shard.title}: {state}; {count_text(best.keys, 'key')} on {best.address}"
+
+
+def _shard_objections(shard: SiteShard) -> Iterator[str]:
+    if not running(shard):
+        yield f"No running node has {shard.title}. They stay unavailable until the other site returns."
+    elif not any(map(is_candidate, running(shard))):
+        yield f"The copy of {shard.title} is INCOMPLETE, so keys of any age may be lost."
+    for node in shard.nodes:
+        if node.problem and node.is_complete:
+            yield f"{node.address} may have newer data, but is {'still loading it' if node.is_loading else 'not responding'}."
+
+
+def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
+    shards, nodes = site_shards(cluster, site), cluster.site_nodes(site)
+    yield f"Writes that have not reached {site} are lost, even if they were acknowledged."
+    yield f"If {other} is only cut off, it accepts writes until the sites reconnect. Stop its nodes or its clients."
+    if {node.info.get("tarn_cluster_leader") for node in nodes} & {node.id for node in cluster.site_nodes(other)}:
+        yield f"Site {site} has just heard from {other}, which may still be running."
+    if len(shards) > 1:
+        yield "A recent cross-shard transaction may survive on only some of its shards."
+    if cluster.running_jobs:
+        yield "Running slot migrations are canceled."
+    for shard in shards:
+        if 0 < len(running(shard)) < shard.quorum:
+            yield (f"Writes to {shard.title} need {shard.quorum} nodes, but {site} has {len(running(shard))}. They fail "
+                   "until you add nodes, or lower write-quorum and min-replicas-to-write.")
+        elif len(running(shard)) == 1:
+            yield f"The primary of {shard.title} will have no replica."
+    if differing := [node.address for node in nodes if node.number("tarn_cluster_config_differs")]:
+        yield f"Users or critical options differ from the rest of the cluster on {named(differing)}."
+
+
+def plan_promotion(cluster: Cluster, promoter: Node, serving: Sequence[Node]) -> Promotion:
+    """Plans the promotion of the promoter's site. `serving` are nodes of the other site that still have a leader."""
+    site, other = promoter.site, cluster.sites.other(promoter.site)
+    shards = site_shards(cluster, site)
+    objections = [line for shard in shards for line in _shard_objections(shard)]
+    if serving:
+        objections.insert(0, f"Site {other} is still running. If the sites are connected, a switchover loses nothing: "
+                          + cluster.suggest("site", "switch", site))
+    return Promotion(promoter, list(map(_shard_line, shards)), list(_risks(cluster, site, other)), objections)
+
+
+def accepts_writes(shard: SiteShard) -> bool:
+    """Whether the shard's primary serves, and has its write quorum."""
+    primary = shard.primary
+    return (primary.info.get("role") == "master" and primary.info.get("cluster_state") == "ok"
+            and sum(node.is_in_sync for node in running(shard)) >= shard.quorum)
