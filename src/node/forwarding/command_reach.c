@@ -181,6 +181,7 @@ static const struct command_reach rows[] = {
     {.name = "undo|write", .reach = REACH_ALL_DATA},
     {.name = "wait", .reach = REACH_WRITTEN, .fanout = &fanout_wait, ANYWHERE},
     {.name = "waitaof", .reach = REACH_WRITTEN, .fanout = &fanout_wait, ANYWHERE},
+    {.name = "waitstandby", .reach = REACH_WRITTEN, .fanout = &fanout_wait, ANYWHERE},
 };
 
 /* The commands that cover all nodes with cluster-standalone-scope cluster. */

@@ -49,7 +49,7 @@ extern const struct fanout_kind fanout_lastsave;
  * closes the client behind the reply. Also under a stop of all workers. */
 bool fanout_awaits_deletion(const struct connection *connection);
 
-/* fanout_wait.c: WAIT and WAITAOF. */
+/* fanout_wait.c: WAIT, WAITAOF and WAITSTANDBY. */
 extern const struct fanout_kind fanout_wait;
 
 #endif

@@ -1,20 +1,23 @@
-/* WAIT and WAITAOF. The front asks the shards that the client has written, one after the other, and
- * answers the lowest counts. So the client is blocked at one node at a time, and CLIENT UNBLOCK has
- * one wait to end. Once a shard has answered too little, the others only tell their counts. */
+/* WAIT, WAITAOF and WAITSTANDBY. The front asks the shards that the client has written, one after
+ * the other, and answers the lowest counts. So the client is blocked at one node at a time, and
+ * CLIENT UNBLOCK has one wait to end. Once a shard has answered too little, the others only tell
+ * their counts. */
 #include "node/forwarding/fanout_kinds.h"
 
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/cluster.h"
+#include "node/worker/session/wait_commands.h"
 
-/* The numbers of WAITAOF. WAIT has only the second one. */
+/* The numbers of WAITAOF. WAIT and WAITSTANDBY have only the second one. */
 enum count { COUNT_LOCAL, COUNT_REPLICAS, COUNTS };
 
 struct wait {
     int64_t wanted[COUNTS];
     int64_t lowest[COUNTS]; /* of the answers so far */
     enum count first;       /* that the command has */
+    bool is_for_standby;    /* the command is WAITSTANDBY, which wants a count of 1 */
     bool is_valid;          /* if not, a primary answers the error */
     bool is_over;           /* a shard has answered too little */
     bool is_asked;          /* the current question has been sent since the last pause */
@@ -27,11 +30,14 @@ static struct wait *wait_new(const struct fanout *fanout) {
     const struct queued_command command = fanout_command(fanout);
     struct wait *wait = memory_alloc(sizeof(*wait));
     *wait = (struct wait){.lowest = {INT64_MAX, INT64_MAX},
-                          .first = command.args_count == 3 ? COUNT_REPLICAS : COUNT_LOCAL};
+                          .wanted[COUNT_REPLICAS] = 1,
+                          .is_for_standby = command.args_count == 2,
+                          .first = command.args_count <= 3 ? COUNT_REPLICAS : COUNT_LOCAL};
     int64_t timeout_ms = 0;
     wait->is_valid =
         (wait->first != COUNT_LOCAL || number_parse(command.args[1], &wait->wanted[COUNT_LOCAL])) &&
-        number_parse(command.args[command.args_count - 2], &wait->wanted[COUNT_REPLICAS]) &&
+        (wait->is_for_standby ||
+         number_parse(command.args[command.args_count - 2], &wait->wanted[COUNT_REPLICAS])) &&
         number_parse(command.args[command.args_count - 1], &timeout_ms) && timeout_ms >= 0 &&
         timeout_ms < INT64_MAX / 2;
     wait->ends_ms = wait->is_valid && timeout_ms != 0 ? fanout->began_ms + timeout_ms : 0;
@@ -93,13 +99,29 @@ static void take_counts(struct fanout *fanout, struct wait *wait, const struct q
         wait->is_over |= count < wait->wanted[i];
     }
     if (count > 0) {
-        written_shards_confirm(fanout->connection, question->id);
+        written_shards_confirm(fanout->connection, question->id, wait->is_for_standby);
     }
+}
+
+/* Answers WAITSTANDBY. Writes that may be lost are reported once, by an error. */
+static void answer_for_standby(struct fanout *fanout, bool is_acknowledged) {
+    struct written_shards *written = &fanout->connection->forwarder->written;
+    if (written->is_in_doubt) {
+        reply_error(fanout_reply(fanout), WAITSTANDBY_IN_DOUBT);
+    } else {
+        reply_integer(fanout_reply(fanout), is_acknowledged);
+    }
+    written->is_in_doubt = false;
+    fanout_end(fanout);
 }
 
 /* Answers the lowest counts, or zeros if they are not known for all writes. A write that may be
  * lost is reported once, to a command that wants anything. */
 static void answer(struct fanout *fanout, const struct wait *wait, bool is_known) {
+    if (wait->is_for_standby) {
+        answer_for_standby(fanout, is_known && wait->lowest[COUNT_REPLICAS] == 1);
+        return;
+    }
     struct written_shards *written = &fanout->connection->forwarder->written;
     struct reply *reply = fanout_reply(fanout);
     if (wait->first == COUNT_LOCAL) {
@@ -149,7 +171,8 @@ static void step(struct fanout *fanout) {
             continue;
         }
         written_shards_follow(written, fanout_map(fanout));
-        wait->is_over |= written->may_be_lost || fanout->is_unblocked;
+        wait->is_over |= (wait->is_for_standby ? written->is_in_doubt : written->may_be_lost) ||
+                         fanout->is_unblocked;
         if (fanout_node_of(fanout, question) == MAP_NOBODY) {
             wait->is_asked = false; /* The shard has handed its slots over, and has left. */
             continue;

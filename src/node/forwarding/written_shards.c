@@ -21,6 +21,7 @@ static void note(struct written_shards *written, const struct map *map, uint16_t
     written_shards_follow(written, map);
     if (node == MAP_NOBODY || !map_is_primary(map, node)) {
         written->may_be_lost = true;
+        written->is_in_doubt = true;
     }
     if (node == MAP_NOBODY) {
         return;
@@ -33,6 +34,7 @@ static void note(struct written_shards *written, const struct map *map, uint16_t
         memcpy(entry->id, shard->id, MAP_ID_BYTES);
     }
     entry->is_confirmed = shard->quorum > 1;
+    entry->is_in_standby = false;
     entry->epoch = shard->epoch;
 }
 
@@ -64,6 +66,7 @@ void written_shards_note_demotion(struct connection *connection) {
     const bool is_new = connection->last_change != written->last_change ||
                         (connection->flags & CONNECTION_WROTE) != 0;
     written->may_be_lost |= is_new && connection->home->node->cluster->quorum <= 1;
+    written->is_in_doubt |= is_new;
     written->last_change = 0;
     connection->last_change = 0;
 }
@@ -75,9 +78,15 @@ void written_shards_follow(struct written_shards *written, const struct map *map
     for (uint16_t i = 0; i < written->count; i++) {
         struct written_shard entry = written->items[i];
         const uint16_t shard = map_find_shard(map, entry.id);
+        const bool has_changed =
+            shard == MAP_NOBODY || is_new_group || entry.epoch != map->shards[shard].epoch;
+        written->is_in_doubt |= has_changed && !entry.is_in_standby;
         if (shard != MAP_NOBODY) {
-            written->may_be_lost |=
-                !entry.is_confirmed && (is_new_group || entry.epoch != map->shards[shard].epoch);
+            /* Replicas in a lost site do not preserve a write. */
+            const bool is_kept = is_new_group && map->sites.generation.number > 0
+                                     ? entry.is_in_standby
+                                     : entry.is_confirmed;
+            written->may_be_lost |= has_changed && !is_kept;
             entry.epoch = map->shards[shard].epoch;
             written->items[kept++] = entry;
         }
@@ -85,10 +94,12 @@ void written_shards_follow(struct written_shards *written, const struct map *map
     written->count = kept;
 }
 
-void written_shards_confirm(struct connection *connection, const unsigned char id[MAP_ID_BYTES]) {
+void written_shards_confirm(struct connection *connection, const unsigned char id[MAP_ID_BYTES],
+                            bool is_in_standby) {
     struct written_shard *entry = find(&connection->forwarder->written, id);
     if (entry != NULL) {
         entry->is_confirmed = true;
+        entry->is_in_standby |= is_in_standby;
     }
     LIST_FOR_EACH(link, &connection->forwarder->inlets) {
         LIST_ENTRY(link, struct inlet, link)->written_version = 0;

@@ -20,8 +20,9 @@ struct inlet;
 
 struct written_shard {
     unsigned char id[MAP_ID_BYTES];
-    bool is_confirmed; /* a WAIT or the quorum has seen the last write on a replica */
-    uint64_t epoch;    /* of the primary that has run the last write */
+    bool is_confirmed;  /* a WAIT or the quorum has seen the last write on a replica */
+    bool is_in_standby; /* WAITSTANDBY has seen it in the other site */
+    uint64_t epoch;     /* of the primary that has run the last write */
 };
 
 struct written_shards {
@@ -29,6 +30,7 @@ struct written_shards {
     unsigned char group[MAP_ID_BYTES]; /* the consensus group of the items' epochs */
     uint16_t count;
     bool may_be_lost;     /* an unconfirmed write has been through a failover */
+    bool is_in_doubt;     /* likewise a write that WAITSTANDBY has not acknowledged */
     uint64_t last_change; /* the connection's, when that was noted */
 };
 
@@ -41,11 +43,13 @@ void written_shards_note_demotion(struct connection *connection);
 /* Notes failovers since the writes, and forgets shards that have left the map. A change of
  * the group counts as a failover, because it renumbers the epochs and may hide one. */
 void written_shards_follow(struct written_shards *written, const struct map *map);
-/* A replica has the client's writes in the shard with this id. */
-void written_shards_confirm(struct connection *connection, const unsigned char id[MAP_ID_BYTES]);
+/* A replica has the client's writes in the shard with this id. `is_in_standby`: a replica in the
+ * other site. */
+void written_shards_confirm(struct connection *connection, const unsigned char id[MAP_ID_BYTES],
+                            bool is_in_standby);
 /* Whether nothing is noted, so that an idle client needs no forwarder. */
 static inline bool written_shards_is_empty(const struct written_shards *written) {
-    return written->count == 0 && !written->may_be_lost;
+    return written->count == 0 && !written->may_be_lost && !written->is_in_doubt;
 }
 void written_shards_free(struct written_shards *written);
 

@@ -97,6 +97,16 @@ void gate_set_watch(struct node *node, const struct write_watch *watch) {
     }
 }
 
+/* Moves a connection's last write to the end of a WAL whose offsets may have changed. */
+static void rebase_last_change(const struct node *node, struct connection *connection) {
+    const bool is_reported = connection->last_change == connection->standby_change &&
+                             (connection->flags & CONNECTION_WROTE) == 0;
+    connection->has_doubtful_write |=
+        !is_reported && connection->face == FACE_OWN && node_is_led(node);
+    connection->last_change = connection->last_change == 0 ? 0 : node_state(node)->all_changed;
+    connection->standby_change = is_reported ? connection->last_change : 0;
+}
+
 void gate_configure(struct worker *worker) {
     ASSERT(node_is_stopped(worker->node));
     struct call_observer *observer = &worker->executor.environment.observer;
@@ -123,7 +133,7 @@ void gate_configure(struct worker *worker) {
         if (connection->face == FACE_STANDALONE && node_is_led(node)) {
             remote_notify(connection, &(struct remote_event){.kind = REMOTE_DEMOTED});
         }
-        connection->last_change = connection->last_change == 0 ? 0 : state->all_changed;
+        rebase_last_change(node, connection);
     }
     quorum_gate_void(worker);
     read_leases_follow_log(node);

@@ -36,6 +36,8 @@ struct redirect_state {
     bool is_held_up;      /* a shard's member is silent, and the group does not take it out */
     bool allows_reads_when_down;
     bool allows_pubsub_when_down;
+    bool is_fenced;     /* another site has, or may have, replaced this node's site */
+    bool has_site_copy; /* this remote node may serve reads, even while the cluster is down */
 };
 
 enum redirect_kind {

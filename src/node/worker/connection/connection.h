@@ -228,8 +228,10 @@ struct connection {
     /* Scripts inside EXEC reuse these two checks, so that the transaction cannot fail halfway. */
     bool had_memory;         /* memory was available when the running request was admitted */
     bool has_write_permit;   /* the running request has passed the disk and replica checks */
+    bool has_doubtful_write; /* a write after standby_change has been through a demotion */
     struct outlet *outlet;   /* with FACE_TUNNEL, else NULL */
     struct tracker *tracker; /* NULL until it takes part in tracking; see trackers.h */
+    uint64_t standby_change; /* last_change when WAITSTANDBY last reported on it */
 
     /* What stays at home. */
     _Alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */

@@ -1,11 +1,14 @@
 #include "node/worker/session/wait_commands.h"
 
 #include "base/memory.h"
+#include "core/cluster/map/map_sites.h"
 #include "node/worker/blocking.h"
+#include "node/worker/cluster.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 
 #define NO_LOCAL_LOG "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
+#define NO_STANDBY "ERR WAITSTANDBY requires a cluster with a standby site"
 
 /* ---- what is held ---- */
 
@@ -175,6 +178,73 @@ static void waitaof_command(struct session *session) {
     begin(session, &wait, timeout_ms);
 }
 
+/* ---- WAITSTANDBY ---- */
+
+/* Whether the node is in a cluster with two sites. */
+static bool has_standby(const struct node *node) {
+    return node->cluster != NULL && map_has_standby(node->cluster->map);
+}
+
+/* Whether the other site has the awaited WAL. Offset 0 may stand for writes made without a WAL, so
+ * a shard with slots needs an acknowledgment even then. */
+static bool standby_has(struct node *node, uint64_t position) {
+    const struct map *map = node->cluster->map;
+    const uint64_t acknowledged = quorum_standby(&node->quorum).acknowledged;
+    return acknowledged >= position &&
+           (acknowledged > 0 || map->shards[map->nodes[node->cluster->myself].shard].slots == 0);
+}
+
+static bool waitstandby_is_there(const struct connection *connection,
+                                 const struct blocked *blocked) {
+    struct node *node = connection->home->node;
+    return !has_standby(node) || standby_has(node, wait_of(blocked)->position);
+}
+
+/* Replies 1 only if the awaited offset covers all of the client's writes. Inside EXEC or a script
+ * it lacks the newest writes, and those that a standalone client has made on other shards. */
+static void waitstandby_answer(struct connection *connection, const struct blocked *blocked) {
+    struct node *node = connection->home->node;
+    if (!has_standby(node)) {
+        reply_error(&connection->reply, NO_STANDBY);
+        return;
+    }
+    const bool is_partial =
+        (connection->flags & CONNECTION_IN_GROUP) != 0 &&
+        ((connection->flags & CONNECTION_WROTE) != 0 || connection_sees_one_server(connection));
+    const bool is_acknowledged = !is_partial && !connection->has_doubtful_write &&
+                                 standby_has(node, wait_of(blocked)->position);
+    if (is_acknowledged) {
+        connection->standby_change = connection->last_change;
+    }
+    reply_integer(&connection->reply, is_acknowledged);
+}
+
+static const struct blocking_kind waitstandby_kind = {
+    .is_there = waitstandby_is_there,
+    .answer = waitstandby_answer,
+    .release = blocking_free,
+};
+
+/* WAITSTANDBY timeout. A write that may be lost gets an error, because 0 invites a retry. */
+static void waitstandby_command(struct session *session) {
+    struct connection *connection = session->connection;
+    int64_t timeout_ms = 0;
+    if (!parse_timeout(session, 1, &timeout_ms)) {
+        return;
+    }
+    if (!has_standby(session_node(session))) {
+        reply_error(session->reply, NO_STANDBY);
+    } else if (!quorum_is_primary(&session_node(session)->quorum)) {
+        reply_error(session->reply, "ERR WAITSTANDBY cannot be used with replica instances");
+    } else if (connection->has_doubtful_write) {
+        connection->has_doubtful_write = false;
+        connection->standby_change = last_change(session);
+        reply_error(session->reply, WAITSTANDBY_IN_DOUBT);
+    } else {
+        begin(session, &(struct wait){.blocked.kind = &waitstandby_kind}, timeout_ms);
+    }
+}
+
 /* ---- rows ---- */
 
 static const char *const min_of_shards[] = {"request_policy:all_shards", "response_policy:agg_min",
@@ -207,6 +277,19 @@ const struct command wait_commands[] = {
         .summary = "Waits until this connection's writes are flushed to disk locally, on replicas, "
                    "or both.",
         .syntax = "numlocal numreplicas timeout",
+        .tips = min_of_shards,
+    },
+    {
+        .name = "waitstandby",
+        .arity = 2,
+        .flags = COMMAND_BLOCKING,
+        .categories = CATEGORY_CONNECTION,
+        .session = waitstandby_command,
+        .group = "generic",
+        .since = "7.2.4",
+        .complexity = "O(1)",
+        .summary = "Waits until the standby site has this connection's writes.",
+        .syntax = "timeout",
         .tips = min_of_shards,
     },
     {0},
