@@ -18,6 +18,7 @@
  *     link. Both nodes must be of this group, and a relay is trusted as any node of the group is.
  *  4. A node of an earlier version is sent none of these messages.
  *  5. Nothing is sent while all links work.
+ *  6. A path crosses between two sites at most once, so no lease depends on the standby site.
  *
  * A relayed message may be late, or overtake others when the route changes. A lease counts from the
  * time of its request, so a delay only shortens it.
@@ -151,6 +152,20 @@ static void probe_send(struct member *member, const struct member_relay *probe,
     pass_on(member, &message, 0);
 }
 
+/* Whether the helper is in another site than both this node and the target. */
+static bool is_detour(const struct member *member, const struct raft_id *helper,
+                      const struct raft_id *target) {
+    const struct map *map = member->state.map;
+    const uint16_t me = member_me(member);
+    if (me == MAP_NOBODY || !map_has_standby(map)) {
+        return false;
+    }
+    const uint16_t via = map_find(map, helper->bytes);
+    const uint16_t to = map_find(map, target->bytes);
+    return via != MAP_NOBODY && to != MAP_NOBODY && !map_same_site(map, via, me) &&
+           !map_same_site(map, via, to);
+}
+
 /* Sends copies of a probe, each with another relay before the target. This node is the last but
  * one of the probe's path. A large cluster takes the relays in turn. */
 static void probe_spread(struct member *member, const struct member_relay *probe) {
@@ -161,7 +176,8 @@ static void probe_spread(struct member *member, const struct member_relay *probe
     for (size_t i = 0; i < member->node_count && room > 0; i++) {
         const struct member_node *helper =
             &member->nodes[member->routes.next_helper++ % member->node_count];
-        if (can_relay(member, helper) && !helper->route.is_used && !path_has(path, &helper->id)) {
+        if (can_relay(member, helper) && !helper->route.is_used && !path_has(path, &helper->id) &&
+            !is_detour(member, &helper->id, &path->nodes[path->count - 1])) {
             copy.relay.path.nodes[path->count - 1] = helper->id;
             member_send_direct(member, &helper->id, &copy);
             room--;
