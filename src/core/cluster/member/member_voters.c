@@ -214,16 +214,19 @@ static bool goes_before(const struct member *member, const struct member_node *a
 }
 
 /* A voter that retires, but the leader: it hands over first. In a switchover, the new site gets
- * its votes before the old site loses any, so the number of voters never dips. */
+ * its votes before the old site loses any, unless the group has the most voters possible. */
 static bool change_retiring(struct member *member, const struct choice *choice,
                             struct raft_change *change) {
     size_t crowd = 0;
-    if (choice->map->sites.is_switching && choice->voters < choice->wanted &&
-        choice->place_count < RAFT_VOTERS_MAX && best_learner(member, choice, &crowd) != NULL) {
+    const bool has_successor = map_has_standby(choice->map) && choice->voters < choice->wanted &&
+                               best_learner(member, choice, &crowd) != NULL;
+    if (has_successor && choice->map->sites.is_switching && choice->place_count < RAFT_VOTERS_MAX) {
         return false;
     }
+    const bool may_demote =
+        choice->voters > 0 || (has_successor && choice->place_count == RAFT_VOTERS_MAX);
     const struct member_node *first = NULL;
-    for (size_t i = 0; choice->voters > 0 && i < choice->config->count; i++) {
+    for (size_t i = 0; may_demote && i < choice->config->count; i++) {
         const struct raft_id *id = &choice->config->members[i].id;
         const struct member_node *node = member_node_find(member, id);
         if (choice->config->members[i].is_voter && is_retiring(member, id) &&
