@@ -110,9 +110,17 @@ static void say_role(const struct member *member) {
                words[member->role], (unsigned long long)member->epoch);
 }
 
+/* Whether this node is fenced, and its workers still route by the topology of the old
+ * generation. */
+static bool shows_old_generation(const struct member *member) {
+    return member->role == MEMBER_WAITS && member->map != NULL &&
+           map_generation_supersedes(&member->state.map->sites.generation,
+                                     &member->map->sites.generation);
+}
+
 bool member_role_settle(struct member *member) {
     const struct map_shard *shard = member_shard(member);
-    if (shard == NULL) {
+    if (shard == NULL || shows_old_generation(member)) {
         return false;
     }
     bool is_new_epoch = shard->epoch != member->epoch;
