@@ -7,7 +7,6 @@
 
 struct standby_progress {
     /* The minimum over all nodes that a promotion could choose. UINT64_MAX: there is none. */
-    uint64_t written;   /* WAL offset */
     uint64_t synced;    /* WAL offset */
     uint64_t map_index; /* of the topology on their disks */
     /* A promotion would keep the writes before this WAL offset. 0 while that is unknown. */
@@ -16,7 +15,6 @@ struct standby_progress {
 
 /* The progress in a cluster with one site: migrations never wait. */
 #define STANDBY_PROGRESS_NONE                                                                      \
-    ((struct standby_progress){                                                                    \
-        .written = UINT64_MAX, .synced = UINT64_MAX, .map_index = UINT64_MAX})
+    ((struct standby_progress){.synced = UINT64_MAX, .map_index = UINT64_MAX})
 
 #endif

@@ -222,6 +222,9 @@ void map_sites_settle(struct map *map) {
         const bool is_remote = map_is_remote(map, i);
         node->is_head &= is_remote;
         node->is_complete = is_remote && (node->is_complete || node->is_in_sync);
+        /* A proposal from before a switchover was turned back may arrive after its end. */
+        sites->is_switching |= is_remote && node->is_in_sync && map_is_standby(map, i) &&
+                               map->shards[node->shard].slots > 0;
         if (is_remote && node->is_reserve && map_is_standby(map, i)) {
             /* The election rule holds only for all reserves together. */
             MAP_FOR_SHARD(map, node->shard, mate) {

@@ -107,12 +107,10 @@ static bool machine_has_saved(void *context, bool must_wait) {
 }
 
 /* A promotion starts from the topology on the disks of its site, without a leader to complete
- * it. */
+ * it. Home nodes sync too, because the entries to be applied may contain a switchover. */
 static bool machine_syncs_commit(void *context) {
     const struct member *member = context;
-    const uint16_t me = member_me(member);
-    return me == MAP_NOBODY || member->state.map->sites.is_switching ||
-           map_is_standby(member->state.map, me);
+    return member_me(member) == MAP_NOBODY || map_has_standby(member->state.map);
 }
 
 /* ---- opening ---- */

@@ -28,13 +28,23 @@ uint64_t member_reading_period_ms(const struct member *member) {
 
 /* ---- messages ---- */
 
-/* Whether this node hears a leader in the other site. */
-static bool hears_remote_leader(const struct member *member) {
-    const struct raft_id id = member_leader(member);
-    const struct member_node *leader = member_node_find(member, &id);
-    const uint16_t place = map_find(member->state.map, id.bytes);
-    return leader != NULL && place != MAP_NOBODY && member_is_heard(member, leader) &&
+/* Whether the node is in the other site, and this one hears it. */
+static bool hears_across(const struct member *member, const struct raft_id *id) {
+    const struct member_node *node = member_node_find(member, id);
+    const uint16_t place = map_find(member->state.map, id->bytes);
+    return node != NULL && place != MAP_NOBODY && member_is_heard(member, node) &&
            !map_same_site(member->state.map, place, member_me(member));
+}
+
+/* Whether this node hears a leader in the other site. During a switchover the leader may be in this
+ * site, so a primary that has already moved counts too. */
+static bool hears_other_site(const struct member *member) {
+    const struct map *map = member->state.map;
+    const struct raft_id leader = member_leader(member);
+    struct raft_id primary;
+    memcpy(primary.bytes, map->nodes[member_shard(member)->primary].id, MAP_ID_BYTES);
+    return hears_across(member, &leader) ||
+           (map->sites.is_switching && hears_across(member, &primary));
 }
 
 struct site_message member_sites_describe(const struct member *member,
@@ -44,7 +54,7 @@ struct site_message member_sites_describe(const struct member *member,
         .kind = kind,
         .flags = (replication->is_loaded && replication->is_whole ? SITE_IS_WHOLE : 0U) |
                  (replication->lacks_base ? 0U : SITE_HAS_BASE) |
-                 (hears_remote_leader(member) ? SITE_HEARS_LEADER : 0U),
+                 (hears_other_site(member) ? SITE_HEARS_OTHER : 0U),
         .attempt = member->sites.attempt,
         .start = member->start,
         .map_index = member->state.map->index,
@@ -73,22 +83,29 @@ void member_sites_send(struct member *member, const struct raft_id *target,
     buffer_free(&bytes);
 }
 
-void member_sites_received(struct member *member, struct member_node *node, struct span bytes) {
+bool site_message_read(struct span bytes, struct site_message *message) {
     struct fields fields = {.rest = bytes};
-    struct site_message message = {.kind = (enum site_message_kind)fields_take_u8(&fields)};
-    message.flags = fields_take_u8(&fields);
-    message.attempt = fields_take_u64(&fields);
-    message.start = fields_take_id(&fields);
-    message.map_index = fields_take_u64(&fields);
-    message.history.epoch = fields_take_u64(&fields);
+    *message = (struct site_message){.kind = (enum site_message_kind)fields_take_u8(&fields)};
+    message->flags = fields_take_u8(&fields);
+    message->attempt = fields_take_u64(&fields);
+    message->start = fields_take_id(&fields);
+    message->map_index = fields_take_u64(&fields);
+    message->history.epoch = fields_take_u64(&fields);
     const char *history_id = fields_take(&fields, HISTORY_ID_BYTES);
-    message.position = fields_take_u64(&fields);
-    message.written = fields_take_u64(&fields);
-    message.synced = fields_take_u64(&fields);
-    if (fields.is_bad || history_id == NULL || member_me(member) == MAP_NOBODY) {
+    if (history_id != NULL) {
+        memcpy(message->history.id, history_id, HISTORY_ID_BYTES);
+    }
+    message->position = fields_take_u64(&fields);
+    message->written = fields_take_u64(&fields);
+    message->synced = fields_take_u64(&fields);
+    return !fields.is_bad;
+}
+
+void member_sites_received(struct member *member, struct member_node *node, struct span bytes) {
+    struct site_message message;
+    if (!site_message_read(bytes, &message) || member_me(member) == MAP_NOBODY) {
         return;
     }
-    memcpy(message.history.id, history_id, HISTORY_ID_BYTES);
     if (message.kind == SITE_REPORT) {
         site_copies_take_report(member, node, &message);
     } else {
@@ -211,7 +228,7 @@ static void tell_progress(struct member *member) {
     struct standby_progress progress = STANDBY_PROGRESS_NONE;
     if (map_has_standby(member->state.map)) {
         progress = member->role == MEMBER_PRIMARY ? site_copies_measure(member)
-                                                  : (struct standby_progress){.written = 0};
+                                                  : (struct standby_progress){.synced = 0};
     }
     const struct member_outlet *outlet = &member->plan.outlet;
     if (outlet->standby != NULL && memcmp(&progress, &member->sites.told, sizeof(progress)) != 0) {

@@ -44,9 +44,9 @@ enum site_message_kind {
 };
 
 enum site_message_flag {
-    SITE_IS_WHOLE = 1,     /* the sender's data is loaded, and of one point in time */
-    SITE_HAS_BASE = 2,     /* a restart would recover that data */
-    SITE_HEARS_LEADER = 4, /* it hears a leader in the other site */
+    SITE_IS_WHOLE = 1,    /* the sender's data is loaded, and of one point in time */
+    SITE_HAS_BASE = 2,    /* a restart would recover that data */
+    SITE_HEARS_OTHER = 4, /* it still reaches the other site */
 };
 
 struct site_message {
@@ -70,6 +70,7 @@ struct site_copy {
     uint64_t map_ms;            /* likewise its topology */
     uint64_t head_ms;           /* it last worked as the head, or was appointed */
     uint64_t awaited_reading;   /* migrations wait for it since this reading; 0: only if complete */
+    bool is_dismissed;          /* a proposal may have ended its completeness */
     bool has_mark;
     uint64_t mark; /* the end of the WAL at the following reading */
 };
@@ -110,6 +111,8 @@ uint64_t member_sites_patience_ms(const struct member *member);
 struct site_message member_sites_describe(const struct member *member, enum site_message_kind kind);
 void member_sites_send(struct member *member, const struct raft_id *target,
                        const struct site_message *message);
+/* Returns false if the body is too short. Ignores additional bytes. */
+bool site_message_read(struct span bytes, struct site_message *message);
 void member_sites_received(struct member *member, struct member_node *node, struct span bytes);
 /* Does what is due after an event. */
 void member_sites_settle(struct member *member);

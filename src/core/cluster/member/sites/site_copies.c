@@ -130,18 +130,17 @@ struct standby_progress site_copies_measure(struct member *member) {
         const struct site_copy *copy = copy_at(member, i);
         const bool counts = has_prefix(member, &copy->report);
         if (map->nodes[i].is_complete || copy->awaited_reading != 0) {
-            progress.written = lower(progress.written, counts ? copy->report.written : 0);
             progress.synced = lower(progress.synced, counts ? copy->report.synced : 0);
             progress.map_index = lower(progress.map_index, copy->report.map_index);
         }
-        if (map->nodes[i].is_complete) {
-            has_complete = true;
+        has_complete |= map->nodes[i].is_complete;
+        if (map->nodes[i].is_complete && !copy->is_dismissed) {
             acknowledge(member, &copy->report);
         }
     }
     if (!has_complete && map_has_complete_node(map)) {
         /* Slots that migrated here now would lose their copy in the other site. */
-        progress.written = progress.synced = 0;
+        progress.synced = 0;
     }
     progress.acknowledged = epoch->acknowledged;
     lag_note(&epoch->lag, member->replication.position, (int64_t)member->now_ms);
@@ -277,6 +276,7 @@ void site_copies_plan(struct member *member, struct buffer *changes) {
         } else {
             is_complete = advance_to_complete(member, copy);
         }
+        copy->is_dismissed = map->nodes[i].is_complete && !is_complete;
         if (is_complete != map->nodes[i].is_complete) {
             put_flag(member, &(struct map_change){.kind = MAP_SITE_COMPLETE, .flag = is_complete},
                      i, changes);

@@ -175,10 +175,12 @@ static const char *obstacle_of(struct member *member, uint16_t node) {
     if (member->sites.is_forced) {
         return NULL;
     }
-    if (answer != NULL && (answer->flags & SITE_HEARS_LEADER) != 0) {
+    if (answer != NULL && (answer->flags & SITE_HEARS_OTHER) != 0) {
         return "still reaches the other site. Use a switchover, which loses nothing, or FORCE";
     }
-    if (answer == NULL && is_local(member, node) && has_all_slots(&map->nodes[node])) {
+    /* A node that has not failed may have become complete in a topology that only it has. */
+    if (answer == NULL && is_local(member, node) &&
+        (has_all_slots(&map->nodes[node]) || !map->nodes[node].has_failed)) {
         return "is not responding, and may have newer data. Start it, or use FORCE";
     }
     if (map_is_primary(map, node) && map->shards[shard].slots > 0) {
