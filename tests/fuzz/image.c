@@ -110,7 +110,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
     images_load(fixture.store, span_of(bytes + 1, length - 1), (bytes[0] & 0x80) == 0);
     struct slot_set slots = slots_of(fixture.store);
     struct buffer images = cut_slots(fixture.store, &slots);
-    replace(fixture.store, buffer_span(&images));
+    struct buffer selected = BUFFER_EMPTY;
+    (void)image_select_slots(span_of(bytes + 1, length - 1), &slots, &selected);
+    buffer_clear(&selected);
+    const bool is_selected = image_select_slots(buffer_span(&images), &slots, &selected);
+    ASSERT(is_selected);
+    replace(fixture.store, buffer_span(&selected));
+    buffer_free(&selected);
     const size_t records_count = fixture.store->records.count;
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
         if (slot_set_has(&slots, (uint16_t)slot)) {

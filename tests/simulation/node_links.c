@@ -2,8 +2,10 @@
 
 #include "base/memory.h"
 #include "core/store/features.h"
+#include "core/undo/rewind.h"
 #include "node/replication/feeding/feeding_step.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define LINK_SEED 99
@@ -208,6 +210,52 @@ void node_changed(struct node *node, bool is_done, bool needs_base) {
     slot_set_add_all(&node->slots.missing, &node->touched);
     node->is_changed = true;
     node->change_failed = !is_done;
+}
+
+/* ---- rewinds ---- */
+
+static bool rewind_frame(void *context, const struct message_frame *frame, struct buffer *report) {
+    return applier_frame(((struct node *)context)->applier, frame->position, frame->part, report);
+}
+
+static struct rewind_plan rewind_plan_of(struct node *node) {
+    return (struct rewind_plan){
+        .files = {.home = &node->home,
+                  .snapshot = node->name,
+                  .log = node->log_folder,
+                  .log_end = OPLOG_READ_ALL,
+                  .started_ms = node->started_ms},
+        .primary = node->change,
+        .target = {.context = node,
+                   .await = target_await,
+                   .image = target_image,
+                   .slot = target_slot,
+                   .frame = rewind_frame},
+        .report = &node->world->report,
+    };
+}
+
+bool node_rewind_prepare(struct node *node) {
+    char name[WORLD_NAME_BYTES];
+    snprintf(name, sizeof(name), "temp-%zu", node->number);
+    struct rewind_plan plan = rewind_plan_of(node);
+    plan.temporary_name = name;
+    return rewind_restore_base(&plan);
+}
+
+void node_rewind(struct node *node) {
+    struct world *world = node->world;
+    const struct rewind_plan plan = rewind_plan_of(node);
+    const struct lineage_part fork = {.history = node->change->history,
+                                      .position = node->change->position};
+    if (!rewind_replay(&plan, &node->touched)) {
+        world_check(world, world->may_fail[machine_of(node)], "only a disk fault fails a rewind");
+        return;
+    }
+    world_check(world, world_is_at(world, node->store, &fork),
+                "a rewind restores the data at the fork");
+    slot_set_clear(&node->touched);
+    world->rewinds++;
 }
 
 /* ---- links ---- */

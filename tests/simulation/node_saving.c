@@ -7,6 +7,7 @@
 #include "node/config/data_folder.h"
 #include "node/snapshot/log_cut.h"
 #include "node/snapshot/log_folder.h"
+#include "node/snapshot/sync_marker.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -306,13 +307,20 @@ static bool change_log(struct node *node, struct saving_outcome *outcome) {
         log_close(node);
     }
     bool is_ready = change_folder(node) && (is_replaced || change_save(node));
-    bool is_done = is_ready &&
+    /* The first node stands for a cluster without sites. */
+    const bool has_sites = is_ready && node->number > 0 && node->change->mode == PLAN_CUT &&
+                           node->log_kind == SAVING_LOG_KEPT;
+    const bool rewinds = has_sites && node_rewind_prepare(node);
+    bool is_done = is_ready && (!has_sites || rewinds || sync_marker_create(&node->home) == 0) &&
                    log_cut(&(struct log_cut_plan){.primary = node->change,
                                                   .home = &node->home,
                                                   .snapshot = node->name,
                                                   .log = node->log_folder,
                                                   .is_memory = node->log_kind == SAVING_LOG_MEMORY},
                            &cut) == 0;
+    if (is_done && rewinds && !cut.needs_base && !slot_set_is_empty(&node->touched)) {
+        node_rewind(node);
+    }
     if (is_done) {
         change_lineage(node);
         is_done = node_log_open(node, &place);

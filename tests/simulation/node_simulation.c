@@ -28,7 +28,9 @@
 #define SEEDS_DEFAULT (160 / SEEDS_PART)
 #define STEPS_MAX 1200
 #define CALM_STEPS 20000
-#define UNDO_STEPS 10 /* between two tries of an undo, on average */
+#define FORK_STEPS 15     /* between two calls of fork_or_return(), on average */
+#define FORK_LINK_STEPS 6 /* links must be fast to finish between faults */
+#define UNDO_STEPS 10     /* between two tries of an undo, on average */
 
 /* ---- what may happen ---- */
 
@@ -104,6 +106,18 @@ static void change_role(struct node *node) {
         node_promote(node);
     } else {
         node_follow(node, primary);
+    }
+}
+
+/* Promotes a replica that has synced, or makes a node that has diverged follow the first node. */
+static void fork_or_return(struct node *node) {
+    if (node->number == 0 || !node->is_up || node->copy.is_changing) {
+        return;
+    }
+    if (node->follows == WORLD_NOBODY) {
+        node_follow(node, 0);
+    } else if (!node->is_cut_off && !node->copy.needs_base) {
+        node_promote(node);
     }
 }
 
@@ -209,6 +223,12 @@ static void step(struct world *world) {
         node_start(node);
     } else {
         rare_step(world);
+    }
+    for (int i = 0; world->has_forks && i < FORK_LINK_STEPS; i++) {
+        node_link_step(node);
+    }
+    if (world->has_forks && world_below(world, FORK_STEPS) == 0) {
+        fork_or_return(node);
     }
     if (world_below(world, UNDO_STEPS) == 0) {
         node_undo_begin(node);
@@ -344,6 +364,7 @@ struct totals {
     uint64_t snapshots;
     uint64_t copies;
     uint64_t cuts;
+    uint64_t rewinds;
     uint64_t starts;
     uint64_t shutdowns;
     uint64_t undos;
@@ -368,6 +389,7 @@ static struct world *world_new(uint64_t seed) {
     store_options_init(&world->options);
     world->now_ms = 1000;
     world->is_steady = world_below(world, 3) == 0;
+    world->has_forks = world->is_steady && seed % 2 == 0;
     world->batch = OPLOG_BATCH_EMPTY;
     for (int i = 0; i < WORLD_TAGS; i++) {
         world->slots[i] = slot_of_key(span_of((const char[]){(char)('0' + i)}, 1));
@@ -403,6 +425,9 @@ static bool run_seed(uint64_t seed, void *context) {
     struct totals *totals = context;
     struct world *world = world_new(seed);
     uint64_t steps = world_below(world, STEPS_MAX);
+    if (world->has_forks) {
+        calm(world);
+    }
     for (uint64_t i = 0; i < steps && world->broken == NULL; i++) {
         step(world);
     }
@@ -417,6 +442,7 @@ static bool run_seed(uint64_t seed, void *context) {
     totals->snapshots += world->snapshots;
     totals->copies += world->copies;
     totals->cuts += world->cuts;
+    totals->rewinds += world->rewinds;
     totals->starts += world->starts;
     totals->shutdowns += world->shutdowns;
     totals->undos += world->undos;
@@ -427,10 +453,11 @@ static bool run_seed(uint64_t seed, void *context) {
 static void totals_print(const void *context) {
     const struct totals *totals = context;
     printf("%llu snapshots, %llu copies of nodes, %llu logs changed, %llu starts, %llu shutdowns, "
-           "%llu undos\n",
+           "%llu undos, %llu rewinds\n",
            (unsigned long long)totals->snapshots, (unsigned long long)totals->copies,
            (unsigned long long)totals->cuts, (unsigned long long)totals->starts,
-           (unsigned long long)totals->shutdowns, (unsigned long long)totals->undos);
+           (unsigned long long)totals->shutdowns, (unsigned long long)totals->undos,
+           (unsigned long long)totals->rewinds);
 }
 
 int main(int count, char **arguments) {

@@ -143,6 +143,7 @@ struct world {
     struct store_options options;
     int64_t now_ms;
     bool is_steady; /* logs stay on and in their folders, so windows keep earlier snapshots */
+    bool has_forks; /* replicas are often promoted, and then return to their primary */
     struct simulated_disk *machines[WORLD_MACHINES];
     bool may_fail[WORLD_MACHINES]; /* the disk was told to, and has not been healed for sure */
     struct node nodes[WORLD_NODES];
@@ -160,6 +161,7 @@ struct world {
     uint64_t snapshots; /* what happened, for the totals */
     uint64_t copies;
     uint64_t cuts;
+    uint64_t rewinds;
     uint64_t starts;
     uint64_t shutdowns;
     uint64_t undos;
@@ -222,6 +224,10 @@ void node_link_close(struct node *replica);
 void node_links_close(struct node *node);
 void node_follow(struct node *node, size_t primary);
 void node_promote(struct node *node);
+/* Restores a snapshot from before the fork. Returns false if the node cannot rewind. */
+bool node_rewind_prepare(struct node *node);
+/* Rebuilds the touched slots after the truncation, and checks them. */
+void node_rewind(struct node *node);
 /* The saving thread has changed the log. */
 void node_changed(struct node *node, bool is_done, bool needs_base);
 

@@ -351,7 +351,10 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
     state->followers = role->followers;
     state->follower_count = read_followers(role, map, state);
     const uint16_t me = map_find(map, self->bytes);
-    if (me != MAP_NOBODY && map_is_remote(map, me)) {
+    const bool is_remote = me != MAP_NOBODY && map_is_remote(map, me);
+    atomic_store(&server->replica->has_sites, map_has_standby(map));
+    atomic_store(&server->replica->is_remote, is_remote);
+    if (is_remote) {
         read_durability(server, map, me, state);
     }
 }

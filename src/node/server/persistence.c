@@ -21,6 +21,7 @@
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/rdb_known.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/sync_marker.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/memory_warning.h"
@@ -603,7 +604,7 @@ static void attach_log(void *context) {
     }
 }
 
-/* Under a stop. */
+/* Gives the node its first role. Under a stop. */
 static void begin_role(void *context) {
     struct server *server = context;
     const struct option_list *replicaof = &server->options->server.replicaof;
@@ -615,7 +616,11 @@ static void begin_role(void *context) {
     }
     if (role != START_AS_REPLICA) {
         replica_wait(server->replica);
-        if (role == START_AND_WAIT_LACKING) {
+        if (!file_is_absent(SYNC_MARKER_NAME)) {
+            log_warning("A sync from the primary was interrupted. This node cannot be promoted "
+                        "until it has synced again.");
+            replica_resume_sync(server->replica);
+        } else if (role == START_AND_WAIT_LACKING) {
             replica_lacks(server->replica);
         }
         return;

@@ -20,14 +20,17 @@ struct saving_former {
 struct saving_change {
     struct message_plan *plan;
     struct saving_former former;
-    bool is_empty; /* the node has no keys of its own, as after a drain */
+    bool is_empty;  /* the node has no keys of its own, as after a drain */
+    bool has_sites; /* its cluster has a standby site */
+    bool is_remote; /* its shard's primary is in the other site */
 
     bool is_done;
     struct buffer report;    /* why it is not */
-    struct slot_set touched; /* by what was cut off */
+    struct slot_set touched; /* by what was cut off, and not rewound */
     uint64_t bytes;          /* that were cut off, and are kept */
     uint64_t effects;
     uint64_t keys;
+    uint32_t slots;
     bool is_unlisted; /* more was cut off than could be told */
     bool needs_base;  /* the log goes on from no snapshot that is on disk */
 };

@@ -4,6 +4,9 @@
  *   the log is synced and let go -> what is to be cut is saved -> a snapshot that holds any of it
  *   goes -> the log is cut, or removed -> it is opened again, in the primary's history
  *
+ * With two sites, an earlier snapshot replaces that snapshot, and a remote node rewinds its data
+ * before the log is opened (saving_rewind.c).
+ *
  * A log that cannot be synced stays open, since its last frames may be in memory only: the change
  * fails, and is tried again. It is let go only if all of it is to be removed, and others have it.
  *
@@ -28,6 +31,7 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/sync_marker.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
@@ -59,9 +63,33 @@ struct loss {
     size_t capacity;
 };
 
+static int compare_keys(const void *a, const void *b) {
+    uint64_t one;
+    uint64_t other;
+    memcpy(&one, a, sizeof(one));
+    memcpy(&other, b, sizeof(other));
+    return (one > other) - (one < other);
+}
+
+/* Removes duplicate hashes, and returns the number of distinct keys. */
+static size_t compact_keys(struct loss *loss) {
+    size_t count = 0;
+    if (loss->count > 0) {
+        qsort(loss->keys, loss->count, sizeof(loss->keys[0]), compare_keys);
+    }
+    for (size_t i = 0; i < loss->count; i++) {
+        if (count == 0 || loss->keys[i] != loss->keys[count - 1]) {
+            loss->keys[count++] = loss->keys[i];
+        }
+    }
+    loss->count = count;
+    return count;
+}
+
+/* Notes a key. Memory grows with the keys and not with the writes, which may span hours. */
 static void loss_add_key(struct loss *loss, const struct effect_record *record) {
     if (loss->count == loss->capacity) {
-        loss->capacity = loss->capacity * 2 + 1024;
+        loss->capacity = compact_keys(loss) * 2 + 1024;
         loss->keys = memory_realloc(loss->keys, loss->capacity * sizeof(loss->keys[0]));
     }
     loss->keys[loss->count++] =
@@ -105,26 +133,6 @@ static bool frame_changes_data(const struct oplog_frame *frame) {
         }
     }
     return status != EFFECT_READ_END;
-}
-
-static int compare_keys(const void *a, const void *b) {
-    uint64_t one;
-    uint64_t other;
-    memcpy(&one, a, sizeof(one));
-    memcpy(&other, b, sizeof(other));
-    return (one > other) - (one < other);
-}
-
-/* Different ones; as good as never does one hide another behind its hash. */
-static uint64_t count_keys(struct loss *loss) {
-    uint64_t keys = 0;
-    if (loss->count > 0) {
-        qsort(loss->keys, loss->count, sizeof(loss->keys[0]), compare_keys);
-    }
-    for (size_t i = 0; i < loss->count; i++) {
-        keys += i == 0 || loss->keys[i] != loss->keys[i - 1];
-    }
-    return keys;
 }
 
 static void tell_loss(const struct saving_change *change, const struct divergence_saved *saved) {
@@ -186,8 +194,9 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
     bool is_done = divergence_save(&plan, &saved) == OPLOG_DONE;
     if (is_done) {
         change->bytes = saved.bytes;
-        change->keys = count_keys(&loss);
+        change->keys = compact_keys(&loss);
         change->is_unlisted = saved.from > position && saving->end > position;
+        change->slots = change->is_unlisted ? SLOTS : slot_set_count(&change->touched);
         tell_loss(change, &saved);
     } else {
         buffer_append_span(&change->report, buffer_span(&saved.report));
@@ -387,11 +396,12 @@ static bool sync_log(struct saving *saving, const struct lineage *own,
 
 /* Whether log is cut off that belongs to no data any more. A drained node may have been a replica
  * of its new shard before. But a single server may be empty because of writes that its successor
- * lacks, such as a FLUSHALL. */
+ * lacks, such as a FLUSHALL. So may a node whose site was cut off during the drain. */
 static bool has_nothing_to_lose(const struct saving *saving, const struct lineage *own,
                                 const struct saving_change *change) {
     return change->is_empty && part_from(saving, own, change->plan) < saving->end &&
-           (saving->server->node.cluster != NULL || is_unrelated(saving, own, change->plan));
+           ((saving->server->node.cluster != NULL && !change->is_remote) ||
+            is_unrelated(saving, own, change->plan));
 }
 
 /* Keeps the writes that no other node has in divergence files. False: the log must not be cut. */
@@ -412,8 +422,11 @@ static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
     return save_loss(saving, change, part_from(saving, own, change->plan));
 }
 
+/* Sets the lineage of the changed log. With two sites it includes the primary's earlier histories,
+ * so that the nodes that follow a head can tell exactly where they diverged. */
 static void take_lineage(struct saving *saving, const struct lineage *own,
-                         const struct message_plan *plan) {
+                         const struct saving_change *change) {
+    const struct message_plan *plan = change->plan;
     struct replication *replication = saving->server->replication;
     bool is_known = false;
     for (size_t i = 0; i < own->count; i++) {
@@ -421,11 +434,44 @@ static void take_lineage(struct saving *saving, const struct lineage *own,
     }
     if (plan->mode == PLAN_CUT && is_known) {
         replication_lineage_cut(replication, &plan->history);
+    } else if (change->has_sites) {
+        struct lineage *lineage = memory_copy(&plan->lineage, sizeof(*lineage));
+        lineage_cut(lineage, &plan->history);
+        replication_lineage_set(replication, lineage);
+        memory_free(lineage);
     } else {
         replication_lineage_begin(replication, &plan->history, plan->position);
     }
 }
 
+/* Truncates or removes the closed log, and rewinds a remote node. Near the primary, copying the
+ * touched slots is quicker than a replay. Returns 0 or a negative errno. */
+static int truncate_log(struct saving *saving, struct saving_change *change, bool leaves_log,
+                        uint64_t *base_end) {
+    const struct log_cut_plan plan = {.primary = change->plan,
+                                      .home = &saving->home,
+                                      .snapshot = saving->start_name,
+                                      .log = saving->log_folder,
+                                      .removes_log = leaves_log,
+                                      .is_memory = saving->log_kind == SAVING_LOG_MEMORY};
+    const bool has_base = change->has_sites && !leaves_log && saving_rewind_prepare(saving, change);
+    const bool uses_marker = change->has_sites && !plan.is_memory;
+    struct log_cut cut = {.needs_base = false};
+    int error = uses_marker && !has_base ? sync_marker_create(&saving->home) : 0;
+    error = error != 0 ? error : log_cut(&plan, &cut);
+    change->needs_base = cut.needs_base;
+    *base_end = cut.base_end;
+    if (error != 0 || cut.needs_base || !uses_marker) {
+        return error;
+    }
+    error = sync_marker_remove(&saving->home);
+    if (error == 0 && has_base && change->is_remote && !slot_set_is_empty(&change->touched)) {
+        saving_rewind(saving, change);
+    }
+    return error;
+}
+
+/* Takes the steps at the top of this file. On failure, the change's report says why. */
 static bool carry_out(struct saving *saving, struct saving_change *change,
                       const struct lineage *own, uint64_t *base_end) {
     const struct message_plan *plan = change->plan;
@@ -445,7 +491,6 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
     }
     old.begin = saving->end;
     bool is_ready = open_folder(saving, &change->report) && save_what_is_lost(saving, own, change);
-    struct log_cut cut = {.needs_base = false};
     int status = 0;
     const bool leaves_log =
         is_unrelated(saving, own, plan) || has_nothing_to_lose(saving, own, change);
@@ -453,16 +498,8 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
         saving_undo_keep_former(saving);
     }
     if (is_ready) {
-        status = log_cut(&(struct log_cut_plan){.primary = plan,
-                                                .home = &saving->home,
-                                                .snapshot = saving->start_name,
-                                                .log = saving->log_folder,
-                                                .removes_log = leaves_log,
-                                                .is_memory = saving->log_kind == SAVING_LOG_MEMORY},
-                         &cut);
-        change->needs_base = cut.needs_base;
-        *base_end = cut.base_end;
-        if (plan->mode != PLAN_CUT || cut.needs_base) { /* The data is copied anew. */
+        status = truncate_log(saving, change, leaves_log, base_end);
+        if (plan->mode != PLAN_CUT || change->needs_base) { /* The data is copied anew. */
             saving->undo.began_ms = clock_wall_ms();
         }
     }
@@ -471,7 +508,7 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
                       strerror(-status));
     }
     if (status == 0 && is_ready) {
-        take_lineage(saving, own, plan);
+        take_lineage(saving, own, change);
         return open_log(saving, &place, &change->report);
     }
     /* As it was: the link begins again. */

@@ -242,6 +242,14 @@ bool saving_undo_is_giving_way(struct saving *saving);
  * False: change->report says why. */
 bool saving_change_log(struct saving *saving, struct saving_change *change, uint64_t *base_end);
 
+/* ---- saving_rewind.c: the log is closed ---- */
+
+/* Before the truncation: restores a snapshot from before the fork. Returns false if a rewind is
+ * impossible, and logs why. */
+bool saving_rewind_prepare(struct saving *saving, struct saving_change *change);
+/* After the truncation: rebuilds the touched slots. They stay touched if that fails. */
+void saving_rewind(struct saving *saving, struct saving_change *change);
+
 /* ---- saving_snapshot.c ---- */
 
 /* Takes a snapshot; a log is open. 0, or a negative errno. */

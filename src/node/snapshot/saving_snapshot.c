@@ -5,6 +5,7 @@
 #include "core/snapshot/snapshot_sizes.h"
 #include "core/snapshot/snapshot_store.h"
 #include "node/snapshot/log_place.h"
+#include "node/snapshot/sync_marker.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/applying.h"
 
@@ -204,7 +205,9 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
     if (saving->new_is_for_start) {
         saving_undo_keep(saving);
     }
-    return snapshot_writer_finish(writer, &finish);
+    error = snapshot_writer_finish(writer, &finish);
+    const bool ends_sync = saving->new_is_for_start && saving->server->node.cluster != NULL;
+    return error == 0 && ends_sync ? sync_marker_remove(&saving->place) : error;
 }
 
 /* Nobody wants the chunks. */

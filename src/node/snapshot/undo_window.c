@@ -48,6 +48,15 @@ static size_t first_wanted(const struct undo_window *window, const struct bases 
     return first;
 }
 
+/* The index of the base that a rewind would need; bases->count: none. A snapshot that ends exactly
+ * at the fork may belong to a history that the other site never saw. */
+static size_t first_for_rewind(const struct undo_window *window, const struct bases *bases) {
+    size_t first = bases->count;
+    while (window->may_rewind && first > 0 && bases->list[--first].end >= window->fork_min) {
+    }
+    return first;
+}
+
 /* The disk space of a window that begins at this base, and keeps only the later snapshots that pass
  * pays(). */
 static uint64_t least_bytes(const struct undo_window *window, const struct bases *bases,
@@ -95,6 +104,8 @@ uint64_t undo_window_held(const struct undo_window *window, const struct bases *
 
 struct undo_kept undo_window_fit(const struct undo_window *window, struct bases *bases) {
     size_t wanted = first_wanted(window, bases);
+    const size_t rewind_base = first_for_rewind(window, bases);
+    wanted = rewind_base < wanted ? rewind_base : wanted;
     size_t first = wanted;
     while (first < bases->count && least_bytes(window, bases, first) > window->bytes_max) {
         first++;

@@ -7,6 +7,7 @@
 #include "core/store/features.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/payload/value_codec.h"
+#include "core/store/slot_set.h"
 #include "core/store/stream/stream_type.h"
 #include "core/store/value.h"
 
@@ -501,6 +502,34 @@ enum image_status image_read(struct image_reader *reader, struct image_record *r
     }
     reader->rest = rest;
     return IMAGE_DONE;
+}
+
+/* Consumes exactly one record of any kind. Returns false if it is corrupt. */
+static bool skip_record(struct image_reader *reader) {
+    struct span *rest = &reader->rest;
+    const unsigned kind = (unsigned char)rest->bytes[0];
+    if (kind == IMAGE_SLOT || kind == IMAGE_LIBRARY) {
+        skip(rest, 1);
+        return kind == IMAGE_SLOT ? read_slot(reader, rest) : read_library(reader, rest);
+    }
+    struct image_record record;
+    return begins_transaction_record(*rest) ? read_transaction_record(reader, rest)
+                                            : image_read(reader, &record) == IMAGE_DONE;
+}
+
+bool image_select_slots(struct span chunk, const struct slot_set *slots, struct buffer *selected) {
+    struct image_reader reader;
+    image_reader_init(&reader, chunk);
+    while (reader.rest.length > 0) {
+        const struct span before = reader.rest;
+        if (!skip_record(&reader)) {
+            return false;
+        }
+        if (slot_set_has(slots, reader.slot)) {
+            buffer_append(selected, before.bytes, before.length - reader.rest.length);
+        }
+    }
+    return true;
 }
 
 bool image_report_escape(const struct image_reader *reader, struct buffer *report) {

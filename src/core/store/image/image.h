@@ -148,6 +148,8 @@ struct image_key image_key_of(const struct entry *entry, const struct store *own
 
 /* ---- reading ---- */
 
+struct slot_set;
+
 /* Is told of a record of a transaction over shards. The name is valid. */
 typedef void image_record_visit(void *context, uint16_t slot, struct span name, struct span value);
 
@@ -191,6 +193,8 @@ enum image_status image_read(struct image_reader *reader, struct image_record *r
 bool image_report_escape(const struct image_reader *reader, struct buffer *report);
 /* The highest level of core/store/features.h that a node needs for the values in these bytes. */
 unsigned image_features(struct span bytes);
+/* Appends the chunk's records of these slots. Returns false if the chunk is corrupt. */
+bool image_select_slots(struct span chunk, const struct slot_set *slots, struct buffer *selected);
 /* Takes an element from the front of a record's value. False: there are no more. */
 bool image_next_element(struct span *elements, struct span *name, struct span *value);
 

@@ -264,6 +264,13 @@ void replica_lacks(struct replica *replica) {
     mutex_unlock(&replica->mutex);
 }
 
+void replica_resume_sync(struct replica *replica) {
+    mutex_lock(&replica->mutex);
+    replica->copy.needs_base = true;
+    mutex_unlock(&replica->mutex);
+    replica_lacks(replica);
+}
+
 void replica_hand_over(struct replica *replica, const char *host, uint16_t port) {
     replica_follow(replica, host, port);
     mutex_lock(&replica->mutex);
@@ -594,17 +601,18 @@ void replica_progress(struct replica *replica, uint64_t applied,
 
 /* ---- the log has been changed ---- */
 
+/* Updates the metrics. A remote node also counts a loss of which nothing could be saved. */
 static void count_divergence(struct replica *replica) {
     const struct saving_change *change = &replica->change;
     struct replica_divergence *divergence = &replica->divergence;
-    if (change->effects == 0) {
+    if (change->effects == 0 && !(change->is_remote && change->is_unlisted)) {
         return;
     }
     divergence->count++;
     divergence->bytes += change->bytes;
     divergence->effects += change->effects;
     divergence->keys += change->keys;
-    divergence->slots += slot_set_count(&change->touched);
+    divergence->slots += change->slots;
     divergence->unlisted += change->is_unlisted;
 }
 

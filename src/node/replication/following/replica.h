@@ -88,6 +88,8 @@ struct replica {
     struct server *server;
     struct mutex mutex;
     atomic_uint signs;         /* of enum replica_sign */
+    atomic_bool has_sites;     /* the cluster has a standby site; set by the cluster thread */
+    atomic_bool is_remote;     /* the shard's primary is in the other site; likewise */
     struct primary_link *link; /* the replicator's */
 
     enum replica_state state;
@@ -148,6 +150,9 @@ void replica_hand_over(struct replica *replica, const char *host, uint16_t port)
 void replica_wait(struct replica *replica);
 /* It has been told to, and what it holds is not all that it should. */
 void replica_lacks(struct replica *replica);
+/* Likewise, after a restart with a sync marker (node/snapshot/sync_marker.h). The node saves a
+ * snapshot as soon as its data is whole, which removes the marker. */
+void replica_resume_sync(struct replica *replica);
 /* What came of it. */
 enum replica_hand_over replica_hand_over_answer(struct replica *replica);
 /* The node is a primary from here on. As replica_follow(). Others may come back who have its log,

@@ -24,6 +24,7 @@ static void target_log(void *context, struct follower_log *log) {
     }
 }
 
+/* Hands the plan to the saving thread. */
 static enum follower_change change_begin(struct replica *replica, const struct message_plan *plan,
                                          struct buffer *report) {
     struct saving *saving = atomic_load(&replica->server->saving);
@@ -33,6 +34,8 @@ static enum follower_change change_begin(struct replica *replica, const struct m
     }
     saving_change_set(&replica->change, plan);
     replica->change.former = replica->former;
+    replica->change.has_sites = atomic_load(&replica->has_sites);
+    replica->change.is_remote = atomic_load(&replica->is_remote);
     replica_copy_change(&replica->copy);
     saving_request_change(saving, &replica->change);
     return FOLLOWER_CHANGE_LATER;

@@ -121,7 +121,8 @@ static void effect_applied(void *context, const struct effect_record *record) {
     node_slot_writable(node, record->slot)->changed = lane->end;
     lane->taker->executor.changes++;
     struct call_environment *environment = &lane->taker->executor.environment;
-    if (UNLIKELY(environment->observer.event_classes != 0) &&
+    /* The WAL is closed only during a rewind, which must not repeat old events. */
+    if (UNLIKELY(environment->observer.event_classes != 0) && node_state(node)->log != NULL &&
         !effect_is_of_record(record->effect.kind)) {
         struct call call = {.environment = environment, .database = record->database};
         call_notify_effect(&call, &record->effect, record->key);

@@ -60,7 +60,9 @@ struct written_node *written_node_new(uint64_t seed, uint64_t segment_bytes) {
 
 void written_node_free(struct written_node *node) {
     ASSERT(node->writer == NULL);
-    oplog_close(node->oplog);
+    if (node->oplog != NULL) {
+        oplog_close(node->oplog);
+    }
     oplog_batch_free(&node->batch);
     disk_close(&node->log);
     simulated_disk_free(node->simulated);
@@ -195,6 +197,8 @@ static void keep_last(struct written_node *node) {
         struct disk_file *file = kept.open(kept.context, name, true, &error);
         if (file != NULL) {
             kept.write(file, &whole, 1, 0);
+            kept.sync(file);
+            kept.sync_names(kept.context);
             kept.close(file);
         }
         disk_close(&kept);

@@ -95,6 +95,19 @@ START_TEST(the_newest_base_that_is_as_old_as_the_window_is_the_first) {
 }
 END_TEST
 
+START_TEST(a_base_from_before_the_other_sites_offset_stays_within_the_limit) {
+    struct bench bench;
+    bench_begin(&bench, busy, UNIT_COUNT(busy));
+    bench.window.window_ms = 0;
+    bench.window.may_rewind = true;
+    expect_fit(&bench, "0 30 40 50 100");
+    bench.window.fork_min = 2050;
+    ck_assert_uint_eq(expect_fit(&bench, "30 40 50 100").log_from, 1050);
+    bench.window.bytes_max = 0;
+    ck_assert(expect_fit(&bench, "100").is_cut_short);
+}
+END_TEST
+
 START_TEST(a_window_of_0_keeps_nothing_even_if_the_clock_went_back) {
     struct bench bench;
     bench_begin(&bench, busy, UNIT_COUNT(busy));
@@ -195,6 +208,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_newest_base_that_is_as_old_as_the_window_is_the_first,
+        a_base_from_before_the_other_sites_offset_stays_within_the_limit,
         a_window_of_0_keeps_nothing_even_if_the_clock_went_back,
         log_that_a_replica_needs_costs_the_window_nothing,
         a_large_snapshot_each_minute_leaves_five_earlier_ones_at_most,
