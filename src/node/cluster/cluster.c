@@ -10,6 +10,7 @@
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/map/map_sites.h"
+#include "core/cluster/map/site_scope.h"
 #include "core/cluster/member/member_file.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
@@ -178,6 +179,16 @@ static void show_to_moves(struct cluster_seat *seat) {
     moves_show(seat->server->replicator->moves, &cluster);
 }
 
+/* Whether this node is a remote replica that may serve reads. Only a complete node is sure to have
+ * the slots that its topology shows. */
+static bool has_site_copy(const struct cluster_seat *seat) {
+    return seat->face.map->nodes[seat->face.myself].is_complete &&
+           atomic_load(&seat->has_whole_data) && !atomic_load(&seat->is_fenced) &&
+           (seat->server->options->worker.replica_serve_stale_data ||
+            !atomic_load(&seat->lacks_primary));
+}
+
+/* Classifies the node for health checks. */
 static enum cluster_standing standing_of(const struct cluster *face) {
     const struct map_node *node = &face->map->nodes[face->myself];
     if (face->map->slots_owned == 0) {
@@ -185,6 +196,9 @@ static enum cluster_standing standing_of(const struct cluster *face) {
     }
     if (face->is_primary) {
         return face->map->shards[node->shard].slots > 0 ? STANDING_OWNER : STANDING_EMPTY;
+    }
+    if (face->state.has_site_copy) {
+        return STANDING_SITE_COPY;
     }
     return node->is_in_sync && !node->has_failed ? STANDING_IN_SYNC : STANDING_OUT_OF_SYNC;
 }
@@ -198,17 +212,21 @@ static void state_settle(struct cluster_seat *seat) {
     face->awaits_peers = options->peers.count > 0 && map_awaits_peers(face->map);
     face->pin_timeout_ms = options->node_timeout_ms < PIN_TIMEOUT_MS_MIN ? PIN_TIMEOUT_MS_MIN
                                                                          : options->node_timeout_ms;
+    const bool is_fenced = atomic_load(&seat->is_fenced);
     face->state = (struct redirect_state){
-        .is_ok = is_covered(seat),
+        .is_ok = is_covered(seat) && !is_fenced,
         .lacks_leader = atomic_load(&seat->lacks_leader),
         .lacks_primary = atomic_load(&seat->lacks_primary),
         .lacks_primaries = !map_has_majority(face->map),
         .is_held_up = options->require_full_coverage && atomic_load(&seat->is_held_up),
-        .allows_reads_when_down = options->allow_reads_when_down,
+        .allows_reads_when_down = options->allow_reads_when_down && !is_fenced,
         .allows_pubsub_when_down = options->allow_pubsubshard_when_down,
+        .is_fenced = is_fenced,
+        .has_site_copy = has_site_copy(seat),
     };
     atomic_store(&seat->standing, (int)standing_of(face));
-    read_leases_follow_map(face, options->replica_reads == REPLICA_READS_LEASE);
+    read_leases_follow_map(face, options->replica_reads == REPLICA_READS_LEASE &&
+                                     !site_scope_reads_locally(face->map, face->myself));
     cluster_redirect_blocked(face, &seat->server->node);
     show_to_moves(seat);
     sentinel_publish_events(seat);

@@ -113,6 +113,7 @@ enum cluster_standing {
     STANDING_NO_CLUSTER,  /* no slot has an owner */
     STANDING_OUT_OF_SYNC, /* a replica that could not take over */
     STANDING_IN_SYNC,     /* a replica that could */
+    STANDING_SITE_COPY,   /* a remote replica that serves reads */
     STANDING_EMPTY,       /* a primary without slots */
     STANDING_OWNER,       /* a primary with slots */
 };
@@ -172,9 +173,11 @@ struct cluster_seat {
     atomic_bool lacks_primary;      /* ... cluster_publish() on */
     atomic_bool lacks_owner;        /* likewise */
     atomic_bool is_held_up;         /* likewise */
-    atomic_bool may_claim;          /* see struct member_status */
-    atomic_int standing;            /* enum cluster_standing, for threads that no stop holds */
-    atomic_int stop_risk;           /* enum stop_risk, likewise */
+    atomic_bool is_fenced;          /* likewise */
+    atomic_bool has_whole_data; /* with two sites: the data is loaded, and of one point in time */
+    atomic_bool may_claim;      /* see struct member_status */
+    atomic_int standing;        /* enum cluster_standing, for threads that no stop holds */
+    atomic_int stop_risk;       /* enum stop_risk, likewise */
     struct cluster_member *member;
     struct cluster_role *role;
     struct cluster_publication publication;

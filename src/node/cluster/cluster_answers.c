@@ -4,6 +4,7 @@
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_peers.h"
 #include "node/config/parts.h"
+#include "node/worker/admission.h"
 
 /* RESP2 and RESP3 for plain clients, then the same for those with TLS, which get other ports. */
 #define FORMS 4
@@ -53,11 +54,12 @@ void cluster_answers_look(const struct session *session, cluster_look look, void
     mutex_unlock(&seat->mutex);
 }
 
-/* Requests are refused by the lease even where the map is whole. */
+/* Requests are refused by the lease even where the map is whole. A standby node that serves reads
+ * counts as working, because some client libraries do not start otherwise. */
 static bool is_served(const struct cluster *face) {
     bool has_lease = !face->is_primary ||
                      (uint64_t)machine_clock_ms(&face->clock) < atomic_load(&face->lease_until_ms);
-    return cluster_is_ok(face) && has_lease;
+    return (cluster_is_ok(face) && has_lease) || face->state.has_site_copy;
 }
 
 /* Returns the number of running moves that bring slots to this node's shard or take slots from
@@ -128,6 +130,15 @@ static void write_answer(const struct map_view *view, void *context) {
 
 void cluster_answers_reply(struct session *session, enum cluster_answer_kind kind) {
     struct cluster_seat *seat = session_node(session)->server->seat;
+    /* Clients must get their topology from another node. Tools cannot take an error from SHARDS. */
+    if (seat->face.state.is_fenced && kind != CLUSTER_ANSWER_NODES) {
+        if (kind == CLUSTER_ANSWER_SLOTS) {
+            reply_error(session->reply, ADMISSION_DOWN);
+        } else {
+            reply_array(session->reply, 0);
+        }
+        return;
+    }
     struct cluster_answers *answers = answers_of(seat, session->worker->index);
     int form = (session->reply->protocol == 3 ? 1 : 0) +
                (transport_is_tls(&session->connection->transport) ? 2 : 0);

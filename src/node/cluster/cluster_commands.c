@@ -1,6 +1,7 @@
 /* CLUSTER, READONLY, READWRITE, ASKING. What changes the map waits for it: cluster.h. */
 #include "base/io/clock.h"
 #include "base/numbers.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/store/hidden_slots.h"
 #include "node/cluster/cluster_answers.h"
 #include "node/cluster/cluster_follow.h"
@@ -340,14 +341,15 @@ static void slot_stats_command(struct session *session) {
 /* ---- the connection ---- */
 
 /* Runs READONLY, READWRITE or ASKING. Outside cluster mode, the first two require CLIENT CAPA
- * redirect or cluster-standalone-replica-reads. */
+ * redirect, cluster-standalone-replica-reads or a standby site. */
 static void set_flag(struct session *session, unsigned flag, bool is_on) {
     struct connection *connection = session->connection;
     bool needs_cluster = flag != CONNECTION_READONLY || !connection->follows_redirects;
     const bool chooses_replicas = flag == CONNECTION_READONLY &&
                                   connection->face == FACE_STANDALONE &&
                                   (connection->flags & CONNECTION_IN_SCRIPT) == 0 &&
-                                  session_node(session)->options->standalone_replica_reads;
+                                  (session_node(session)->options->standalone_replica_reads ||
+                                   map_has_standby(session_node(session)->cluster->map));
     if (needs_cluster && !chooses_replicas && seat_of(session) == NULL) {
         return;
     }

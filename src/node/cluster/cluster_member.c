@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "core/cluster/map/map_sites.h"
+#include "core/cluster/map/site_scope.h"
 #include "core/cluster/member/member_stop.h"
 #include "core/cluster/member/weakness.h"
 #include "node/cluster/cluster_balance.h"
@@ -354,6 +355,21 @@ static void address_check(struct cluster_member *part) {
 
 /* ---- after an event ---- */
 
+/* The workers see it with the map, which is published again if it has changed. */
+static void loss_tell(struct cluster_member *part, atomic_bool *seen, bool is_lacking) {
+    part->has_map |= atomic_exchange(seen, is_lacking) != is_lacking;
+}
+
+/* Whether this node must serve no data, because its site has been or may have been replaced. */
+static bool is_fenced(const struct cluster_member *part) {
+    struct member_site_status sites;
+    member_site_status_read(part->member, &sites);
+    const struct map *map = member_map(part->member);
+    const uint16_t myself = map_find(map, part->self.bytes);
+    return sites.is_fenced || (sites.awaits_other_site && myself != MAP_NOBODY &&
+                               !site_scope_reads_locally(map, myself));
+}
+
 /* Decides again whether this node can serve the clients of its standalone port. */
 static void judge_connectivity(struct cluster_member *part) {
     part->has_ports |= cluster_connectivity_step(&part->connectivity, part->seat, part->member);
@@ -372,6 +388,7 @@ static void publish(struct cluster_member *part) {
     if (part->own_ip[0] == '\0') {
         address_check(part);
     }
+    atomic_store(&part->seat->is_fenced, is_fenced(part));
     judge_connectivity(part);
     cluster_publish(part->seat, member_map(part->member), status.id.bytes);
 }
@@ -384,6 +401,10 @@ static void report(struct cluster_member *part) {
     cluster_role_read(part->seat, member_map(part->member), &part->self, &state);
     member_replication_set(part->member, &state, part->reported_ms);
     part->connectivity.workers_ms = state.workers_ms;
+    loss_tell(part, &part->seat->is_fenced, is_fenced(part));
+    loss_tell(part, &part->seat->has_whole_data,
+              map_has_standby(member_map(part->member)) && state.is_loaded && state.is_whole &&
+                  !history_is_none(&state.history));
     judge_connectivity(part);
 }
 
@@ -468,11 +489,6 @@ static void peers_show(struct cluster_member *part) {
 }
 
 /* ---- what is told of the group ---- */
-
-/* The workers see it with the map, which is published again if it has changed. */
-static void loss_tell(struct cluster_member *part, atomic_bool *seen, bool is_lacking) {
-    part->has_map |= atomic_exchange(seen, is_lacking) != is_lacking;
-}
 
 /* Publishes the member's status for INFO and CLUSTER INFO. */
 static void figures_show(struct cluster_member *part) {

@@ -1,6 +1,7 @@
 #include "node/cluster/face_answers.h"
 
 #include "base/protocol/info_fields.h"
+#include "core/cluster/map/site_scope.h"
 #include "node/cluster/sentinel.h"
 
 #define NO_HISTORY "0000000000000000000000000000000000000000"
@@ -12,8 +13,8 @@ static bool is_reported(const struct sentinel_view *view, uint16_t node) {
     const uint16_t myself = view->cluster.myself;
     const bool plays_primary =
         sentinel_view_has_anchor(view, myself) ? node == myself : map_is_primary(map, node);
-    return sentinel_view_has_anchor(view, node) && !plays_primary && map->nodes[node].is_in_sync &&
-           !sentinel_view_is_down(view, node);
+    return sentinel_view_has_anchor(view, node) && !plays_primary &&
+           site_scope_offers(map, myself, node) && !sentinel_view_is_down(view, node);
 }
 
 /* Returns how many replicas a standalone port reports. */

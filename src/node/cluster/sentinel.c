@@ -15,8 +15,9 @@
 static bool is_cut_off(const struct cluster *face) {
     const bool has_lease =
         (uint64_t)machine_clock_ms(&face->clock) < atomic_load(&face->lease_until_ms);
-    return face->state.lacks_leader &&
-           !(map_slot_owner(face->map, SLOT_ANCHOR) == face->myself && has_lease);
+    return face->state.is_fenced ||
+           (face->state.lacks_leader &&
+            !(map_slot_owner(face->map, SLOT_ANCHOR) == face->myself && has_lease));
 }
 
 /* Returns the view of the present map, without peers. The caller holds the seat's mutex. */

@@ -82,10 +82,12 @@ static void answer_primaries(const struct sentinel_view *view, void *context) {
     sentinel_view_records(view, SENTINEL_PRIMARY, session->reply);
 }
 
-/* REPLICAS and SLAVES. */
+/* REPLICAS and SLAVES. A standby site's replicas remain usable while it is cut off. */
 static void answer_replicas(const struct sentinel_view *view, void *context) {
     struct session *session = context;
-    if (check_knowledge(view, session)) {
+    const bool has_reads =
+        atomic_load(&session_node(session)->cluster->connectivity->has_local_reads);
+    if (has_reads ? check_name(view, session) : check_knowledge(view, session)) {
         sentinel_view_records(view, SENTINEL_REPLICA, session->reply);
     }
 }

@@ -153,6 +153,7 @@ bool connectivity_step(struct connectivity *connectivity, const struct reachabil
     reachability_step(reachability, input);
     const enum entry_state state = reachability->state;
     const bool hides_ports = reachability->hides_ports;
+    atomic_store(&connectivity->has_local_reads, reachability->has_local_reads);
     atomic_store(&connectivity->needs_probes, reachability->needs_probes);
     mutex_unlock(&connectivity->mutex);
     atomic_store(&connectivity->is_entry_node, input->is_entry_node);

@@ -24,6 +24,7 @@ struct peer_message {
 struct connectivity {
     atomic_int state; /* enum entry_state */
     atomic_bool is_entry_node;
+    atomic_bool has_local_reads;
     atomic_bool hides_ports;
     atomic_bool needs_probes;
     atomic_bool is_monitored; /* a health check has asked for the node's readiness */
@@ -49,6 +50,12 @@ static inline enum entry_state connectivity_state(const struct connectivity *con
     return atomic_load(&connectivity->is_bus_stalled) && state < ENTRY_PARTITIONED
                ? ENTRY_PARTITIONED
                : state;
+}
+
+/* Whether the node is in a standby site that has lost the home site, and still serves reads. */
+static inline bool connectivity_only_reads(const struct connectivity *connectivity) {
+    return atomic_load(&connectivity->has_local_reads) &&
+           atomic_load(&connectivity->state) >= ENTRY_PARTITIONED;
 }
 
 /* Removes the ports that Sentinel clients must not be sent to now. */

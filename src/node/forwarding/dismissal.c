@@ -1,6 +1,7 @@
 #include "node/forwarding/dismissal.h"
 
 #include "base/logger.h"
+#include "node/forwarding/replica_reads.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/tracking/invalidation.h"
@@ -8,12 +9,23 @@
 /* A tool has this long between the commands with which it logs in. */
 #define LOGIN_PAUSE_MS 1000
 
+bool dismissal_spares(const struct connection *connection) {
+    return replica_reads_are_wanted(connection) && tracker_if_on(connection) == NULL &&
+           connectivity_only_reads(connection->home->node->cluster->connectivity);
+}
+
 /* Clients and load balancers take a reply to PING or ROLE as proof that the node works. */
-bool dismissal_needs_cluster(const struct request *request, const struct destination *destination) {
+bool dismissal_needs_cluster(const struct connection *connection, const struct request *request,
+                             const struct destination *destination) {
     const struct command_entry *entry = request->command;
+    if (strcmp(entry->full_name, "ping") == 0 || strcmp(entry->full_name, "role") == 0) {
+        return !connectivity_only_reads(connection->home->node->cluster->connectivity);
+    }
+    if (dismissal_spares(connection) && replica_reads_suit(connection, request)) {
+        return false;
+    }
     return destination->kind == DESTINATION_SHARD || destination->kind == DESTINATION_SHARDS ||
-           (entry->command->flags & (COMMAND_PUBSUB | COMMAND_READONLY | COMMAND_WRITE)) != 0 ||
-           strcmp(entry->full_name, "ping") == 0 || strcmp(entry->full_name, "role") == 0;
+           (entry->command->flags & (COMMAND_PUBSUB | COMMAND_READONLY | COMMAND_WRITE)) != 0;
 }
 
 bool dismissal_follows_failure(const struct connection *connection,
@@ -27,9 +39,9 @@ bool dismissal_follows_failure(const struct connection *connection,
 }
 
 /* The primary that Sentinels name cannot have been replaced while it holds its lease. A node that
- * waits for its peers knows no primary, so its clients must ask another Sentinel. */
+ * is fenced or waits for its peers knows no primary, so its clients must ask another Sentinel. */
 bool dismissal_closes_sentinel(const struct cluster *cluster) {
-    if (cluster->awaits_peers) {
+    if (cluster->awaits_peers || cluster->state.is_fenced) {
         return true;
     }
     return connectivity_state(cluster->connectivity) >= ENTRY_PARTITIONED &&
@@ -76,7 +88,7 @@ static bool is_unserved(const struct connection *connection, enum entry_state st
                                     connection_output_bytes(connection) == 0;
     return has_failed_request || misses_pushes(connection) ||
            (state >= ENTRY_PARTITIONED && pubsub_subscriptions(connection) > 0) ||
-           (state >= ENTRY_ISOLATED && !may_be_tool(connection));
+           (state >= ENTRY_ISOLATED && !may_be_tool(connection) && !dismissal_spares(connection));
 }
 
 void dismissal_sweep(struct connection *connection) {

@@ -9,6 +9,8 @@
  *   isolated,    all others, except those that run administrative commands
  *   removed
  *
+ * A standby site that has lost the home site keeps its READONLY clients, and serves their reads.
+ *
  * If a client's request has not run, the client gets an error before it is disconnected. The main
  * port is never affected, so tools can always reach the node.
  *
@@ -25,15 +27,21 @@
     "CLUSTERDOWN The request was not executed because this node has left its cluster or cannot "   \
     "reach it. Connect to another node"
 
+/* Whether the client stays connected to an isolated node, because it reads within the site. */
+bool dismissal_spares(const struct connection *connection);
+
 /* Whether the request depends on a working cluster, or would suggest to the client that there is
  * one. */
-bool dismissal_needs_cluster(const struct request *request, const struct destination *destination);
+bool dismissal_needs_cluster(const struct connection *connection, const struct request *request,
+                             const struct destination *destination);
 
 /* Whether the request gets DISMISSAL_ERROR, because the node is isolated or removed. */
-static inline bool dismissal_refuses(const struct worker *worker, const struct request *request,
+static inline bool dismissal_refuses(const struct worker *worker,
+                                     const struct connection *connection,
+                                     const struct request *request,
                                      const struct destination *destination) {
     return UNLIKELY(atomic_load(&worker->node->cluster->connectivity->state) >= ENTRY_ISOLATED) &&
-           dismissal_needs_cluster(request, destination);
+           dismissal_needs_cluster(connection, request, destination);
 }
 
 /* Whether clients that need this link are disconnected instead of waiting for it to recover. */

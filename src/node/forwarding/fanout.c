@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/cluster/map/site_scope.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/fanout_kinds.h"
 #include "node/forwarding/forwarder.h"
@@ -61,9 +62,15 @@ void fanout_add_shard(struct fanout *fanout, uint16_t shard) {
     add(fanout, fanout_map(fanout)->shards[shard].id, true);
 }
 
+bool fanout_may_await(const struct fanout *fanout, uint16_t node) {
+    return site_scope_awaits(fanout_map(fanout), fanout->connection->home->node->cluster->myself,
+                             node);
+}
+
 void fanout_add_other_nodes(struct fanout *fanout) {
     for (uint16_t node = 0; node < fanout_map(fanout)->nodes_count; node++) {
-        if (node != fanout->connection->home->node->cluster->myself) {
+        if (node != fanout->connection->home->node->cluster->myself &&
+            fanout_may_await(fanout, node)) {
             fanout_add_node(fanout, node);
         }
     }

@@ -87,7 +87,9 @@ const struct map *fanout_map(const struct fanout *fanout);
 /* These add questions that are not sent yet. Pointers to earlier questions become invalid. */
 void fanout_add_node(struct fanout *fanout, uint16_t node);
 void fanout_add_shard(struct fanout *fanout, uint16_t shard);
-/* Adds each node but the front. */
+/* Whether the client may wait for the node: a home client never waits for the standby site. */
+bool fanout_may_await(const struct fanout *fanout, uint16_t node);
+/* Adds each such node but the front. */
 void fanout_add_other_nodes(struct fanout *fanout);
 /* Forgets all questions. None is under way. */
 void fanout_clear(struct fanout *fanout);

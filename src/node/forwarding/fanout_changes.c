@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "node/forwarding/command_reach.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/standby_changes.h"
 
 /* An error names so many nodes, and counts the rest. */
 #define NAMED_NODES_MAX 16
@@ -138,6 +139,7 @@ static bool run_on_nodes(struct fanout *fanout, const struct queued_command *com
     }
     if (begin_second_round(fanout)) {
         fanout_add_other_nodes(fanout);
+        standby_changes_send(fanout->connection->home->forwarding, command);
     }
     return run_round(fanout, command);
 }
@@ -188,6 +190,9 @@ static void deluser_step(struct fanout *fanout) {
     }
     if (fanout->connection->user == &user_deleted) {
         fanout->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+        if ((fanout->stage & STAGE_SECOND) != 0) {
+            standby_changes_send(fanout->connection->home->forwarding, &command);
+        }
         end_change(fanout);
         return;
     }
@@ -205,6 +210,7 @@ static void deluser_step(struct fanout *fanout) {
     if (question_has_error(front, "")) {
         fanout_end_with(fanout, front);
     } else {
+        standby_changes_send(fanout->connection->home->forwarding, &command);
         end_change(fanout);
     }
 }
@@ -221,6 +227,7 @@ static void script_load_step(struct fanout *fanout) {
     }
     if (begin_second_round(fanout)) {
         fanout_add_other_nodes(fanout);
+        standby_changes_send(fanout->connection->home->forwarding, &command);
         fanout_limit(fanout, FANOUT_PROMPT_MS);
         if (fanout_ask(fanout, &command, TUNNEL_ANY_NODE)) {
             return;
@@ -276,7 +283,7 @@ static bool run_on_primaries(struct fanout *fanout) {
     if (begin_second_round(fanout)) {
         const uint16_t first = map_find_shard(map, fanout->questions[0].id);
         for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-            if (shard != first) {
+            if (shard != first && fanout_may_await(fanout, map->shards[shard].primary)) {
                 fanout_add_shard(fanout, shard);
             }
         }

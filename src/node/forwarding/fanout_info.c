@@ -94,7 +94,7 @@ static void plan(struct fanout *fanout) {
     for (uint16_t node = 0; fanout->kind == &fanout_cluster_info && node < map->nodes_count;
          node++) {
         if (node != fanout->connection->home->node->cluster->myself &&
-            !(wants_keys && serves_slots(map, node))) {
+            fanout_may_await(fanout, node) && !(wants_keys && serves_slots(map, node))) {
             fanout_add_node(fanout, node);
         }
     }
@@ -171,7 +171,8 @@ static void merge_statistics(const struct fanout *fanout, const struct question 
         reports[node] = (struct info_report){.id = span_of(map->nodes[node].id, MAP_ID_BYTES),
                                              .is_own = node == own->cluster->myself,
                                              .serves_slots = serves_slots(map, node),
-                                             .has_failed = map->nodes[node].has_failed};
+                                             .has_failed = map->nodes[node].has_failed ||
+                                                           !fanout_may_await(fanout, node)};
     }
     for (const struct question *question = fanout->questions; question < front; question++) {
         const unsigned char *id =

@@ -8,6 +8,7 @@
 
 #include "base/hash/hash.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_sites.h"
 #include "node/forwarding/window.h"
 
 /* One request of the stretch. */
@@ -65,7 +66,7 @@ static void add_questions(struct fanout *fanout) {
     const struct worker *worker = fanout->connection->home;
     for (uint16_t node = 0; node < fanout_map(fanout)->nodes_count; node++) {
         const struct forward_link *link = worker->forwarding->by_node[node];
-        if (node != worker->node->cluster->myself &&
+        if (node != worker->node->cluster->myself && fanout_may_await(fanout, node) &&
             (link == NULL || link->mux.vacancy.state != VACANCY_RELIES)) {
             fanout_add_node(fanout, node);
         }
@@ -79,7 +80,11 @@ static void ask(struct fanout *fanout, struct question *question) {
     if (inlet == NULL) {
         return;
     }
-    mux_send_vacancy(&inlet->to->mux, VACANCY_REQUEST);
+    /* SUBSCRIBE waits for the revocation of a promise, so none may cross sites. */
+    if (map_same_site(fanout_map(fanout), fanout_node_of(fanout, question),
+                      fanout->connection->home->node->cluster->myself)) {
+        mux_send_vacancy(&inlet->to->mux, VACANCY_REQUEST);
+    }
     for (uint32_t i = 0; i < stretch->count; i++) {
         if (stretch->messages[i].first == i) {
             struct queued_command command = command_at(fanout->connection, i);

@@ -200,7 +200,7 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
     const bool is_local =
         is_here ||
         ((destination.kind == DESTINATION_FRONT || request_is_queued(connection, request)) &&
-         !dismissal_refuses(worker, request, &destination));
+         !dismissal_refuses(worker, connection, request, &destination));
     request->is_for_node = false;
     if (connection->home != worker && (!is_local || connection->is_diverted)) {
         mail_send(worker, connection, connection->home->index);
@@ -628,8 +628,8 @@ void forwarder_depart(struct connection *connection) {
     const struct map *map = worker->forwarding->map;
     const struct request *request = next_request(connection);
     const struct destination destination = destination_of(worker, connection, request);
-    if (dismissal_refuses(worker, request, &destination)) {
-        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    if (dismissal_refuses(worker, connection, request, &destination)) {
+        connection->flags |= dismissal_spares(connection) ? 0 : CONNECTION_CLOSE_AFTER_REPLY;
         forwarder_refuse(connection, DISMISSAL_ERROR, false);
         return;
     }

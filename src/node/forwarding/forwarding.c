@@ -8,6 +8,7 @@
 #include "node/forwarding/overdue.h"
 #include "node/forwarding/rdb_relay.h"
 #include "node/forwarding/standing.h"
+#include "node/worker/access/login.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
 
@@ -35,6 +36,18 @@ struct forwarding *forwarding_of(struct worker *worker) {
     forwarding->input = memory_alloc(FORWARD_LINK_READ_BYTES);
     worker->forwarding = forwarding;
     return forwarding;
+}
+
+struct connection *forwarding_connection_new(struct worker *worker, const char *name) {
+    struct connection *connection = connection_new(worker, &(struct transport){.fd = -1}, false);
+    connection->face = FACE_TUNNEL;
+    connection->name = memory_copy_string(name);
+    connection->flags |= CONNECTION_NO_EVICT;
+    connection_limit_reply(connection);
+    login_as(connection, &user_superuser);
+    list_push_back(&worker->connections, &connection->link);
+    worker->connections_count++;
+    return connection;
 }
 
 void forwarding_end(struct worker *worker) {

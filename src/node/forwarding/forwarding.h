@@ -72,6 +72,7 @@ struct forwarding {
     struct attempt_queue *attempt_queues;  /* attempt_queue.h; NULL until they are needed */
     struct resolver_relay *resolver_relay; /* of worker 0, while it answers a question */
 
+    struct connection *standby_sender;       /* standby_changes.h; NULL until it is needed */
     struct list rdb_relays;                  /* rdb_relay.h */
     struct list outlets;                     /* that have input for their connection: outlet.h */
     struct reply requests;                   /* room in which a flight is put together */
@@ -104,6 +105,8 @@ struct cross_shard_functions {
 };
 
 struct forwarding *forwarding_of(struct worker *worker);
+/* Creates an internal connection without a socket, whose tunnels have all permissions. */
+struct connection *forwarding_connection_new(struct worker *worker, const char *name);
 /* Ends all links, before the worker's connections are closed. */
 void forwarding_end(struct worker *worker);
 void forwarding_free(struct worker *worker);

@@ -1,6 +1,7 @@
 #include "node/forwarding/replica_reads.h"
 
 #include "core/cluster/map/read_choice.h"
+#include "core/cluster/map/site_scope.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/overdue.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -19,18 +20,31 @@ static unsigned mode_of(const struct worker *worker) {
     return TUNNEL_REPLICA | (has_leases(worker) ? TUNNEL_LEASED : 0U);
 }
 
+/* Whether this node's READONLY clients read from a standby site. */
+static bool reads_locally(const struct worker *worker) {
+    return site_scope_reads_locally(worker->node->cluster->map, worker->node->cluster->myself);
+}
+
 /* ---- on the replica ---- */
+
+/* Whether a replica in its primary's site is recent enough, and is not about to lose slots. */
+static bool is_current(const struct worker *worker) {
+    const struct node *node = worker->node;
+    const struct cluster *cluster = node->cluster;
+    return cluster->keeps_all_slots && cluster->map->nodes[cluster->myself].is_in_sync &&
+           !cluster->state.lacks_primary && !cluster->state.is_held_up &&
+           !cluster->state.is_fenced && !node_has_flag(node, NODE_IS_CUT_OFF) &&
+           worker->steady_ms - atomic_load(&node->counters.replica_current_ms) <=
+               REPLICA_READS_LAG_MS_MAX;
+}
 
 bool replica_reads_may_serve(const struct worker *worker, unsigned mode) {
     const struct node *node = worker->node;
     const struct cluster *cluster = node->cluster;
-    if ((mode & TUNNEL_REPLICA) == 0 || cluster->is_primary || !cluster->keeps_all_slots ||
-        !cluster->map->nodes[cluster->myself].is_in_sync || cluster->state.lacks_primary ||
-        cluster->state.is_held_up || node_state(node)->busy_error != NULL ||
-        node_has_flag(node, NODE_IS_LOADING) || node_has_flag(node, NODE_IS_INCOMPLETE) ||
-        node_has_flag(node, NODE_IS_CUT_OFF) ||
-        worker->steady_ms - atomic_load(&node->counters.replica_current_ms) >
-            REPLICA_READS_LAG_MS_MAX) {
+    if ((mode & TUNNEL_REPLICA) == 0 || cluster->is_primary ||
+        node_state(node)->busy_error != NULL || node_has_flag(node, NODE_IS_LOADING) ||
+        node_has_flag(node, NODE_IS_INCOMPLETE) ||
+        !(reads_locally(worker) ? cluster->state.has_site_copy : is_current(worker))) {
         return false;
     }
     /* Admission checks the lease only for named keys, but validating a read needs it, too. */
@@ -69,7 +83,8 @@ bool replica_reads_suit(const struct connection *connection, const struct reques
 static bool client_allows(const struct worker *worker, const struct connection *connection) {
     const struct forwarder *forwarder = connection->forwarder;
     const struct transaction *transaction = connection->transaction;
-    if (!worker->node->options->standalone_replica_reads || connection_in_multi(connection) ||
+    if (!(worker->node->options->standalone_replica_reads || reads_locally(worker)) ||
+        connection_in_multi(connection) ||
         (transaction != NULL && transaction->watched_count + transaction->tunnels_count != 0) ||
         tracker_if_on(connection) != NULL || pubsub_subscriptions(connection) != 0 ||
         quorum_gate_choice(connection).readers > 1) {
@@ -145,7 +160,8 @@ bool replica_reads_run_here(const struct worker *worker, const struct connection
 
 /* ---- falling back ---- */
 
-/* Makes the next try go to the primary, and leaves the replica out for `rest_ms`. */
+/* Leaves the replica out for `rest_ms`, and makes the next try go to the primary. A standby site
+ * first tries its other replicas, because the primary is distant or unreachable. */
 static void fall_back(struct inlet *inlet, int64_t rest_ms) {
     struct connection *connection = inlet->connection;
     struct attempt *attempt = &connection->forwarder->attempt;
@@ -154,7 +170,7 @@ static void fall_back(struct inlet *inlet, int64_t rest_ms) {
         inlet->to->avoided_until_ms = until_ms;
     }
     connection->home->forwarding->figures.fallbacks++;
-    attempt->needs_primary = true;
+    attempt->needs_primary = rest_ms == 0 || !reads_locally(connection->home);
     attempt->skips_pause = true;
     connection->is_diverted = true;
 }

@@ -1,11 +1,12 @@
 /* Replica reads: sends the reads of a READONLY client to replicas, if
- * cluster-standalone-replica-reads is on. core/cluster/map/read_choice.h chooses the node.
+ * cluster-standalone-replica-reads is on or the node is in a standby site.
+ * core/cluster/map/read_choice.h chooses the node.
  *
  * Invariants
  *  1. A flight with TUNNEL_REPLICA has only reads, so it can be abandoned at any time.
  *  2. The replica decides whether it is fit to serve. An earlier version always refuses.
  *  3. If a replica refuses, stalls or disconnects, the primary gets the request at once. The worker
- *     then leaves that replica out for a while.
+ *     then leaves that replica out for a while. A standby site tries its other replicas first.
  *
  * Thread: the connection's home. Functions that take a worker run on that worker.
  */

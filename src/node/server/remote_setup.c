@@ -2,6 +2,7 @@
 
 #include "node/forwarding/dismissal.h"
 #include "node/forwarding/outlet.h"
+#include "node/forwarding/standby_changes.h"
 #include "node/forwarding/standing.h"
 #include "node/transactions/cross_shard.h"
 #include "node/transactions/optimistic_reads.h"
@@ -14,6 +15,7 @@ static void notify(struct connection *connection, const struct remote_event *eve
     case REMOTE_CLOSED:
         forwarder_free(connection);
         resolver_forget(connection);
+        standby_changes_forget(connection);
         break;
     case REMOTE_SWEPT:
         dismissal_sweep(connection);

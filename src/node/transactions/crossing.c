@@ -191,11 +191,22 @@ static struct forward_link *link_of(const struct crossing *crossing, uint32_t in
                : forward_link_to(forwarding, forwarding->map->shards[shard].primary);
 }
 
+/* Whether replicas may serve a try that takes this way. */
+static bool suits_replicas(const struct crossing *crossing, enum coordinator_way way) {
+    const struct request_list *list = crossing->connection->requests;
+    return replica_reads_suit(crossing->connection, &list->items[list->next]) &&
+           way == COORDINATOR_READS;
+}
+
 /* Returns the first part whose link does not answer, or the count of parts. Slots that were locked
  * while waiting for such a link would stall the clients of healthy nodes. */
-static uint32_t first_unreachable(const struct crossing *crossing) {
+static uint32_t first_unreachable(const struct crossing *crossing, enum coordinator_way way) {
     for (uint32_t i = 0; i < crossing->plan.parts_count; i++) {
-        const struct forward_link *link = link_of(crossing, i);
+        const struct forward_link *link =
+            suits_replicas(crossing, way)
+                ? replica_reads_route(crossing->connection, crossing->plan.parts[i].shard, true)
+                      .link
+                : link_of(crossing, i);
         if (link == NULL || link_is_suspect(link)) {
             return i;
         }
@@ -210,9 +221,7 @@ static struct inlet *inlet_of(struct crossing *crossing, uint32_t index) {
         return inlet_find(crossing->connection, leg->inlet);
     }
     struct forward_link *link = link_of(crossing, index);
-    const struct request_list *list = crossing->connection->requests;
-    if (replica_reads_suit(crossing->connection, &list->items[list->next]) &&
-        crossing->coordinator.way == COORDINATOR_READS) {
+    if (suits_replicas(crossing, crossing->coordinator.way)) {
         /* All parts of such a read are sent in the tick that planned them. */
         const struct read_route route =
             replica_reads_route(crossing->connection, crossing->plan.parts[index].shard, true);
@@ -671,7 +680,7 @@ static bool begin(struct connection *connection) {
         forwarder_go_on(connection);
         return false;
     }
-    const uint32_t unreachable = first_unreachable(crossing);
+    const uint32_t unreachable = first_unreachable(crossing, way_of(crossing));
     if (unreachable < plan->parts_count) {
         struct forward_link *link = link_of(crossing, unreachable);
         release(connection);

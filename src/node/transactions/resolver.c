@@ -10,7 +10,6 @@
 #include "node/transactions/participant.h"
 #include "node/transactions/resolver_relay.h"
 #include "node/transactions/step_sending.h"
-#include "node/worker/access/login.h"
 
 enum stage { STAGE_IDLE, STAGE_LISTING, STAGE_ASKING, STAGE_SETTLING };
 
@@ -48,15 +47,7 @@ void resolver_forget(struct connection *connection) {
 }
 
 struct connection *resolver_connection_new(struct worker *worker) {
-    struct connection *connection = connection_new(worker, &(struct transport){.fd = -1}, false);
-    connection->face = FACE_TUNNEL;
-    connection->name = memory_copy_string("resolver");
-    connection->flags |= CONNECTION_NO_EVICT;
-    connection_limit_reply(connection);
-    login_as(connection, &user_superuser);
-    list_push_back(&worker->connections, &connection->link);
-    worker->connections_count++;
-    return connection;
+    return forwarding_connection_new(worker, "resolver");
 }
 
 /* Makes the resolver and its connection. */

@@ -399,6 +399,9 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
     }
     if (node->options->replica_read_only && (flags & COMMAND_WRITE) != 0) {
         refusal = READ_ONLY;
+    } else if ((flags & COMMAND_READONLY) != 0 && node->cluster != NULL &&
+               node->cluster->state.is_fenced) {
+        refusal = ADMISSION_DOWN;
     } else if ((flags & COMMAND_STALE) == 0 && admission_is_cut_off(node)) {
         refusal =
             (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;

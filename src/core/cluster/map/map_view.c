@@ -1,5 +1,7 @@
 #include "core/cluster/map/map_view.h"
 
+#include "core/cluster/map/site_scope.h"
+
 #include <inttypes.h>
 
 static uint16_t client_port(const struct map_view *view, const struct map_facts *facts) {
@@ -159,14 +161,15 @@ static void reply_slots_node(const struct map_view *view, uint16_t i, struct rep
     reply_other_addresses(view, &node->facts, reply);
 }
 
-/* A replica that is not in sync has not got all data yet, or no link to its primary. */
+/* A replica that is neither in sync nor complete lacks data, or a link to its primary. */
 static bool is_loading(const struct map_view *view, uint16_t i) {
-    return view->peers[i].is_loading || !view->map->nodes[i].is_in_sync;
+    const struct map_node *node = &view->map->nodes[i];
+    return view->peers[i].is_loading || !(node->is_in_sync || node->is_complete);
 }
 
-/* Replicas that failed, or have not got all data yet, are of no use to clients. */
+/* Replicas that have failed, lack data or are in another site are of no use to clients. */
 static bool is_useful_replica(const struct map_view *view, uint16_t i) {
-    return !view->map->nodes[i].has_failed && !is_loading(view, i);
+    return site_scope_offers(view->map, view->myself, i) && !is_loading(view, i);
 }
 
 static void reply_slots_range(const struct map_view *view, uint16_t shard,
@@ -252,6 +255,16 @@ static void reply_shards_node(const struct map_view *view, uint16_t i, struct re
     }
 }
 
+/* Counts the shard's nodes that clients are told about. Without its primary, a shard has none. */
+static size_t count_shown(const struct map_view *view, uint16_t shard) {
+    size_t count = 0;
+    MAP_FOR_SHARD(view->map, shard, i) {
+        count += site_scope_shows(view->map, view->myself, i);
+    }
+    return site_scope_shows(view->map, view->myself, view->map->shards[shard].primary) ? count : 0;
+}
+
+/* Writes a shard's slots and nodes. */
 static void reply_shard(const struct map_view *view, uint16_t shard, struct reply *reply) {
     const struct map *map = view->map;
     reply_map(reply, 2);
@@ -266,9 +279,9 @@ static void reply_shard(const struct map_view *view, uint16_t shard, struct repl
     }
     reply_array_at(reply, mark, count);
     reply_bulk_string(reply, "nodes");
-    reply_array(reply, map_shard_nodes(map, shard));
+    reply_array(reply, count_shown(view, shard));
     for (uint16_t i = 0; i < map->nodes_count; i++) {
-        if (map->nodes[i].shard == shard) {
+        if (map->nodes[i].shard == shard && site_scope_shows(map, view->myself, i)) {
             reply_shards_node(view, i, reply);
         }
     }
@@ -276,12 +289,15 @@ static void reply_shard(const struct map_view *view, uint16_t shard, struct repl
 
 void map_view_shards(const struct map_view *view, struct reply *reply) {
     const struct map *map = view->map;
-    reply_array(reply, map->shards_count);
+    const struct reply_mark mark = reply_mark_here(reply);
+    size_t count = 0;
     for (uint16_t shard = 0; shard < map->nodes_count; shard++) {
-        if (map->shards[shard].epoch != 0) {
+        if (map->shards[shard].epoch != 0 && count_shown(view, shard) > 0) {
             reply_shard(view, shard, reply);
+            count++;
         }
     }
+    reply_array_at(reply, mark, count);
 }
 
 /* ---- CLUSTER INFO ---- */

@@ -1,9 +1,17 @@
 #include "core/cluster/map/read_choice.h"
 
 #include "base/hash/hash.h"
+#include "core/cluster/map/site_scope.h"
 
 /* The groups of read_choice.h. A higher value is preferred. */
-enum rank { RANK_FAR_PRIMARY, RANK_FAR, RANK_NEAR_PRIMARY, RANK_NEAR, RANK_ENTRY_NODE };
+enum rank {
+    RANK_OTHER_SITE,
+    RANK_FAR_PRIMARY,
+    RANK_FAR,
+    RANK_NEAR_PRIMARY,
+    RANK_NEAR,
+    RANK_ENTRY_NODE
+};
 
 /* Returns the node's group. An entry node without a zone is near no other node. */
 static enum rank rank_of(const struct read_choice *choice, uint16_t node) {
@@ -12,6 +20,9 @@ static enum rank rank_of(const struct read_choice *choice, uint16_t node) {
     const bool is_spared = map_is_primary(map, node) && !choice->has_leases;
     if (node == choice->entry_node) {
         return RANK_ENTRY_NODE;
+    }
+    if (!map_same_site(map, choice->entry_node, node)) {
+        return RANK_OTHER_SITE;
     }
     if (zone[0] != '\0' && strcmp(zone, map->nodes[node].facts.zone) == 0) {
         return is_spared ? RANK_NEAR_PRIMARY : RANK_NEAR;
@@ -32,7 +43,7 @@ uint16_t read_choice_decide(const struct read_choice *choice) {
     uint16_t best = primary;
     enum rank best_rank = rank_of(choice, primary);
     MAP_FOR_SHARD(map, choice->shard, node) {
-        if (node == primary || map->nodes[node].has_failed || !map->nodes[node].is_in_sync) {
+        if (node == primary || !site_scope_offers(map, choice->entry_node, node)) {
             continue;
         }
         const enum rank rank = rank_of(choice, node);

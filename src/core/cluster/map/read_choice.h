@@ -8,6 +8,8 @@
  *  4. The other replicas.
  *  5. The primary.
  *
+ * Replicas in another site are never used, and a primary there comes last.
+ *
  * Without read leases, a client keeps one node of the group, so that its reads do not go back in
  * time. With leases all copies are equally fresh. The choice then varies from request to request,
  * and the primary takes its share with the replicas.

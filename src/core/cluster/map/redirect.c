@@ -1,6 +1,7 @@
 #include "core/cluster/map/redirect.h"
 
 #include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/map_sites.h"
 
 /* For a slot of that primary. While a shard is held up, a node sends no client elsewhere: its own
  * slots depend on its lease. */
@@ -81,6 +82,14 @@ enum redirect_kind redirect_decide(const struct redirect_plan *plan,
     if (owner == MAP_NOBODY) {
         return REDIRECT_NOT_SERVED;
     }
+    if (plan->state.is_fenced) {
+        return REDIRECT_DOWN;
+    }
+    const bool is_replica = map_primary_of(map, plan->myself) == owner;
+    if (plan->state.has_site_copy && is_replica && request->client_is_readonly &&
+        !request->writes) {
+        return REDIRECT_NONE;
+    }
     enum redirect_kind refusal = down(plan, request, owner);
     if (refusal != REDIRECT_NONE) {
         return refusal;
@@ -99,8 +108,8 @@ enum redirect_kind redirect_decide(const struct redirect_plan *plan,
     if (is_importing && request->is_asking) {
         return while_importing(plan, request);
     }
-    bool is_replica = map_primary_of(map, plan->myself) == owner;
-    bool suits_replica = request->client_is_readonly || request->is_sharded_pubsub;
+    bool suits_replica = (request->client_is_readonly && !map_is_remote(map, plan->myself)) ||
+                         request->is_sharded_pubsub;
     if (owner == plan->myself || (is_replica && suits_replica && !request->writes)) {
         return REDIRECT_NONE;
     }

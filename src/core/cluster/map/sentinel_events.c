@@ -1,5 +1,7 @@
 #include "core/cluster/map/sentinel_events.h"
 
+#include "core/cluster/map/map_sites.h"
+
 /* A node in a role, as an event names it. */
 struct subject {
     const struct sentinel_view *view;
@@ -98,6 +100,7 @@ static bool is_watched(struct subject subject) {
                sentinel_view_lists(subject.view, subject.node, SENTINEL_WATCHER);
     }
     return sentinel_view_has_anchor(subject.view, subject.node) &&
+           map_same_site(subject.view->cluster.map, subject.view->cluster.myself, subject.node) &&
            subject.node != sentinel_view_named(subject.view) &&
            sentinel_view_copy_port(subject.view, subject.node) != 0;
 }

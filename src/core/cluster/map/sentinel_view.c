@@ -1,6 +1,7 @@
 #include "core/cluster/map/sentinel_view.h"
 
 #include "base/protocol/info_fields.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/store/slot.h"
 
 #include <stdio.h>
@@ -52,7 +53,9 @@ uint16_t sentinel_view_named(const struct sentinel_view *view) {
         return primary;
     }
     for (uint16_t node = 0; node < map->nodes_count; node++) {
-        if (!map->nodes[node].has_failed && sentinel_view_port(view, node, SENTINEL_PRIMARY) != 0) {
+        if (!map->nodes[node].has_failed &&
+            (map_same_site(map, node, primary) || map_same_site(map, node, view->cluster.myself)) &&
+            sentinel_view_port(view, node, SENTINEL_PRIMARY) != 0) {
             return node;
         }
     }
@@ -77,7 +80,8 @@ bool sentinel_view_lists(const struct sentinel_view *view, uint16_t node, enum s
     case SENTINEL_PRIMARY:
         return node == sentinel_view_named(view);
     case SENTINEL_REPLICA:
-        return sentinel_view_has_anchor(view, node) && node != sentinel_view_named(view);
+        return sentinel_view_has_anchor(view, node) && node != sentinel_view_named(view) &&
+               map_same_site(view->cluster.map, view->cluster.myself, node);
     default:
         return node != view->cluster.myself;
     }

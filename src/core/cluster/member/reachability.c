@@ -1,6 +1,7 @@
 #include "core/cluster/member/reachability.h"
 
 #include "base/memory.h"
+#include "core/cluster/map/site_scope.h"
 
 #define ROUNDS_PER_TIMEOUT 4
 /* One round of queries covers this many primaries, and asks this many other nodes about each. */
@@ -107,14 +108,15 @@ static bool has_standalone_port(const struct map *map, uint16_t node) {
     return (map->nodes[node].ports.standalone | map->nodes[node].ports.standalone_tls) != 0;
 }
 
-/* Asks a few other nodes about the primary. A node may have to connect before it can say yes, so
- * the same nodes are asked in two consecutive rounds. */
+/* Asks a few nodes of this site about the primary. A node may have to connect before it can say
+ * yes, so the same nodes are asked in two consecutive rounds. */
 static void query_helpers(const struct reachability *reachability, uint16_t primary) {
     const struct reachability_input *input = &reachability->input;
     const uint32_t first = input->myself + reachability->next_helper / 2 * HELPERS_MAX;
     for (uint32_t i = 0, asked = 0; i < input->map->nodes_count && asked < HELPERS_MAX; i++) {
         const uint16_t node = (uint16_t)((first + i) % input->map->nodes_count);
-        if (node != input->myself && node != primary && !input->map->nodes[node].has_failed) {
+        if (node != input->myself && node != primary && !input->map->nodes[node].has_failed &&
+            map_same_site(input->map, input->myself, node)) {
             query(reachability, node, primary);
             asked++;
         }
@@ -213,6 +215,26 @@ void reachability_receive(struct reachability *reachability, const struct raft_i
 
 /* ---- the state ---- */
 
+/* Whether losing the node says anything about this one. A home node ignores the standby site. */
+static bool matters(const struct reachability_input *input, uint16_t node) {
+    return site_scope_awaits(input->map, input->myself, node) ||
+           (input->map->nodes[node].is_in_sync && !map_is_primary(input->map, node));
+}
+
+/* Whether this node reads within its site, and is not cut off from the rest of that site. */
+static bool has_local_reads(const struct reachability_input *input) {
+    const struct map *map = input->map;
+    if (input->is_fenced || !site_scope_reads_locally(map, input->myself)) {
+        return false;
+    }
+    bool has_reads = map->shards[map->nodes[input->myself].shard].slots == map->slots_owned;
+    for (uint16_t node = 0; node < map->nodes_count; node++) {
+        has_reads |= node != input->myself && map_same_site(map, input->myself, node) &&
+                     input->contacts[node] != CONTACT_LOST;
+    }
+    return has_reads;
+}
+
 /* Whether more nodes may be running elsewhere than the `present` ones on this side. If they all
  * belong to one shard, it is as likely that the shard is down for everybody. */
 static bool is_in_minority(const struct reachability_input *input, uint32_t present) {
@@ -220,7 +242,8 @@ static bool is_in_minority(const struct reachability_input *input, uint32_t pres
     uint16_t shard = MAP_NOBODY;
     bool spans_shards = false;
     for (uint16_t node = 0; node < input->map->nodes_count; node++) {
-        if (node != input->myself && input->contacts[node] == CONTACT_LOST) {
+        if (node != input->myself && input->contacts[node] == CONTACT_LOST &&
+            matters(input, node)) {
             spans_shards |= lost > 0 && input->map->nodes[node].shard != shard;
             shard = input->map->nodes[node].shard;
             lost++;
@@ -236,11 +259,13 @@ static enum entry_state state_without_leader(const struct reachability_input *in
     const uint16_t own_shard = map->nodes[input->myself].shard;
     bool is_down[MAP_NODES_MAX] = {false}; /* by shard */
     uint32_t present = 0;
+    uint32_t absent = 0;
     for (uint16_t node = 0; node < map->nodes_count; node++) {
         const struct map_node *place = &map->nodes[node];
         const bool is_present = node == input->myself || input->contacts[node] < CONTACT_LOST;
         const bool is_member = place->is_in_sync || map_is_primary(map, node);
-        present += is_present;
+        present += is_present && matters(input, node);
+        absent += !is_present && matters(input, node);
         is_down[place->shard] |= place->is_reserve || (is_member && !is_present);
     }
     if (map_is_primary(map, input->myself)) {
@@ -251,7 +276,7 @@ static enum entry_state state_without_leader(const struct reachability_input *in
         const uint16_t shard = map->nodes[node].shard;
         served_slots += map_is_primary(map, node) && !is_down[shard] ? map->shards[shard].slots : 0;
     }
-    if (present == map->nodes_count || served_slots == map->slots_owned) {
+    if (absent == 0 || served_slots == map->slots_owned) {
         return ENTRY_SERVING;
     }
     if (served_slots == 0) {
@@ -269,8 +294,8 @@ static enum entry_state state_of(const struct reachability *reachability) {
     if (reachability->was_member && input->map->slots_owned == 0 && input->map->nodes_count == 1) {
         return ENTRY_REMOVED;
     }
-    const enum entry_state state =
-        input->lacks_leader ? state_without_leader(input) : ENTRY_SERVING;
+    enum entry_state state = input->lacks_leader ? state_without_leader(input) : ENTRY_SERVING;
+    state = input->is_fenced ? ENTRY_ISOLATED : state;
     if (state >= ENTRY_PARTITIONED && reachability->leaderless_ms >= 2 * input->timeout_ms) {
         return state;
     }
@@ -321,7 +346,7 @@ void reachability_step(struct reachability *reachability, const struct reachabil
         reachability->stalled_ms = input->now_ms;
     }
     reachability->leaderless_ms += elapsed_ms < round_ms ? elapsed_ms : round_ms;
-    if (!input->lacks_leader) {
+    if (!input->lacks_leader && !input->is_fenced) {
         reachability->leaderless_ms = 0;
     }
     /* The second condition holds after the node timeout has been lowered. */
@@ -331,6 +356,7 @@ void reachability_step(struct reachability *reachability, const struct reachabil
         send_queries(reachability);
     }
     reachability->state = state_of(reachability);
+    reachability->has_local_reads = has_local_reads(input);
     reachability->hides_ports = reachability->state == ENTRY_DEGRADED &&
                                 has_standalone_port(input->map, witness_of(reachability)) &&
                                 has_sentinels(input->map);

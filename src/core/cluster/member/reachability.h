@@ -79,6 +79,7 @@ struct reachability_input {
     uint64_t workers_ms; /* when all workers were last seen running */
     bool lacks_leader;   /* there has been no leader for at least one node timeout */
     bool has_lease;
+    bool is_fenced;     /* as in struct redirect_state; counts as having no leader and no shard */
     bool is_entry_node; /* has a standalone port */
 };
 
@@ -92,7 +93,8 @@ struct reachability {
 
     /* Results. */
     enum entry_state state;
-    bool hides_ports;  /* withdraw the standalone port, so that Sentinels name another node */
+    bool has_local_reads; /* READONLY clients can be served within the site, even if isolated */
+    bool hides_ports;     /* withdraw the standalone port, so that Sentinels name another node */
     bool needs_probes; /* keep a link to every primary, even if idle; the caller may also set it */
 
     struct reachability_input input; /* of the last step; the map is borrowed */

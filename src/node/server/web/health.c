@@ -22,6 +22,8 @@ enum condition {
     CATCHING_UP,
     WITHOUT_LEADER,
     REPLICA,
+    STANDBY,
+    FENCED,
     WITHOUT_CLUSTER,
     WITHOUT_LEASE,
     WITHOUT_SLOTS,
@@ -40,6 +42,8 @@ static const char *const sentences[] = {
     [CATCHING_UP] = "The node is a replica that is not in the in-sync set.",
     [WITHOUT_LEADER] = "The node is a replica that hears no leader of the cluster.",
     [REPLICA] = "The node is a replica in sync.",
+    [STANDBY] = "The node is a standby replica that serves reads.",
+    [FENCED] = "The node is fenced until it hears from the other site.",
     [WITHOUT_CLUSTER] = "The node is in no cluster that has slots.",
     [WITHOUT_LEASE] = "The node is a primary without a lease.",
     [WITHOUT_SLOTS] = "The node is a primary without slots.",
@@ -86,6 +90,12 @@ static enum condition condition_of(const struct server *server) {
     if (web_phase(server->web) == WEB_STARTING || node_has_flag(node, NODE_IS_LOADING) ||
         (is_led && node_has_flag(node, NODE_IS_INCOMPLETE))) {
         return LOADING;
+    }
+    if (server->seat != NULL && atomic_load(&server->seat->is_fenced)) {
+        return FENCED;
+    }
+    if (server->seat != NULL && atomic_load(&server->seat->standing) == STANDING_SITE_COPY) {
+        return startup_logins_are_provisional(node) ? LOADING : STANDBY;
     }
     if (is_led && node_has_flag(node, NODE_IS_CUT_OFF)) {
         return UNLINKED;
@@ -137,13 +147,14 @@ void health_serve_ready(struct web_request *request) {
     } else if (condition != LOADING && survey_stuck_ms(request->survey) >= HEALTH_STUCK_MS) {
         condition = STUCK;
     }
-    const bool is_ready =
-        condition == PRIMARY || condition == WITHOUT_SLOTS || condition == REPLICA;
+    const bool is_ready = condition == PRIMARY || condition == WITHOUT_SLOTS ||
+                          condition == REPLICA || condition == STANDBY;
     if (is_ready && request->server->seat != NULL) {
         struct connectivity *connectivity = request->server->seat->face.connectivity;
         atomic_store(&connectivity->is_monitored, true);
         if (atomic_load(&connectivity->is_entry_node) &&
-            connectivity_state(connectivity) >= ENTRY_DEGRADED) {
+            connectivity_state(connectivity) >= ENTRY_DEGRADED &&
+            !connectivity_only_reads(connectivity)) {
             answer(request, false, WITHOUT_SHARD);
             return;
         }

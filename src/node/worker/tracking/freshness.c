@@ -9,13 +9,13 @@
 static bool has_lost_shard(const struct node *node) {
     const struct cluster *cluster = node->cluster;
     const struct redirect_state *state = &cluster->state;
-    if (LIKELY(cluster_is_ok(cluster)) || state->allows_reads_when_down) {
+    if (LIKELY(cluster_is_ok(cluster)) || state->allows_reads_when_down || state->has_site_copy) {
         return false;
     }
     const struct map_node *primary =
         &cluster->map->nodes[map_primary_of(cluster->map, cluster->myself)];
     const bool is_down = !state->is_ok || state->is_held_up;
-    return state->lacks_primary || primary->has_failed ||
+    return state->is_fenced || state->lacks_primary || primary->has_failed ||
            (is_down && (state->lacks_leader || node_has_flag(node, NODE_IS_CUT_OFF)));
 }
 

@@ -300,6 +300,9 @@ void member_site_status_read(struct member *member, struct member_site_status *s
     }
     const struct map_node *node = &map->nodes[me];
     copy_name(status->site, map_site_name(map, node->site));
+    /* The next generation may not be stored yet, or its topology not published. */
+    status->is_fenced = member->next.generation.number != 0 ||
+                        member->map->sites.generation.number < status->generation;
     copy_name(status->home, map_site_name(map, map->sites.home));
     if (!map_has_standby(map)) {
         return;

@@ -84,12 +84,25 @@ START_TEST(unfit_replicas_are_skipped) {
 }
 END_TEST
 
+START_TEST(reads_stay_in_the_site_of_the_entry_node) {
+    struct read_choice choice = set_up();
+    node_of('d')->site = 1;
+    node_of('d')->is_in_sync = false;
+    node_of('d')->is_complete = true;
+    expect_shares(&choice, &choice.client_id, "c");
+    node_of('b')->site = 1;
+    node_of('a')->facts.zone[0] = node_of('b')->facts.zone[0] = 'x';
+    expect_shares(&choice, &choice.client_id, "d");
+    node_of('d')->is_complete = false;
+    expect_shares(&choice, &choice.client_id, "a");
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
-        clients_are_spread_and_each_keeps_its_replica,
-        with_leases_one_client_uses_all_copies,
-        the_entry_node_and_its_zone_come_first,
-        unfit_replicas_are_skipped,
+        clients_are_spread_and_each_keeps_its_replica, with_leases_one_client_uses_all_copies,
+        the_entry_node_and_its_zone_come_first,        unfit_replicas_are_skipped,
+        reads_stay_in_the_site_of_the_entry_node,
     };
     return unit_run(maps_suite("read_choice", tests, UNIT_COUNT(tests)));
 }

@@ -142,6 +142,20 @@ START_TEST(while_a_shard_is_held_up_no_client_is_sent_on) {
 }
 END_TEST
 
+START_TEST(a_standby_node_reads_only_with_a_copy_and_unless_it_is_fenced) {
+    maps_fill();
+    maps.map->nodes[maps_find('c')].site = 1;
+    struct redirect_plan plan = plan_of('c');
+    const struct redirect_request reading = {.slot = 3, .client_is_readonly = true};
+    expect(&plan, reading, "MOVED 3 10.0.0.1:6379");
+    plan.state = (struct redirect_state){.lacks_primary = true, .has_site_copy = true};
+    expect(&plan, reading, "");
+    expect(&plan, (struct redirect_request){.slot = 3}, "CLUSTERDOWN The cluster is down");
+    plan.state.is_fenced = true;
+    expect(&plan, reading, "CLUSTERDOWN The cluster is down");
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_owner_serves_and_others_say_who_does,
@@ -152,6 +166,7 @@ int main(void) {
         a_replica_of_a_cluster_that_nobody_leads_sends_clients_only_to_a_primary_that_it_hears,
         a_primary_serves_its_slots_though_most_others_have_failed,
         while_a_shard_is_held_up_no_client_is_sent_on,
+        a_standby_node_reads_only_with_a_copy_and_unless_it_is_fenced,
     };
     return unit_run(maps_suite("redirect", tests, UNIT_COUNT(tests)));
 }

@@ -167,12 +167,29 @@ START_TEST(a_node_without_a_leader_is_judged_late_and_by_the_shards_that_it_can_
 }
 END_TEST
 
+START_TEST(a_lost_standby_site_does_not_put_a_home_node_in_the_minority) {
+    begin((struct map_ports){.standalone = 1});
+    maps.map->sites.has_standby = true;
+    maps.map->nodes[C].site = maps.map->nodes[D].site = 1;
+    maps.map->nodes[C].is_in_sync = false;
+    run(STEP_MS);
+    ck_assert(world.nodes[C].has_local_reads);
+    world.lacks_leader = world.has_lease = true;
+    world.contacts[A] = world.contacts[C] = world.contacts[D] = CONTACT_LOST;
+    run(3 * TIMEOUT_MS);
+    ck_assert_int_eq(world.nodes[B].state, ENTRY_SURVIVING);
+    ck_assert(!world.nodes[C].has_local_reads);
+    end();
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         with_any_broken_links_exactly_the_nodes_that_have_a_better_one_are_degraded,
         a_node_keeps_its_ports_if_no_other_node_could_be_named,
         a_long_command_is_not_taken_for_a_broken_link,
         a_node_without_a_leader_is_judged_late_and_by_the_shards_that_it_can_serve,
+        a_lost_standby_site_does_not_put_a_home_node_in_the_minority,
     };
     return unit_run(maps_suite("reachability", tests, UNIT_COUNT(tests)));
 }
