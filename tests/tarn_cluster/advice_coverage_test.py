@@ -17,7 +17,10 @@ WARNINGS = {"no_map": Trouble.NO_TOPOLOGY, "two_clusters": Trouble.TWO_CLUSTERS,
             "disk_fails": Trouble.DISK_FAILS, "disk_low": Trouble.DISK_LOW, "half_moved": Trouble.MIGRATION_UNFINISHED,
             "few_voters": Trouble.FEW_VOTERS, "voters_together": Trouble.VOTERS_TOGETHER, "single_copy": Trouble.NO_REPLICA,
             "one_zone": Trouble.COPIES_TOGETHER, "one_host": Trouble.COPIES_TOGETHER,
-            "users_differ": Trouble.SETTING_DIFFERS, "options_differ": Trouble.SETTING_DIFFERS}
+            "users_differ": Trouble.SETTING_DIFFERS, "options_differ": Trouble.SETTING_DIFFERS,
+            "home_unreachable": Trouble.HOME_UNREACHABLE, "site_awaits_contact": Trouble.SITE_AWAITS_CONTACT,
+            "switchover_unfinished": Trouble.SWITCHOVER_UNFINISHED, "no_standby_copy": Trouble.NO_STANDBY_COPY,
+            "few_standby_nodes": Trouble.FEW_STANDBY_NODES}
 
 
 class Coverage(unittest.TestCase):

@@ -4,16 +4,29 @@
 /* Looked at with every so many heartbeats. */
 #define LOOK_BEATS 10
 
-/* The leader hears every node, each other one those of its shard. Of the rest the map tells. */
+/* Whether a remote node's data is known not to be whole. Only the node and its primary know. */
+static bool is_syncing(const struct member *member, const struct member_node *node) {
+    if (node == member_self(member)) {
+        return !member->replication.is_whole;
+    }
+    return member->role == MEMBER_PRIMARY && node->copy.reported_ms != 0 &&
+           (node->copy.report.flags & SITE_IS_WHOLE) == 0;
+}
+
+/* Describes a node. The leader hears every node, and other nodes hear their shard. For the
+ * remaining nodes and for the other site, the topology says which have failed. */
 static struct weakness_node look_at(struct member *member, uint16_t i, uint16_t my_shard) {
     const struct map_node *place = &member->state.map->nodes[i];
     const struct member_node *node = member_node_at(member, i);
-    bool is_heard = member->leads_since_ms != 0 || place->shard == my_shard;
+    const uint16_t me = member_me(member);
+    const bool is_local = me == MAP_NOBODY || map_same_site(member->state.map, i, me);
+    bool is_heard = is_local && (member->leads_since_ms != 0 || place->shard == my_shard);
     return (struct weakness_node){
         .is_away = place->has_failed ||
                    (is_heard && member_is_silent(member, node, member->timing.failed_ms)),
         .is_voter = member_is_voter(member, &node->id),
         .is_linked = node->is_linked,
+        .is_syncing = is_syncing(member, node),
         .is_disk_low = member_disk_is_low(node),
         .disk = member_disk_of(node),
         .has_other_users = node->verdict.has_other_users,
@@ -33,12 +46,16 @@ static void find(struct member *member, struct weaknesses *found) {
     }
     struct member_status status;
     member_status_read(member, &status);
+    struct member_site_status sites;
+    member_site_status_read(member, &sites);
     struct weakness_view view = {
         .map = map,
         .nodes = nodes,
         .voters = status.voters,
         .awaits_peers = status.peers_state == MEMBER_PEERS_WAITING,
         .has_leader = !raft_id_is_none(&status.leader),
+        .is_standby = me < count && map_is_standby(map, me),
+        .awaits_other_site = sites.awaits_other_site,
         .is_overridden = member_is_overridden(member),
         .is_unmarked = map != NULL && map->index == member->unmarked_index &&
                        memcmp(map->group, member->unmarked_group.bytes, MAP_ID_BYTES) == 0,

@@ -1,12 +1,15 @@
 #include "core/cluster/member/weakness.h"
 
 #include "base/memory.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/placement.h"
 
 #include <stdio.h>
 
 /* With fewer, one of them decides alone. */
 #define VOTERS_LEAST 3
+/* Per shard. A single standby node cannot be promoted during a full sync. */
+#define STANDBY_NODES_MIN 2
 /* The default of log-segment-size. */
 #define DISK_LOG_BYTES ((uint64_t)64 << 20)
 #define DISK_ENOUGH_PARTS 10
@@ -80,6 +83,25 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
     [WEAKNESS_OPTIONS_DIFFER] = {"options_differ", "Some nodes have other options than the rest",
                                  "critical options differ, so these nodes store or serve data "
                                  "differently. Run tarn-cluster config to see the differences"},
+    [WEAKNESS_HOME_UNREACHABLE] =
+        {"home_unreachable", "The standby site cannot reach a leader in the home site",
+         "this node's data may be stale. Check the home site and the link to it. If the home site "
+         "is lost, run tarn-cluster site promote"},
+    [WEAKNESS_AWAITS_CONTACT] =
+        {"site_awaits_contact", "This site has restarted and cannot reach the other site",
+         "no primary is elected, because the other site may have been promoted. Restore the link "
+         "or, if that site was not promoted, run tarn-cluster site detach"},
+    [WEAKNESS_SWITCHOVER] = {"switchover_unfinished", "A switchover is unfinished",
+                             "the cluster depends on both sites until it ends. Run tarn-cluster "
+                             "check for the cause, or tarn-cluster site switch to turn back"},
+    [WEAKNESS_NO_STANDBY_COPY] =
+        {"no_standby_copy", "The standby site has no complete and reachable copy of a shard",
+         "losing the home site could lose the shard's data. Check the link between the sites, "
+         "start or add a standby node, or wait for its full sync"},
+    [WEAKNESS_FEW_STANDBY_NODES] =
+        {"few_standby_nodes", "The standby site has too few nodes for a shard",
+         "it needs write-quorum nodes to accept writes after a promotion, and at least two to keep "
+         "a copy during a full sync. Start the missing nodes, or run tarn-cluster site add"},
 };
 
 /* ---- finding ---- */
@@ -118,12 +140,17 @@ static void add_node(struct weaknesses *found, enum weakness_kind kind,
     }
 }
 
-/* If all nodes name the same zone, the cluster is not meant to outlive that zone. */
+/* If all home nodes name the same zone, the site is not meant to outlive that zone. */
 static bool has_several_zones(const struct map *map) {
-    for (uint16_t i = 1; i < map->nodes_count; i++) {
-        if (strcmp(map->nodes[i].facts.zone, map->nodes[0].facts.zone) != 0) {
+    const char *previous = NULL;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        if (map_is_standby(map, i)) {
+            continue;
+        }
+        if (previous != NULL && strcmp(map->nodes[i].facts.zone, previous) != 0) {
             return true;
         }
+        previous = map->nodes[i].facts.zone;
     }
     return false;
 }
@@ -252,7 +279,7 @@ static bool are_together(const struct map_node *a, const struct map_node *b, boo
                      : placement_is_one_host(&a->facts, &b->facts);
 }
 
-/* Finds a majority of the voters in one zone or on one host, if the cluster has nodes elsewhere. */
+/* Finds a majority of the voters in one zone or on one host, if their site has nodes elsewhere. */
 static void find_voters(const struct weakness_view *view, bool has_zones,
                         struct weaknesses *found) {
     const struct map *map = view->map;
@@ -260,11 +287,12 @@ static void find_voters(const struct weakness_view *view, bool has_zones,
         size_t voters = 0;
         size_t nodes = 0;
         for (uint16_t j = 0; view->nodes[i].is_voter && j < map->nodes_count; j++) {
-            bool is_near = are_together(&map->nodes[i], &map->nodes[j], has_zones);
+            bool is_near =
+                map_same_site(map, i, j) && are_together(&map->nodes[i], &map->nodes[j], has_zones);
             nodes += is_near;
             voters += is_near && view->nodes[j].is_voter;
         }
-        if (2 * voters > view->voters && nodes < map->nodes_count) {
+        if (2 * voters > view->voters && nodes < map_site_nodes(map, map->nodes[i].site)) {
             add_node(found, WEAKNESS_VOTERS_TOGETHER, &map->nodes[i]);
         }
     }
@@ -304,6 +332,52 @@ static void find_half_moved(const struct map *map, struct weaknesses *found) {
     memory_free(shards);
 }
 
+/* Finds what the standby site would lack to take over a shard with slots. */
+static void find_in_standby(const struct weakness_view *view, uint16_t shard,
+                            struct weaknesses *found) {
+    const struct map *map = view->map;
+    uint32_t running = 0;
+    bool has_copy = false;
+    MAP_FOR_SHARD(map, shard, i) {
+        if (map_is_standby(map, i) && !view->nodes[i].is_away) {
+            running++;
+            has_copy |= map->nodes[i].is_in_sync ||
+                        (map->nodes[i].is_complete && !view->nodes[i].is_syncing);
+        }
+    }
+    if (!has_copy) {
+        add_shard(found, WEAKNESS_NO_STANDBY_COPY, map, shard);
+    } else if (running < STANDBY_NODES_MIN || running < map->shards[shard].quorum) {
+        add_shard(found, WEAKNESS_FEW_STANDBY_NODES, map, shard);
+    }
+}
+
+/* Finds the warnings about a standby site. Half of the history stays free for later failures. */
+static void find_sites(const struct weakness_view *view, struct weaknesses *found) {
+    const struct map *map = view->map;
+    if (map->sites.is_switching) {
+        add(found, WEAKNESS_SWITCHOVER);
+    } else if (map_has_standby(map)) {
+        for (uint16_t shard = 0; shard < map->shards_count && found->count < WEAKNESSES_MAX / 2;
+             shard++) {
+            if (map->shards[shard].slots > 0) {
+                find_in_standby(view, shard, found);
+            }
+        }
+    }
+}
+
+/* Finds whether this node needs contact with the other site. Warnings about voters and primaries
+ * would then be outdated, or give the wrong advice. */
+static bool find_separation(const struct weakness_view *view, struct weaknesses *found) {
+    const bool is_cut_off = !view->has_leader && view->is_standby && !view->map->sites.is_switching;
+    const bool awaits_contact = view->has_leader && view->awaits_other_site;
+    if (is_cut_off || awaits_contact) {
+        add(found, is_cut_off ? WEAKNESS_HOME_UNREACHABLE : WEAKNESS_AWAITS_CONTACT);
+    }
+    return is_cut_off || awaits_contact;
+}
+
 void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
     found->count = 0;
     if (view->map == NULL) {
@@ -312,6 +386,11 @@ void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
     }
     if (view->is_overridden) {
         add(found, WEAKNESS_TWO_CLUSTERS);
+    }
+    if (find_separation(view, found)) {
+        find_disks(view, found);
+        find_sites(view, found);
+        return;
     }
     if (!view->has_leader) {
         add(found, WEAKNESS_NO_MAJORITY);
@@ -331,6 +410,7 @@ void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
             find_in_shard(view, shard, has_zones, found);
         }
     }
+    find_sites(view, found);
     find_differences(view, found);
 }
 
@@ -357,6 +437,13 @@ static void list_add(struct weaknesses *list, const struct weakness *weakness) {
     list->items[list->count++] = *weakness;
 }
 
+/* Returns how long a warning must last before it is reported. */
+static uint64_t delay_ms_of(enum weakness_kind kind) {
+    return kind == WEAKNESS_HALF_MOVED   ? WEAKNESS_HALF_MOVED_MS
+           : kind == WEAKNESS_SWITCHOVER ? WEAKNESS_SWITCHOVER_MS
+                                         : WEAKNESS_LASTING_MS;
+}
+
 /* Tells of a weakness once it has been there, or has been gone, for long enough. False: there is
  * nothing to remember any more. */
 static bool record_follow(struct weakness_record *record, bool is_there, uint64_t now_ms,
@@ -365,9 +452,7 @@ static bool record_follow(struct weakness_record *record, bool is_there, uint64_
         record->is_there = is_there;
         record->since_ms = now_ms;
     }
-    uint64_t lasting_ms = is_there && record->weakness.kind == WEAKNESS_HALF_MOVED
-                              ? WEAKNESS_HALF_MOVED_MS
-                              : WEAKNESS_LASTING_MS;
+    uint64_t lasting_ms = is_there ? delay_ms_of(record->weakness.kind) : WEAKNESS_LASTING_MS;
     if (is_there != record->is_told && now_ms - record->since_ms >= lasting_ms) {
         record->is_told = is_there;
         list_add(is_there ? begun : over, &record->weakness);

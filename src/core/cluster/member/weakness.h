@@ -20,11 +20,13 @@
 #define WEAKNESS_LASTING_MS 2000
 /* A slot that a tool moves key by key mostly arrives sooner. */
 #define WEAKNESS_HALF_MOVED_MS 5000
+/* A switchover normally ends sooner. */
+#define WEAKNESS_SWITCHOVER_MS 30000
 #define WEAKNESS_NAME_BYTES (MAP_NAME_BYTES + 48)
 /* Stands between two sentences, and in none of them. */
 #define WEAKNESS_SEPARATOR " | "
 
-/* In the order in which they are told. Failures come first. */
+/* In the order in which they are told. Failures come first, except those of sites. */
 enum weakness_kind {
     WEAKNESS_NO_MAP,
     WEAKNESS_TWO_CLUSTERS,
@@ -42,6 +44,11 @@ enum weakness_kind {
     WEAKNESS_ONE_HOST,
     WEAKNESS_USERS_DIFFER,
     WEAKNESS_OPTIONS_DIFFER,
+    WEAKNESS_HOME_UNREACHABLE,
+    WEAKNESS_AWAITS_CONTACT,
+    WEAKNESS_SWITCHOVER,
+    WEAKNESS_NO_STANDBY_COPY,
+    WEAKNESS_FEW_STANDBY_NODES,
     WEAKNESS_KINDS,
 };
 
@@ -60,7 +67,8 @@ struct weaknesses {
 struct weakness_node {
     bool is_away;
     bool is_voter;
-    bool is_linked; /* its process runs, even if it is away */
+    bool is_linked;  /* its process runs, even if it is away */
+    bool is_syncing; /* a remote node that is known to be loading, or in a full sync */
     bool is_disk_low;
     bool has_other_users;
     bool has_other_options;
@@ -73,8 +81,10 @@ struct weakness_view {
     size_t voters;
     bool awaits_peers; /* cluster-peers has not formed the cluster yet */
     bool has_leader;
-    bool is_overridden; /* two clusters take writes for the same slots */
-    bool is_unmarked;   /* the caller knows that no slot is migrating or importing */
+    bool is_standby;        /* this node is in the standby site */
+    bool awaits_other_site; /* elections wait for the other site after a restart */
+    bool is_overridden;     /* two clusters take writes for the same slots */
+    bool is_unmarked;       /* the caller knows that no slot is migrating or importing */
 };
 
 void weakness_find(const struct weakness_view *view, struct weaknesses *found);

@@ -258,7 +258,9 @@ START_TEST(a_long_list_is_cut_and_counted) {
     ck_assert_str_eq(text.bytes, "no_map=0,two_clusters=0,no_majority=0,shard_down=0,no_quorum=0,"
                                  "disk_full=0,disk_fails=0,disk_low=0,half_moved=0,few_voters=0,"
                                  "voters_together=0,single_copy=20,one_zone=0,one_host=0,"
-                                 "users_differ=0,options_differ=0");
+                                 "users_differ=0,options_differ=0,home_unreachable=0,"
+                                 "site_awaits_contact=0,switchover_unfinished=0,"
+                                 "no_standby_copy=0,few_standby_nodes=0");
 }
 END_TEST
 
@@ -271,6 +273,90 @@ START_TEST(no_sentence_has_a_sign_that_clients_split_at) {
         buffer_append_byte(&text, '\0');
         ck_assert_ptr_null(strpbrk(text.bytes, "=|\r\n"));
         ck_assert_uint_lt(text.length, 400);
+    }
+}
+END_TEST
+
+/* ---- sites ---- */
+
+static void set_complete(char name, bool is_complete) {
+    struct map_change change = maps_pair(MAP_SITE_COMPLETE, name, 'a', 0);
+    change.epoch = maps_epoch('a');
+    change.flag = is_complete;
+    ck_assert(maps_apply(change));
+}
+
+/* The voters a, b and c are in one zone. The complete standby nodes d and e are in another. */
+static struct weakness_view fill_sites(void) {
+    static const char *const ips[] = {"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.1.0.1", "10.1.0.2"};
+    for (int i = 0; i < 5; i++) {
+        add_node((char)('a' + i), ips[i], i < 3 ? "east-1" : "west-1");
+        nodes[i] = (struct weakness_node){.is_voter = i < 3};
+    }
+    ck_assert(maps_apply(maps_slots(MAP_SLOTS_ADD, 'a', 0, 9)));
+    replicate('b', 'a');
+    for (char name = 'd'; name <= 'e'; name++) {
+        struct map_change change = maps_change(MAP_NODE_SITE, name);
+        change.flag = true;
+        snprintf(change.site, sizeof(change.site), "west");
+        ck_assert(maps_apply(change));
+        ck_assert(maps_apply(maps_pair(MAP_REPLICATE, name, 'a', 0)));
+        set_complete(name, true);
+    }
+    return view_of();
+}
+
+static void expect_only(const struct weakness_view *view, enum weakness_kind kind) {
+    const char *told = tell(view);
+    ck_assert_msg(found.count == 1 && found.items[0].kind == kind, "%s", told);
+}
+
+START_TEST(standby_nodes_neither_cause_nor_hide_warnings_about_the_home_site) {
+    const struct weakness_view view = fill_sites();
+    expect(&view, "");
+    nodes[1].is_away = true;
+    expect_only(&view, WEAKNESS_SINGLE_COPY);
+}
+END_TEST
+
+START_TEST(a_shard_needs_two_standby_nodes_and_a_complete_copy) {
+    struct weakness_view view = fill_sites();
+    nodes[4].is_away = true;
+    expect_only(&view, WEAKNESS_FEW_STANDBY_NODES);
+    nodes[3].is_syncing = true;
+    expect_only(&view, WEAKNESS_NO_STANDBY_COPY);
+    nodes[4].is_away = false;
+    expect(&view, "");
+    set_complete('e', false);
+    view = view_of();
+    expect_only(&view, WEAKNESS_NO_STANDBY_COPY);
+}
+END_TEST
+
+START_TEST(separated_sites_are_not_advised_to_recover) {
+    struct weakness_view view = fill_sites();
+    nodes[1].is_away = true;
+    view.awaits_other_site = true;
+    expect_only(&view, WEAKNESS_AWAITS_CONTACT);
+    view = view_of();
+    view.has_leader = false;
+    expect(&view, "No majority");
+    view.is_standby = true;
+    expect_only(&view, WEAKNESS_HOME_UNREACHABLE);
+}
+END_TEST
+
+START_TEST(only_a_long_switchover_is_reported) {
+    static struct weakness_history records;
+    static struct weaknesses lists[2];
+    fill_sites();
+    struct map_change change = {.kind = MAP_SITE_SWITCH, .flag = true, .site = "west"};
+    ck_assert(maps_apply(change));
+    const struct weakness_view view = view_of();
+    expect_only(&view, WEAKNESS_SWITCHOVER);
+    for (uint64_t now_ms = 0; now_ms <= WEAKNESS_SWITCHOVER_MS; now_ms += 1000) {
+        weakness_follow(&records, &found, now_ms, &lists[0], &lists[1]);
+        ck_assert_uint_eq(lists[0].count, now_ms == WEAKNESS_SWITCHOVER_MS);
     }
 }
 END_TEST
@@ -357,6 +443,10 @@ int main(void) {
         a_primary_that_nobody_can_replace_is_named,
         a_long_list_is_cut_and_counted,
         no_sentence_has_a_sign_that_clients_split_at,
+        standby_nodes_neither_cause_nor_hide_warnings_about_the_home_site,
+        a_shard_needs_two_standby_nodes_and_a_complete_copy,
+        separated_sites_are_not_advised_to_recover,
+        only_a_long_switchover_is_reported,
         a_weakness_is_told_once_it_has_lasted_and_once_it_is_over,
         what_passes_by_itself_is_not_told,
         marked_slots_are_told_only_if_the_same_ones_stay_marked,
