@@ -57,6 +57,9 @@ HEALTHY = {
     "tarn_cluster_config_differs": "0+0",
     'tarn_slots_moving{direction="out"}': "0+0",
     "tarn_shard_slots": "5000+0",
+    'tarn_cluster_weaknesses{kind="home_unreachable"}': "0+0",
+    "tarn_site_promotable": "1+0",
+    "tarn_site_lag_seconds": "1+0",
     "tarn_cluster_script_failures_total": "5+0",
     "tarn_forward_timeouts_total": "5+0",
     "tarn_prepared_transaction_age_seconds": "1+0",
@@ -74,6 +77,8 @@ COLD = {
     "tarn_cold_read_errors_total": "5+0",
     "tarn_cold_write_errors_total": "5+0",
 }
+# A standby node that is cut off has these symptoms, which must not raise alerts of their own.
+CUT_OFF = {**HEALTHY, "redis_cluster_state": "0+0", "redis_master_link_up": "0+0", "tarn_site_lag_seconds": "0+60"}
 # For each alert, the one series that differs.
 TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnDown": ("up", "0+0"),
@@ -105,6 +110,9 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnConfigDiffers": ("tarn_cluster_config_differs", "1+0"),
     "TarnMoveStuck": ('tarn_slots_moving{direction="out"}', "10+0"),
     "TarnScriptsCrossShards": ("tarn_cluster_script_failures_total", "5+1"),
+    "TarnHomeSiteUnreachable": ('tarn_cluster_weaknesses{kind="home_unreachable"}', "1+0"),
+    "TarnSiteNotPromotable": ("tarn_site_promotable", "0+0"),
+    "TarnSiteLagging": ("tarn_site_lag_seconds", "0+1"),
     "TarnForwardingFails": ("tarn_forward_timeouts_total", "5+1"),
     "TarnTransactionStuck": ("tarn_prepared_transaction_age_seconds", "0+60"),
 }
@@ -154,7 +162,7 @@ class Documents(unittest.TestCase):
         cache = {name.replace("noeviction", "allkeys-lru"): values for name, values in COLD.items()}
         series += series_of("full cache", {**cache, "tarn_cold_bytes": "10000+0"})
         for alert, (name, values) in TROUBLES.items():
-            series += series_of(alert, {**(COLD if "Cold" in alert else HEALTHY), name: values})
+            series += series_of(alert, {**(COLD if "Cold" in alert else CUT_OFF if "HomeSite" in alert else HEALTHY), name: values})
         firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",
                   "exp_samples": [{"labels": f'{{alertname="{alert}",instance="{alert}"}}', "value": 1}
                                   for alert in TROUBLES]}

@@ -5,6 +5,7 @@
 #include "base/numbers.h"
 #include "base/units.h"
 #include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/map_sites.h"
 #include "node/config/parts.h"
 #include "node/server/metrics/disk_trend.h"
 #include "node/server/metrics/exposition.h"
@@ -361,7 +362,11 @@ static uint16_t own_shard(const struct survey *survey) {
 void source_shard_members(struct exposition *exposition) {
     const struct survey *survey = exposition->input->survey;
     if (survey->map != NULL) {
-        exposition_add_value(exposition, map_shard_nodes(survey->map, own_shard(survey)));
+        uint32_t count = 0;
+        MAP_FOR_SHARD(survey->map, own_shard(survey), node) {
+            count += !map_is_remote_copy(survey->map, node);
+        }
+        exposition_add_value(exposition, count);
     }
 }
 
@@ -378,9 +383,33 @@ void source_shard_members_in_sync(struct exposition *exposition) {
 
 void source_is_in_sync(struct exposition *exposition) {
     const struct survey *survey = exposition->input->survey;
-    if (survey->map != NULL) {
+    if (survey->map != NULL && !map_is_remote_copy(survey->map, survey->myself)) {
         exposition_add_value(exposition, survey->map->nodes[survey->myself].is_in_sync);
     }
+}
+
+void source_is_standby(struct exposition *exposition) {
+    const struct survey *survey = exposition->input->survey;
+    if (survey->map != NULL && map_has_standby(survey->map)) {
+        exposition_add_value(exposition, map_is_standby(survey->map, survey->myself));
+    }
+}
+
+/* Adds a field of INFO, unless it is missing or -1. */
+static void add_if_known(struct exposition *exposition, const char *field, double units_per_value) {
+    const struct span text = survey_field(exposition->input->survey, field);
+    uint64_t units = 0;
+    if (text.bytes != NULL && number_parse_unsigned(text, &units)) {
+        exposition_add_value(exposition, (double)units / units_per_value);
+    }
+}
+
+void source_site_lag_seconds(struct exposition *exposition) {
+    add_if_known(exposition, "tarn_site_lag_ms", 1e3);
+}
+
+void source_site_lag_bytes(struct exposition *exposition) {
+    add_if_known(exposition, "tarn_site_lag_bytes", 1);
 }
 
 void source_shard_slots(struct exposition *exposition) {

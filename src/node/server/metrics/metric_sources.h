@@ -40,6 +40,10 @@ void source_weaknesses(struct exposition *exposition);
 void source_shard_members(struct exposition *exposition);
 void source_shard_members_in_sync(struct exposition *exposition);
 void source_is_in_sync(struct exposition *exposition);
+void source_is_standby(struct exposition *exposition);
+/* An unknown lag has no sample. */
+void source_site_lag_seconds(struct exposition *exposition);
+void source_site_lag_bytes(struct exposition *exposition);
 void source_shard_slots(struct exposition *exposition);
 void source_moving_slots(struct exposition *exposition);
 

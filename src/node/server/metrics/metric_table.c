@@ -30,6 +30,9 @@
 #define UNLESS_SPARE                                                                               \
     " unless on (job, instance) "                                                                  \
     "(redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
+/* A standby node that is cut off has one alert, with its own advice. */
+#define CUT_OFF "tarn_cluster_weaknesses{kind=\"home_unreachable\"} > 0"
+#define UNLESS_CUT_OFF " unless on (job, instance) " CUT_OFF
 /* A cache that may evict is meant to be full. */
 #define IF_NO_EVICTION                                                                             \
     " and on (job, instance) redis_instance_info{maxmemory_policy=\"noeviction\"}"
@@ -502,7 +505,8 @@ const struct metric metric_table[] = {
     {GAUGE("redis_master_link_up", "On a replica: 1 while the replication link is up."), OF_PRIMARY,
      .field = "master_link_status",
      .alert = {"TarnReplicaLinkDown",
-               "redis_master_link_up == 0 and redis_master_sync_in_progress == 0", "1m", CRITICAL,
+               "redis_master_link_up == 0 and redis_master_sync_in_progress == 0" UNLESS_CUT_OFF,
+               "1m", CRITICAL,
                "The replica has no link to {{ $labels.master_host }}:{{ $labels.master_port }}."}},
     {GAUGE("redis_master_sync_in_progress", "On a replica: 1 during a full sync."), OF_PRIMARY,
      .field = "master_sync_in_progress"},
@@ -561,7 +565,8 @@ const struct metric metric_table[] = {
     {GAUGE("redis_cluster_enabled", "1 if cluster mode is enabled."), .field = "cluster_enabled"},
     {GAUGE("redis_cluster_state", "1 if cluster_state is ok on this node."),
      .field = "cluster_state",
-     .alert = {"TarnClusterDown", "redis_cluster_state == 0" UNLESS_SPARE, "1m", CRITICAL,
+     .alert = {"TarnClusterDown", "redis_cluster_state == 0" UNLESS_SPARE UNLESS_CUT_OFF, "1m",
+               CRITICAL,
                "The cluster is down, as this node sees it. Run tarn-cluster check or, if nodes are "
                "permanently lost, tarn-cluster recover."}},
     {GAUGE("redis_cluster_slots_assigned", "Slots that have an owner."),
@@ -590,7 +595,8 @@ const struct metric metric_table[] = {
            "Number of shards or nodes in the cluster affected by each kind of health warning."),
      .labels = {{"kind", NULL}}, .write = source_weaknesses,
      .alert = {"TarnClusterWeakness",
-               "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0" UNLESS_SPARE, "10m", WARNING,
+               "tarn_cluster_weaknesses{kind!~\".*_differ|home_unreachable\"} > 0" UNLESS_SPARE,
+               "10m", WARNING,
                "The cluster reports the health warning {{ $labels.kind }}. Run tarn-cluster check "
                "for the remedy."},
      .panel = {"Health warnings", "short", "tarn_cluster_weaknesses{} > 0"}},
@@ -617,11 +623,13 @@ const struct metric metric_table[] = {
                "0m", WARNING,
                "Scripts are failing because they need keys on several shards. Run tarn-cluster "
                "scripts for the remedy."}},
-    {GAUGE("tarn_shard_members", "Number of nodes in this shard."), .write = source_shard_members},
+    {GAUGE("tarn_shard_members", "Number of nodes in this shard, excluding standby replicas."),
+     .write = source_shard_members},
     {GAUGE("tarn_shard_members_in_sync",
            "Size of the shard's in-sync set: the members that have every acknowledged write."),
      .write = source_shard_members_in_sync, PANEL("Members in sync", "short")},
-    {GAUGE("tarn_is_in_sync", "1 if this node is in its shard's in-sync set."),
+    {GAUGE("tarn_is_in_sync",
+           "1 if this node is in its shard's in-sync set. Absent on standby replicas."),
      .write = source_is_in_sync},
     {GAUGE("tarn_shard_slots", "Slots that this node's shard owns."), .write = source_shard_slots,
      PANEL("Slots", "short")},
@@ -639,6 +647,41 @@ const struct metric metric_table[] = {
     {GAUGE("tarn_move_hold_max_seconds",
            "Longest time for which this node paused writes to complete a slot migration."),
      .field = "tarn_move_hold_max_usec", IN_US},
+
+    {SECTION("Standby site")},
+    {GAUGE("tarn_site_info",
+           "Always 1. The labels name this node's site, the home site and the standby site."),
+     .labels = {{"own", "tarn_site"}, {"home", "tarn_site_home"}, {"standby", "tarn_site_standby"}},
+     .panel = {"Sites", "short", "tarn_site_info{} and on (job, instance) tarn_site_is_standby"}},
+    {GAUGE("tarn_site_is_standby",
+           "1 in the standby site, 0 in the home site. Absent with only one site."),
+     .write = source_is_standby,
+     .alert = {"TarnHomeSiteUnreachable", CUT_OFF, "1m", CRITICAL,
+               "This standby node cannot reach the home site. If that site is lost, run "
+               "tarn-cluster site promote."}},
+    {GAUGE("tarn_site_promotable",
+           "1 if each shard has a complete copy in the standby site, as far as this node knows."),
+     .field = "tarn_site_promotable",
+     .alert = {"TarnSiteNotPromotable", "tarn_site_promotable == 0", "5m", WARNING,
+               "The standby site is unreachable, or lacks a complete copy of a shard. Run "
+               "tarn-cluster check for the remedy."},
+     PANEL("Promotion possible", "short")},
+    {GAUGE("tarn_site_lag_seconds", "On a primary: age of the oldest write that the standby site "
+                                    "lacks. On a standby node: age of its data."),
+     .write = source_site_lag_seconds,
+     .alert = {"TarnSiteLagging", "tarn_site_lag_seconds > 5" UNLESS_CUT_OFF, "2m", WARNING,
+               "The standby copy of this shard is {{ $value | humanizeDuration }} behind."},
+     PANEL("Standby lag", "s")},
+    {GAUGE("tarn_site_lag_bytes",
+           "WAL that the standby site, or this standby node, is known to lack."),
+     .write = source_site_lag_bytes, PANEL("Standby lag in bytes", "bytes")},
+    {COUNTER("tarn_site_link_wal_bytes_total", "WAL sent to the other site, before compression."),
+     .field = "tarn_site_link_wal_bytes"},
+    {COUNTER("tarn_site_link_sent_bytes_total", "WAL sent to the other site, after compression."),
+     .field = "tarn_site_link_sent_bytes", PANEL("Traffic to the other site", "Bps")},
+    {GAUGE("tarn_site_switching", "1 during a switchover."), .field = "tarn_site_switching"},
+    {GAUGE("tarn_site_generation", "Number of site promotions that this node knows of."),
+     .field = "tarn_site_generation"},
 
     {SECTION("Forwarding")},
     {COUNTER("tarn_forward_requests_total",

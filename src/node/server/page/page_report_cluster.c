@@ -4,6 +4,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/map_sites.h"
 #include "node/config/parts.h"
 #include "node/server/page/json.h"
 #include "node/worker/script_evidence.h"
@@ -13,6 +14,7 @@ static void write_id(struct buffer *out, const char *name, const unsigned char i
     json_text(out, name, map_id_format(text, id));
 }
 
+/* Writes what the topology and the cluster bus say about one node. */
 static void write_node(const struct map *map, uint16_t index, const struct map_peer *peer,
                        struct buffer *out) {
     const struct map_node *node = &map->nodes[index];
@@ -29,7 +31,23 @@ static void write_node(const struct map *map, uint16_t index, const struct map_p
     json_bool(out, "has_failed", node->has_failed);
     json_bool(out, "is_reached", peer->is_connected && !peer->is_suspected);
     json_bool(out, "is_loading", peer->is_loading);
+    if (map_has_standby(map)) {
+        json_text(out, "site", map_site_name(map, node->site));
+        json_bool(out, "is_standby", map_is_standby(map, index));
+        json_bool(out, "is_complete", node->is_complete || node->is_in_sync);
+    }
     json_close(out, '}');
+}
+
+/* Writes the sites, if there are two. */
+static void write_sites(const struct map *map, struct buffer *out) {
+    if (map_has_standby(map)) {
+        json_open(out, "sites", '{');
+        json_text(out, "home", map_site_name(map, map->sites.home));
+        json_text(out, "standby", map_site_name(map, !map->sites.home));
+        json_bool(out, "is_switching", map->sites.is_switching);
+        json_close(out, '}');
+    }
 }
 
 static void write_nodes(const struct survey *survey, struct buffer *out) {
@@ -177,6 +195,7 @@ void page_report_cluster(const struct page_viewer *viewer, const struct page_let
     write_scripts(viewer, out);
     if (page_viewer_may(viewer, "cluster|nodes")) {
         write_nodes(viewer->survey, out);
+        write_sites(map, out);
         write_letters(map, letters, out);
         write_owners(map, out);
         write_marked(map, out);

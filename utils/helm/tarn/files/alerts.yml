@@ -164,7 +164,7 @@ groups:
           summary: "Replica {{ $labels.slave_ip }}:{{ $labels.slave_port }} is {{ $value | humanizeDuration }} behind."
           description: "On {{ $labels.instance }}. See TarnReplicaLagging in docs/operations.md."
       - alert: TarnReplicaLinkDown
-        expr: "redis_master_link_up == 0 and redis_master_sync_in_progress == 0"
+        expr: "redis_master_link_up == 0 and redis_master_sync_in_progress == 0 unless on (job, instance) tarn_cluster_weaknesses{kind=\"home_unreachable\"} > 0"
         for: 1m
         labels:
           severity: critical
@@ -196,7 +196,7 @@ groups:
           summary: "A replica's data differed from its primary's."
           description: "On {{ $labels.instance }}. See TarnCopiesDiffer in docs/operations.md."
       - alert: TarnClusterDown
-        expr: "redis_cluster_state == 0 unless on (job, instance) (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
+        expr: "redis_cluster_state == 0 unless on (job, instance) (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0) unless on (job, instance) tarn_cluster_weaknesses{kind=\"home_unreachable\"} > 0"
         for: 1m
         labels:
           severity: critical
@@ -204,7 +204,7 @@ groups:
           summary: "The cluster is down, as this node sees it. Run tarn-cluster check or, if nodes are permanently lost, tarn-cluster recover."
           description: "On {{ $labels.instance }}. See TarnClusterDown in docs/operations.md."
       - alert: TarnClusterWeakness
-        expr: "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0 unless on (job, instance) (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
+        expr: "tarn_cluster_weaknesses{kind!~\".*_differ|home_unreachable\"} > 0 unless on (job, instance) (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
         for: 10m
         labels:
           severity: warning
@@ -235,6 +235,30 @@ groups:
         annotations:
           summary: "An outgoing slot migration has made no progress for 30 minutes."
           description: "On {{ $labels.instance }}. See TarnMoveStuck in docs/operations.md."
+      - alert: TarnHomeSiteUnreachable
+        expr: "tarn_cluster_weaknesses{kind=\"home_unreachable\"} > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "This standby node cannot reach the home site. If that site is lost, run tarn-cluster site promote."
+          description: "On {{ $labels.instance }}. See TarnHomeSiteUnreachable in docs/operations.md."
+      - alert: TarnSiteNotPromotable
+        expr: "tarn_site_promotable == 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby site is unreachable, or lacks a complete copy of a shard. Run tarn-cluster check for the remedy."
+          description: "On {{ $labels.instance }}. See TarnSiteNotPromotable in docs/operations.md."
+      - alert: TarnSiteLagging
+        expr: "tarn_site_lag_seconds > 5 unless on (job, instance) tarn_cluster_weaknesses{kind=\"home_unreachable\"} > 0"
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby copy of this shard is {{ $value | humanizeDuration }} behind."
+          description: "On {{ $labels.instance }}. See TarnSiteLagging in docs/operations.md."
       - alert: TarnForwardingFails
         expr: "increase(tarn_forward_timeouts_total[5m]) > 0"
         for: 0m

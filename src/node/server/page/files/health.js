@@ -4,6 +4,7 @@ import { element } from "./dom.js";
 import * as format from "./format.js";
 import { SLOTS, slotCount, sum } from "./model.js";
 import { icon } from "./parts.js";
+import { SITE_LAG_WARNING_MS, unreachableSite } from "./sites.js";
 
 /** @typedef {{level: Level, title: string, text: string}} Finding */
 
@@ -17,7 +18,8 @@ const SCRIPTS_MAX = 3;
 const LEVELS = ["danger", "warning", "note", "good"];
 
 // The weaknesses of core/cluster/member/weakness.h that harm clients already.
-const DANGERS = ["no_map", "two_clusters", "no_majority", "shard_down", "no_quorum", "disk_full", "disk_fails"];
+const DANGERS = ["no_map", "two_clusters", "no_majority", "shard_down", "no_quorum", "disk_full", "disk_fails",
+    "home_unreachable", "site_awaits_contact"];
 
 /**
  * The bytes that maxmemory limits.
@@ -52,7 +54,7 @@ export const isDiskLow = (disk) => disk.free_bytes < DISK_FREE_SHARE * disk.size
 
 /**
  * What can be wrong with a single node.
- * @type {(Finding & {applies: (info: Info, report: NodeReport) => unknown})[]}
+ * @type {(Finding & {applies: (info: Info, report: NodeReport, model: Model) => unknown})[]}
  */
 const CHECKS = [{
     applies: (_, report) => report.stuck_ms,
@@ -115,10 +117,16 @@ const CHECKS = [{
     title: "A replica's link to its primary is down",
     text: "The replica is reconnecting or performing a full sync.",
 }, {
-    applies: (_, report) => report.replicas?.some((replica) => replica.follows && replica.lag_ms >= LAG_WARNING_MS),
+    applies: (_, report, model) => report.replicas?.some((replica) => replica.follows && replica.lag_ms >= LAG_WARNING_MS &&
+        !model.members.find((member) => member.id === replica.id)?.facts?.is_standby),
     level: "warning",
     title: "A replica of this primary is lagging",
     text: "A failover could lose the writes that the replica lacks.",
+}, {
+    applies: (info) => info.role === "master" && Number(info.tarn_site_lag_ms) > SITE_LAG_WARNING_MS,
+    level: "warning",
+    title: "The standby site is lagging behind this primary",
+    text: "A promotion would lose the writes that the site lacks.",
 }, {
     applies: (info) => info.loading === "1",
     level: "note",
@@ -201,8 +209,14 @@ function scriptFindings(model, cluster) {
  * @param {ClusterReport} cluster
  */
 function clusterFindings(model, cluster) {
-    const others = model.members.filter((member) => member !== model.self);
+    const lost = unreachableSite(model);
+    const others = model.members.filter((member) => member !== model.self && !lost.includes(member));
     const findings = [
+        ...about({
+            level: "warning",
+            title: `Site ${lost[0]?.facts?.site} is unreachable`,
+            text: "Check its nodes, and the link between the sites.",
+        }, lost),
         ...about({ level: "warning", title: "A node has failed", text: "Start it again, or remove it with tarn-cluster." },
             others.filter(({ facts }) => facts?.has_failed)),
         ...about({ level: "warning", title: "A node cannot be reached", text: "The cluster has not marked it as failed yet." },
@@ -236,11 +250,14 @@ function clusterFindings(model, cluster) {
 export function judge(model) {
     const findings = model.cluster === undefined ? [] : clusterFindings(model, model.cluster);
     for (const check of CHECKS) {
-        const members = model.members.filter(({ report }) => report?.info && check.applies(report.info, report));
+        const members = model.members.filter(({ report }) => report?.info && check.applies(report.info, report, model));
         findings.push(...(model.members.length === 1 ? members.map(() => check) : about(check, members)));
     }
     findings.sort((one, other) => LEVELS.indexOf(one.level) - LEVELS.indexOf(other.level));
     const subject = model.cluster === undefined ? "The server" : "The cluster";
+    if (model.cluster?.weaknesses.includes("home_unreachable=1")) {
+        return { level: "danger", title: "The home site is unreachable", findings };
+    }
     if (model.cluster?.is_ok === false) {
         return { level: "danger", title: "The cluster is down", findings };
     }

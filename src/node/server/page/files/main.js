@@ -9,6 +9,7 @@ import { forwardingSection, orderingSection } from "./forwarding.js";
 import { healthSection, judge } from "./health.js";
 import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
+import { sitesSection } from "./sites.js";
 import { slotsSection } from "./slots.js";
 import { cacheSection, coldSection, storageSection } from "./storage.js";
 
@@ -44,6 +45,7 @@ function sections(shown) {
     return [
         healthSection(shown),
         element("div", {}, single && detailsSection(shown, single)),
+        element("div", {}, !single && sitesSection(shown)),
         chartsSection(shown, view),
         element("div", {}, cluster && slotsSection(shown, view, cluster)),
         eventsSection(shown, view),

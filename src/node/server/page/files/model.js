@@ -60,7 +60,9 @@ function shardsOf(members, cluster) {
     const shards = (cluster.letters ?? []).map(([rank, letter]) => (
         { letter, rank, colour: `shard-${rank % COLOURS}`, members: [], ranges: [] }));
     const order = new Intl.Collator("en", { numeric: true });
-    for (const member of [...members].sort((one, other) => order.compare(one.address, other.address))) {
+    const sorted = [...members].sort((one, other) =>
+        Number(one.facts?.is_standby ?? 0) - Number(other.facts?.is_standby ?? 0) || order.compare(one.address, other.address));
+    for (const member of sorted) {
         member.shard = shards[member.facts?.shard ?? 0];
         member.shard.members[member.facts?.is_primary ? "unshift" : "push"](member);
     }

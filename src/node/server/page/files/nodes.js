@@ -5,6 +5,7 @@ import * as format from "./format.js";
 import { LAG_WARNING_MS } from "./health.js";
 import { sampleAt, slotCount } from "./model.js";
 import { chip, gauge, icon, link, remark, section, table } from "./parts.js";
+import { isReady, siteLag } from "./sites.js";
 
 /** @param {[Level, string]} state */
 const stateCell = ([level, text]) => element("span.state", {}, icon(level), text);
@@ -31,6 +32,9 @@ function stateOf(model, member) {
     if (facts?.is_primary) {
         return ["good", "up"];
     }
+    if (facts?.is_standby && !facts.is_in_sync) {
+        return isReady(model, member) ? ["good", "standby"] : ["warning", "syncing"];
+    }
     return facts?.is_in_sync ? ["good", "in sync"] : ["warning", "not in sync"];
 }
 
@@ -54,9 +58,11 @@ function nodeRow(model, shard, member) {
     const words = [
         facts?.is_primary ? `primary of ${format.several(slotCount(shard.ranges), "slot")}` : "replica",
         format.readable(facts?.name ?? ""),
+        facts?.site && `site ${facts.site}`,
         format.readable(facts?.zone ?? ""),
         member.id === model.cluster?.leader && "cluster leader",
     ];
+    const lag = siteLag(member);
     const busy = sample ? sample.busy_us / 1e6 / sample.workers : 0;
     return [
         facts?.is_primary && chip(shard),
@@ -65,7 +71,8 @@ function nodeRow(model, shard, member) {
         sample ? format.count(sample.commands) : format.UNKNOWN,
         sample ? [format.percent(Math.min(busy, 1)), gauge(busy)] : format.UNKNOWN,
         sample ? format.count(sample.keys) : format.UNKNOWN,
-        !facts?.is_primary && lagCell(shard.members[0].report?.replicas?.find((replica) => replica.id === member.id)),
+        !facts?.is_primary && (lag ? format.lag(lag.ms)
+            : lagCell(shard.members[0].report?.replicas?.find((replica) => replica.id === member.id))),
     ];
 }
 

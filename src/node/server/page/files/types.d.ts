@@ -119,6 +119,7 @@ interface ClusterReport {
     weakness: string;
     weaknesses: string;
     nodes?: MapNode[];
+    sites?: Sites;
     /** By the number of the shard. A has the rank 0. */
     letters?: [rank: number, text: string][];
     owners?: [first: number, last: number, shard: number][];
@@ -156,6 +157,17 @@ interface MapNode {
     has_failed: boolean;
     is_reached: boolean;
     is_loading: boolean;
+    /** These three exist only in a cluster with two sites. */
+    site?: string;
+    is_standby?: boolean;
+    is_complete?: boolean;
+}
+
+interface Sites {
+    /** During a switchover, its target. */
+    home: string;
+    standby: string;
+    is_switching: boolean;
 }
 
 interface Move {
