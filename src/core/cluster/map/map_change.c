@@ -336,6 +336,9 @@ static void set_in_sync(struct map *map, uint16_t node, bool is_in_sync) {
     for (uint16_t i = 0; place->is_in_sync && !is_in_sync && i < map->nodes_count; i++) {
         place->is_reserve |= map->nodes[i].is_reserve && map->nodes[i].shard == place->shard;
     }
+    /* If this entry elects a primary in the other site, this site can still be promoted. Otherwise
+     * map_sites_settle() clears the flag again. */
+    place->is_complete |= place->is_in_sync;
     place->is_in_sync = is_in_sync;
 }
 
