@@ -30,13 +30,22 @@ static uint64_t time_back(const struct retention *retention) {
     return position;
 }
 
+/* Returns the offset from which the WAL is retained for the sites, at most its end. */
+static uint64_t sites_position(const struct retention *retention) {
+    const struct retention_sites *sites = &retention->sites;
+    const uint64_t needed = least(sites->connected, most(sites->possible, time_back(retention)));
+    return most(least(needed, retention->end), bytes_back(retention->end, sites->bytes_max));
+}
+
 uint64_t retention_position(const struct retention *retention) {
+    const uint64_t kept =
+        least(least(retention->snapshot, retention->connected), sites_position(retention));
     if (retention->is_short) {
-        return least(least(retention->snapshot, retention->connected), retention->end);
+        return kept;
     }
     uint64_t limit =
         most(bytes_back(retention->end, retention->absent_bytes_max), time_back(retention));
     uint64_t absent = most(retention->absent, limit);
     uint64_t backlog = bytes_back(retention->end, retention->backlog_bytes);
-    return least(least(retention->snapshot, retention->connected), least(absent, backlog));
+    return least(kept, least(absent, backlog));
 }

@@ -4,6 +4,8 @@
  *                 and the last backlog_bytes, for whoever comes
  *   kept for a    what replicas that were here and are away have not got yet, up to
  *   while         absent_bytes_max behind the end, and absent_ms_max back in time
+ *   kept for the  what nodes of a cluster with two sites still need, up to sites.bytes_max behind
+ *   sites         the end. That limit also applies to connected nodes
  *
  * Where room is short, what is kept for replicas that are away, or may come, gives way.
  *
@@ -16,6 +18,13 @@
 
 #define RETENTION_NOBODY UINT64_MAX /* a position: nobody needs any */
 #define RETENTION_NO_LIMIT INT64_MAX
+
+/* WAL offsets that the sites need, or RETENTION_NOBODY. All zero retains nothing. */
+struct retention_sites {
+    uint64_t connected;
+    uint64_t possible; /* of all nodes that this one may have to feed; absent_ms_max applies */
+    uint64_t bytes_max;
+};
 
 struct retention {
     uint64_t end;       /* of what is written of the log */
@@ -30,6 +39,7 @@ struct retention {
     int64_t now_ms;                       /* wall clock, as the frames' times */
     const struct oplog_segment *segments; /* oplog_segments(): oldest first */
     size_t segments_count;
+    struct retention_sites sites;
 };
 
 /* What stands before that position is needed by nobody: oplog_trim() may take it. */

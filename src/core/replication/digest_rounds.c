@@ -32,6 +32,7 @@ struct place {
     uint32_t reported_count;
     bool votes;       /* they are compared when so many replicas have reported */
     uint32_t awaited; /* ... as this */
+    bool own_stands;  /* the vote is over, and did not go against this node's copy */
 };
 
 struct digest_rounds {
@@ -217,7 +218,8 @@ static bool is_same(const struct message_digest *own, const struct message_diges
     return own->sum == theirs->sum && own->keys == theirs->keys;
 }
 
-/* Without a vote. */
+/* Compares a report outside a vote. A replica that has missed the vote is repaired at once, because
+ * it might miss every further vote, too. */
 static void compare(struct digest_rounds *rounds, const struct place *place,
                     const unsigned char *node_id, const struct message_digest *theirs) {
     const struct message_digest *own = &place->own.digest;
@@ -229,7 +231,7 @@ static void compare(struct digest_rounds *rounds, const struct place *place,
     if (is_same(own, theirs)) {
         return;
     }
-    if (place->asks) {
+    if (place->asks && !place->own_stands) {
         suspect_add(rounds, own->slot);
     } else {
         judge(rounds, DIGEST_VOTE_OPEN, node_id, own, theirs);
@@ -275,6 +277,7 @@ static void vote(struct digest_rounds *rounds, struct place *place) {
         return;
     }
     suspect_remove(rounds, own->slot);
+    place->own_stands = true;
     if (outcome.vote == DIGEST_VOTE_OPEN) {
         slot_set_add(&rounds->doubtful, own->slot);
     } else if (slot_set_has(&rounds->doubtful, own->slot)) {
@@ -318,8 +321,14 @@ void digest_rounds_own(struct digest_rounds *rounds, const struct message_digest
 void digest_rounds_report(struct digest_rounds *rounds,
                           const unsigned char node_id[MESSAGE_NODE_ID_BYTES],
                           const struct message_digest *digest) {
+    place_of(rounds, digest->seed)->reports++;
+    digest_rounds_report_unawaited(rounds, node_id, digest);
+}
+
+void digest_rounds_report_unawaited(struct digest_rounds *rounds,
+                                    const unsigned char node_id[MESSAGE_NODE_ID_BYTES],
+                                    const struct message_digest *digest) {
     struct place *place = place_of(rounds, digest->seed);
-    place->reports++;
     if (place->reported_count == DIGEST_ROUNDS_REPORTS_MAX) {
         rounds->figures.skipped++;
         return;

@@ -102,6 +102,11 @@ void digest_rounds_own(struct digest_rounds *rounds, const struct message_digest
 void digest_rounds_report(struct digest_rounds *rounds,
                           const unsigned char node_id[MESSAGE_NODE_ID_BYTES],
                           const struct message_digest *digest);
+/* Like digest_rounds_report(), for a replica that digest_pace.replicas does not count. Neither a
+ * round nor a vote waits for it. */
+void digest_rounds_report_unawaited(struct digest_rounds *rounds,
+                                    const unsigned char node_id[MESSAGE_NODE_ID_BYTES],
+                                    const struct message_digest *digest);
 
 struct digest_figures {
     uint64_t rounds;      /* that came to their end */

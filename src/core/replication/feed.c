@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
 #include "core/replication/lag.h"
+#include "core/replication/link_compression.h"
 #include "core/store/features.h"
 #include "core/store/image/image.h"
 
@@ -18,6 +19,12 @@ struct feed {
     enum feed_stage stage;
     struct buffer input; /* what came and is no whole message yet */
     struct buffer reason;
+    struct message_hello *hello; /* until the source admits the replica */
+    uint64_t limit;              /* see feed_limit() */
+
+    bool compresses_stream;
+    struct link_compression compression;
+    struct buffer plain; /* one filling, before compression */
 
     uint64_t base;       /* position from which the log goes on */
     struct history told; /* that the replica is in */
@@ -52,6 +59,7 @@ struct feed *feed_new(const struct feed_plan *plan) {
     struct feed *feed = memory_alloc_zeroed(sizeof(*feed));
     feed->plan = *plan;
     feed->base = UINT64_MAX;
+    feed->limit = UINT64_MAX;
     feed->beat_ms = plan->now_ms;
     feed->figures.heard_ms = plan->now_ms;
     return feed;
@@ -71,6 +79,9 @@ void feed_free(struct feed *feed) {
     images_end(feed);
     oplog_reader_close(feed->reader);
     buffer_free(&feed->input);
+    memory_free(feed->hello);
+    link_compression_free(&feed->compression);
+    buffer_free(&feed->plain);
     buffer_free(&feed->reason);
     buffer_free(&feed->message);
     buffer_free(&feed->chunk);
@@ -176,16 +187,30 @@ static void plan_send(struct feed *feed, const struct message_hello *hello) {
     memory_free(plan);
 }
 
+/* Answers a waiting hello once the source admits the replica. Returns whether it has answered. */
+static bool answer_hello(struct feed *feed) {
+    const struct feed_source *source = &feed->plan.source;
+    if (feed->hello == NULL ||
+        (source->admits != NULL && !source->admits(source->context, feed->hello))) {
+        return false;
+    }
+    plan_send(feed, feed->hello);
+    memory_free(feed->hello);
+    feed->hello = NULL;
+    feed->stage = FEED_WANT;
+    return true;
+}
+
+/* Stores the replica's hello, and answers it if possible. Returns false if it is invalid. */
 static bool hello_came(struct feed *feed, struct span body) {
     struct message_hello *hello = memory_alloc(sizeof(*hello));
+    feed->hello = hello;
     bool is_read = message_read_hello(body, hello) && hello->version == feed->plan.version;
     if (is_read) {
         memcpy(feed->figures.node_id, hello->node_id, MESSAGE_NODE_ID_BYTES);
         feed->figures.held_data = hello->position > 0;
-        plan_send(feed, hello);
-        feed->stage = FEED_WANT;
+        answer_hello(feed);
     }
-    memory_free(hello);
     return is_read ||
            fail(feed,
                 "the replica sent an invalid handshake for replication protocol version %" PRIu32,
@@ -258,7 +283,7 @@ static bool message_came(struct feed *feed, enum message_kind kind, struct span 
     if (kind == MESSAGE_REFUSAL) {
         return fail(feed, "the replica reported: %.*s", (int)body.length, body.bytes);
     }
-    if (kind == MESSAGE_HELLO && feed->stage == FEED_HELLO) {
+    if (kind == MESSAGE_HELLO && feed->stage == FEED_HELLO && feed->hello == NULL) {
         return hello_came(feed, body);
     }
     if (kind == MESSAGE_WANT && feed->stage == FEED_WANT) {
@@ -312,7 +337,7 @@ static struct span pending_take(struct feed *feed) {
 }
 
 static struct span compress(struct feed *feed, struct span chunk) {
-    if (!feed->plan.compresses || chunk.length > LZ4_MAX_INPUT_SIZE) {
+    if (!feed->plan.compresses || feed->compresses_stream || chunk.length > LZ4_MAX_INPUT_SIZE) {
         return chunk;
     }
     buffer_clear(&feed->compressed);
@@ -465,6 +490,9 @@ static bool heal_begin(struct feed *feed) {
 static enum oplog_read log_next(struct feed *feed, struct oplog_frame *frame) {
     const struct feed_source *source = &feed->plan.source;
     uint64_t sent = feed->figures.sent;
+    if (sent >= feed->limit) {
+        return OPLOG_READ_END;
+    }
     if (source->held != NULL && source->held(source->context, sent, frame)) {
         return OPLOG_READ_FRAME;
     }
@@ -524,6 +552,8 @@ static bool send_step(struct feed *feed, struct buffer *out) {
         return true;
     }
     switch (feed->stage) {
+    case FEED_HELLO:
+        return answer_hello(feed);
     case FEED_WANT: {
         bool has_plan = feed->message.length > 0;
         buffer_append_span(out, buffer_span(&feed->message));
@@ -560,7 +590,8 @@ static void note_end(struct feed *feed, int64_t now_ms) {
     }
 }
 
-bool feed_fill(struct feed *feed, struct buffer *out, size_t room, int64_t now_ms) {
+/* Appends the next messages, uncompressed. */
+static void fill(struct feed *feed, struct buffer *out, size_t room, int64_t now_ms) {
     size_t before = out->length;
     note_end(feed, now_ms);
     while (out->length - before < room && send_step(feed, out)) {
@@ -573,7 +604,26 @@ bool feed_fill(struct feed *feed, struct buffer *out, size_t room, int64_t now_m
         feed->owes_grant = false;
         message_write_grant(out, feed->plan.seed, &feed->grant);
     }
+    feed->figures.plain_bytes += out->length - before;
+}
+
+bool feed_fill(struct feed *feed, struct buffer *out, size_t room, int64_t now_ms) {
+    if (feed->compresses_stream) {
+        buffer_clear(&feed->plain);
+        fill(feed, &feed->plain, room, now_ms);
+        link_compress(&feed->compression, buffer_span(&feed->plain), feed->plan.seed, out);
+    } else {
+        fill(feed, out, room, now_ms);
+    }
     return feed->stage != FEED_ENDED;
+}
+
+void feed_limit(struct feed *feed, uint64_t position) {
+    feed->limit = position;
+}
+
+void feed_compress(struct feed *feed) {
+    feed->compresses_stream = feed->plan.features >= FEATURES_SITES;
 }
 
 bool feed_fetch(struct feed *feed, const struct message_fetch *fetch, uint64_t position) {

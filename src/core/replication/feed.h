@@ -4,7 +4,7 @@
  *   HELLO -> WANT -> IMAGES -> LOG
  *
  *   HELLO   the replica says where its log ends, and in which histories       [hello comes]
- *           -> its plan: go on, cut, or begin anew
+ *           -> its plan: go on, cut, or begin anew                            [source: admits]
  *   WANT    it says which slots' images it needs                              [want comes]
  *   IMAGES  they are sent as fast as they are made and it takes them          [source: end]
  *   LOG     the log from the plan's position on, and beats
@@ -65,6 +65,8 @@ struct feed_source {
     void (*digest)(void *context, const struct message_digest *digest);
     /* A part of a value that feed_fetch() asked for; likewise. */
     void (*value)(void *context, const struct message_value *value);
+    /* Whether the replica may get its plan now. If not, each feed_fill() asks again. NULL: yes. */
+    bool (*admits)(void *context, const struct message_hello *hello);
 };
 
 struct feed_plan {
@@ -87,6 +89,11 @@ bool feed_receive(struct feed *feed, struct span bytes, int64_t now_ms);
 /* Appends to out what is to be sent, until `room` bytes are passed or there is nothing for now.
  * False: the link is to be closed once what is there has been sent. */
 bool feed_fill(struct feed *feed, struct buffer *out, size_t room, int64_t now_ms);
+
+/* Sends no record batch that starts at or after this WAL offset. Initially there is no limit. */
+void feed_limit(struct feed *feed, uint64_t position);
+/* Compresses all further output as one stream, if the replica's version can read that. */
+void feed_compress(struct feed *feed);
 
 /* Ends the feed, and appends a message that tells the replica to upgrade. */
 void feed_refuse_version(struct feed *feed, struct buffer *out);
@@ -128,6 +135,7 @@ struct feed_figures {
     uint64_t images;        /* slots imaged on this link */
     uint64_t image_bytes;   /* sent of them */
     uint64_t healed;        /* of those, slots that differed */
+    uint64_t plain_bytes;   /* of all output, before stream compression */
     struct message_ask ask; /* its last one, for a read lease; zeros: none */
     unsigned char node_id[MESSAGE_NODE_ID_BYTES]; /* the replica's */
 };

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/oplog/segment.h"
 #include "core/replication/lag.h"
+#include "core/replication/link_compression.h"
 
 #include <inttypes.h>
 #include <lz4.h>
@@ -14,6 +15,8 @@ struct follower {
     bool has_greeted;    /* hello has been said */
     bool has_wanted;     /* and what is missing */
     struct buffer input; /* what came and is no whole message yet */
+    struct link_compression compression;
+    struct buffer decompressed; /* like input, for the messages within compressed ones */
     struct buffer reason;
     struct buffer digests; /* messages that are to be sent, and values */
 
@@ -52,6 +55,8 @@ void follower_free(struct follower *follower) {
         return;
     }
     buffer_free(&follower->input);
+    link_compression_free(&follower->compression);
+    buffer_free(&follower->decompressed);
     buffer_free(&follower->reason);
     buffer_free(&follower->digests);
     buffer_free(&follower->gathered);
@@ -456,24 +461,43 @@ static bool message_came(struct follower *follower, enum message_kind kind, stru
     }
 }
 
-bool follower_receive(struct follower *follower, struct span bytes, int64_t now_ms) {
-    if (follower->stage == FOLLOWER_ENDED) {
-        return false;
-    }
-    follower->figures.heard_ms = now_ms;
-    buffer_append_span(&follower->input, bytes);
-    struct span rest = buffer_span(&follower->input);
+typedef bool (*message_taker)(struct follower *follower, enum message_kind kind, struct span body);
+
+/* Consumes the complete messages of the input. Returns false if the link has failed. */
+static bool take_messages(struct follower *follower, struct buffer *input, message_taker take) {
+    struct span rest = buffer_span(input);
     enum message_kind kind;
     struct span body;
     enum message_status status;
     bool goes_on = true;
     while (goes_on &&
            (status = message_read(&rest, follower->plan.seed, &kind, &body)) != MESSAGE_PARTIAL) {
-        goes_on = status == MESSAGE_DONE ? message_came(follower, kind, body)
+        goes_on = status == MESSAGE_DONE ? take(follower, kind, body)
                                          : fail(follower, "the primary sent a malformed message");
     }
-    buffer_consume(&follower->input, follower->input.length - rest.length);
+    buffer_consume(input, input->length - rest.length);
     return goes_on;
+}
+
+/* Takes a message from the socket. Only these may be compressed, so compression cannot nest. */
+static bool take_outer_message(struct follower *follower, enum message_kind kind,
+                               struct span body) {
+    if (kind != MESSAGE_COMPRESSED) {
+        return message_came(follower, kind, body);
+    }
+    if (!link_decompress(&follower->compression, body, &follower->decompressed)) {
+        return fail(follower, "the primary sent a message that cannot be decompressed");
+    }
+    return take_messages(follower, &follower->decompressed, message_came);
+}
+
+bool follower_receive(struct follower *follower, struct span bytes, int64_t now_ms) {
+    if (follower->stage == FOLLOWER_ENDED) {
+        return false;
+    }
+    follower->figures.heard_ms = now_ms;
+    buffer_append_span(&follower->input, bytes);
+    return take_messages(follower, &follower->input, take_outer_message);
 }
 
 /* ---- what it sends ---- */

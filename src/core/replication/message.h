@@ -48,6 +48,9 @@
  *                            its map. Only after a grant has come
  *   18    grant     primary  time 8 of the last ask that it granted, as it came, or 0; positions
  *                            `from` 8 and `watermark` 8
+ *   19    compressed
+ *                   primary  an LZ4 block with the next bytes of a stream of other messages
+ *                            (link_compression.h). Of level FEATURES_SITES
  *
  * What stands behind the slots of heal, fetch and value are of level FEATURES_COLLECTIONS
  * (core/store/features.h): no other replica is sent them. Grants are of level FEATURES_MOVES.
@@ -93,6 +96,7 @@ enum message_kind {
     MESSAGE_VALUE = 16,
     MESSAGE_ASK = 17,
     MESSAGE_GRANT = 18,
+    MESSAGE_COMPRESSED = 19,
     MESSAGE_KINDS,
 };
 

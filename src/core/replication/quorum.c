@@ -64,13 +64,14 @@ static uint64_t at_most(uint64_t position, uint64_t max) {
 }
 
 /* Sorts the log positions of connected replicas, highest first. With of_peers, only the replicas
- * that count for write quorums are taken. Otherwise all replicas are taken, for WAIT, and each
- * position is capped at the replica's applied position. */
+ * that count for write quorums are taken. Otherwise all but remote copies are taken, for WAIT, and
+ * each position is capped at the replica's applied position. */
 static void columns_sort(const struct quorum *quorum, bool of_peers, struct columns *columns) {
     memset(columns, 0, sizeof(*columns));
     for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
         const struct quorum_member *member = &quorum->members[i];
-        if (member->is_connected && (!of_peers || is_peer(quorum, member))) {
+        if (member->is_connected &&
+            (of_peers ? is_peer(quorum, member) : !member->is_remote_copy)) {
             uint64_t max = of_peers ? UINT64_MAX : member->applied;
             insert_position(columns->written, columns->count, at_most(member->written, max));
             insert_position(columns->synced, columns->count, at_most(member->synced, max));

@@ -15,7 +15,7 @@
  *  3. On a node that is a replica itself nothing is held back: is_primary.
  *  4. Where the log begins anew, the links end, and with each of them its member.
  *  5. In a cluster, replies wait for the in-sync set alone: of the members only the peers count for
- *     quorum_position(). WAIT counts them all.
+ *     quorum_position(). WAIT counts all but the remote copies.
  *  6. For WAIT and WAITAOF a member must also have applied the write. Clients of Redis rely on that
  *     when they read from a replica afterwards. A write quorum needs only the member's log.
  *
@@ -45,12 +45,13 @@
 #define QUORUM_NODE_ID_BYTES 20
 
 struct quorum_member {
-    bool is_connected; /* and follows the log; else the rest means nothing */
-    uint64_t written;  /* position up to which it holds the log */
-    uint64_t synced;   /* and up to which it is on its disk; 0 where it has none */
-    uint64_t applied;  /* position up to which its clients see the log's changes */
-    uint64_t answered; /* the last question that it has answered; 0: none */
-    int64_t heard_ms;  /* when it was last heard, by clock_monotonic_us() / 1000 */
+    bool is_connected;   /* and follows the log; else the rest means nothing */
+    bool is_remote_copy; /* in the other site, and not in the in-sync set */
+    uint64_t written;    /* position up to which it holds the log */
+    uint64_t synced;     /* and up to which it is on its disk; 0 where it has none */
+    uint64_t applied;    /* position up to which its clients see the log's changes */
+    uint64_t answered;   /* the last question that it has answered; 0: none */
+    int64_t heard_ms;    /* when it was last heard, by clock_monotonic_us() / 1000 */
     unsigned char node_id[QUORUM_NODE_ID_BYTES];
 };
 

@@ -11,10 +11,14 @@ struct standby_progress {
     uint64_t map_index; /* of the topology on their disks */
     /* A promotion would keep the writes before this WAL offset. 0 while that is unknown. */
     uint64_t acknowledged;
+    /* The WAL offset from which this node retains the WAL for the sites. UINT64_MAX: none. Unlike
+     * the other fields, it is also set on replicas. */
+    uint64_t retained_from;
 };
 
 /* The progress in a cluster with one site: migrations never wait. */
 #define STANDBY_PROGRESS_NONE                                                                      \
-    ((struct standby_progress){.synced = UINT64_MAX, .map_index = UINT64_MAX})
+    ((struct standby_progress){                                                                    \
+        .synced = UINT64_MAX, .map_index = UINT64_MAX, .retained_from = UINT64_MAX})
 
 #endif

@@ -105,9 +105,10 @@ static void outlet_relayed(void *context, const struct raft_id *source, unsigned
     }
 }
 
+/* Replication links get the topology at once. The workers get it after the current event. */
 static void outlet_map(void *context, struct map *map) {
     struct cluster_member *part = context;
-    (void)map;
+    replication_set_topology(part->seat->server->replication, map);
     part->has_map = true;
 }
 

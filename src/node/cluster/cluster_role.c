@@ -303,13 +303,14 @@ static size_t read_followers(struct cluster_role *role, const struct map *map,
     return found;
 }
 
-/* Reads what a node reports to a primary in the other site. The WAL is synced without delay while
- * that primary waits for it: before the node is complete, and while slots migrate to the shard. */
+/* Reads what a node reports to the other site. A remote node syncs its WAL without delay while
+ * its primary waits for it: before the node is complete, and while slots migrate to the shard. */
 static void read_durability(const struct server *server, const struct map *map, uint16_t me,
                             struct member_replication *state) {
     struct slot_set arriving = {.bits = {0}};
     map_add_arriving_slots(map, map->nodes[me].shard, &arriving);
-    const bool is_awaited = !map->nodes[me].is_complete || !slot_set_is_empty(&arriving);
+    const bool is_awaited =
+        map_is_remote(map, me) && (!map->nodes[me].is_complete || !slot_set_is_empty(&arriving));
     const bool has_disk = atomic_load(&node_state(&server->node)->log_gates);
     const struct follower_progress log =
         replication_log_progress(server->replication, has_disk && is_awaited);
@@ -354,7 +355,7 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
     const bool is_remote = me != MAP_NOBODY && map_is_remote(map, me);
     atomic_store(&server->replica->has_sites, map_has_standby(map));
     atomic_store(&server->replica->is_remote, is_remote);
-    if (is_remote) {
+    if (me != MAP_NOBODY && map_has_standby(map)) {
         read_durability(server, map, me, state);
     }
 }

@@ -33,7 +33,7 @@ static void round_begin(struct image_cutter *cutter, struct image_queue *queue) 
         .slots = &queue->wanted,
         .bytes_max = bytes > PART_BYTES_MIN ? bytes : PART_BYTES_MIN,
         .has_access = cutter->node->store_options->maxmemory != 0,
-        .spares_writers = queue->batch != NULL,
+        .spares_writers = queue->batch != NULL || queue->spares_writers,
         .batch = queue->batch,
         .ready = cutter->ready,
         .context = cutter->context,

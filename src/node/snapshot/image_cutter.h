@@ -36,6 +36,7 @@ struct image_queue {
     struct image_cutter *cutter;
     bool is_on;                   /* between begin and end */
     const struct slot_set *batch; /* of a move, which also spares writers: cutting_plan; or NULL */
+    bool spares_writers;          /* likewise without a batch */
     struct slot_set wanted;       /* and not done */
     struct list items;            /* chunks, and which slots are whole with those before */
     size_t bytes;                 /* of the chunks */

@@ -4,6 +4,7 @@
 #include "base/io/clock.h"
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
+#include "core/cluster/map/map.h"
 
 #include <string.h>
 
@@ -16,6 +17,7 @@ void replication_init(struct replication *replication) {
 }
 
 void replication_destroy(struct replication *replication) {
+    map_return(replication->topology);
     mutex_destroy(&replication->mutex);
 }
 
@@ -49,6 +51,25 @@ void replication_set_cluster_id(struct replication *replication,
     memcpy(replication->cluster_id, id, MESSAGE_NODE_ID_BYTES);
     replication->is_in_cluster = true;
     mutex_unlock(&replication->mutex);
+}
+
+/* ---- sites ---- */
+
+void replication_set_topology(struct replication *replication, struct map *map) {
+    mutex_lock(&replication->mutex);
+    struct map *previous = replication->topology;
+    replication->topology = map_borrow(map);
+    mutex_unlock(&replication->mutex);
+    map_return(previous);
+}
+
+struct map_link replication_link_to(struct replication *replication,
+                                    const unsigned char node_id[MESSAGE_NODE_ID_BYTES]) {
+    mutex_lock(&replication->mutex);
+    const struct map_link_ends ends = {.source = replication->cluster_id, .replica = node_id};
+    const struct map_link link = map_link_of(replication->topology, ends);
+    mutex_unlock(&replication->mutex);
+    return link;
 }
 
 /* ---- lineage ---- */
@@ -279,7 +300,7 @@ uint32_t replication_expected(struct replication *replication,
     memcpy(expected, replication->absent, count * sizeof(expected[0]));
     for (uint32_t i = 0; i < replication->links_count; i++) {
         const unsigned char *node_id = replication->links[i].figures.node_id;
-        if (memcmp(node_id, nobody, sizeof(nobody)) != 0) {
+        if (memcmp(node_id, nobody, sizeof(nobody)) != 0 && !replication->links[i].is_remote_copy) {
             expected[count] = (struct replication_absent){.position = 0};
             memcpy(expected[count++].node_id, node_id, MESSAGE_NODE_ID_BYTES);
         }
@@ -378,6 +399,21 @@ static uint64_t bytes_kept(const struct replication *replication, bool is_memory
     return settings->memory_bytes_max > backlog ? settings->memory_bytes_max : backlog;
 }
 
+/* Adds the needs of connected remote copies. A WAL in memory has the same limits for the sites as
+ * for other replicas. */
+static void retain_for_sites(const struct replication *replication, struct retention *retention,
+                             bool is_memory) {
+    ASSERT_HELD(&replication->mutex);
+    struct retention_sites *sites = &retention->sites;
+    sites->connected = RETENTION_NOBODY;
+    sites->bytes_max = is_memory ? replication->settings.backlog_bytes : sites->bytes_max;
+    uint64_t *needs = is_memory ? &retention->connected : &sites->connected;
+    for (uint32_t i = 0; i < replication->links_count; i++) {
+        const struct replication_link *link = &replication->links[i];
+        *needs = link->is_remote_copy && link->needs < *needs ? link->needs : *needs;
+    }
+}
+
 uint64_t replication_trim(struct replication *replication, struct retention *retention,
                           bool is_memory) {
     mutex_lock(&replication->mutex);
@@ -389,6 +425,7 @@ uint64_t replication_trim(struct replication *replication, struct retention *ret
     retention->connected =
         replication->needs < replication->reserved ? replication->needs : replication->reserved;
     retention->absent = absent_needs(replication, retention);
+    retain_for_sites(replication, retention, is_memory);
     replication->is_short = retention->is_short;
     uint64_t position = retention_position(retention);
     uint64_t held_max = bytes_kept(replication, is_memory);

@@ -12,6 +12,7 @@
 
 #include "base/io/mutex.h"
 #include "base/io/network.h"
+#include "core/cluster/map/map_link.h"
 #include "core/oplog/retention.h"
 #include "core/replication/digest_rounds.h"
 #include "core/replication/feed.h"
@@ -33,8 +34,10 @@ struct replication_link {
     uint32_t number; /* among REPLICATION_LINKS_MAX: no two have the same at one time */
     char address[NETWORK_HOST_BYTES]; /* where clients find the replica, as it says itself */
     uint16_t port;
-    bool waits;    /* for a log to begin */
-    bool is_redis; /* the replica is a redis-server */
+    bool waits;          /* for a log to begin */
+    bool is_redis;       /* the replica is a redis-server */
+    bool is_remote_copy; /* see struct map_link */
+    uint64_t needs;      /* feed_needs() of a remote copy */
     enum feed_stage stage;
     struct feed_figures figures;
     int64_t began_ms;    /* by clock_monotonic_us() / 1000, as figures.heard_ms */
@@ -97,6 +100,10 @@ struct replication {
     /* In a cluster, the node's name there, by which its links know it. */
     unsigned char cluster_id[MESSAGE_NODE_ID_BYTES];
     bool is_in_cluster;
+    struct map *topology; /* the cluster thread's latest; or NULL */
+    /* Output to the other site, before and after compression. Used without the mutex. */
+    atomic_uint_least64_t site_plain_bytes;
+    atomic_uint_least64_t site_sent_bytes;
     const struct oplog *log; /* node_state.log, for threads that do not stand still; or NULL */
 };
 
@@ -110,6 +117,12 @@ void replication_set_role(struct replication *replication, enum replication_role
 void replication_name(struct replication *replication, unsigned char id[MESSAGE_NODE_ID_BYTES]);
 void replication_set_cluster_id(struct replication *replication,
                                 const unsigned char id[MESSAGE_NODE_ID_BYTES]);
+
+/* Borrows the topology. The cluster thread calls this before anything else acts on it. */
+void replication_set_topology(struct replication *replication, struct map *map);
+/* Classifies a link from this node to the given one, by the latest topology. */
+struct map_link replication_link_to(struct replication *replication,
+                                    const unsigned char node_id[MESSAGE_NODE_ID_BYTES]);
 
 /* Copies the lineage if it has changed since *changes, which is updated. True: it has. */
 bool replication_lineage_read(struct replication *replication, struct lineage *lineage,

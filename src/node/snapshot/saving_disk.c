@@ -32,6 +32,7 @@
 #define DISK_MAX_LEAST ((uint64_t)1024 * 1024)
 #define DISK_SEGMENT_LEAST ((uint64_t)4096)
 #define DISK_PARTS 8 /* of the maximum: the bounds above */
+#define PARTS_SITES 3
 #define PARTS_SNAPSHOT 4
 #define PARTS_SHORT 6
 #define PARTS_REFUSED 7
@@ -240,6 +241,19 @@ uint64_t saving_disk_segment_bytes(struct saving *saving) {
 
 bool saving_disk_is_short(struct saving *saving) {
     return saving->disk.is_full || used_now(saving) >= part(max_now(saving), PARTS_SHORT);
+}
+
+uint64_t saving_disk_site_bytes(struct saving *saving, bool is_short) {
+    const struct saving_disk *disk = &saving->disk;
+    mutex_lock(&saving->mutex);
+    const uint64_t files = 2 * saving->step.raw_bytes;
+    const uint64_t left = disk->room_bytes > files ? disk->room_bytes - files : 0;
+    /* Even a small disk retains enough for a head that is keeping up. */
+    const uint64_t room = left > part(disk->room_bytes, 1) ? left : part(disk->room_bytes, 1);
+    const uint64_t parts = disk->is_full ? 0 : is_short ? 1 : PARTS_SITES;
+    const uint64_t bytes = part(room < disk->max ? room : disk->max, parts);
+    mutex_unlock(&saving->mutex);
+    return bytes;
 }
 
 /* Of a folder beside the log. What cannot be read counts as before. */

@@ -253,6 +253,8 @@ void saving_log_trim(struct saving *saving) {
     struct oplog_segment *segments = oplog_segments(saving->log, &retention.segments_count);
     retention.segments = segments;
     retention.is_short = saving_disk_is_short(saving);
+    retention.sites.possible = quorum_standby(&saving->server->node.quorum).retained_from;
+    retention.sites.bytes_max = saving_disk_site_bytes(saving, retention.is_short);
     if (retention.is_short) {
         oplog_renew(saving->log);
     }

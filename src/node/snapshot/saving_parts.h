@@ -197,6 +197,9 @@ uint64_t saving_disk_spare(const struct saving *saving);
 uint64_t saving_disk_segment_bytes(struct saving *saving);
 /* What is kept for others gives way. */
 bool saving_disk_is_short(struct saving *saving);
+/* The most WAL that is retained for the sites. That much causes neither snapshots nor the deletion
+ * of other files, and leaves free disk space for the next snapshot. */
+uint64_t saving_disk_site_bytes(struct saving *saving, bool is_short);
 /* Looks at what takes room, and removes what may go. */
 void saving_disk_fit(struct saving *saving);
 

@@ -107,6 +107,7 @@ struct member_node {
     uint64_t moved_ms; /* it has come to hold more, or held all, last */
     struct member_progress progress;
     struct site_copy copy;
+    uint64_t retained_from; /* the WAL offset from which it would resume: site_retention.c */
     /* Of member.readings, when it became an heir on its way into the set; 0: it is not ... */
     uint64_t heir_reading;
     uint64_t heir_mark; /* ... and where the log ended at the next one, 0: not read yet */

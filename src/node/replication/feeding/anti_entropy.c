@@ -204,8 +204,12 @@ void anti_entropy_step(struct anti_entropy *entropy, uint32_t replicas) {
 }
 
 void anti_entropy_report(struct anti_entropy *entropy, const unsigned char *node_id,
-                         const struct message_digest *digest) {
-    digest_rounds_report(entropy->rounds, node_id, digest);
+                         const struct message_digest *digest, bool is_awaited) {
+    if (is_awaited) {
+        digest_rounds_report(entropy->rounds, node_id, digest);
+    } else {
+        digest_rounds_report_unawaited(entropy->rounds, node_id, digest);
+    }
 }
 
 void anti_entropy_value(struct anti_entropy *entropy, const struct message_value *value) {

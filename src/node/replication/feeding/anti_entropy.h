@@ -29,7 +29,7 @@ void anti_entropy_step(struct anti_entropy *entropy, uint32_t replicas);
 void anti_entropy_attach(struct anti_entropy *entropy);
 /* A replica's digest came. */
 void anti_entropy_report(struct anti_entropy *entropy, const unsigned char *node_id,
-                         const struct message_digest *digest);
+                         const struct message_digest *digest, bool is_awaited);
 /* A part of a value came, for this primary's own copy. */
 void anti_entropy_value(struct anti_entropy *entropy, const struct message_value *value);
 /* This replica's primary wants values. With the replica's mutex. */

@@ -38,11 +38,44 @@ struct feeding_move feeding_step_begin(const struct feeding_wait *wait,
                : (struct feeding_move){.action = FEEDING_WAITS};
 }
 
+bool feeding_step_is_ahead(const struct feeding_chain *chain) {
+    const struct lineage_log *own = &chain->own;
+    const struct lineage_log *replica = &chain->replica;
+    struct lineage_part common;
+    if (!lineage_common(own, replica, &common)) {
+        /* After a full sync, the replica's WAL may begin after the end of the head's. */
+        return replica->end > own->end && replica->end <= chain->primary_end;
+    }
+    const struct history current = lineage_current(own->lineage);
+    const struct history theirs = lineage_current(replica->lineage);
+    return history_equal(&common.history, &current) && common.position == own->end &&
+           (replica->end > own->end || !history_equal(&theirs, &current));
+}
+
+uint64_t feeding_step_release(struct feeding_hold *hold, struct feeding_offsets offsets,
+                              int64_t now_ms) {
+    struct lag *lag = &hold->lag;
+    lag_note(lag, offsets.end, now_ms);
+    for (uint32_t i = 0; i < lag->count && now_ms - lag->marks[i].at_ms >= FEEDING_HOLD_MS; i++) {
+        hold->released = lag->marks[i].position;
+    }
+    const uint64_t kept = offsets.kept < offsets.end ? offsets.kept : offsets.end;
+    hold->released = kept > hold->released ? kept : hold->released;
+    (void)lag_since(lag, hold->released);
+    return hold->released;
+}
+
 const char *feeding_step_lacks_log(const struct feeding_link *link) {
     bool needs_log = link->stage == FEED_IMAGES || link->stage == FEED_LOG;
-    return link->is_memory && needs_log && link->sent < link->log_from
-               ? "the replica has fallen behind the in-memory replication backlog"
-               : NULL;
+    if (!needs_log || link->sent >= link->log_from) {
+        return NULL;
+    }
+    if (link->is_memory) {
+        return "the replica has fallen behind the in-memory replication backlog";
+    }
+    return link->is_remote_copy ? "the replica has fallen behind the WAL that is retained for its "
+                                  "site. Check the link between the sites, or raise log-size-max"
+                                : NULL;
 }
 
 bool feeding_step_keeps_log(const struct feeding_past *past) {
@@ -64,7 +97,12 @@ const char *feeding_step_end(const struct feeding_link *link) {
     if (link->now_ms - link->heard_ms > link->timeout_ms) {
         return "the replica did not respond within repl-timeout";
     }
-    if (link->now_ms - link->moved_ms <= FEEDING_STALL_MS) {
+    if (link->is_remote_copy && link->stage >= FEED_IMAGES &&
+        link->now_ms - link->heard_ms > FEEDING_REMOTE_SILENCE_MS) {
+        return "the standby replica is not responding";
+    }
+    const int64_t stall_ms = link->is_remote_copy ? FEEDING_REMOTE_STALL_MS : FEEDING_STALL_MS;
+    if (link->now_ms - link->moved_ms <= stall_ms) {
         return NULL;
     }
     /* Else a replica whose disk is full would soon keep its primary from writing. */

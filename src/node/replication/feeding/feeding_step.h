@@ -16,9 +16,16 @@
 #define TARN_REPLICATOR_FEEDING_STEP_H
 
 #include "core/replication/feed.h"
+#include "core/replication/lag.h"
 
 /* A replica may take nothing for so long while clients wait for that, or the log lacks room. */
 #define FEEDING_STALL_MS 10000
+/* The same for a remote copy (core/cluster/map/map_link.h). */
+#define FEEDING_REMOTE_STALL_MS 2000
+/* A remote copy that is silent for so long has a half-open link. */
+#define FEEDING_REMOTE_SILENCE_MS 10000
+/* The other site waits at most so long for a write to reach all failover candidates. */
+#define FEEDING_HOLD_MS 2000
 
 enum feeding_action {
     FEEDING_WAITS,
@@ -54,25 +61,49 @@ struct feeding_move feeding_step_take_over(const struct feeding_wait *wait);
 struct feeding_move feeding_step_begin(const struct feeding_wait *wait,
                                        const struct feeding_source *source);
 
+/* A head, and a replica in its site that asks for a plan. */
+struct feeding_chain {
+    struct lineage_log own;
+    struct lineage_log replica;
+    uint64_t primary_end; /* of the primary's WAL; UINT64_MAX: not known yet */
+};
+/* Whether the replica has WAL that the head has yet to receive. A plan would discard that WAL, so
+ * the replica must wait until the head has reached it, or has learned of a fork. */
+bool feeding_step_is_ahead(const struct feeding_chain *chain);
+
+/* Keeps the other site from getting ahead of the next primary. Initially all zero. */
+struct feeding_hold {
+    struct lag lag;
+    uint64_t released;
+};
+struct feeding_offsets {
+    uint64_t end;  /* of the WAL */
+    uint64_t kept; /* quorum_kept() */
+};
+/* Returns the WAL offset up to which a head may be fed. */
+uint64_t feeding_step_release(struct feeding_hold *hold, struct feeding_offsets offsets,
+                              int64_t now_ms);
+
 /* A link that is fed. */
 struct feeding_link {
     enum feed_stage stage;
-    bool is_of_log;    /* the log that it is fed from is still the node's */
-    bool is_memory;    /* that log is in memory alone, ... */
-    uint64_t log_from; /* ... and may lose what is before this position */
-    uint64_t sent;     /* position up to which the replica got the log */
-    bool is_awaited;   /* clients wait until the replica takes images */
-    bool is_short;     /* the log comes near log-size-max */
-    int64_t heard_ms;  /* when the replica was last heard */
-    int64_t moved_ms;  /* when it last took bytes */
-    int64_t needs_ms;  /* when it last came to need less of the log, or needed none */
+    bool is_remote_copy; /* the WAL before log_from is not retained for it */
+    bool is_of_log;      /* the log that it is fed from is still the node's */
+    bool is_memory;      /* that log is in memory alone, ... */
+    uint64_t log_from;   /* ... and may lose what is before this position */
+    uint64_t sent;       /* position up to which the replica got the log */
+    bool is_awaited;     /* clients wait until the replica takes images */
+    bool is_short;       /* the log comes near log-size-max */
+    int64_t heard_ms;    /* when the replica was last heard */
+    int64_t moved_ms;    /* when it last took bytes */
+    int64_t needs_ms;    /* when it last came to need less of the log, or needed none */
     int64_t now_ms;
     int64_t timeout_ms;
 };
 
 /* Why the link ends; NULL: it goes on. */
 const char *feeding_step_end(const struct feeding_link *link);
-/* The same, if the log in memory no longer has what the replica needs next, or may lose it at any
+/* The same, if the log no longer has what the replica needs next, or may lose it at any
  * time; otherwise NULL. */
 const char *feeding_step_lacks_log(const struct feeding_link *link);
 

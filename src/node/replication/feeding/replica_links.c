@@ -22,6 +22,8 @@
 #include <stdio.h>
 
 #define READ_BYTES ((size_t)64 * 1024)
+/* Reports are read this often while the other site waits for the failover candidates. */
+#define HOLD_POLL_MS 5
 
 struct link {
     struct link_socket socket; /* in replica_links.links */
@@ -39,6 +41,10 @@ struct link {
     int64_t needs_ms;   /* ... and when it last grew, or was the log's end */
     bool is_known;      /* its node's id is, and is not among the absent any more */
     bool has_followed;  /* was counted as a sync */
+
+    struct map_link site; /* as of this step */
+    struct feeding_hold hold;
+    uint64_t counted_bytes; /* of the output, in replication.site_plain_bytes */
 };
 
 struct replica_links {
@@ -59,6 +65,8 @@ struct replica_links {
     int64_t trim_ms;
     uint64_t healed; /* slots, by links that have ended */
     char *input;
+    struct loop_timer hold_poll; /* runs while WAL is held back from the other site */
+    bool reads_reports;          /* that timer has expired */
 };
 
 _Static_assert(REPLICATION_LINKS_MAX <= 32, "numbers are bits");
@@ -140,16 +148,48 @@ static void source_images_end(void *context) {
     image_queue_end(&((struct link *)context)->images);
 }
 
+/* Counts the replicas that follow the log: either the remote copies, or all others. */
+static uint32_t count_following(const struct replica_links *links, bool is_remote_copy) {
+    uint32_t count = 0;
+    LIST_FOR_EACH(at, &links->links) {
+        const struct link *link = LIST_ENTRY(at, struct link, socket.list);
+        count += link->has_followed && link->site.is_remote_copy == is_remote_copy;
+    }
+    return count;
+}
+
+/* Passes a replica's digest on to the comparison. */
 static void source_digest(void *context, const struct message_digest *digest) {
     const struct link *link = context;
     struct feed_figures figures;
     feed_figures_read(link->feed, &figures);
-    anti_entropy_report(link->links->replicator->anti_entropy, figures.node_id, digest);
+    const bool is_awaited = !link->site.is_remote_copy || count_following(link->links, false) == 0;
+    anti_entropy_report(link->links->replicator->anti_entropy, figures.node_id, digest, is_awaited);
 }
 
 static void source_value(void *context, const struct message_value *value) {
     const struct link *link = context;
     anti_entropy_value(link->links->replicator->anti_entropy, value);
+}
+
+/* Whether the topology allows the link, and a head has caught up with its replica. */
+static bool source_admits(void *context, const struct message_hello *hello) {
+    struct link *link = context;
+    struct replica *replica = link->links->server->replica;
+    const struct map_link site =
+        replication_link_to(link->links->server->replication, hello->node_id);
+    if (site.is_forbidden || !site.is_remote_copy || !replica_is_on(replica)) {
+        return !site.is_forbidden;
+    }
+    /* The head may have lost its own link while the replica waited. */
+    const struct feeding_source source = replica_links_source(link->links);
+    struct feeding_chain chain = {.own.end = source_end(link),
+                                  .replica = {.lineage = &hello->lineage, .end = hello->position}};
+    chain.own.lineage = source_lineage(link);
+    mutex_lock(&replica->mutex);
+    chain.primary_end = replica->figures.knows_end ? replica->figures.primary_end : UINT64_MAX;
+    mutex_unlock(&replica->mutex);
+    return source.is_whole && !source.is_cut_off && !feeding_step_is_ahead(&chain);
 }
 
 static void feed_begin(struct link *link) {
@@ -166,7 +206,8 @@ static void feed_begin(struct link *link) {
                    .images_next = source_images_next,
                    .images_end = source_images_end,
                    .digest = source_digest,
-                   .value = source_value},
+                   .value = source_value,
+                   .admits = source_admits},
         .version = link->version,
         .seed = link->seed,
         .features = link->features,
@@ -228,7 +269,7 @@ static void report(const struct link *link, const struct quorum_member *member) 
     quorum_report(&link->links->node->quorum, link->socket.number, member);
 }
 
-/* Keeps for a while what the replica needs of the log. */
+/* Keeps for a while what the replica needs of the log. The cluster does that for remote copies. */
 static void remember(const struct link *link) {
     static const unsigned char nobody[MESSAGE_NODE_ID_BYTES];
     struct feed_figures figures;
@@ -244,7 +285,7 @@ static void remember(const struct link *link) {
         .is_node = memcmp(absent.node_id, nobody, sizeof(nobody)) != 0,
         .needs = absent.position,
     };
-    if (feeding_step_keeps_log(&past)) {
+    if (feeding_step_keeps_log(&past) && !link->site.is_remote_copy) {
         replication_absent_add(link->links->server->replication, &absent);
     }
 }
@@ -351,6 +392,7 @@ static void heard(struct link *link) {
     }
     struct quorum_member member = {
         .is_connected = figures.follows,
+        .is_remote_copy = link->site.is_remote_copy,
         .written = figures.written,
         .synced = figures.synced,
         .applied = figures.applied,
@@ -371,7 +413,8 @@ static bool link_listens(const struct link *link) {
 static void link_read(struct link *link) {
     struct replica_links *links = link->links;
     if ((link->socket.stream.events & LOOP_READ) == 0 &&
-        links->replicator->now_ms - link->read_ms >= REPLICATOR_PERIOD_MS) {
+        (links->reads_reports ||
+         links->replicator->now_ms - link->read_ms >= REPLICATOR_PERIOD_MS)) {
         link->socket.stream.is_readable = true;
     }
     if (link->socket.stream.is_readable) {
@@ -394,11 +437,18 @@ static struct feeding_link view_of(const struct link *link, enum feed_stage stag
     const struct replica_links *links = link->links;
     struct feed_figures figures;
     feed_figures_read(link->feed, &figures);
+    uint64_t log_from = replication_trimmed(links->server->replication);
+    if (link->site.is_remote_copy && figures.sent < log_from && link->fed_from == links->log.log &&
+        !links->log.is_memory) {
+        /* A new link would resume within a partly released segment, so this one may, too. */
+        log_from = replication_backlog_start(links->server->replication, links->log.log);
+    }
     return (struct feeding_link){
         .stage = stage,
+        .is_remote_copy = link->site.is_remote_copy,
         .is_of_log = link->fed_from == links->log.log,
         .is_memory = links->log.is_memory,
-        .log_from = replication_trimmed(links->server->replication),
+        .log_from = log_from,
         .sent = figures.sent,
         .is_awaited = image_queue_holds_up(&link->images),
         .is_short = replication_is_short(links->server->replication),
@@ -410,17 +460,35 @@ static struct feeding_link view_of(const struct link *link, enum feed_stage stag
     };
 }
 
+/* Calls feed_fill(), and counts the output for the other site. */
+static bool link_fill(struct link *link) {
+    struct buffer *out = &link->socket.stream.out;
+    const size_t length = out->length;
+    const bool goes_on =
+        feed_fill(link->feed, out, LINK_FILL_BYTES, link->links->replicator->now_ms);
+    if (link->site.crosses_sites) {
+        struct replication *replication = link->links->server->replication;
+        struct feed_figures figures;
+        feed_figures_read(link->feed, &figures);
+        atomic_fetch_add(&replication->site_plain_bytes, figures.plain_bytes - link->counted_bytes);
+        atomic_fetch_add(&replication->site_sent_bytes, out->length - length);
+        link->counted_bytes = figures.plain_bytes;
+    }
+    return goes_on;
+}
+
 /* Fills and sends, as far as the socket takes it. True: there is more. */
 static bool link_write(struct link *link) {
-    uint64_t sent_max = link->socket.stream.sent_bytes + LINK_SENT_BYTES_MAX;
+    /* Compression takes time, so the other site yields to local replicas after each filling. */
+    uint64_t sent_max =
+        link->socket.stream.sent_bytes + (link->site.crosses_sites ? 1 : LINK_SENT_BYTES_MAX);
     while (link->socket.reason == NULL && !link->socket.stream.is_full &&
            link->socket.stream.sent_bytes < sent_max) {
         if (!link_socket_send(&link->socket)) {
             return false;
         }
         enum feed_stage stage = feed_stage(link->feed);
-        if (!feed_fill(link->feed, &link->socket.stream.out, LINK_FILL_BYTES,
-                       link->links->replicator->now_ms)) {
+        if (!link_fill(link)) {
             link_socket_send(&link->socket); /* The last word says why. */
             const struct feeding_link view = view_of(link, stage);
             const char *reason = feeding_step_lacks_log(&view);
@@ -503,7 +571,7 @@ static void begin_if_ready(struct link *link) {
 /* Tells the node's read leases what the replica has applied and asked, and passes on the answer. */
 static void grant_read_lease(struct link *link) {
     const struct node *node = link->links->node;
-    if (!link->has_followed || !read_leases_are_used(node) ||
+    if (!link->has_followed || !read_leases_are_used(node) || link->site.crosses_sites ||
         link->fed_from != link->links->log.log) {
         return;
     }
@@ -528,6 +596,38 @@ static bool is_outdated_member(const struct link *link) {
     return moves_has_node(link->links->replicator->moves, figures.node_id);
 }
 
+static void hold_poll_due(void *context) {
+    ((struct replica_links *)context)->reads_reports = true;
+}
+
+/* Applies the latest topology to the link. The end of the WAL is read first and limits this step,
+ * so nothing is sent that was written under a topology that forbids the link. */
+static void apply_topology(struct link *link) {
+    struct replica_links *links = link->links;
+    struct feed_figures figures;
+    feed_figures_read(link->feed, &figures);
+    const uint64_t end = oplog_end_position(links->log.log);
+    link->site = replication_link_to(links->server->replication, figures.node_id);
+    link->images.spares_writers = link->site.is_remote_copy;
+    if (link->site.is_forbidden && feed_stage(link->feed) > FEED_HELLO) {
+        link->socket.reason = "the cluster topology no longer makes this node its source";
+    }
+    if (link->site.crosses_sites) {
+        feed_compress(link->feed);
+    }
+    uint64_t limit = end;
+    if (link->site.is_held_back) {
+        const struct feeding_offsets offsets = {.end = end,
+                                                .kept = quorum_kept(&links->node->quorum, false)};
+        limit = feeding_step_release(&link->hold, offsets, links->replicator->now_ms);
+    }
+    feed_limit(link->feed, link->site.crosses_sites ? limit : UINT64_MAX);
+    if (limit < end && !loop_timer_is_running(&links->hold_poll)) {
+        loop_timer_start(links->replicator->loop, &links->hold_poll, HOLD_POLL_MS, 0, hold_poll_due,
+                         links);
+    }
+}
+
 /* Exchanges messages with the replica. Returns true if there is more to send. */
 static bool link_step(struct link *link) {
     if (link->takes_over[0] != '\0') {
@@ -540,6 +640,7 @@ static bool link_step(struct link *link) {
         return false;
     }
     link_read(link);
+    apply_topology(link);
     if (is_outdated_member(link)) {
         feed_refuse_version(link->feed, &link->socket.stream.out);
     }
@@ -561,6 +662,8 @@ static struct replication_link published_of(const struct link *link) {
     published.held_bytes += link->images.bytes;
     if (link->feed != NULL) {
         published.stage = feed_stage(link->feed);
+        published.is_remote_copy = link->site.is_remote_copy;
+        published.needs = feed_needs(link->feed);
         feed_figures_read(link->feed, &published.figures);
     }
     return published;
@@ -573,7 +676,8 @@ static void publish(struct replica_links *links) {
     LIST_FOR_EACH(at, &links->links) {
         const struct link *link = LIST_ENTRY(at, struct link, socket.list);
         published[count++] = published_of(link);
-        uint64_t needed = link->feed == NULL ? RETENTION_NOBODY : feed_needs(link->feed);
+        uint64_t needed = link->feed == NULL || link->site.is_remote_copy ? RETENTION_NOBODY
+                                                                          : feed_needs(link->feed);
         needs = needed < needs ? needed : needs;
     }
     count += redis_links_publish(links->redis, published + count, &needs);
@@ -621,6 +725,7 @@ bool replica_links_step(struct replica_links *links) {
     LIST_FOR_EACH(at, &links->links) {
         has_more |= link_step(LIST_ENTRY(at, struct link, socket.list));
     }
+    links->reads_reports = false;
     /* A later link's report may have moved the watermark that an earlier link has sent. */
     has_more |=
         links->count > 1 && watermark != read_leases_watermark_to_tell(links->node, links->log.log);
@@ -646,16 +751,8 @@ uint64_t replica_links_healed(const struct replica_links *links) {
 }
 
 uint32_t replica_links_following(const struct replica_links *links) {
-    uint32_t count = 0;
-    LIST_FOR_EACH(at, &links->links) {
-        const struct link *link = LIST_ENTRY(at, struct link, socket.list);
-        struct feed_figures figures = {.follows = false};
-        if (link->feed != NULL) {
-            feed_figures_read(link->feed, &figures);
-        }
-        count += figures.follows;
-    }
-    return count;
+    const uint32_t count = count_following(links, false);
+    return count > 0 ? count : count_following(links, true);
 }
 
 /* NULL: that replica is not linked. */
@@ -755,6 +852,7 @@ struct replica_links *replica_links_new(struct replicator *replicator) {
 
 void replica_links_free(struct replica_links *links) {
     replica_links_close_all(links, "the server is shutting down");
+    loop_timer_stop(links->replicator->loop, &links->hold_poll);
     image_cutter_stop(&links->cutter);
     redis_links_free(links->redis);
     memory_free(links->input);

@@ -45,7 +45,8 @@ bool replica_links_are_on(const struct replica_links *links);
 bool replica_links_want_time(const struct replica_links *links);
 /* What is ready and due. True: there is more to do at once. */
 bool replica_links_step(struct replica_links *links);
-/* Replicas of this node that follow the log. */
+/* The number of replicas whose digests are awaited: those that follow the log. Remote copies count
+ * only if there are no others. */
 uint32_t replica_links_following(const struct replica_links *links);
 /* Slots of replicas that were healed by an image, so far. */
 uint64_t replica_links_healed(const struct replica_links *links);

@@ -57,6 +57,12 @@ void following_step_refused(struct following_step *step) {
     step->retry_ms = FOLLOWING_RETRY_REFUSED_MS;
 }
 
+void following_step_hurry(struct following_step *step) {
+    if (step->retry_ms > FOLLOWING_RETRY_REMOTE_MS) {
+        step->retry_ms = FOLLOWING_RETRY_REMOTE_MS;
+    }
+}
+
 void following_step_failed(struct following_step *step, int64_t now_ms) {
     int64_t next_ms = 2 * step->retry_ms;
     step->retry_at_ms = now_ms + step->retry_ms;

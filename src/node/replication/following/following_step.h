@@ -23,6 +23,8 @@
 /* Pause before a broken link is made again: at first, and at most. Each failure doubles it. */
 #define FOLLOWING_RETRY_MS 100
 #define FOLLOWING_RETRY_MS_MAX 2000
+/* The longest pause if the primary is in the other site. */
+#define FOLLOWING_RETRY_REMOTE_MS 500
 /* Pause after a redis-server sent data that this version cannot read: it would come again. */
 #define FOLLOWING_RETRY_REFUSED_MS 60000
 /* A link that was up for so long has succeeded: the pause behind it is short again. */
@@ -79,6 +81,8 @@ void following_step_lasts(struct following_step *step, int64_t now_ms);
 void following_step_succeeded(struct following_step *step);
 /* The pause after this link is a long one: the next link would fail in the same way. */
 void following_step_refused(struct following_step *step);
+/* Limits the pause after this link to FOLLOWING_RETRY_REMOTE_MS. */
+void following_step_hurry(struct following_step *step);
 /* The link has ended: the pause begins. */
 void following_step_failed(struct following_step *step, int64_t now_ms);
 

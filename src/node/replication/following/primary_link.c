@@ -32,6 +32,12 @@ static void drop(struct primary_link *link) {
     link->stage = LINK_WAITING;
 }
 
+/* Whether the node that this one follows is in the other site. */
+static bool crosses_sites(const struct primary_link *link) {
+    const struct replica *replica = link->replica;
+    return replication_link_to(replica->server->replication, replica->primary.bytes).crosses_sites;
+}
+
 void primary_link_fail(struct primary_link *link, const char *format, ...) {
     struct replica *replica = link->replica;
     va_list arguments;
@@ -48,6 +54,9 @@ void primary_link_fail(struct primary_link *link, const char *format, ...) {
     replica->state = REPLICA_WAITING;
     node_set_flag(&link->replicator->server->node, NODE_IS_CUT_OFF, true);
     drop(link);
+    if (crosses_sites(link)) {
+        following_step_hurry(&link->step);
+    }
     following_step_failed(&link->step, link->replicator->now_ms);
 }
 
@@ -155,6 +164,9 @@ static void connect_step(struct primary_link *link) {
  * node of a cluster dials anew instead, because its shard may take no writes without this link. */
 #define NODE_DIAL_MS 1500
 
+/* Retransmissions back off in the same way, so a silent link to the other site is replaced. */
+#define SITE_SILENCE_MS 5000
+
 /* Ends a link that brings nothing any more, or that does not come about. */
 static void check_silence(struct primary_link *link) {
     int64_t timeout_ms = link->replicator->settings.timeout_ms;
@@ -170,6 +182,11 @@ static void check_silence(struct primary_link *link) {
                !network_is_address(link->replica->host)) {
         primary_link_fail(link, "the primary is not responding, and its host name may now resolve "
                                 "to a different address");
+    } else if (link->stage > LINK_RESOLVING &&
+               following_step_is_silent(&link->step, SITE_SILENCE_MS, link->replicator->now_ms) &&
+               crosses_sites(link)) {
+        primary_link_fail(link, "the primary in the other site is unreachable, or has not chosen "
+                                "this node to receive its WAL");
     }
 }
 

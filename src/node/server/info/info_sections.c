@@ -356,7 +356,8 @@ static void info_moves(struct buffer *info, const struct server *server) {
 }
 
 /* Writes the sites as this node sees them. A lag of -1 is unknown. */
-static void info_sites(struct buffer *info, const struct member_site_status *sites) {
+static void info_sites(struct buffer *info, const struct member_site_status *sites,
+                       const struct replication *replication) {
     info_text(info, "tarn_site", sites->site);
     info_text(info, "tarn_site_home", sites->home);
     info_text(info, "tarn_site_standby", sites->standby);
@@ -369,6 +370,10 @@ static void info_sites(struct buffer *info, const struct member_site_status *sit
         info_bool(info, "tarn_site_awaits_contact", sites->awaits_other_site);
         info_signed(info, "tarn_site_lag_ms", sites->lag_ms);
         info_signed(info, "tarn_site_lag_bytes", sites->lag_bytes);
+        info_unsigned(info, "tarn_site_link_wal_bytes",
+                      atomic_load(&replication->site_plain_bytes));
+        info_unsigned(info, "tarn_site_link_sent_bytes",
+                      atomic_load(&replication->site_sent_bytes));
     }
 }
 
@@ -401,7 +406,7 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cluster_failing_scripts", atomic_load(&evidence->failing_count));
     info_unsigned(info, "tarn_cluster_script_failures", atomic_load(&evidence->failures));
     info_moves(info, server);
-    info_sites(info, &cluster.sites);
+    info_sites(info, &cluster.sites, server->replication);
     struct read_leases *leases = read_leases_of(&server->node);
     if (leases != NULL) {
         info_unsigned(info, "tarn_read_leases_granted", read_leases_granted(leases));

@@ -108,6 +108,8 @@ void member_sites_received(struct member *member, struct member_node *node, stru
     }
     if (message.kind == SITE_REPORT) {
         site_copies_take_report(member, node, &message);
+    } else if (message.kind == SITE_OFFSET) {
+        site_retention_take_offset(member, node, &message);
     } else {
         site_promotion_received(member, node, &message);
     }
@@ -229,6 +231,7 @@ static void tell_progress(struct member *member) {
     if (map_has_standby(member->state.map)) {
         progress = member->role == MEMBER_PRIMARY ? site_copies_measure(member)
                                                   : (struct standby_progress){.synced = 0};
+        progress.retained_from = site_retention_settle(member);
     }
     const struct member_outlet *outlet = &member->plan.outlet;
     if (outlet->standby != NULL && memcmp(&progress, &member->sites.told, sizeof(progress)) != 0) {

@@ -4,6 +4,7 @@
  *   member_sites.c    messages, this node's site, the end of a switchover, the lag
  *   site_copies.c     a primary tracks its remote nodes, and chooses the head and the complete ones
  *   site_promotion.c  promotion and fencing
+ *   site_retention.c  the WAL that each node retains for the other site
  *
  * Invariants
  *  1. Outside a switchover, a standby node does not vote and is in no in-sync set of a home
@@ -41,6 +42,7 @@ enum site_message_kind {
     SITE_QUERY = 2,   /* from the node that runs a promotion to the others of its site */
     SITE_ANSWER = 3,  /* to a query */
     SITE_RELEASE = 4, /* the promotion has failed */
+    SITE_OFFSET = 5,  /* periodically, to all nodes of the shard */
 };
 
 enum site_message_flag {
@@ -96,6 +98,7 @@ struct member_sites {
     uint64_t lacking_bytes;  /* and lacks this much of the WAL that it has heard of */
     uint64_t name_due_ms;    /* cluster-site may be proposed then */
     uint64_t end_due_ms;     /* the end of the switchover may be proposed then */
+    uint64_t offset_due_ms;  /* SITE_OFFSET is sent then */
 
     struct raft_id promoter; /* whose query this node has answered ... */
     uint64_t muted_until_ms; /* ... which binds it until then */
@@ -136,6 +139,13 @@ bool site_copies_are_syncing(struct member *member);
 bool site_copies_may_join(const struct member *member, uint16_t node);
 /* Whether a switchover has made this member of the in-sync set unnecessary. */
 bool site_copies_must_leave(const struct member *member, uint16_t node);
+
+/* ---- site_retention.c ---- */
+
+void site_retention_take_offset(const struct member *member, struct member_node *node,
+                                const struct site_message *message);
+/* Sends this node's offset when that is due. Returns standby_progress.retained_from. */
+uint64_t site_retention_settle(struct member *member);
 
 /* ---- site_promotion.c ---- */
 
