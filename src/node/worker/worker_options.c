@@ -359,7 +359,7 @@ static const struct option rows[] = {
         .default_text = "no",
         .help = "Lets replicas serve reads after READONLY on cluster-standalone-port, and on "
                 "sentinel-replica-port. These reads can be stale unless cluster-replica-reads is "
-                "lease on every node.",
+                "lease on every node. A standby site always serves such reads, without leases.",
     },
     {.name = NULL, .help = "Quorums"},
     {

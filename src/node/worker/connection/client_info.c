@@ -2,7 +2,9 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_sites.h"
 #include "node/worker/blocking.h"
+#include "node/worker/cluster.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
@@ -26,7 +28,8 @@ void client_info_flags(const struct connection *connection, bool has_lost,
         {(connection->flags & CONNECTION_UNIX) != 0, 'U'},
         {(connection->flags & CONNECTION_READONLY) != 0 &&
              (connection->face != FACE_STANDALONE ||
-              connection->home->node->options->standalone_replica_reads),
+              connection->home->node->options->standalone_replica_reads ||
+              map_has_standby(connection->home->node->cluster->map)),
          'r'},
         {(connection->flags & CONNECTION_NO_EVICT) != 0, 'e'},
         {(connection->flags & CONNECTION_NO_TOUCH) != 0, 'T'},
