@@ -1,13 +1,18 @@
 """The subcommand `site`, and the other subcommands in a cluster with a standby site."""
 
 import os
+import sys
 import time
+import urllib.request
 from unittest import mock
 
-from advice import eventually
-from compat.server import REDIS_SERVER
+from advice import TARN_SERVER, TOP, Machine, eventually
+from compat.server import REDIS_SERVER, port_pick
 from site_scenarios import EAST, WEST, SiteScenarios
 from tarn_cluster import cluster
+
+sys.path.append(os.path.join(TOP, "tests", "page"))
+from browser import Browser, find_chromium
 
 
 class Sites(SiteScenarios):
@@ -111,3 +116,52 @@ class Sites(SiteScenarios):
         node = self.create(2)[0]
         self.assertIsNone(self.sites(node))
         self.assertIn("no standby site", self.site(node, "promote", status=69))
+
+
+class Monitoring(SiteScenarios):
+    """The metrics and the web UI of both sites. Screenshots are left beside the server, as by tests/page/run."""
+
+    def start(self, *config: str, port: int = 0) -> Machine:
+        return super().start(*config, f"metrics-port {port_pick()}", port=port)
+
+    @staticmethod
+    def url(node: Machine) -> str:
+        return f"http://127.0.0.1:{int(node.ask('CONFIG', 'GET', 'metrics-port')[1])}/"
+
+    def metrics(self, node: Machine) -> str:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(self.url(node) + "metrics") as response:
+            return response.read().decode()
+
+    def test_metrics_tell_standby_nodes_from_replicas(self) -> None:
+        (primary, replica), (standby,) = self.create_sites(2, 1)
+        for line in ('tarn_site_info{own="east",home="east",standby="west"} 1', "tarn_site_is_standby 0", "tarn_shard_members 2",
+                     "tarn_site_promotable 1", "tarn_site_lag_seconds 0", "tarn_site_lag_bytes 0"):
+            eventually(lambda line=line: f"\n{line}\n" in self.metrics(primary))
+        for name in ("wal", "sent"):
+            self.assertRegex(self.metrics(primary), rf"\ntarn_site_link_{name}_bytes_total [1-9]")
+        self.assertNotIn("\ntarn_site_lag_seconds", self.metrics(replica))
+        self.assertIn("\ntarn_site_is_standby 1", self.metrics(standby))
+        self.assertNotIn("\ntarn_is_in_sync", self.metrics(standby))
+
+    def test_the_web_ui_shows_both_sides_of_a_partition(self) -> None:
+        browser = Browser(find_chromium() or self.skipTest("Chromium is not installed"))
+        self.addCleanup(browser.close)
+        east, west = self.create_sites(4, 4, "cluster-node-timeout 4000", shards=2)
+        screenshots = os.path.join(os.path.dirname(TARN_SERVER), "screenshots")
+        os.makedirs(screenshots, exist_ok=True)
+        browser.emulate(1200, "light")
+        browser.open(self.url(east[0]))
+        browser.wait_for("#sites", "A promotion is possible now", "2 of 2 ready")
+        browser.wait_for("#nodes", "site west", "standby", without="not in sync")
+        browser.screenshot(os.path.join(screenshots, "sites.png"))
+        self.freeze(west)
+        browser.wait_for("#sites", "The standby site is unreachable")
+        browser.wait_for("#health", "Site west is unreachable", without="A node has failed")
+        self.freeze(west, False)
+        self.verify()
+        self.lose(*east)
+        browser.open(self.url(west[0]))
+        browser.wait_for("#health", "The home site is unreachable", "site promote", without="recover")
+        browser.wait_for("#sites", "A promotion is possible now", "since the last contact")
+        browser.screenshot(os.path.join(screenshots, "sites-cut-off.png"))
+        self.assertEqual(browser.complaints, [])

@@ -87,8 +87,9 @@ def _needs_recovery(cluster: Cluster) -> bool:
 
 def _start_peers(cluster: Cluster) -> str:
     """Returns the advice for a cluster that has fewer members than cluster-peers lists, or else an empty string."""
-    listed = max(len(parse_peers((node.options or {}).get("cluster-peers", ""))) for node in cluster.nodes.values())
-    return "" if listed <= len(cluster.nodes) else (
+    home = [node for node in cluster.nodes.values() if not node.is_standby]
+    listed = max(len(parse_peers((node.options or {}).get("cluster-peers", ""))) for node in home)
+    return "" if listed <= len(home) else (
         "start or restart the cluster-peers that are not members with empty data directories; they join by themselves")
 
 

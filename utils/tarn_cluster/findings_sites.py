@@ -30,6 +30,10 @@ def require_leader(cluster: Cluster) -> None:
 
 def _of_separation(cluster: Cluster) -> Iterator[Finding]:
     home, standby = cluster.sites.home, cluster.sites.standby
+    for node in cluster.nodes.values():
+        if "myself" in node.flags and node.number("tarn_site_fenced"):
+            yield _home_unreachable(f"{node.address} is fenced: a site was promoted, and has not sent its topology yet",
+                                    [f"restart the nodes of the promoted site, or {RESTORE_LINK}"])
     if not standby:
         return
     nodes = [node for node in cluster.nodes.values() if node.info.get("tarn_site_home")]
@@ -50,8 +54,11 @@ def _of_separation(cluster: Cluster) -> Iterator[Finding]:
             remedies.append(f"nodes of {home} are running: " + suggest_at(cluster, home, "check"))
         if not any(node.info.get("tarn_cluster_leader") for node in nodes):
             remedies.append(f"if site {home} is lost: " + cluster.suggest("site", "promote"))
-        yield Finding(Trouble.HOME_UNREACHABLE, f"the standby site, {standby}, cannot reach a leader in the home site, {home}",
-                      either(*remedies))
+        yield _home_unreachable(f"the standby site, {standby}, cannot reach a leader in the home site, {home}", remedies)
+
+
+def _home_unreachable(text: str, remedies: List[str]) -> Finding:
+    return Finding(Trouble.HOME_UNREACHABLE, text, either(*remedies))
 
 
 def _of_restart(cluster: Cluster) -> Iterator[Finding]:

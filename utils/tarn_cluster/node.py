@@ -67,6 +67,11 @@ class Node:  # pylint: disable=too-many-instance-attributes
     is_in_sync: bool = False
     is_complete: bool = False       # it lacks at most the latest writes of its shard
 
+    @property
+    def blocks_promotion(self) -> bool:
+        """The node does not answer, but may have the best copy. A promotion of its site then needs --force."""
+        return bool(self.problem) and (self.is_complete or "fail" not in self.flags)
+
     def warns(self, kind: str) -> bool:
         """Whether the node reports a health warning of this kind, such as no_majority."""
         counts = dict(pair.partition("=")[::2] for pair in self.info.get("tarn_cluster_weaknesses", "").split(","))

@@ -166,7 +166,7 @@ class RecoveryRun(Run):
         if plan.options:
             self._lower_options(guide, plan)
         self._copy_functions(plan)
-        self._wait_for_replicas(guide, [node for shard in plan.shards for node in shard.members])
+        self._wait_for_replicas(guide, [node for shard in plan.shards for node in shard.members if not node.is_standby])
         if plan.unowned:
             cluster = read_cluster(guide.address, self.access, counts_slots=False)
             for name, slots in heal.free_slots(cluster).items():

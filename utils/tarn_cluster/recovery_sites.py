@@ -22,6 +22,8 @@ def home_survivors(found: Survivors) -> Survivors:
     cluster, sites = found.cluster, found.cluster.sites
     if not sites.standby:
         return found
+    if fenced := [view.node.address for view in found.views if view.node.number("tarn_site_generation") > sites.generation]:
+        raise NodeError(f"{fenced[0]} has heard that the other site was promoted. Restore the link between the sites")
     for finding in of_site_outage(cluster):
         raise NodeError(either(finding.text, finding.command))
     if sites.is_switching or all(node.problem for node in cluster.site_nodes(sites.home)):

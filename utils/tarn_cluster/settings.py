@@ -26,7 +26,7 @@ _OWN_OPTION = re.compile(r"""
   | workers | io-threads.* | .*cpulist | daemonize | supervised | log-direct | protected-mode         # its machine
   | replicaof | .*-priority | .*-no-failover | cluster-rebalance-weight                               # its role
   | requirepass | cluster-(sharded-)?databases  # a part of the default user, and of the cluster's map
-  | cluster-(shared-config | ignore-overrides | peers | copies | bootstrap | site)                    # set at startup
+  | cluster-(shared-config | ignore-overrides | (remote-)?peers | copies | bootstrap | site)          # set at startup
   | .*slave.* | .*ziplist.* | lua-time-limit | primaryauth | primaryuser | commandlog-.*execution-.*  # second names
 """, re.VERBOSE)
 _SECRET_OPTION = re.compile(r".*(pass|password|auth|secret)", re.IGNORECASE)

@@ -51,7 +51,7 @@ def _best_copy(shard: SiteShard) -> Optional[Node]:
     def rank(node: Node) -> Tuple[int, ...]:
         return (is_candidate(node), node is shard.primary,
                 int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset"))
-    return max(running(shard), key=rank, default=None)
+    return max(running(shard), key=rank) if running(shard) else None
 
 
 def _shard_line(shard: SiteShard) -> str:
@@ -67,9 +67,6 @@ def _shard_objections(shard: SiteShard) -> Iterator[str]:
         yield f"No running node has {shard.title}. They stay unavailable until the other site returns."
     elif not any(map(is_candidate, running(shard))):
         yield f"The copy of {shard.title} is INCOMPLETE, so keys of any age may be lost."
-    for node in shard.nodes:
-        if node.problem and node.is_complete:
-            yield f"{node.address} may have newer data, but is {'still loading it' if node.is_loading else 'not responding'}."
 
 
 def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
@@ -97,6 +94,8 @@ def plan_promotion(cluster: Cluster, promoter: Node, serving: Sequence[Node]) ->
     site, other = promoter.site, cluster.sites.other(promoter.site)
     shards = site_shards(cluster, site)
     objections = [line for shard in shards for line in _shard_objections(shard)]
+    objections += (f"{node.address} may have newer data, but is {'still loading it' if node.is_loading else 'not responding'}."
+                   for node in cluster.site_nodes(site) if node.blocks_promotion)
     if serving:
         objections.insert(0, f"Site {other} is still running. If the sites are connected, a switchover loses nothing: "
                           + cluster.suggest("site", "switch", site))

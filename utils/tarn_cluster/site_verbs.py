@@ -140,13 +140,13 @@ class SiteRun(Run):
                     try:
                         rows = read_nodes(link)
                         now = read_sites(link, rows)
+                        if now.home == self.args.site and not now.is_switching and self._is_known_everywhere(cluster, node):
+                            return True
                     except NodeError:
                         break
                     if has_begun and now.standby == self.args.site:
                         raise NodeError(f"another command has made {now.home} the home site")
                     has_begun = now.home == self.args.site
-                    if has_begun and not now.is_switching and self._is_known_everywhere(cluster, node):
-                        return True
                     if has_begun and shown != (shown := sites.switch_progress(rows)):
                         self.say(shown)
             if time.monotonic() >= deadline:

@@ -107,7 +107,7 @@ def _promotion_text(cluster: Cluster) -> str:
         return "unknown, because the site is unreachable"
     if lacking := [slot for shard in standby_shards(cluster) if not shard.candidates for slot in shard.primary.slots]:
         return f"not possible without losing older data: the site has no complete copy of slots {brief_ranges(lacking)}"
-    if down := [node.address for node in nodes if node.is_complete and node.problem]:
+    if down := [node.address for node in nodes if node.blocks_promotion]:
         return f"possible, but needs --force if these nodes are down: {named(down)}"
     return "possible now"
 

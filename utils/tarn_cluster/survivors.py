@@ -190,7 +190,8 @@ def _ask(address: Address, access: Access) -> Union[View, NodeError]:
         node.options = {name.decode(): value.decode(errors="replace") for name, value in zip(options[::2], options[1::2])}
         if address.port != rows[node.id].address.port and len(rows) > 1:
             node.bus_port = _configured_bus_port(node)
-        return View(node, rows, online_ids(shards), tuple(map(node.number, VERSION_FIELDS)), sites)
+        in_sync = {row.id for row in rows.values() if row.is_in_sync} if sites.standby else online_ids(shards)
+        return View(node, rows, in_sync, tuple(map(node.number, VERSION_FIELDS)), sites)
 
 
 def _configured_bus_port(node: Node) -> int:
