@@ -130,6 +130,14 @@ static int compare(const struct member_node *a, const struct member_node *b) {
                                                    : 1;
 }
 
+/* Whether electing the node could lose writes merely because the link between the sites is down.
+ * Without a write quorum, the primary does not wait for the remote members of a switchover. */
+static bool may_be_cut_off(struct member *member, const struct election *election, uint16_t i) {
+    const struct map_shard *shard = &election->map->shards[election->shard];
+    return shard->quorum <= 1 && map_is_remote(election->map, i) &&
+           !has_reported(member, election, member_node_at(member, shard->primary));
+}
+
 /* Counts one member. Of two candidates that hold the same, the primary goes on. Otherwise a node
  * that has yielded comes last: its links may still be broken. */
 static void look_at(struct member *member, struct election *election, uint16_t i) {
@@ -142,7 +150,8 @@ static void look_at(struct member *member, struct election *election, uint16_t i
             node->yielded_ms = member->now_ms;
             return;
         }
-        if (election->map->nodes[i].no_failover && !is_primary) {
+        if ((election->map->nodes[i].no_failover && !is_primary) ||
+            may_be_cut_off(member, election, i)) {
             return;
         }
         if (election->best == MAP_NOBODY) {
