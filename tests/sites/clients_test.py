@@ -159,7 +159,7 @@ class ClientsTest(unittest.TestCase):
 
     def test_waitstandby_does_not_vouch_for_writes_that_a_promotion_lost(self) -> None:
         """Not even after their node has become a primary again."""
-        with TwoSites(2, 2, config="write-quorum 2") as cluster:
+        with TwoSites(2, 2, config="write-quorum 2\ncluster-node-timeout 4000") as cluster:
             local = self.fill(cluster)
             old = cluster.east.nodes[0]
             forwarded, direct = self.connect(old, old.standalone_port), self.connect(old)
