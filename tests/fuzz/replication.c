@@ -3,11 +3,12 @@
  *
  * The first byte of the input: bit 0 for the primary's side. Then messages: kind (1), length of the
  * body (2), body; they are framed with the right checksum, which few changed bytes would have.
- * With bit 1 of the first byte the rest goes in as it is. */
+ * With bit 1 of the first byte the rest goes in as it is. With bit 2 the stream is compressed. */
 #include "core/replication/applier.h"
 #include "core/replication/digest_rounds.h"
 #include "core/replication/feed.h"
 #include "core/replication/follower.h"
+#include "core/replication/link_compression.h"
 
 #include "base/bytes.h"
 #include "base/memory.h"
@@ -259,12 +260,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
         frame_messages(input, &framed);
         input = buffer_span(&framed);
     }
+    struct buffer compressed = BUFFER_EMPTY;
+    if ((bytes[0] & 4) != 0) {
+        struct link_compression stream = {.encoder = NULL};
+        link_compress(&stream, input, SEED, &compressed);
+        link_compression_free(&stream);
+        input = buffer_span(&compressed);
+    }
     if ((bytes[0] & 1) != 0) {
         give_to_feed(node, input);
     } else {
         give_to_follower(node, input);
     }
     buffer_free(&framed);
+    buffer_free(&compressed);
     applier_free(node->applier);
     digest_rounds_free(node->rounds);
     store_free(node->store);

@@ -203,7 +203,9 @@ static bool is_living_replica(const struct map *map, const struct raft_id *id) {
     return found != MAP_NOBODY && !map_is_primary(map, found) && !map->nodes[found].has_failed;
 }
 
-/* While the link is up, the primary has all of this log: nothing is lost if the replica leaves. */
+/* While the link is up, the primary has all of this log: nothing is lost if the replica leaves.
+ * In a standby site the source may be a head. It has no epoch as a primary, but it also has all of
+ * this log, so it counts like a primary that has stepped down. */
 static void note_former(struct replica *replica) {
     struct server *server = replica->server;
     const struct node *node = &server->node;

@@ -129,6 +129,19 @@ START_TEST(log_tells_the_times_of_its_segments_those_that_it_found_too) {
 }
 END_TEST
 
+START_TEST(the_sites_have_their_own_limit_which_also_binds_connected_nodes) {
+    struct retention retention = nobody();
+    retention.absent_bytes_max = 0;
+    retention.sites =
+        (struct retention_sites){.connected = 3000, .possible = 2000, .bytes_max = 9000};
+    ck_assert_uint_eq(retention_position(&retention), 2000);
+    retention.absent_ms_max = 0;
+    ck_assert_uint_eq(retention_position(&retention), 3000);
+    retention.sites.bytes_max = 1000;
+    ck_assert_uint_eq(retention_position(&retention), 9000);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         log_that_nobody_needs_goes_up_to_its_end,
@@ -139,6 +152,7 @@ int main(void) {
         absent_replicas_are_waited_for_up_to_the_limit_of_time,
         segment_whose_time_is_not_known_is_young,
         log_tells_the_times_of_its_segments_those_that_it_found_too,
+        the_sites_have_their_own_limit_which_also_binds_connected_nodes,
     };
     return unit_run(unit_suite("retention", tests, UNIT_COUNT(tests)));
 }

@@ -455,6 +455,24 @@ START_TEST(what_could_not_be_asked_for_is_asked_for_next) {
 }
 END_TEST
 
+START_TEST(a_replica_that_the_vote_does_not_await_is_repaired_afterwards) {
+    struct fixture fixture;
+    open_fixture(&fixture);
+    struct buffer rows = BUFFER_EMPTY;
+    struct digest_request request = suspect_of(&fixture, 1);
+    struct message_digest digest = with_keys(&request, &rows, "{a}x", 8);
+    digest_rounds_own(fixture.rounds, &digest, true);
+    digest_rounds_report(fixture.rounds, one, &digest);
+    digest = with_keys(&request, &rows, "{a}x", 9);
+    digest_rounds_report_unawaited(fixture.rounds, other, &digest);
+    ck_assert_uint_eq(fixture.verdicts, 1);
+    ck_assert_mem_eq(fixture.node_id, other, sizeof(other));
+    ck_assert(!next(&fixture, 0, 9000, &request));
+    buffer_free(&rows);
+    close_fixture(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         only_a_primary_that_is_copied_asks_for_digests,
@@ -477,6 +495,7 @@ int main(void) {
         a_round_goes_no_faster_than_the_slowest_replica_reports,
         a_replica_that_reports_nothing_does_not_end_the_rounds,
         what_could_not_be_asked_for_is_asked_for_next,
+        a_replica_that_the_vote_does_not_await_is_repaired_afterwards,
     };
     return unit_run(unit_suite("digest_rounds", tests, UNIT_COUNT(tests)));
 }

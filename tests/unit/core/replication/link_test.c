@@ -2,6 +2,8 @@
  * How they do under faults is shown by the simulations. */
 #include "tests/unit/core/replication/linked.h"
 
+#include "core/replication/link_compression.h"
+
 START_TEST(a_replica_follows_once_it_has_answered_a_beat_behind_the_images) {
     struct fixture fixture;
     fixture_begin(&fixture, 1000, true);
@@ -311,6 +313,64 @@ START_TEST(a_link_ends_when_the_log_goes_on_with_data_of_another_origin) {
 }
 END_TEST
 
+START_TEST(a_replica_gets_nothing_before_it_is_admitted_or_after_the_limit) {
+    struct fixture fixture;
+    fixture_begin(&fixture, 1000, true);
+    fixture.withholds_plan = true;
+    replica_speaks(&fixture, 1000);
+    ck_assert_uint_eq(primary_speaks(&fixture, 2000), 0);
+    fixture.withholds_plan = false;
+    link_up(&fixture, 2000);
+    append(&fixture);
+    feed_limit(fixture.feed, source_end(&fixture));
+    append(&fixture);
+    primary_speaks(&fixture, 2000);
+    ck_assert_uint_eq(fixture.frames, 1);
+    feed_limit(fixture.feed, UINT64_MAX);
+    primary_speaks(&fixture, 2000);
+    ck_assert_uint_eq(fixture.frames, 2);
+    fixture_end(&fixture);
+}
+END_TEST
+
+START_TEST(small_batches_compress_against_earlier_ones_and_large_ones_span_blocks) {
+    struct fixture fixture;
+    fixture_begin(&fixture, 1000, true);
+    link_up(&fixture, 1000);
+    feed_compress(fixture.feed);
+    char *value = memory_alloc_zeroed(5 * LINK_BLOCK_BYTES + 1);
+    uint32_t noise = 1;
+    for (size_t i = 0; i < 5 * LINK_BLOCK_BYTES; i++) {
+        noise = noise * 1664525 + 1013904223;
+        value[i] = (char)('0' + (noise >> 26));
+    }
+    redis_log_set(&fixture.log, 0, "key", value);
+    redis_log_frame(&fixture.log);
+    link_up(&fixture, 1000);
+    value[1000] = '\0';
+    size_t sent = 0;
+    for (int i = 0; i < 600; i++) {
+        redis_log_set(&fixture.log, 0, "key", value);
+        redis_log_frame(&fixture.log);
+        sent += primary_speaks(&fixture, 1000);
+    }
+    ck_assert_uint_eq(fixture.frames, 601);
+    ck_assert_uint_lt(sent, 600 * 200);
+    memory_free(value);
+    fixture_end(&fixture);
+}
+END_TEST
+
+START_TEST(an_invalid_compressed_block_ends_the_link) {
+    struct fixture fixture;
+    fixture_begin(&fixture, 1000, true);
+    message_write(&fixture.down, SEED, MESSAGE_COMPRESSED, span_of_string("\x1fz\xff\xff"));
+    ck_assert(!follower_receive(fixture.follower, buffer_span(&fixture.down), 1000));
+    ck_assert_ptr_nonnull(strstr(follower_reason(fixture.follower), "decompressed"));
+    fixture_end(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         a_replica_follows_once_it_has_answered_a_beat_behind_the_images,
@@ -329,6 +389,9 @@ int main(void) {
         a_history_that_begins_while_the_log_is_read_is_told_before_its_frames,
         a_history_that_begins_while_a_replica_is_compared_with_the_log_counts,
         a_link_ends_when_the_log_goes_on_with_data_of_another_origin,
+        a_replica_gets_nothing_before_it_is_admitted_or_after_the_limit,
+        small_batches_compress_against_earlier_ones_and_large_ones_span_blocks,
+        an_invalid_compressed_block_ends_the_link,
     };
     return unit_run(unit_suite("link", tests, UNIT_COUNT(tests)));
 }

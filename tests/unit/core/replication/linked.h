@@ -28,6 +28,7 @@ struct fixture {
     int images_told; /* chunk, slot, end */
     size_t turns;    /* that the replica was told ... */
     size_t turned;   /* ... the last behind so many frames */
+    bool withholds_plan;
     bool gives_held; /* frames that the disk does not take */
     /* The node is promoted, and writes, when the feed asks for this next. */
     bool is_promoted_at_end;
@@ -128,6 +129,11 @@ static inline void source_value(void *context, const struct message_value *value
     struct fixture *fixture = context;
     ck_assert(span_is(value->part, "a value"));
     fixture->answered = value->number;
+}
+
+static inline bool source_admits(void *context, const struct message_hello *hello) {
+    (void)hello;
+    return !((const struct fixture *)context)->withholds_plan;
 }
 
 /* ---- the replica ---- */
@@ -237,7 +243,8 @@ static inline void fixture_begin_with(struct fixture *fixture, int64_t now_ms, b
                    .images_begin = source_images_begin,
                    .images_next = source_images_next,
                    .images_end = source_images_end,
-                   .value = source_value},
+                   .value = source_value,
+                   .admits = source_admits},
         .node_id = {1},
         .features = FEATURES_KNOWN,
         .version = versions[0],

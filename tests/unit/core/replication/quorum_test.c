@@ -234,6 +234,20 @@ START_TEST(kept_is_what_the_slowest_heir_holds) {
 }
 END_TEST
 
+START_TEST(a_remote_copy_counts_only_as_a_failover_candidate) {
+    struct quorum quorum;
+    quorum_init(&quorum, NULL, NULL);
+    const struct quorum_member head = {
+        .is_connected = true, .is_remote_copy = true, .written = 9, .synced = 9, .applied = 9};
+    quorum_report(&quorum, 0, &head);
+    ck_assert_uint_eq(quorum_count(&quorum, 9, false), 0);
+    ck_assert_uint_eq(quorum_count(&quorum, 9, true), 0);
+    ck_assert_uint_eq(quorum_heard_since(&quorum, 0), 0);
+    quorum_set_heirs(&quorum, &head.node_id, 1, true);
+    ck_assert_uint_eq(quorum_kept(&quorum, false), 9);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         nobody_holds_anything_at_first_and_no_replica_is_asked_for_nothing,
@@ -248,6 +262,7 @@ int main(void) {
         it_is_awaited_while_anybody_waits,
         it_tells_since_when_too_few_peers_are_connected,
         kept_is_what_the_slowest_heir_holds,
+        a_remote_copy_counts_only_as_a_failover_candidate,
     };
     return unit_run(unit_suite("quorum", tests, UNIT_COUNT(tests)));
 }

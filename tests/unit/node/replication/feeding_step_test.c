@@ -196,6 +196,59 @@ START_TEST(replicas_are_expected_for_as_long_as_the_backlog_may_last) {
 }
 END_TEST
 
+START_TEST(a_replica_that_is_ahead_of_its_head_waits_unless_it_has_diverged) {
+    static struct lineage own;
+    static struct lineage theirs;
+    lineage_add(&own, &(struct history){.epoch = 1}, 0);
+    theirs = own;
+    struct feeding_chain chain = {
+        .own = {&own, 100}, .replica = {&theirs, 200}, .primary_end = 300};
+    ck_assert(feeding_step_is_ahead(&chain));
+    chain.own.end = 200;
+    ck_assert(!feeding_step_is_ahead(&chain));
+    lineage_add(&theirs, &(struct history){.epoch = 2}, 200);
+    ck_assert(feeding_step_is_ahead(&chain));
+    lineage_add(&own, &(struct history){.epoch = 3}, 200);
+    ck_assert(!feeding_step_is_ahead(&chain));
+    /* Without a common history, only the primary's offset tells. */
+    theirs.count = 0;
+    lineage_add(&theirs, &(struct history){.epoch = 4}, 250);
+    chain.replica.end = 300;
+    ck_assert(feeding_step_is_ahead(&chain));
+    chain.replica.end = 301;
+    ck_assert(!feeding_step_is_ahead(&chain));
+}
+END_TEST
+
+START_TEST(a_head_waits_for_the_failover_candidates_for_a_limited_time) {
+    struct feeding_hold hold = {.released = 0};
+    struct feeding_offsets offsets = {.end = 100, .kept = 50};
+    ck_assert_uint_eq(feeding_step_release(&hold, offsets, 1), 50);
+    offsets = (struct feeding_offsets){.end = 200, .kept = 0};
+    ck_assert_uint_eq(feeding_step_release(&hold, offsets, FEEDING_HOLD_MS), 50);
+    ck_assert_uint_eq(feeding_step_release(&hold, offsets, FEEDING_HOLD_MS + 1), 100);
+    offsets.kept = UINT64_MAX;
+    ck_assert_uint_eq(feeding_step_release(&hold, offsets, FEEDING_HOLD_MS + 1), 200);
+}
+END_TEST
+
+START_TEST(a_remote_copy_loses_its_link_earlier_than_a_local_replica) {
+    struct feeding_link links[] = {
+        {.log_from = 1},
+        {.now_ms = FEEDING_REMOTE_SILENCE_MS + 1},
+        {.now_ms = FEEDING_REMOTE_STALL_MS + 1, .is_awaited = true},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(links); i++) {
+        links[i].stage = FEED_IMAGES;
+        links[i].is_of_log = true;
+        links[i].timeout_ms = 60000;
+        ck_assert_ptr_null(feeding_step_end(&links[i]));
+        links[i].is_remote_copy = true;
+        ck_assert_ptr_nonnull(feeding_step_end(&links[i]));
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_node_feeds_replicas_once_it_has_a_log_and_all_data,
@@ -211,6 +264,9 @@ int main(void) {
         a_replica_that_takes_no_log_uses_up_the_room_for_it_only_for_a_while,
         the_log_is_kept_for_a_replica_that_may_come_back,
         replicas_are_expected_for_as_long_as_the_backlog_may_last,
+        a_replica_that_is_ahead_of_its_head_waits_unless_it_has_diverged,
+        a_head_waits_for_the_failover_candidates_for_a_limited_time,
+        a_remote_copy_loses_its_link_earlier_than_a_local_replica,
     };
     return unit_run(unit_suite("feeding_step", tests, UNIT_COUNT(tests)));
 }
