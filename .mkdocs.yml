@@ -54,6 +54,7 @@ nav:
       - Monitoring: monitoring.md
       - Web UI: page.md
       - Health checks: health.md
+      - Standby site: sites.md
       - Backup and restore: backup.md
       - Point-in-time recovery: undo.md
       - Troubleshooting: failures.md

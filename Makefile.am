@@ -222,7 +222,7 @@ dist_doc_DATA = README.md NEWS COPYING
 # At the paths by which these pages name each other.
 nobase_dist_doc_DATA = \
 	docs/index.md docs/tutorial.md docs/comparison.md docs/glossary.md docs/site.css docs/images/web-ui.png \
-	docs/peers.md \
+	docs/peers.md docs/sites.md \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/health.md docs/helm.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
 	docs/access.md docs/cold.md docs/containers.md docs/eviction.md docs/notifications.md docs/tracking.md \
@@ -242,6 +242,7 @@ nobase_dist_doc_DATA = \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
 	src/core/cluster/map/README.md src/core/cluster/member/README.md \
 	src/core/cluster/member/peers/README.md \
+	src/core/cluster/member/sites/README.md \
 	src/core/cluster/raft/README.md src/core/commands/README.md src/core/execute/README.md \
 	src/core/transactions/README.md src/node/transactions/README.md \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
