@@ -142,6 +142,7 @@ void saving_undo_keep(struct saving *saving) {
     mutex_lock(&saving->mutex);
     bool is_wanted = saving->undo.figures.window_s > 0 || saving->undo.readers > 0;
     mutex_unlock(&saving->mutex);
+    is_wanted |= quorum_standby(&saving->server->node.quorum).retained_from != RETENTION_NOBODY;
     if (is_wanted && has_kept_log(saving)) {
         /* A start removes a log that ends before the snapshot, and the whole window with it. So a
          * loss of power must not leave such a log. */
@@ -292,6 +293,8 @@ void saving_undo_trim(struct saving *saving, const struct retention *retention, 
     struct undo_window window = {
         .now_ms = clock_wall_ms(),
         .needed = needed,
+        .may_rewind = retention->sites.possible != RETENTION_NOBODY,
+        .fork_min = retention->sites.possible,
         .segments = retention->segments,
         .segments_count = retention->segments_count,
     };

@@ -110,7 +110,8 @@ struct undo_kept undo_window_fit(const struct undo_window *window, struct bases 
     while (first < bases->count && least_bytes(window, bases, first) > window->bytes_max) {
         first++;
     }
-    thin_out(bases, first, window->keeps_all ? -1 : window->window_ms / WINDOW_PARTS);
+    const int64_t gap_ms = window->window_ms == 0 ? INT64_MAX : window->window_ms / WINDOW_PARTS;
+    thin_out(bases, first, window->keeps_all ? -1 : gap_ms);
     struct undo_kept kept = {.log_from = window->needed, .is_cut_short = first > wanted};
     if (bases->count > 0 && bases->list[0].end < kept.log_from) {
         kept.log_from = bases->list[0].end;

@@ -225,10 +225,15 @@ static void end_switch(struct member *member) {
 
 /* ---- all of it ---- */
 
-/* Tells the outlet what the other site has, if that has changed. */
+/* Tells the outlet what the other site has, if that has changed. A fenced node retains its whole
+ * WAL, also after a restart, because it has yet to learn where it diverged. */
 static void tell_progress(struct member *member) {
     struct standby_progress progress = STANDBY_PROGRESS_NONE;
-    if (map_has_standby(member->state.map)) {
+    if (member_me(member) == MAP_NOBODY) {
+        progress = site_generation(member).number > 0
+                       ? (struct standby_progress){.retained_from = 0}
+                       : member->sites.told;
+    } else if (map_has_standby(member->state.map)) {
         progress = member->role == MEMBER_PRIMARY ? site_copies_measure(member)
                                                   : (struct standby_progress){.synced = 0};
         progress.retained_from = site_retention_settle(member);
@@ -255,10 +260,10 @@ static void explain_wait(struct member *member) {
 
 void member_sites_settle(struct member *member) {
     const uint16_t me = member_me(member);
+    tell_progress(member);
     if (me == MAP_NOBODY) {
         return;
     }
-    tell_progress(member);
     propose_name(member, me);
     explain_wait(member);
     if (is_remote(member)) {
