@@ -131,6 +131,7 @@ class Rewinds(unittest.TestCase):
             self.assertLess(traffic, 2 * (offset(new) - fork))
             for node in cluster.east.nodes:
                 self.assertEqual(node.info()["tarn_divergence_keys"], "25000")
+            save(new)
             with cluster.west.entered():
                 subprocess.run([os.path.join(os.path.dirname(TARN_SERVER), "tarn-log"), "diverged", "replay",
                                 old.directory / "divergence", *map(str, new.address), "--write"],

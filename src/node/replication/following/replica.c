@@ -337,12 +337,14 @@ static void expect_others(struct server *server, const struct history_origin *fo
     }
 }
 
+/* Begins the promoted node's history. Replaying the other site's lost writes needs the WAL from
+ * here on, even after that site has caught up. */
 static void fork_history(struct replica *replica) {
     struct server *server = replica->server;
     struct history_origin origin = oplog_fork(node_state(&server->node)->log);
     replica_copy_fork(&replica->copy);
     replication_lineage_turn(server->replication, &origin.history, origin.begin);
-    if (replica->has_others) {
+    if (replica->has_others || atomic_load(&replica->has_sites)) {
         expect_others(server, &origin);
     }
 }
