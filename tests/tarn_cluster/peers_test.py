@@ -5,10 +5,12 @@ import shutil
 import statistics
 import subprocess
 import time
+from contextlib import closing
+from http.client import HTTPConnection
 
 import redis
 from compat.cluster import wait_until
-from peer_nodes import PeersCase
+from peer_nodes import Peer, PeersCase
 from undo_test import TARN_SERVER
 
 
@@ -118,6 +120,65 @@ class Formation(PeersCase):
                                   capture_output=True, text=True, check=False)
             self.assertEqual(done.returncode, 78 if reason else 0, peers)
             self.assertIn(reason, done.stderr)
+
+
+class Sites(PeersCase):
+    """Three peers in site east, and two in site west."""
+
+    def launch(self, peers: list[Peer], *options: str) -> None:
+        """Starts peers with the options of their site."""
+        names = [f"localhost:{peer.port}" for peer in self.peers]
+        for peer in peers:
+            site, own, other = ("east", names[:3], names[3:]) if peer in self.peers[:3] else ("west", names[3:], names[:3])
+            peer.start("--cluster-site", site, "--cluster-peers", *own, "--cluster-remote-peers", *other, *options)
+
+    def await_home(self, site: str) -> None:
+        """Waits until the cluster consists of the five peers, and all have the data."""
+        wanted = {"tarn_site_home": site, "tarn_site_switching": "0", "tarn_site_candidate": "1", "cluster_known_nodes": "5"}
+        wait_until(f"{site} is home", lambda: all(wanted.items() <= peer.info().items() for peer in self.peers))
+
+    def test_a_wiped_home_site_returns_as_the_standby(self) -> None:
+        peers = self.configure(5, is_listed=False)
+        east, west = peers[:3], peers[3:]
+        self.launch(west, "--cluster-site", "east")
+        self.launch(east, "--cluster-bootstrap", "yes")
+        for peer in west:
+            peer.await_reason("a cluster-site that fits")
+        for peer in west:
+            peer.stop()
+        self.launch(west)
+        self.await_home("east")
+        for site in east, west:
+            with closing(HTTPConnection("127.0.0.1", site[0].metrics_port)) as http:
+                http.request("GET", "/health/stoppable")
+                self.assertEqual(http.getresponse().getheader("Tarn-Cluster-Nodes"), str(len(site)))
+        east[0].ask("SET", "key", "value", port=east[0].standalone_port)
+        wait_until("the standby has the key", lambda: all(peer.ask("DBSIZE") == 1 for peer in west))
+        for peer in east:
+            peer.wipe()
+        self.launch(east, "--cluster-bootstrap", "yes")
+        east[0].await_reason("tarn-cluster site promote")
+        max(west, key=lambda peer: int(peer.info()["tarn_cluster_topology_index"])).ask("CLUSTER", "SITE", "PROMOTE")
+        self.await_home("west")
+        west[0].ask("CLUSTER", "SITE", "SWITCH", "east")
+        self.await_home("east")
+        self.assertEqual(east[0].ask("GET", "key", port=east[0].standalone_port), "value")
+
+    def test_exactly_one_site_may_create_the_cluster(self) -> None:
+        peers = self.configure(5, is_listed=False)
+        for options, reason in ((), "the other site to create"), (("--cluster-bootstrap", "yes"), "Only one site"):
+            self.launch(peers, *options)
+            for peer in peers:
+                peer.await_reason(reason)
+            for peer in peers:
+                peer.stop()
+
+    def test_remote_peers_need_a_separate_local_list(self) -> None:
+        for local in (), ("--cluster-peers", "localhost"):
+            done = subprocess.run([TARN_SERVER, *local, "--cluster-remote-peers", "localhost", "--check-config"],
+                                  capture_output=True, text=True, check=False)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn("only in cluster-remote-peers", done.stderr)
 
 
 class Endurance(PeersCase):

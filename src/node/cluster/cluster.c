@@ -622,7 +622,10 @@ void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *fig
         mutex_lock(&seat->mutex);
         *figures = seat->figures;
         figures->map_index = seat->peers_map->index;
-        figures->nodes = seat->peers_map->nodes_count;
+        const struct map *map = seat->peers_map;
+        const bool is_standby =
+            map_has_standby(map) && strcmp(figures->sites.site, figures->sites.home) != 0;
+        figures->nodes = map_site_nodes(map, map->sites.home != is_standby);
         figures->sharded_prefix = seat->peers_map->sharded.prefix;
         figures->used_databases = seat->peers_map->used_databases;
         figures->is_anchored = seat->peers_map->is_anchored;

@@ -1,6 +1,6 @@
 """Installs, upgrades and scales releases with real Kubernetes controllers, while a client writes.
 
-tests/manifest selects the tests by the first word of their names: lifecycle, scaling or example.
+tests/manifest selects the tests by the first word of their names: lifecycle, scaling, sites or example.
 """
 
 import json
@@ -64,7 +64,8 @@ class Releases(unittest.TestCase):
         self.api.run("helm", "upgrade", "--install", self.release, CHART, "-f", "-", *["--wait"] * waits,
                      stdin=json.dumps(self.values | values))
         self.values |= values
-        self.name = self.kubectl("get", "statefulset", "-o", "jsonpath={.items[0].metadata.name}")
+        self.name = self.kubectl("get", "statefulset", "-l", f"app.kubernetes.io/instance={self.release}",
+                                 "-o", "jsonpath={.items[0].metadata.name}")
         if waits:
             self.wait_for_rollout()
 
@@ -225,6 +226,37 @@ class Releases(unittest.TestCase):
             self.wait_for_shards(1, 4)
             self.drain(1, 2)
             self.wait_for_shards(1, 3)
+
+    def test_sites_are_added_grown_switched_and_drained(self) -> None:
+        def use(site: str) -> None:
+            self.release = self.name = f"tarn-{site}"
+            other = "tarn-west" if site == "east" else "tarn-east"
+            self.values["site"] = {"name": site, "remotePeers": [
+                f"{other}-{i}.{other}-headless.{self.api.namespace}.svc.cluster.local" for i in range(2)]}
+
+        def await_info(*lines: str) -> None:
+            wait(" ".join(lines), lambda: set(lines) <= set(self.pod(0).ask("info", "cluster").split()))
+
+        self.release = "tarn-east"
+        self.upgrade(auth={"password": PASSWORD, "clusterSecret": "shared"}, commonConfiguration="cluster-node-timeout 3000")
+        with self.writer("tarn-east"):
+            for shards in (1, 2):
+                for site in ("east", "west"):
+                    use(site)
+                    self.upgrade(shards=shards)
+                self.wait_for_shards(shards, 6)
+            with self.assertRaisesRegex(Refused, "only once"):
+                self.upgrade(site={"name": "north"})
+            self.assertIn("drain its release first",
+                          self.pod(0).run("tarn-entrypoint", "tarn-scale", "drain", "--shards=1", "--replicas=2", "--yes").stdout)
+            wait("the switchover begins", lambda: self.pod(0).ask("cluster", "site", "switch", "west") == "OK")
+            await_info("tarn_site_home:west", "tarn_site_switching:0")
+            for site in ("west", "east"):
+                use(site)
+                self.drain(1, 2)
+                self.upgrade(shards=1)
+            self.wait_for_shards(1, 6)
+            await_info("tarn_site_promotable:1")
 
     def test_lifecycle_with_every_option_and_the_longest_name(self) -> None:
         for kind in ("ServiceMonitor", "PrometheusRule"):

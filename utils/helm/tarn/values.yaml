@@ -22,6 +22,15 @@ replicaReads:
   # With "lease", replicas are as fresh as the primary, and writes wait for them. With "stale", they can lag.
   consistency: lease
 
+# For a standby site, install one release in each data center, with the same shards. See README.md.
+site:
+  # Name of this release's data center (cluster-site).
+  name: ""
+  # Addresses of some pods of the other release, as HOST or HOST:PORT. Empty pods join their cluster.
+  remotePeers: []
+  # Create a cluster although remotePeers is set. Use it only for the first installation of the home site.
+  bootstrap: false
+
 # Build the image from utils/container/Containerfile, and push it to your registry.
 image:
   # global.imageRegistry takes precedence.
@@ -137,6 +146,8 @@ networkPolicy:
   allowExternal: true
   # Additional ingress rules, for example for clients in other namespaces.
   extraIngress: []
+  # The pods of the other site, which can reach all ports. Example: [{ipBlock: {cidr: 10.2.0.0/16}}]
+  remoteSite: []
   metrics:
     # If false, only this release and extraIngress can reach the metrics port.
     allowExternal: true

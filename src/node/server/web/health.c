@@ -169,7 +169,8 @@ void health_serve_primary(struct web_request *request) {
 }
 
 /* A server without cluster mode is always stoppable, because no other node would take over.
- * The header Tarn-Cluster-Nodes lets the preStop hook notice pods that are missing from DNS. */
+ * The header Tarn-Cluster-Nodes lets the preStop hook notice pods that are missing from DNS. It
+ * counts the nodes of this site. */
 void health_serve_stoppable(struct web_request *request) {
     static const char *const reasons[] = {
         [STOP_RISK_UNKNOWN] = "The node is starting, or cannot reach the leader of the cluster.",

@@ -25,6 +25,13 @@ tls-replication yes
 cluster-peers
 {{- range include "tarn.pods" . | int | until }} {{ include "tarn.fullname" $ }}-{{ . }}.{{ include "tarn.domain" $ }}:6379{{ end }}
 cluster-copies {{ include "tarn.copies" . }}
+{{- with (.Values.site).name }}
+cluster-site {{ . }}
+{{- end }}
+{{- with (.Values.site).remotePeers }}
+cluster-remote-peers {{ join " " . }}
+cluster-bootstrap {{ if $.Values.site.bootstrap }}yes{{ else }}no{{ end }}
+{{- end }}
 cluster-standalone-{{ $port }} 6380
 cluster-standalone-scope cluster
 {{- with include "tarn.shardedDatabases" . }}

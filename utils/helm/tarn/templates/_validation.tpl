@@ -6,8 +6,24 @@
   {{- if or (lt $copies 2) (lt (include "tarn.pods" . | int) 3) }}
     {{- fail "Automatic failover needs a replica per shard and at least three pods. Raise replica.replicaCount, or set architecture=standalone." }}
   {{- end }}
-{{- else if or .Values.sentinel.enabled (gt (int .Values.shards) 1) }}
-  {{- fail "sentinel.enabled and shards require architecture=replication." }}
+{{- else if or .Values.sentinel.enabled (gt (int .Values.shards) 1) (.Values.site).name }}
+  {{- fail "sentinel.enabled, shards and site require architecture=replication." }}
+{{- end }}
+{{- range (.Values.site).remotePeers }}
+  {{- if hasSuffix (print "." (include "tarn.domain" $)) (splitList ":" . | first | print ".") }}
+    {{- fail (printf "site.remotePeers: %s belongs to this release. The sites need different release names, namespaces or cluster domains." .) }}
+  {{- end }}
+{{- end }}
+{{- if (.Values.site).remotePeers }}
+  {{- if not .Values.site.name }}
+    {{- fail "site.remotePeers requires site.name." }}
+  {{- else if or (include "tarn.generatesClusterSecret" .) (and $auth.enabled (not (or $auth.password $auth.existingSecret))) }}
+    {{- fail "Both sites need the same password and cluster secret. Set auth.existingSecret and auth.existingSecretClusterKey, or auth.password and auth.clusterSecret." }}
+  {{- else if and .Values.tls.enabled (not .Values.tls.existingSecret) }}
+    {{- fail "Both sites need certificates from the same CA. Set tls.existingSecret." }}
+  {{- else if and .Values.networkPolicy.enabled (not .Values.networkPolicy.remoteSite) }}
+    {{- fail "The network policy would block the other site. Set networkPolicy.remoteSite." }}
+  {{- end }}
 {{- end }}
 {{- range regexFindAll `[0-9]+-[0-9]+` (include "tarn.shardedDatabases" .) -1 }}
   {{- if gt (splitList "-" . | first | atoi) (splitList "-" . | last | atoi) }}
@@ -67,6 +83,11 @@
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "pods" $pods | int }}
 {{- if ne (eq $installed 1) (eq $pods 1) }}
   {{- fail "architecture cannot be changed. Install a new release, and restore a backup into it." }}
+{{- end }}
+{{- $config := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "tarn.conf" "" }}
+{{- $site := regexFind `(?m)^cluster-site \S+` $config }}
+{{- if and $config (ne $site (include "tarn.config" . | regexFind `(?m)^cluster-site \S+`)) (or $site (gt $pods $installed)) }}
+  {{- fail "site.name can be set only once, and not in an upgrade that adds pods." }}
 {{- end }}
 {{- range untilStep $pods $installed 1 }}
   {{- $pod := printf "%s-%d" $name . }}

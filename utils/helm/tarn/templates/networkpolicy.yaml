@@ -11,6 +11,7 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{- include "tarn.releaseSelector" . | nindent 14 }}
+        {{- with .Values.networkPolicy.remoteSite }}{{ toYaml . | nindent 8 }}{{ end }}
     - ports:
         - port: 6379
         {{- if include "tarn.isCluster" . }}
