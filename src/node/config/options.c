@@ -890,7 +890,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "10%",
-        .help = "Maximum disk space for files kept only for point-in-time recovery, in bytes or as "
+        .help = "Maximum disk space for files kept only for point-in-time recovery or for "
+                "rewinding after a site promotion, in bytes or as "
                 "a percentage of the file system that contains dir. At the limit, retention "
                 "becomes shorter than undo-window. With 0, only log-size-max and free disk space "
                 "limit these files.",
