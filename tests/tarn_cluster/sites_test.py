@@ -163,5 +163,6 @@ class Monitoring(SiteScenarios):
         browser.open(self.url(west[0]))
         browser.wait_for("#health", "The home site is unreachable", "site promote", without="recover")
         browser.wait_for("#sites", "A promotion is possible now", "since the last contact")
+        browser.wait_for("#memory", f"{len(self.data)} keys")
         browser.screenshot(os.path.join(screenshots, "sites-cut-off.png"))
         self.assertEqual(browser.complaints, [])

@@ -100,7 +100,8 @@ const CHARTS = [{
 }];
 
 /**
- * Joins the nodes' samples of one period. Of several nodes, only primaries count their keys.
+ * Joins the nodes' samples of one period. Of several nodes, only primaries count their keys. A standby node counts
+ * instead if its shard has no sample from the home site.
  * @param {Member[]} members
  * @param {number} period
  */
@@ -109,10 +110,12 @@ function joinSamples(members, period) {
     let joined;
     for (const member of members) {
         const sample = sampleAt(member, period);
+        const standsIn = member.facts?.is_standby && member === member.shard?.members.find((other) => sampleAt(other, period)) &&
+            !member.shard.members.some((other) => sampleAt(other, period)?.is_replica === 0);
         for (const [column, value] of Object.entries(sample ?? {})) {
             joined ??= {};
             const before = joined[column] ?? 0;
-            const isCopy = column === "keys" && members.length > 1 && sample?.is_replica;
+            const isCopy = column === "keys" && members.length > 1 && sample?.is_replica && !standsIn;
             joined[column] = WORST.includes(column) ? Math.max(before, value) : before + (isCopy ? 0 : value);
         }
     }
