@@ -4,6 +4,7 @@
  * The input: length 4 of a map, the map, an entry. */
 #include "base/bytes.h"
 #include "core/cluster/map/map_change.h"
+#include "core/cluster/map/map_sites.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 
@@ -13,7 +14,12 @@ static void check_bytes(const struct map *map) {
     map_write(map, &once);
     struct map *again = map_read(buffer_span(&once));
     ASSERT(again != NULL);
+    const size_t length = once.length;
+    map_sites_write(map, &once);
+    struct span sites = span_of(once.bytes + length, once.length - length);
+    ASSERT(map_sites_read(again, &sites));
     map_write(again, &twice);
+    map_sites_write(again, &twice);
     ASSERT(span_equal(buffer_span(&once), buffer_span(&twice)));
     map_return(again);
     buffer_free(&once);

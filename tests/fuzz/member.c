@@ -8,6 +8,7 @@
 #include "base/hash/hash.h"
 #include "core/cluster/member/member_bus.h"
 #include "core/cluster/member/member_file.h"
+#include "core/cluster/member/sites/member_sites.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 
@@ -22,6 +23,10 @@ static void check_message(struct span bytes) {
     ASSERT(member_message_read(buffer_span(&once), &message));
     member_message_write(&message, &twice);
     ASSERT(span_equal(buffer_span(&once), buffer_span(&twice)));
+    if (message.kind == MEMBER_SITE) {
+        struct site_message site;
+        (void)site_message_read(message.bytes, &site);
+    }
     if (message.kind == MEMBER_CENSUS && message.bytes.length > 0) {
         member_count_at(message.bytes, message.bytes.length / MEMBER_COUNT_BYTES - 1);
     }

@@ -175,7 +175,7 @@ static bool holds_most(const struct node *node, const struct map *map) {
         const struct node *other = &world->nodes[i];
         const struct copy *copy = &other->server.copy;
         holds &= shard_of(map, other) != shard_of(map, node) ||
-                 (copy->history == own->history &&
+                 (copy->history.epoch == own->history.epoch &&
                   (other->role == MEMBER_PRIMARY || copy->count <= own->count));
     }
     return holds;

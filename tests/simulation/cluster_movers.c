@@ -185,6 +185,7 @@ static struct move_view view_of(const struct movers *movers, const struct node *
                               .node = node->id.bytes,
                               .epoch = slots_node_epoch(node),
                               .is_known = node->server.is_known,
+                              .standby = node->server.standby,
                               .now_us = world_clock(node) * 1000};
 }
 

@@ -28,7 +28,7 @@ bool server_may_serve(const struct node *node) {
 
 /* ---- the log ---- */
 
-static void copy_push(struct copy *copy, uint64_t write) {
+void copy_push(struct copy *copy, uint64_t write) {
     if (copy->count == copy->capacity) {
         copy->capacity = copy->capacity == 0 ? 64 : 2 * copy->capacity;
         copy->writes = memory_realloc(copy->writes, copy->capacity * sizeof(*copy->writes));
@@ -39,12 +39,12 @@ static void copy_push(struct copy *copy, uint64_t write) {
 uint64_t server_append(struct node *node) {
     struct copy *copy = &node->server.copy;
     copy_push(copy, ++node->world->writes);
+    buffer_append(&node->world->histories, &copy->history, sizeof(copy->history));
     copy->applied = copy->count;
     return node->world->writes;
 }
 
-/* So many writes both logs hold. */
-static size_t common(const struct copy *copy, const struct copy *from) {
+size_t copy_common(const struct copy *copy, const struct copy *from) {
     size_t same = copy->count < from->count ? copy->count : from->count;
     while (same > 0 && copy->writes[same - 1] != from->writes[same - 1]) {
         same--;
@@ -52,11 +52,11 @@ static size_t common(const struct copy *copy, const struct copy *from) {
     return same;
 }
 
-/* What the primary's log does not hold is cut off, which takes a while. */
-static void cut_begin(struct node *node, size_t count) {
+void server_cut(struct node *node, size_t count) {
     struct server *server = &node->server;
     struct copy *copy = &server->copy;
     copy->count = count;
+    copy->unsynced = 0;
     copy->applied = copy->applied < count ? copy->applied : count;
     replica_copy_change(&server->state);
     server->changing_until = node->world->now_ms + world_below(node->world, CUT_MS);
@@ -73,9 +73,9 @@ static void follow(struct node *node) {
         return;
     }
     const struct copy *from = &primary->server.copy;
-    size_t same = common(copy, from);
+    size_t same = copy_common(copy, from);
     if (same < copy->count) {
-        cut_begin(node, same);
+        server_cut(node, same);
         return;
     }
     if (!node->server.state.is_complete) {
@@ -129,6 +129,17 @@ bool server_heirs_hold(const struct node *node, size_t count) {
         }
     }
     return true;
+}
+
+size_t server_kept(const struct node *node) {
+    const struct server *server = &node->server;
+    size_t kept = server->copy.count;
+    for (size_t i = 0; i < server->heir_count; i++) {
+        const size_t heir = find(node->world, &server->heirs[i])->number;
+        const size_t held = server->follower_heard[heir] == 0 ? 0 : server->follower_position[heir];
+        kept = held < kept ? held : kept;
+    }
+    return kept;
 }
 
 static bool shows_promised(const struct node *node) {
@@ -217,7 +228,9 @@ static bool promote(struct node *node) {
     }
     server->is_replica = false;
     server->follows = RAFT_ID_NONE;
-    server->copy.history++; /* as history_fork() does */
+    server->copy.history.epoch++; /* as history_fork() does */
+    memcpy(server->copy.history.id, &node->world->failovers, sizeof(node->world->failovers));
+    server->copy.unsynced = 0;
     server->is_new = true;
     server->began = server->copy.count;
     server->acknowledged = 0;
@@ -369,7 +382,10 @@ void server_start(struct node *node) {
     struct server *server = &node->server;
     struct copy copy = server->copy;
     copy.applied = copy.count;
-    *server = (struct server){.copy = copy, .is_replica = true, .synced_ms = node->world->now_ms};
+    *server = (struct server){.copy = copy,
+                              .is_replica = true,
+                              .standby = STANDBY_PROGRESS_NONE,
+                              .synced_ms = node->world->now_ms};
     replica_copy_begin(&server->state, true);
     act(server, role_step_loaded(&server->role));
 }
@@ -401,7 +417,10 @@ static uint64_t link_lasts_ms(const struct node *node, size_t follower) {
     const struct world *world = node->world;
     bool drops = world->ends_silent_links && !world->refuses_cut_links &&
                  world_is_data_cut(world, node->number, follower);
-    return drops ? LINK_TIMEOUT_MS : SILENT_MS;
+    const bool is_open = world->nodes[follower].member != NULL &&
+                         world->nodes[follower].server.upstream.is_streaming &&
+                         raft_id_equal(&world->nodes[follower].server.follows, &node->id);
+    return drops || is_open ? LINK_TIMEOUT_MS : SILENT_MS;
 }
 
 static size_t list_followers(const struct node *node, struct member_follower *followers) {
@@ -432,7 +451,9 @@ static void tell(struct node *node) {
     state.is_stopped =
         waits && !server->state.is_changing && server->copy.applied == server->copy.count;
     state.is_empty = server->copy.count == 0 && !owns_slots(node);
-    state.history.epoch = server->copy.history;
+    state.history = server->copy.history;
+    state.written = server->copy.count;
+    state.synced = server->copy.count - server->copy.unsynced;
     state.position = server->copy.count;
     state.workers_ms = server->workers_ms;
     state.disk = node->state_of_disk;
@@ -464,7 +485,7 @@ void server_turn(struct node *node) {
             cut_end(node);
         }
     } else if (server->is_replica && !raft_id_is_none(&server->follows)) {
-        follow(node);
+        (world->follow != NULL ? world->follow : follow)(node);
     }
     tick(node);
     if (!server->is_replica && server->synced_ms == world->now_ms) {

@@ -24,8 +24,30 @@ struct copy {
     uint64_t *writes;
     size_t count;
     size_t capacity;
-    size_t applied;   /* of these: the data shows them */
-    uint64_t history; /* its epoch */
+    size_t applied;  /* of these: the data shows them */
+    size_t unsynced; /* of these, at the end: a power loss takes them */
+    struct history history;
+};
+
+#define PIPE_OFFSETS_MAX 64
+
+/* WAL offsets in transit over one direction of a connection, oldest first. */
+struct offset_pipe {
+    struct {
+        uint64_t due_ms;
+        size_t offset;
+    } items[PIPE_OFFSETS_MAX];
+    size_t sent;
+    size_t taken;
+};
+
+/* A replica's link with latency: cluster_distance.h. */
+struct upstream {
+    uint64_t source;   /* identifies the source's process and role; 0: there is no link */
+    uint64_t ready_ms; /* the handshake ends then */
+    bool is_streaming;
+    struct offset_pipe offers;
+    struct offset_pipe reports;
 };
 
 enum tick_stage { TICK_NONE, TICK_BEGUN, TICK_RAN, TICK_STOPPED };
@@ -59,6 +81,8 @@ struct server {
     struct raft_id heirs[NETWORK_NODES_MAX]; /* for whom a move waits */
     size_t heir_count;
     bool is_known;
+    struct standby_progress standby;
+    struct upstream upstream;
     uint64_t given_up; /* leases, so far */
     uint64_t stalls_until;
     uint64_t lags_until; /* as a replica it is heard, and takes nothing */
@@ -87,6 +111,13 @@ void server_turn(struct node *node);
 /* A tick that begins now serves clients. */
 bool server_may_serve(const struct node *node);
 
+/* Returns the length of the common prefix of two logs. */
+size_t copy_common(const struct copy *copy, const struct copy *from);
+void copy_push(struct copy *copy, uint64_t write);
+/* Truncates a replica's log. Its data is not whole for a while. */
+void server_cut(struct node *node, size_t count);
+/* Returns the length of the log that all of a primary's heirs hold, like quorum_kept(). */
+size_t server_kept(const struct node *node);
 /* Appends a write to the log of a primary, and returns its number. */
 uint64_t server_append(struct node *node);
 /* Whether a quorum of two or more has acknowledged the write. */

@@ -44,8 +44,11 @@ static uint32_t value_new(struct slots *slots, uint32_t parent) {
     return (uint32_t)(slots->values.length / sizeof(value) - 1);
 }
 
-/* Whether the value has all writes of the earlier one. */
-static bool includes(const struct slots *slots, uint32_t value, uint32_t earlier) {
+uint32_t slots_parent(const struct slots *slots, uint32_t value) {
+    return value_at(slots, value).parent;
+}
+
+bool slots_includes(const struct slots *slots, uint32_t value, uint32_t earlier) {
     while (value_at(slots, value).depth > value_at(slots, earlier).depth) {
         value = value_at(slots, value).parent;
     }
@@ -53,10 +56,10 @@ static bool includes(const struct slots *slots, uint32_t value, uint32_t earlier
 }
 
 static void promise(struct slots *slots, uint16_t slot, uint32_t value) {
-    if (includes(slots, value, slots->promised[slot])) {
+    if (slots_includes(slots, value, slots->promised[slot])) {
         slots->promised[slot] = value;
     }
-    world_that(slots->world, includes(slots, slots->promised[slot], value),
+    world_that(slots->world, slots_includes(slots, slots->promised[slot], value),
                "the acknowledged writes of a slot are one line");
 }
 
@@ -115,6 +118,7 @@ void slots_hand_over(struct slots *slots, const struct node *node, uint64_t move
     for (uint16_t slot = 0; slot < DATA_SLOTS; slot++) {
         struct slot_handover *last = &slots->handovers[slot];
         if (slot_set_has(&commit->slots, slot) &&
+            memcmp(node->map->group, slots->newest->group, MAP_ID_BYTES) == 0 &&
             (move > last->move || (move == last->move && fence >= last->fence))) {
             *last = (struct slot_handover){
                 .move = move, .fence = fence, .value = value_now(slots, node, slot)};
@@ -175,7 +179,8 @@ static void check_routes(const struct slots *slots, const struct node *node) {
 
 static void read_slot(struct slots *slots, const struct node *node, uint16_t slot) {
     slots->reads++;
-    world_that(slots->world, includes(slots, value_now(slots, node, slot), slots->promised[slot]),
+    world_that(slots->world,
+               slots_includes(slots, value_now(slots, node, slot), slots->promised[slot]),
                "a read of a slot shows what was acknowledged or moved");
 }
 
@@ -191,17 +196,37 @@ static void request(struct slots *slots, struct node *node, uint16_t slot) {
         world_below(slots->world, hold == MOVE_HOLD_SLOW ? 16 : 2) == 0) {
         uint32_t value = value_new(slots, value_now(slots, node, slot));
         uint64_t write = slots_set(slots, node, slot, value);
+        const struct slot_record record = {
+            .is_there = true, .is_request = true, .slot = slot, .value = value};
+        memcpy(slots->records.bytes + write * sizeof(record), &record, sizeof(record));
         buffer_append(&slots->unsure, &write, sizeof(write));
     }
 }
 
-/* A primary drops its copy of a slot that it neither owns nor awaits, as moved_slots.h does. */
-static void drop_copy(struct slots *slots, struct node *node, uint16_t slot) {
+/* Whether the node's shard neither owns nor awaits the slot. */
+static bool is_stale(const struct node *node, uint16_t slot) {
     const struct map *map = node->map;
     uint16_t shard = map->nodes[map_find(map, node->id.bytes)].shard;
     const struct map_move *move = map_move_of_slot(map, slot);
-    if (can_write(node) && map->slots[slot].owner != shard &&
-        (move == NULL || map_move_target(map, move) != shard) &&
+    return map->slots[slot].owner != shard && (move == NULL || map_move_target(map, move) != shard);
+}
+
+/* Notes since which topology each slot has been stale on a primary. */
+static void note_stale(struct slots *slots, const struct node *node) {
+    for (uint16_t slot = 0; slot < DATA_SLOTS; slot++) {
+        uint64_t *index = &slots->stale_indexes[node->number][slot];
+        if (!is_in_cluster(slots, node) || node->server.is_replica || !is_stale(node, slot)) {
+            *index = 0;
+        } else if (*index == 0) {
+            *index = node->map->index;
+        }
+    }
+}
+
+/* A primary drops a stale copy once the standby site knows that, as moved_slots.h does. */
+static void drop_copy(struct slots *slots, struct node *node, uint16_t slot) {
+    const uint64_t index = slots->stale_indexes[node->number][slot];
+    if (can_write(node) && index != 0 && node->server.standby.map_index >= index &&
         value_now(slots, node, slot) != 0) {
         slots_set(slots, node, slot, 0);
     }
@@ -235,6 +260,7 @@ void slots_turn(struct slots *slots) {
     note_acknowledged(slots);
     for (size_t i = 0; i < world->count; i++) {
         struct node *node = &world->nodes[i];
+        note_stale(slots, node);
         if (!slots_node_runs(node) || !is_in_cluster(slots, node) || !world_may_serve(node)) {
             continue;
         }

@@ -17,11 +17,12 @@
 
 /* Slots 0 to DATA_SLOTS - 1 have data. */
 #define DATA_SLOTS 12
-#define DATA_NODES_MAX 10
+#define DATA_NODES_MAX 12
 
 /* An entry of the log that sets a slot. Value 0 is the empty slot. */
 struct slot_record {
     bool is_there;
+    bool is_request; /* a client's write, not part of a migration */
     uint16_t slot;
     uint32_t value;
 };
@@ -47,6 +48,8 @@ struct slots {
     uint32_t promised[DATA_SLOTS];
     struct slot_handover handovers[DATA_SLOTS];
     enum move_hold holds[DATA_NODES_MAX][DATA_SLOTS];
+    /* The index of the topology in which a primary found its copy of a slot stale, or 0. */
+    uint64_t stale_indexes[DATA_NODES_MAX][DATA_SLOTS];
     uint64_t moved; /* slots that changed their owner */
     uint64_t reads;
 };
@@ -64,6 +67,10 @@ uint64_t slots_node_epoch(const struct node *node);
 struct slot_record slots_record(const struct slots *slots, const struct node *node, size_t place);
 /* The slot's value in the node's log before that place. */
 uint32_t slots_value(const struct slots *slots, const struct node *node, uint16_t slot, size_t end);
+/* Whether the value has all writes of the earlier one. */
+bool slots_includes(const struct slots *slots, uint32_t value, uint32_t earlier);
+/* Returns the value without its last write. */
+uint32_t slots_parent(const struct slots *slots, uint32_t value);
 /* Appends an entry to the log of a primary. Returns the number of the write. */
 uint64_t slots_set(struct slots *slots, struct node *node, uint16_t slot, uint32_t value);
 /* Repeats another node's write. On another value than it was made on, it gives a wrong one. */

@@ -148,6 +148,18 @@ const struct move_source_data stream_source_data = {.weigh = weigh,
 
 /* ---- the target ---- */
 
+/* Empties the batch's slots, as the server does before it takes their snapshots. */
+static void target_begin(void *context, const struct slot_set *batch) {
+    struct stream *stream = context;
+    begin(stream, batch);
+    for (uint16_t slot = 0; slot < DATA_SLOTS && !stream->node->server.holds_writes; slot++) {
+        if (slot_set_has(batch, slot) &&
+            slots_value(stream->slots, stream->node, slot, log_end(stream)) != 0) {
+            slots_set(stream->slots, stream->node, slot, 0);
+        }
+    }
+}
+
 static void take(void *context, struct span payload) {
     struct stream *stream = context;
     world_that(stream->slots->world, stream->is_open && payload.length == sizeof(struct payload),
@@ -200,6 +212,7 @@ static void target_progress(void *context, struct move_target_progress *progress
     const struct stream *stream = context;
     enum member_disk disk = stream->node->state_of_disk;
     progress->applied_bytes = stream->applied_bytes;
+    progress->kept_position = stream->keep_place;
     progress->is_kept =
         stream->keep_place != SIZE_MAX && server_heirs_hold(stream->node, stream->keep_place);
     progress->has_digest = stream->has_digest;
@@ -211,4 +224,4 @@ static void target_progress(void *context, struct move_target_progress *progress
 }
 
 const struct move_target_data stream_target_data = {
-    .begin = begin, .take = take, .keep = keep, .progress = target_progress, .end = end};
+    .begin = target_begin, .take = take, .keep = keep, .progress = target_progress, .end = end};

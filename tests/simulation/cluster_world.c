@@ -36,9 +36,9 @@ uint64_t world_clock(const struct node *node) {
     return (uint64_t)machine_anchor_time(&node->gauge.anchor, &now) / 1000;
 }
 
-static struct node *node_of(struct world *world, const struct raft_id *id) {
+struct node *world_find(const struct world *world, const unsigned char id[MAP_ID_BYTES]) {
     for (size_t i = 0; i < world->count; i++) {
-        if (raft_id_equal(&world->nodes[i].id, id)) {
+        if (memcmp(world->nodes[i].id.bytes, id, MAP_ID_BYTES) == 0) {
             return &world->nodes[i];
         }
     }
@@ -49,7 +49,7 @@ static struct node *node_of(struct world *world, const struct raft_id *id) {
 
 static void outlet_send(void *context, const struct raft_id *target, struct span bytes) {
     struct node *node = context;
-    const struct node *to = node_of(node->world, target);
+    const struct node *to = world_find(node->world, target->bytes);
     const struct member *member = node->member;
     world_that(node->world,
                member == NULL || !member->hand.is_active || !member->hand.is_done ||
@@ -59,6 +59,9 @@ static void outlet_send(void *context, const struct raft_id *target, struct span
     node->world->route_messages += is_about_routes;
     world_that(node->world, !is_about_routes || to == NULL || to->features >= FEATURES_LINKS,
                "a node of an earlier version gets no message about routes");
+    if (node->world->observer.sent != NULL && member != NULL) {
+        node->world->observer.sent(node->world->observer.context, node, bytes);
+    }
     if (to != NULL && to->member != NULL && node->is_linked[to->number]) {
         network_send(&node->world->network, node->number, to->number, bytes, node->world->now_ms);
     }
@@ -93,6 +96,10 @@ static void outlet_role(void *context, const struct member_role *role) {
 static void outlet_lease(void *context, uint64_t until_ms) {
     struct node *node = context;
     server_lease(node, until_ms, node->member != NULL && node->member->hand.is_active);
+}
+
+static void outlet_standby(void *context, const struct standby_progress *progress) {
+    ((struct node *)context)->server.standby = *progress;
 }
 
 static void outlet_targets(void *context) {
@@ -155,7 +162,8 @@ static struct member_plan plan_of(struct node *node) {
         .disk = &node->disk,
         .seed = world->seed * 100000 + node->number * 1000 + node->starts,
         .allocate_bytes = ALLOCATE_BYTES,
-        .settings = {.voters = world->voters,
+        .settings = {.node_timeout_ms = world->node_timeout_ms,
+                     .voters = world->voters,
                      .quorum = world->quorum,
                      .migrates_replicas = world->migrates_replicas,
                      .migration_barrier = 1,
@@ -169,6 +177,7 @@ static struct member_plan plan_of(struct node *node) {
                    .answer = outlet_answer,
                    .role = outlet_role,
                    .lease = outlet_lease,
+                   .standby = outlet_standby,
                    .targets = outlet_targets,
                    .say = outlet_say,
                    .draw = outlet_draw,
@@ -178,6 +187,7 @@ static struct member_plan plan_of(struct node *node) {
                    .await_offload = outlet_await_offload},
     };
     plan.settings.balance.weight = node->weight;
+    memcpy(plan.settings.site, node->site, MAP_SITE_BYTES);
     if (!world->names_no_zones) {
         snprintf(plan.facts.zone, sizeof(plan.facts.zone), "zone%zu", node->number % 3);
     }
@@ -269,7 +279,7 @@ void world_wipe(struct node *node) {
     node->disk = simulated_disk_interface(node->simulated);
     node->id = RAFT_ID_NONE;
     node->server.copy.count = 0;
-    node->server.copy.history = 0;
+    node->server.copy.history = (struct history){.epoch = 0};
     for (size_t i = 0; i < world->count; i++) {
         world->nodes[i].server.follower_heard[node->number] = 0;
     }
@@ -313,6 +323,7 @@ void world_free(struct world *world) {
     }
     network_free(&world->network);
     memory_free(world->promised);
+    buffer_free(&world->histories);
     map_history_free(&world->history);
     memory_free(world->nodes);
     memory_free(world);
@@ -453,6 +464,10 @@ static void deliver(struct world *world, const struct packet *packet) {
         bool is_known = member_receive(node->member, &source->id,
                                        span_of(packet->bytes, packet->length), world_clock(node));
         world_that(world, is_known, "what a node sends is a message");
+        if (world->observer.received != NULL) {
+            world->observer.received(world->observer.context, node,
+                                     span_of(packet->bytes, packet->length));
+        }
     }
 }
 

@@ -67,7 +67,15 @@ struct node {
     uint16_t weight;        /* cluster-rebalance-weight */
     bool is_to_be_measured; /* its member waits for figures: cluster_balancing.h */
     struct member_peers_plan peers;
+    char site[MAP_SITE_BYTES]; /* cluster-site */
     struct server server;
+};
+
+/* Sees each message of the bus. The functions may be NULL. */
+struct bus_observer {
+    void *context;
+    void (*sent)(void *context, struct node *source, struct span bytes);
+    void (*received)(void *context, struct node *target, struct span bytes);
 };
 
 struct world {
@@ -79,6 +87,10 @@ struct world {
     size_t made; /* nodes: those behind `count` take no part */
     uint16_t quorum;
     uint16_t voters;
+    uint64_t node_timeout_ms; /* 0: the default */
+    struct bus_observer observer;
+    void (*follow)(struct node *replica); /* replaces the instant replication links, or NULL */
+    struct buffer histories;              /* the struct history of each write, from number 1 */
     bool migrates_replicas;
     struct balance_settings balance; /* of all nodes, but for the weight */
     size_t hosts;                    /* that nodes stand on in turn; 0: each has one of its own */
@@ -121,6 +133,8 @@ void world_wipe(struct node *node);
 uint64_t world_clock(const struct node *node);
 /* Time goes on by one turn: links, messages, servers, checks. */
 void world_turn(struct world *world);
+/* Returns the node with this ID, or NULL. */
+struct node *world_find(const struct world *world, const unsigned char id[MAP_ID_BYTES]);
 bool world_may_serve(const struct node *node);
 /* Of a node that is down: zeroes. */
 struct member_status world_status(const struct node *node);

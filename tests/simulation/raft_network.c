@@ -73,6 +73,18 @@ static bool chance(struct network *network, uint64_t thousandths) {
     return thousandths > 0 && random_below(&network->random, 1000) < thousandths;
 }
 
+uint64_t network_arrival_ms(struct network *network, size_t source, size_t target,
+                            uint64_t now_ms) {
+    if (network->zones[source] == network->zones[target]) {
+        return now_ms;
+    }
+    const uint64_t stalled_ms =
+        network->stalled_until_ms[network->zones[source]][network->zones[target]];
+    return (stalled_ms > now_ms ? stalled_ms : now_ms) + network->round_trip_ms / 2 +
+           random_below(&network->random, network->jitter_ms + 1);
+}
+
+/* Queues one copy of a message. */
 static void copy_send(struct network *network, size_t source, size_t target, struct span bytes,
                       uint64_t now_ms) {
     uint64_t delay = 1 + random_below(&network->random, DELAY_MS);
@@ -80,7 +92,7 @@ static void copy_send(struct network *network, size_t source, size_t target, str
         delay += random_below(&network->random, network->slow_ms);
     }
     uint64_t *last_ms = &network->last_due_ms[source][target];
-    uint64_t due_ms = now_ms + delay;
+    uint64_t due_ms = network_arrival_ms(network, source, target, now_ms) + delay;
     due_ms = network->keeps_order && due_ms < *last_ms ? *last_ms : due_ms;
     *last_ms = due_ms;
     add(network, &(struct packet){.due_ms = due_ms,
