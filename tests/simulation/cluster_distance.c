@@ -132,8 +132,7 @@ static void stream(struct node *node, struct node *source) {
     }
 }
 
-/* Runs one turn of a replica's link. */
-static void follow(struct node *node) {
+void distance_follow(struct node *node) {
     static const struct replica_slots no_images;
     struct world *world = node->world;
     struct server *server = &node->server;
@@ -141,7 +140,7 @@ static void follow(struct node *node) {
     if (world_below(world, SYNC_TURNS) == 0) {
         server->copy.unsynced = 0;
     }
-    if (!connect_to(node, source) || source->paused_until > world->now_ms) {
+    if (source == NULL || !connect_to(node, source) || source->paused_until > world->now_ms) {
         return;
     }
     const size_t same = copy_common(&server->copy, &source->server.copy);
@@ -169,7 +168,7 @@ static void await_success(struct world *world) {
 }
 
 void distance_create_cluster(struct world *world, size_t shards) {
-    world->follow = follow;
+    world->follow = distance_follow;
     world->network.keeps_order = true;
     for (size_t i = 0; i < world->count; i++) {
         world->nodes[i].features = FEATURES_KNOWN;

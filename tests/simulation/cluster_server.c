@@ -135,8 +135,10 @@ size_t server_kept(const struct node *node) {
     const struct server *server = &node->server;
     size_t kept = server->copy.count;
     for (size_t i = 0; i < server->heir_count; i++) {
-        const size_t heir = find(node->world, &server->heirs[i])->number;
-        const size_t held = server->follower_heard[heir] == 0 ? 0 : server->follower_position[heir];
+        const struct node *heir = find(node->world, &server->heirs[i]);
+        const size_t held = heir == NULL || server->follower_heard[heir->number] == 0
+                                ? 0
+                                : server->follower_position[heir->number];
         kept = held < kept ? held : kept;
     }
     return kept;

@@ -7,22 +7,25 @@
  *     (cluster_server.h). So an empty node never serves a slot whose data may exist elsewhere;
  *   - a node with keys does not join.
  *
- * Each seed has two runs. In the first, nodes start in any order, lose one disk at a time, and are
- * added and removed, all under crashes and partitions. The cluster must become healthy after each
- * step. In the second, any number of disks are wiped and lists change at any time, so only the
- * invariants are checked.
+ * Each seed has three runs. In the first, nodes start in any order, lose one disk at a time, and
+ * are added and removed, all under crashes and partitions. The cluster must become healthy after
+ * each step. In the second, any number of disks are wiped and lists change at any time, so only the
+ * invariants are checked. In the third, the cluster gains a standby site, grows, switches over, and
+ * loses its home site. Only every fourth seed has that run.
  *
  * peers_simulation [--seed N] [--seeds COUNT]
  */
 #include "core/cluster/map/map_peers.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/store/features.h"
-#include "tests/simulation/cluster_world.h"
+#include "tests/simulation/cluster_distance.h"
 #include "tests/simulation/seeds.h"
 
 #include <stdio.h>
 
-#define NODES_MAX 9
+#define NODES_MAX 10
 #define COPIES 3 /* also the number of zones, and of peers that are on every list */
+#define REMOTE_COPIES 2
 #define CALM_MS_MAX 40000
 #define WIPES 3
 
@@ -37,13 +40,18 @@ struct run {
     struct totals *totals;
     char texts[NODES_MAX][32];
     char *lists[NODES_MAX][NODES_MAX];
+    unsigned home;                  /* the site that the operator has chosen: see site_of() */
     struct map *created[NODES_MAX]; /* the first topology with slots that has the node's disk */
 };
 
 /* ---- invariants ---- */
 
+/* A promotion creates another Raft group for the same cluster, so this compares a shard's ID. */
 static bool is_same_cluster(const struct map *a, const struct map *b) {
-    return a != NULL && b != NULL && memcmp(a->group, b->group, MAP_ID_BYTES) == 0;
+    return a != NULL && b != NULL &&
+           (memcmp(a->group, b->group, MAP_ID_BYTES) == 0 ||
+            (b->sites.generation.number > 0 && a->slots_owned > 0 &&
+             map_find_shard(b, a->shards[a->slots[0].owner].id) != MAP_NOBODY));
 }
 
 static const unsigned char *owner_of(const struct map *map, size_t slot) {
@@ -220,6 +228,39 @@ static bool is_healthy(const struct world *world) {
     return voters == 3;
 }
 
+/* In a run with sites, each COPIES nodes of site 0 are followed by REMOTE_COPIES of site 1. */
+static unsigned site_of(size_t number) {
+    return number % (COPIES + REMOTE_COPIES) >= COPIES;
+}
+
+/* Whether each shard has all of its copies in both sites, and only the home site counts. */
+static bool are_sites_healthy(const struct run *run) {
+    const struct world *world = run->world;
+    const struct map *map = world->nodes[0].map;
+    if (map == NULL || map->nodes_count != world->count || map->sites.is_switching) {
+        return false;
+    }
+    for (size_t i = 0; i < world->count; i++) {
+        const struct node *node = &world->nodes[i];
+        const uint16_t place = map_find(map, node->id.bytes);
+        if (place == MAP_NOBODY || node->map == NULL || node->map->index != map->index) {
+            return false;
+        }
+        const struct map_node *member = &map->nodes[place];
+        const bool is_home = site_of(i) == run->home;
+        size_t copies = 0;
+        MAP_FOR_SHARD(map, member->shard, mate) {
+            copies += map_same_site(map, place, mate);
+        }
+        if (member->has_failed || member->is_in_sync != is_home || member->is_complete == is_home ||
+            copies != node->peers.copies || world_may_serve(node) != map_is_primary(map, place) ||
+            (!is_home && world_status(node).is_voter)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Causes faults, and then waits until the cluster has been healthy for a second. */
 static bool recover(struct run *run, const char *what) {
     struct world *world = run->world;
@@ -227,7 +268,10 @@ static bool recover(struct run *run, const char *what) {
     const uint64_t until_ms = world->now_ms + CALM_MS_MAX;
     for (uint64_t healthy_ms = 0; world->broken == NULL && healthy_ms < 1000;) {
         turn(run);
-        healthy_ms = is_healthy(world) ? healthy_ms + WORLD_TURN_MS : 0;
+        const bool has_sites = world->count > COPIES && world->nodes[COPIES].site[0] != '\0';
+        healthy_ms = (has_sites ? are_sites_healthy(run) : is_healthy(world))
+                         ? healthy_ms + WORLD_TURN_MS
+                         : 0;
         world_that(world, world->now_ms < until_ms, what);
     }
     return world->broken == NULL;
@@ -377,13 +421,113 @@ static void destroy(struct run *run) {
     }
 }
 
+/* ---- two sites ---- */
+
+/* Starts further nodes, up to `count`. Site 0 keeps cluster-bootstrap yes, and may have no name. */
+static void add_to_sites(struct run *run, size_t count) {
+    struct world *world = run->world;
+    size_t listed[2] = {0};
+    for (size_t i = 0; i < count || i < COPIES + REMOTE_COPIES; i++) {
+        run->lists[site_of(i)][listed[site_of(i)]++] = run->texts[i];
+    }
+    for (; world->count < count; world->count++) {
+        struct node *node = &world->nodes[world->count];
+        const unsigned site = site_of(node->number);
+        const char *names[] = {world->seed % 8 == 1 ? "east" : "", "west"};
+        map_site_name_set(node->site, span_of_string(names[site]));
+        restart_within(node, 1500);
+        node->peers = (struct member_peers_plan){.addresses = run->lists[site],
+                                                 .count = listed[site],
+                                                 .remote_addresses = run->lists[!site],
+                                                 .remote_count = REMOTE_COPIES,
+                                                 .copies = site == 0 ? COPIES : REMOTE_COPIES,
+                                                 .may_create = site == 0};
+    }
+}
+
+/* Returns the standby node with the newest topology. */
+static struct node *newest_standby(const struct run *run) {
+    struct node *best = NULL;
+    for (size_t i = 0; i < run->world->count; i++) {
+        struct node *node = &run->world->nodes[i];
+        if (site_of(i) != run->home && (best == NULL || node->map->index > best->map->index)) {
+            best = node;
+        }
+    }
+    return best;
+}
+
+static void switch_sites(struct run *run) {
+    struct map_change change = {.kind = MAP_SITE_SWITCH, .flag = true};
+    memcpy(change.site, newest_standby(run)->site, MAP_SITE_BYTES);
+    world_propose(newest_standby(run), &change, 1, 1);
+    run->home = !run->home;
+    pass(run, 2000);
+    recover(run, "the sites exchange their roles");
+}
+
+/* Loses the home site and promotes the other. The nodes return empty, or some with their disks. */
+static void lose_home(struct run *run) {
+    struct world *world = run->world;
+    const uint64_t replicated = world->writes;
+    pass(run, 1000);
+    const bool wipes_all = world_below(world, 2) == 0;
+    for (size_t i = 0; i < world->count; i++) {
+        struct node *node = &world->nodes[i];
+        if (site_of(i) != run->home) {
+            continue;
+        }
+        if (wipes_all || world_below(world, 2) == 0) {
+            wipe(run, node);
+        } else {
+            world_stop(node, true);
+            node->down_until = world->now_ms + 9000;
+        }
+    }
+    pass(run, 8000);
+    struct node *promoter = newest_standby(run);
+    world_that(world,
+               world_leader(world) != promoter && promoter->role == MEMBER_REPLICA &&
+                   promoter->map->nodes_count == world->count,
+               "only an operator promotes or forgets a site");
+    /* Replication to the standby site is asynchronous, so the last writes may be lost. */
+    for (uint64_t write = replicated + 1; write < world->promised_capacity; write++) {
+        world->promised[write] = 0;
+    }
+    member_promote_site(promoter->member, 1, false, world_clock(promoter));
+    run->home = !run->home;
+    pass(run, 1000);
+    recover(run, "the former home site returns as the standby");
+}
+
+static void use_two_sites(struct run *run) {
+    struct world *world = run->world;
+    world->count = 0;
+    world->follow = distance_follow;
+    if (world_below(world, 2) == 0) {
+        add_to_sites(run, COPIES);
+        recover(run, "the home site forms a cluster alone");
+    }
+    while (world->broken == NULL && world->count < world->made) {
+        add_to_sites(run, world->count <= COPIES ? COPIES + REMOTE_COPIES : world->made);
+        recover(run, "each shard gets its copies in both sites");
+    }
+    void (*const steps[])(struct run * run) = {lose_disk, switch_sites, lose_home};
+    const size_t first = world_below(world, 3);
+    for (size_t i = 0; world->broken == NULL && i < 3; i++) {
+        steps[(first + i) % 3](run);
+    }
+}
+
 /* ---- seeds ---- */
 
 static bool run_world(uint64_t seed, struct totals *totals, void (*scenario)(struct run *run)) {
-    struct world *world = world_new(seed, (size_t[]){3, 6, 4, 3, NODES_MAX, 5}[seed % 6]);
+    const size_t count =
+        scenario == use_two_sites ? NODES_MAX : (size_t[]){3, 6, 4, 3, 9, 5}[seed % 6];
+    struct world *world = world_new(seed, count);
     struct run run = {.world = world, .totals = totals};
     world->quorum = 2;
-    world->voters = scenario == repair ? 3 : 0;
+    world->voters = scenario == destroy ? 0 : 3;
     world->network.keeps_order = true;
     world->ends_silent_links = true;
     for (size_t i = 0; i < world->count; i++) {
@@ -405,7 +549,8 @@ static bool run_world(uint64_t seed, struct totals *totals, void (*scenario)(str
 }
 
 static bool run_seed(uint64_t seed, void *totals) {
-    return run_world(seed, totals, repair) && run_world(seed, totals, destroy);
+    return run_world(seed, totals, repair) && run_world(seed, totals, destroy) &&
+           (seed % 4 != 1 || run_world(seed, totals, use_two_sites));
 }
 
 static void print_totals(const void *context) {

@@ -134,7 +134,8 @@ class Sites(PeersCase):
 
     def await_home(self, site: str) -> None:
         """Waits until the cluster consists of the five peers, and all have the data."""
-        wanted = {"tarn_site_home": site, "tarn_site_switching": "0", "tarn_site_candidate": "1", "cluster_known_nodes": "5"}
+        wanted = {"tarn_site_home": site, "tarn_site_switching": "0", "tarn_site_candidate": "1", "cluster_known_nodes": "5",
+                  "cluster_peers_spare": "0", "tarn_site_promotable": "1"}
         wait_until(f"{site} is home", lambda: all(wanted.items() <= peer.info().items() for peer in self.peers))
 
     def test_a_wiped_home_site_returns_as_the_standby(self) -> None:

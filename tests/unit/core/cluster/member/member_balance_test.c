@@ -1,4 +1,5 @@
 #include "base/memory.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/balance/balancer.h"
 #include "core/cluster/member/member_scripts.h"
 #include "core/cluster/member/profile.h"
@@ -423,6 +424,53 @@ START_TEST(a_member_that_is_lost_for_good_is_replaced_from_another_zone) {
 }
 END_TEST
 
+/* ---- a standby site ---- */
+
+/* Nodes 0 to 2 are at home, and node 3 is a complete standby replica of node 0. */
+static void begin_sites(size_t owners) {
+    make_world(6);
+    for (size_t i = 0; i < world->count; i++) {
+        node(i)->features = FEATURES_KNOWN;
+        map_site_name_set(node(i)->site, span_of_string(i < 3 ? "east" : "west"));
+    }
+    form(owners);
+    replicate(node(2), node(0));
+    replicate(node(3), node(0));
+    AWAIT(map_has_complete_node(node(0)->map));
+}
+
+START_TEST(slots_migrate_only_to_home_shards_with_a_reachable_standby_replica) {
+    begin_sites(1);
+    balancing_configure(model, BALANCE_AUTO);
+    AWAIT_BALANCER(says("because it lacks a complete replica in the standby site"));
+    world_stop(node(3), false);
+    AWAIT_BALANCER(says("while the standby site is unreachable"));
+    replicate(node(4), node(1));
+    balancing_pass(model, PERIODS(10));
+    ck_assert_uint_eq(model->moves, 0);
+    world_start(node(3));
+    AWAIT_BALANCER(state_at(1) == BALANCE_IS_EVEN);
+    ck_assert_uint_ge(slots_of(1), 290);
+
+    struct map_change change = {.kind = MAP_SITE_SWITCH, .flag = true, .site = "west"};
+    world->is_data_cut[0][3] = world->is_data_cut[3][0] = true;
+    world_propose(node(0), &change, 1, TICKET);
+    AWAIT_BALANCER(says("during a site switchover"));
+    finish();
+}
+END_TEST
+
+START_TEST(a_shard_without_a_standby_replica_gets_a_spare_one_of_that_site) {
+    begin_sites(2);
+    replicate(node(4), node(0));
+    pass_ms(50000);
+    ck_assert_uint_eq(copies_of(1), 1);
+    AWAIT(map_is_promotable(node(0)->map));
+    ck_assert(world_shard(node(4)) == world_shard(node(1)));
+    finish();
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         with_the_balancer_off_nothing_is_measured,
@@ -444,6 +492,8 @@ int main(void) {
         a_shard_whose_only_replica_was_removed_gets_a_spare_one,
         a_shard_that_never_had_a_replica_gets_one_only_with_auto,
         a_member_that_is_lost_for_good_is_replaced_from_another_zone,
+        slots_migrate_only_to_home_shards_with_a_reachable_standby_replica,
+        a_shard_without_a_standby_replica_gets_a_spare_one_of_that_site,
     };
     return unit_run(unit_suite("member_balance", tests, UNIT_COUNT(tests)));
 }
