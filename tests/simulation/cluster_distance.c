@@ -5,7 +5,8 @@
 
 #define HANDSHAKE_ROUND_TRIPS 4 /* TCP, TLS, authentication, the request for the stream */
 #define WRITES_PER_TURN 16
-#define SYNC_TURNS 8 /* on average */
+#define UNAPPLIED_MAX 32 /* a larger backlog would delay elections for seconds */
+#define SYNC_TURNS 8     /* on average */
 #define OWNED_SLOTS 64
 #define ANSWER_MS_MAX 60000
 #define TICKET 1
@@ -102,6 +103,9 @@ static void receive(struct node *node, const struct node *source, size_t offered
         copy_push(copy, from->writes[copy->count]);
         copy->unsynced++;
         renew_history(node);
+    }
+    if (copy->applied + UNAPPLIED_MAX < copy->count) {
+        copy->applied = copy->count - UNAPPLIED_MAX;
     }
     if (copy->count == from->count) {
         copy->history = from->history;

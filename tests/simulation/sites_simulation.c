@@ -219,7 +219,7 @@ static void shorthanded_switchover(struct sites *sites) {
     struct world *world = sites->world;
     const unsigned old = sites_home(sites);
     begin_switchover(sites);
-    for (uint16_t i = 0; i < world->count; i++) {
+    for (uint16_t i = 0; i < sites->slots.newest->nodes_count; i++) {
         struct node *node = sites_node_at(sites, i);
         if (site_of(node) != old && !sites->slots.newest->nodes[i].is_head) {
             sites_crash(sites, node, SITES_FOREVER);
