@@ -197,7 +197,7 @@ class ClientsTest(unittest.TestCase):
             wait_until("the site serves", lambda: cluster.east.ask("GET", "a") == b"1")
 
     def test_a_promotion_resolves_an_open_transaction(self) -> None:
-        """A distant coordinator keeps the transaction open for long enough to cut the link."""
+        """An endless script on the deciding shard keeps the transaction open."""
         with TwoSites(2) as cluster:
             self.fill(cluster)
             west = cluster.west
@@ -205,8 +205,8 @@ class ClientsTest(unittest.TestCase):
             def has_record() -> bool:
                 return any(node.ask("DEBUG", "RECORD") for node in west.nodes)
 
-            cluster.link.shape(400)
-            self.connect(west.nodes[0], west.nodes[0].standalone_port).send([["MSET", "a", 2, "b", 2]] * 10)
+            scripts = [["EVAL", "while true do end", 1, key] for key in "ab"]
+            self.connect(west.nodes[0], west.nodes[0].standalone_port).send([["MULTI"], *scripts, ["MSET", "a", 2, "b", 2], ["EXEC"]])
             wait_until("the standby site has a prepared part", has_record)
             cluster.link.cut()
             cluster.east.kill()
@@ -215,5 +215,5 @@ class ClientsTest(unittest.TestCase):
             read(west.nodes[0], "MGET", "a", "b", port=west.nodes[0].standalone_port)
             cluster.promote(west)
             wait_until("the transaction is resolved", lambda: not has_record())
-            self.assertIn(wait_until("the site serves", lambda: west.ask("MGET", "a", "b")), ([b"1"] * 2, [b"2"] * 2))
+            self.assertEqual(wait_until("the site serves", lambda: west.ask("MGET", "a", "b")), [b"1"] * 2)
             west.ask("MSET", "a", 3, "b", 3)

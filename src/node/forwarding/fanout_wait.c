@@ -78,8 +78,8 @@ static bool ask(struct fanout *fanout, const struct wait *wait, struct question 
         command.args = args;
         command.blocks = NULL;
     }
-    if (inlet->to->twin != NULL) {
-        inlet_add_word(inlet, TUNNEL_WROTE, 0); /* Direct writes have not taken this tunnel. */
+    if (inlet->to->twin != NULL || fanout->connection->forwarder->written.has_delegated) {
+        inlet_add_word(inlet, TUNNEL_WROTE, 0); /* Some writes have not taken this tunnel. */
     }
     inlet_add_request(inlet, &command, false);
     inlet_send(inlet);

@@ -70,6 +70,9 @@ void forwarded_exec_refused(struct connection *connection, enum flight_refusal r
 void forwarded_exec_note_watch(struct connection *connection, uint32_t inlet, struct span key) {
     const struct cluster *cluster = connection->home->node->cluster;
     struct transaction *transaction = transaction_of(connection);
+    const struct inlet *watcher = inlet_find(connection, inlet);
+    connection->forwarder->delegates_watches =
+        watcher != NULL && (watcher->mode & TUNNEL_DELEGATED) != 0;
     for (uint32_t i = 0; i < transaction->tunnels_count; i++) {
         if (transaction->tunnels[i].inlet == inlet) {
             return;
@@ -148,7 +151,7 @@ static bool take_exec(struct inlet *inlet, const struct reply *reply) {
     const struct span cause = buffer_span(&connection->forwarder->attempt.cause);
     const bool has_run = text.bytes[0] == '*' && text.bytes[1] != '-';
     inlet->has_watches = false;
-    if (has_run) {
+    if (has_run && !client_counts_are_remote(connection)) {
         count_queue(connection, reply);
     }
     for (uint32_t i = 0; has_run && i < transaction->commands_count; i++) {

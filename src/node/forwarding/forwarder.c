@@ -2,11 +2,13 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "node/forwarding/delegation.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/dismissal.h"
 #include "node/forwarding/fanout.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/outlet.h"
 #include "node/forwarding/overdue.h"
 #include "node/forwarding/replica_reads.h"
 #include "node/forwarding/standing.h"
@@ -43,7 +45,7 @@ void forwarder_make(struct connection *connection) {
 static void set_blocked(struct connection *connection, struct inlet *inlet) {
     struct forwarder *forwarder = connection->forwarder;
     struct node_counters *counters = &connection->home->node->counters;
-    if ((inlet != NULL) != (forwarder->blocked_at != NULL)) {
+    if ((inlet != NULL) != (forwarder->blocked_at != NULL) && connection->face != FACE_TUNNEL) {
         const uint32_t change = inlet != NULL ? 1 : UINT32_MAX;
         atomic_fetch_add(&counters->blocked_clients, change);
         atomic_fetch_add(&counters->blocked_with_timeout,
@@ -376,8 +378,18 @@ void forwarder_block(struct inlet *inlet) {
     struct connection *connection = inlet->connection;
     set_blocked(connection, inlet);
     connection_move(connection, CONNECTION_REMOTE_BLOCKED, &connection->home->blocked);
+    if (connection->outlet != NULL) {
+        const struct attempt *attempt = &connection->forwarder->attempt;
+        outlet_tell_wait_until(connection, attempt->wait_due_ms, buffer_span(&attempt->marks));
+    }
     connection_mark_output(connection);
     connection_resume_reading(connection);
+}
+
+/* Returns the state of a wait, in the form that the inlet's node understands. */
+static struct buffer *note_of(const struct inlet *inlet) {
+    struct attempt *attempt = &inlet->connection->forwarder->attempt;
+    return (inlet->mode & TUNNEL_DELEGATED) != 0 ? &attempt->marks : &attempt->note;
 }
 
 /* The request has blocked at the owner. */
@@ -387,7 +399,7 @@ static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note)
     end_attempt(connection);
     attempt->has_waited = true;
     attempt->wait_due_ms = timeout_ms == 0 ? 0 : clock_monotonic_us() / US_PER_MS + timeout_ms;
-    buffer_append_span(&attempt->note, note);
+    buffer_append_span(note_of(inlet), note);
     inlet->to->outage.since_ms = 0;
     connection->is_diverted = true;
     forwarder_block(inlet);
@@ -518,6 +530,14 @@ static bool flies_alone(const struct request *request) {
     return (request->command->command->flags & COMMAND_BLOCKING) != 0 || is_exec(request);
 }
 
+/* As delegation_choose_for_watch(), without a call for ordinary commands. */
+static inline uint16_t watch_delegate(const struct connection *connection,
+                                      const struct request *request) {
+    return LIKELY((request->command->command->rules & RULE_NEVER_QUEUED) == 0)
+               ? MAP_NOBODY
+               : delegation_choose_for_watch(connection, request);
+}
+
 /* Returns how many requests of the window, from the next one on, can go to the shard in one
  * flight. Requests and their arguments may move. */
 static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard, bool is_replica) {
@@ -529,7 +549,7 @@ static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard, bool is
         const struct request *request =
             window_request(connection, connection->requests->next + count);
         if (request == NULL || !admission_lets_leave(worker, connection, request) ||
-            flies_alone(request)) {
+            flies_alone(request) || watch_delegate(connection, request) != MAP_NOBODY) {
             break;
         }
         const struct destination destination = destination_of(worker, connection, request);
@@ -565,22 +585,35 @@ static void add_resumption(struct inlet *inlet, const struct attempt *attempt) {
     const int64_t left_ms = attempt->wait_due_ms - clock_monotonic_us() / US_PER_MS;
     struct reply *word = inlet_add_word(inlet, TUNNEL_RESUME, 2);
     reply_bulk_integer(word, attempt->wait_due_ms == 0 ? 0 : left_ms < 1 ? 1 : left_ms);
-    reply_bulk(word, buffer_span(&attempt->note));
+    reply_bulk(word, buffer_span(note_of(inlet)));
+}
+
+/* Prepares the flight of a delegated request. The delegate's tunnels do not track keys, so a
+ * tracking client drops its cache after the reply. */
+static void add_delegation(struct inlet *inlet) {
+    struct forwarder *forwarder = inlet->connection->forwarder;
+    forwarder->delegated_digest = delegation_digest(inlet->to->forwarding->map);
+    reply_bulk_integer(inlet_add_word(inlet, TUNNEL_EXPECT, 1), forwarder->delegated_digest);
+    inlet->mirror.is_outdated |=
+        inlet->mirror.tracks && !destination_is_watch(next_request(inlet->connection)->command);
 }
 
 /* Sends the next request, and those behind it that can go with it. */
-static void send_flight(struct inlet *inlet, const struct destination *destination, unsigned mode) {
+static void send_flight(struct inlet *inlet, uint16_t shard, unsigned mode) {
     struct connection *connection = inlet->connection;
     const struct worker *worker = connection->home;
     const struct attempt *attempt = &connection->forwarder->attempt;
     const bool is_caching = (connection->flags & CONNECTION_CACHING) != 0;
-    const bool is_alone = (mode & TUNNEL_ASKING) != 0 || attempt->needs_scripts || is_caching ||
+    const bool is_alone = (mode & (TUNNEL_ASKING | TUNNEL_DELEGATED)) != 0 ||
+                          attempt->needs_scripts || is_caching ||
                           flies_alone(next_request(connection));
-    const uint32_t count =
-        is_alone ? 1 : count_stretch(inlet, destination->shard, (mode & TUNNEL_REPLICA) != 0);
+    const uint32_t count = is_alone ? 1 : count_stretch(inlet, shard, (mode & TUNNEL_REPLICA) != 0);
     const struct request *request = next_request(connection);
     const struct queued_command command = request_command(connection, request);
     inlet_begin(inlet, &listener, attempt->needs_scripts ? mode | TUNNEL_NO_SCRIPT : mode);
+    if (UNLIKELY((mode & TUNNEL_DELEGATED) != 0)) {
+        add_delegation(inlet);
+    }
     if (UNLIKELY(attempt->needs_scripts)) {
         forwarded_exec_add_scripts(inlet, &command);
     }
@@ -598,6 +631,28 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     inlet_send(inlet);
     connection->last_command = request->command;
     connection_move(connection, CONNECTION_REMOTE_WAITING, &worker->forwarding->waiting);
+}
+
+/* Sends a flight to a node of the shard, unless the link is down or EXEC has lost its watches. */
+static inline void send_along(struct connection *connection, struct read_route route,
+                              uint16_t shard) {
+    struct forward_link *link = route.link;
+    struct inlet *inlet =
+        connection->closes || dismissal_gives_up(link) ? NULL : inlet_to(connection, link);
+    if (UNLIKELY(inlet == NULL)) {
+        forwarder_try_again(connection, link);
+    } else if (UNLIKELY(is_exec(next_request(connection))) &&
+               forwarded_exec_has_lost_watch(inlet)) {
+        forwarder_go_on(connection);
+    } else {
+        send_flight(inlet, shard, route.mode);
+    }
+}
+
+void forwarder_delegate(struct connection *connection, uint16_t node) {
+    struct forwarding *forwarding = connection->home->forwarding;
+    send_along(connection, (struct read_route){forward_link_to(forwarding, node), TUNNEL_DELEGATED},
+               forwarding->map->nodes[node].shard);
 }
 
 /* Whether the next request is a pipelined read that has not been ruled out for a read stretch. */
@@ -642,6 +697,12 @@ void forwarder_depart(struct connection *connection) {
         fanout_start(connection, destination.fanout);
         return;
     }
+    const uint16_t delegate = watch_delegate(connection, request);
+    if (UNLIKELY(delegate != MAP_NOBODY) && destination.kind != DESTINATION_FRONT &&
+        destination.error == NULL) {
+        forwarder_delegate(connection, delegate);
+        return;
+    }
     if (UNLIKELY(destination.kind == DESTINATION_SHARDS || connection_is_relaxed(connection) ||
                  may_begin_stretch(connection)) &&
         worker->node->cross_shard->begin(connection, &destination)) {
@@ -666,14 +727,5 @@ void forwarder_depart(struct connection *connection) {
         asks ? (struct read_route){forward_link_to(worker->forwarding, importer), TUNNEL_ASKING}
              : replica_reads_route(connection, destination.shard,
                                    replica_reads_suit(connection, request));
-    struct forward_link *link = route.link;
-    struct inlet *inlet =
-        connection->closes || dismissal_gives_up(link) ? NULL : inlet_to(connection, link);
-    if (UNLIKELY(inlet == NULL)) {
-        forwarder_try_again(connection, link);
-    } else if (UNLIKELY(is_exec(request)) && forwarded_exec_has_lost_watch(inlet)) {
-        forwarder_go_on(connection);
-    } else {
-        send_flight(inlet, &destination, route.mode);
-    }
+    send_along(connection, route, destination.shard);
 }

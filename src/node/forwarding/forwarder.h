@@ -64,6 +64,8 @@ struct forwarder {
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
     bool is_dismissed;         /* a request has failed, and the client must go: dismissal.h */
+    bool delegates_watches;    /* the last WATCH was delegated: delegation.h */
+    int64_t delegated_digest;  /* sent with the last delegated request */
     struct stretch_pace pace;
     struct written_shards written;
     int64_t wrote_ms; /* steady_ms of the reply to the last forwarded write */
@@ -81,6 +83,8 @@ bool forwarder_allows(const struct worker *worker, const struct connection *conn
                       const struct request *request);
 /* Sends the connection's next requests, or lets the connection wait for its gates. */
 void forwarder_depart(struct connection *connection);
+/* Sends the next request whole to the node that delegation.h has chosen. */
+void forwarder_delegate(struct connection *connection, uint16_t node);
 /* The connection waits no longer: the worker looks at its next request. */
 void forwarder_go_on(struct connection *connection);
 

@@ -99,7 +99,10 @@ enum remote_outcome forwarding_take_stopped(struct worker *worker, struct connec
     if (outlet_take_stopped(worker, connection, request)) {
         return REMOTE_DONE;
     }
-    return outlet_allows(worker, connection, request) ? REMOTE_RUNS_HERE : REMOTE_TAKEN;
+    const bool is_allowed = outlet_is_delegate(connection)
+                                ? forwarder_allows(worker, connection, request)
+                                : outlet_allows(worker, connection, request);
+    return is_allowed ? REMOTE_RUNS_HERE : REMOTE_TAKEN;
 }
 
 /* ---- pauses ---- */

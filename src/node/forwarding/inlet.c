@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/outlet.h"
 #include "node/forwarding/replica_reads.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
@@ -40,8 +41,8 @@ struct inlet *inlet_to(struct connection *connection, struct forward_link *link)
 void inlet_publish(struct inlet *inlet) {
     struct worker *worker = inlet->connection->home;
     struct span batch = buffer_span(&inlet->messages);
-    if (!worker->forwarding->is_over) {
-        returned_messages_publish(worker, &batch, MESSAGE_BATCH_ALL);
+    if (!worker->forwarding->is_over && batch.length != 0) {
+        returned_messages_pass(worker, inlet->connection, &batch, MESSAGE_BATCH_ALL);
     }
     buffer_free(&inlet->messages);
 }
@@ -119,7 +120,7 @@ static void add_settings(struct inlet *inlet) {
     reply_bulk_integer(word, connection->reply.protocol);
     reply_bulk_integer(word, (connection->flags & CONNECTION_NO_TOUCH) != 0);
     reply_bulk_integer(word, (connection->flags & CONNECTION_LOCAL) != 0);
-    reply_bulk_integer(word, transport_is_tls(&connection->transport));
+    reply_bulk_integer(word, outlet_client_uses_tls(connection));
     reply_bulk_integer(word, connection->poses_as_replica);
     reply_bulk_integer(word, quorum.members);
     reply_bulk_integer(word, quorum.readers);

@@ -19,6 +19,9 @@ static void hand_back_blocked(const struct forward_link *link) {
             continue;
         }
         struct connection *connection = LIST_ENTRY(tunnel, struct outlet, tunnel)->connection;
+        if (connection->remote.is_blocked) {
+            connection->outlet->is_recalled = true; /* A delegate refuses its next try. */
+        }
         if (!connection->is_away && connection->blocked != NULL &&
             connection->blocked->command.command->command->keys[0].flags != 0 &&
             blocking_end(connection, "TRYAGAIN The entry node is not responding")) {

@@ -2,7 +2,9 @@
 #include "node/forwarding/outlet.h"
 
 #include "base/memory.h"
+#include "node/forwarding/delegation.h"
 #include "node/forwarding/forward_link.h"
+#include "node/forwarding/forwarder.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/transit.h"
@@ -245,6 +247,11 @@ static void unblock(struct tunnel *tunnel, bool is_error) {
         blocking_end(connection, BLOCKING_UNBLOCKED);
     } else if (connection->blocked != NULL) {
         blocking_time_out(connection);
+    } else if (connection->remote.is_blocked) {
+        forwarder_unblock(connection, is_error);
+    } else if (connection_state(connection) == CONNECTION_REMOTE_PAUSED ||
+               connection_state(connection) == CONNECTION_REMOTE_WAITING) {
+        delegation_recall(connection);
     } else if (may_recall(connection->outlet, is_error)) {
         connection->outlet->is_recalled = true;
         connection->is_diverted = true;

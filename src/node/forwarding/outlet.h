@@ -1,9 +1,9 @@
 /* Outlet: the owner's end of a tunnel. It is the transport of an ordinary connection with
  * FACE_TUNNEL, so users, transactions, blocking, gates and output limits work as for any client.
  *
- *  1. The connection never forwards. A request that it cannot run gets a refusal, and so do all
- *     later ones until the front says "go on" (core/forwarding/flight.h). An open MULTI is
- *     discarded with the first refusal.
+ *  1. The connection forwards only as a delegate (delegation.h). A request that it cannot run gets
+ *     a refusal, and so do all later ones until the front says "go on" (core/forwarding/flight.h).
+ *     An open MULTI is discarded with the first refusal.
  *  2. The connection acts as the user that the front names. If this node lacks that user, each
  *     request gets an error that names this node.
  *  3. The connection is no client of this node: maxclients, `timeout` and the counts of clients
@@ -33,7 +33,7 @@ struct outlet {
 
     /* What travels with the connection. */
     unsigned mode;           /* enum tunnel_mode */
-    int64_t expected_digest; /* with TUNNEL_EXPECTS */
+    int64_t expected_digest; /* with TUNNEL_EXPECTS or TUNNEL_DELEGATED */
     uint64_t budget_end;     /* the offset in the output at which the budget ends; 0: none */
     bool is_refusing;
     bool is_recalled;                /* the next request is refused: overdue.h */
@@ -60,6 +60,10 @@ static inline bool outlet_client_uses_tls(const struct connection *connection) {
     return connection->outlet != NULL ? connection->outlet->uses_tls
                                       : transport_is_tls(&connection->transport);
 }
+/* Whether the tunnel's connection coordinates its current request. */
+static inline bool outlet_is_delegate(const struct connection *connection) {
+    return UNLIKELY((connection->outlet->mode & TUNNEL_DELEGATED) != 0);
+}
 /* The client may have written before, outside of this tunnel. So WAIT needs the whole log. */
 void outlet_assume_write(struct connection *connection);
 
@@ -84,5 +88,7 @@ void outlet_turn_away(struct connection *connection, struct reply_mark mark);
 
 /* Tells the front that the connection's request has blocked. At home. */
 void outlet_tell_wait(struct connection *connection);
+/* Likewise for any wait. `due_ms` is monotonic, or 0 without a timeout. */
+void outlet_tell_wait_until(struct connection *connection, int64_t due_ms, struct span note);
 
 #endif

@@ -2,7 +2,9 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/forwarding/delegation.h"
 #include "node/forwarding/destination.h"
+#include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/outlet_wishes.h"
 #include "node/forwarding/replica_reads.h"
@@ -22,6 +24,13 @@ static void follow_state(struct connection *connection) {
     connection->is_diverted = outlet->is_refusing || outlet->is_recalled ||
                               outlet->budget_end != 0 || outlet->missing_user != NULL ||
                               (outlet->mode & TUNNEL_ASKING) != 0;
+}
+
+/* Drops what a delegate knows from the tries of a request. The caller calls follow_state(). */
+static void forget_tries(struct connection *connection) {
+    if (!connection->is_away && connection->forwarder != NULL) {
+        forwarder_end_attempt(connection);
+    }
 }
 
 /* ---- the front's words ---- */
@@ -74,6 +83,7 @@ static bool take_client(const struct word *word) {
         connection->flags |= CONNECTION_NO_EVICT; /* A resolver's tunnel has no client's limits. */
         connection_limit_reply(connection);
     }
+    connection->settings_number++; /* A delegate passes the settings on. */
     client_text_set(&connection->peer, word->args[CLIENT_WORD_PEER]);
     client_text_set(&connection->name, word->args[CLIENT_WORD_NAME]);
     connection->database = (uint32_t)numbers[CLIENT_WORD_DATABASE];
@@ -158,7 +168,9 @@ static bool take_script(const struct word *word) {
     return true;
 }
 
+/* Takes the digest for the next request. Each delegated request begins with this word. */
 static bool take_expect(const struct word *word) {
+    forget_tries(word->connection);
     return number_parse(word->args[0], &word->connection->outlet->expected_digest);
 }
 
@@ -240,6 +252,7 @@ void outlet_refuse(struct connection *connection, enum flight_refusal refusal) {
     if (connection_in_multi(connection)) {
         transaction_close(connection->transaction);
     }
+    forget_tries(connection);
     connection->outlet->is_refusing = true;
     connection->outlet->is_recalled = false;
     follow_state(connection);
@@ -278,6 +291,9 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
     }
     if (!forwarding_is_fit(worker) && !replica_reads_may_serve(worker, mode)) {
         return false;
+    }
+    if (outlet_is_delegate(connection)) {
+        return connection->outlet->expected_digest == delegation_digest(worker->node->cluster->map);
     }
     /* Only a primary makes a script wait for the slot locks of its undeclared keys. */
     if (UNLIKELY((mode & TUNNEL_LEASED) != 0) && pins_any(worker->node->keyspace->pins) &&
@@ -385,6 +401,9 @@ enum remote_outcome outlet_take(struct worker *worker, struct connection *connec
     } else if (connection_has_part(connection) && !request->is_step) {
         worker->node->cross_shard->queue(connection, request);
         return REMOTE_DONE;
+    } else if (outlet_is_delegate(connection) &&
+               (connection->remote.operation != NULL || connection_has_exec_answers(connection))) {
+        return forwarder_take(worker, connection, request); /* It is too late for a refusal. */
     }
     if (UNLIKELY(outlet->missing_user != NULL)) {
         find_user(connection);
@@ -396,6 +415,8 @@ enum remote_outcome outlet_take(struct worker *worker, struct connection *connec
         outlet_refuse(connection, refusal);
     } else if (UNLIKELY(outlet->missing_user != NULL)) {
         reject_stranger(worker, connection, request);
+    } else if (outlet_is_delegate(connection)) {
+        return delegation_take(worker, connection, request);
     } else {
         connection->flags |= (outlet->mode & TUNNEL_ASKING) != 0 ? CONNECTION_ASKING : 0;
         request->is_trusted |= (outlet->mode & TUNNEL_TRUSTED) != 0;
@@ -409,10 +430,16 @@ enum remote_outcome outlet_take(struct worker *worker, struct connection *connec
 
 void outlet_tell_wait(struct connection *connection) {
     const struct blocked *blocked = connection->blocked;
-    const int64_t left_ms = (blocked->due_us - clock_monotonic_us()) / US_PER_MS;
+    outlet_tell_wait_until(connection,
+                           blocked->due_us == DEADLINE_NEVER ? 0 : blocked->due_us / US_PER_MS,
+                           waiter_note(blocked));
+}
+
+void outlet_tell_wait_until(struct connection *connection, int64_t due_ms, struct span note) {
+    const int64_t left_ms = due_ms - clock_monotonic_us() / US_PER_MS;
     struct reply *reply = connection_push_reply(connection);
     buffer_append_string(&reply->buffer, TUNNEL_WAITS);
-    reply_integer(reply, blocked->due_us == DEADLINE_NEVER ? 0 : left_ms < 1 ? 1 : left_ms);
-    reply_bulk(reply, waiter_note(blocked));
+    reply_integer(reply, due_ms == 0 ? 0 : left_ms < 1 ? 1 : left_ms);
+    reply_bulk(reply, note);
     connection_pushed(connection);
 }

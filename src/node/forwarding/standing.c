@@ -123,7 +123,7 @@ void standing_follow_topic(struct connection *connection, enum pubsub_kind kind,
 
 bool standing_hides_command(const struct connection *connection,
                             const struct command_entry *entry) {
-    if (connection->face == FACE_TUNNEL) {
+    if (connection->face == FACE_TUNNEL && !outlet_is_delegate(connection)) {
         const struct request_list *list = connection->requests;
         if ((connection->flags & CONNECTION_OPTIMISTIC) != 0) {
             return true; /* The entry node shows the read after it has been validated. */

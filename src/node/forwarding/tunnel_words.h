@@ -110,6 +110,9 @@ enum tunnel_mode {
     TUNNEL_SHARE = 1 << 22, /* INFO, SLOWLOG and CLIENT report this node's share of the cluster */
     TUNNEL_UNLOGGED = 1 << 23, /* the request stays out of the slow log */
     TUNNEL_TRUSTED = 1 << 24,  /* the request is the entry node's own, so ACL rules do not apply */
+    /* The owner coordinates the request: delegation.h. `expect` has delegation_digest(), and the
+     * note of a wait has the last IDs of its streams. Requires FEATURES_SITES. */
+    TUNNEL_DELEGATED = 1 << 25,
 };
 
 #endif

@@ -1,6 +1,7 @@
 #include "node/forwarding/written_shards.h"
 
 #include "base/memory.h"
+#include "node/forwarding/delegation.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
 #include "node/worker/cluster.h"
@@ -38,11 +39,27 @@ static void note(struct written_shards *written, const struct map *map, uint16_t
     entry->epoch = shard->epoch;
 }
 
+/* Notes a delegated write. Only the delegate knows which shards have run it, so all count. */
+static void note_delegated(struct forwarder *forwarder, const struct map *map) {
+    forwarder->written.has_delegated = true;
+    if (forwarder->delegated_digest != delegation_digest(map)) {
+        note(&forwarder->written, map, MAP_NOBODY);
+    }
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        if (map->shards[shard].slots > 0) {
+            note(&forwarder->written, map, map->shards[shard].primary);
+        }
+    }
+}
+
 void written_shards_note(struct inlet *inlet) {
     const struct map *map = inlet->to->forwarding->map;
     const uint64_t version = inlet->to->forwarding->map_version;
     inlet->connection->forwarder->wrote_ms = inlet->connection->home->steady_ms;
-    if (UNLIKELY(inlet->written_version != version) && (inlet->mode & TUNNEL_ANY_NODE) == 0) {
+    if (UNLIKELY((inlet->mode & TUNNEL_DELEGATED) != 0)) {
+        note_delegated(inlet->connection->forwarder, map);
+    } else if (UNLIKELY(inlet->written_version != version) &&
+               (inlet->mode & TUNNEL_ANY_NODE) == 0) {
         inlet->written_version = version;
         note(&inlet->connection->forwarder->written, map, map_find(map, inlet->to->node));
     }

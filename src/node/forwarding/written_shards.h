@@ -31,6 +31,7 @@ struct written_shards {
     uint16_t count;
     bool may_be_lost;     /* an unconfirmed write has been through a failover */
     bool is_in_doubt;     /* likewise a write that WAITSTANDBY has not acknowledged */
+    bool has_delegated;   /* a write has taken the tunnels of a delegate */
     uint64_t last_change; /* the connection's, when that was noted */
 };
 

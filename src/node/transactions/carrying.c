@@ -496,7 +496,7 @@ static void add_on_streams(struct carrying *carrying, uint32_t index) {
     const uint32_t count = mentions->first[index + 1] - mentions->first[index];
     const uint32_t first_key = mentions->items[mentions->first[index]].argument;
     const bool is_of_group = is_named(planned, "xreadgroup");
-    const char *first_mark = carrying->first_marks.bytes;
+    struct span first_marks = carrying->first_marks;
     planned->merge = MERGE_STREAMS;
     buffer_clear(&carrying->marks);
     for (uint32_t i = 0; i < count; i++) {
@@ -512,9 +512,9 @@ static void add_on_streams(struct carrying *carrying, uint32_t index) {
     }
     for (uint32_t i = 0; i < count; i++) {
         struct span id = args[first_key + count + i];
-        if (carrying->first_marks.length != 0) {
-            id = span_is(id, "$") || span_is(id, "+") ? span_of_string(first_mark) : id;
-            first_mark += strlen(first_mark) + 1;
+        struct span first_mark;
+        if (span_take_until(&first_marks, '\0', &first_mark)) {
+            id = span_is(id, "$") || span_is(id, "+") ? first_mark : id;
         }
         add_on_stream(carrying->plan, planned, first_key, args[first_key + i], id);
     }

@@ -15,10 +15,12 @@
 
 /* Begins a scatter or a read stretch if possible, or else a transaction if one is needed. */
 static bool begin(struct connection *connection, const struct destination *destination) {
-    if (connection_is_relaxed(connection) && scatter_begin(connection, destination)) {
+    const bool is_delegate = connection->face == FACE_TUNNEL; /* Its entry node has tried both. */
+    if (!is_delegate && connection_is_relaxed(connection) &&
+        scatter_begin(connection, destination)) {
         return true;
     }
-    if (pipelined_reads_begin(connection)) {
+    if (!is_delegate && pipelined_reads_begin(connection)) {
         return true;
     }
     if (destination->kind != DESTINATION_SHARDS) {

@@ -4,6 +4,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/transactions/coordinator.h"
+#include "node/forwarding/delegation.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/link_watch.h"
@@ -485,7 +486,9 @@ static bool answer_exec(struct crossing *crossing) {
                                                   .reply = out,
                                                   .at = out->buffer.length};
             plan_merge(plan, &plan->commands[i], out);
-            client_counts_add(connection->home, &counted);
+            if (!client_counts_are_remote(connection)) {
+                client_counts_add(connection->home, &counted);
+            }
             plan_merge_messages(plan, i, &transaction->messages);
         }
     }
@@ -496,7 +499,7 @@ static bool answer_exec(struct crossing *crossing) {
     }
     if (!needs_front) {
         struct span messages = buffer_span(&transaction->messages);
-        returned_messages_publish(connection->home, &messages, MESSAGE_BATCH_ALL);
+        returned_messages_pass(connection->home, connection, &messages, MESSAGE_BATCH_ALL);
         transaction_drop(connection->home, connection);
     }
     return !needs_front;
@@ -637,7 +640,7 @@ static enum coordinator_way way_of(const struct crossing *crossing) {
                : COORDINATOR_READS;
 }
 
-/* Plans a try. False: the request has ended without one, or waits. */
+/* Plans a try. False: the request has ended without one, waits, or has been delegated. */
 static bool begin(struct connection *connection) {
     const struct request *request = &connection->requests->items[connection->requests->next];
     struct crossing *crossing = memory_alloc_zeroed(sizeof(*crossing));
@@ -672,6 +675,16 @@ static bool begin(struct connection *connection) {
             connection->home->forwarding->figures.crossings++;
             forwarder_refuse(connection, error, false);
         }
+        return false;
+    }
+    /* An optimistic read takes no locks, but its steps would set a delegate's watches aside. */
+    const uint16_t delegate =
+        way_of(crossing) != COORDINATOR_READS || delegation_has_watches(connection)
+            ? delegation_choose(connection, request)
+            : MAP_NOBODY;
+    if (delegate != MAP_NOBODY) {
+        release(connection);
+        forwarder_delegate(connection, delegate);
         return false;
     }
     if (plan->is_exec && !reaches_watches(crossing)) {

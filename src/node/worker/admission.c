@@ -742,11 +742,13 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
     return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, WAIT_FOR_TRANSACTION);
 }
 
-/* Admits a request by the cluster's map, moves and pins. A pause of the front comes first, since
- * its request may be for another shard. */
+/* Admits a request by the cluster's map, moves and pins. A pause of an entry node or a delegate
+ * comes first, since its request may be for another shard. */
 static enum admission for_cluster(struct worker *worker, struct connection *connection,
                                   const struct request *request) {
-    if (UNLIKELY(connection->face == FACE_STANDALONE) &&
+    if (UNLIKELY(connection_sees_one_server(connection)) &&
+        (connection->face == FACE_STANDALONE ||
+         (connection->forwarder != NULL && !request->is_step)) &&
         is_suspended(worker, connection, request)) {
         return ADMISSION_SUSPENDED;
     }

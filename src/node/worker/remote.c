@@ -4,7 +4,7 @@
 
 void remote_operation_begin(struct connection *connection, struct remote_operation *operation,
                             const struct remote_operation_kind *kind) {
-    ASSERT(connection->face == FACE_STANDALONE);
+    ASSERT(connection_sees_one_server(connection));
     ASSERT(connection_state(connection) == CONNECTION_SENDING);
     ASSERT(connection->remote.operation == NULL);
     operation->kind = kind;

@@ -38,3 +38,15 @@ void returned_messages_publish(struct worker *worker, struct span *batch, size_t
         node->publish(worker, message.is_sharded, message.channel, message.text);
     }
 }
+
+void returned_messages_pass(struct worker *worker, const struct connection *connection,
+                            struct span *batch, size_t commands_count) {
+    struct buffer *returned = connection->remote.messages;
+    if (returned == NULL || returned->length + batch->length > MUX_MESSAGES_BYTES_MAX) {
+        returned_messages_publish(worker, batch, commands_count);
+        return;
+    }
+    for (struct batched_message message; message_batch_take(batch, commands_count, &message);) {
+        message_batch_add(returned, &message);
+    }
+}

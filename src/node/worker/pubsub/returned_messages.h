@@ -20,5 +20,8 @@ void returned_messages_add(struct session *session, enum pubsub_kind kind);
 /* Removes the messages of the first `commands_count` commands from a batch, and publishes them to
  * the whole cluster. */
 void returned_messages_publish(struct worker *worker, struct span *batch, size_t commands_count);
+/* Likewise for a connection's messages, but a tunnel returns them to its own entry node. */
+void returned_messages_pass(struct worker *worker, const struct connection *connection,
+                            struct span *batch, size_t commands_count);
 
 #endif

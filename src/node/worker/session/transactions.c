@@ -214,7 +214,7 @@ static void run_queue(struct session *session, const struct transaction *transac
             const struct reply_mark begin = answered;
             answered = reply_skip(transaction->answers, begin);
             reply_append_part(session->reply, transaction->answers, begin, answered);
-            returned_messages_publish(session->worker, &messages, i + 1);
+            returned_messages_pass(session->worker, session->connection, &messages, i + 1);
         } else if (transaction->is_part ||
                    admission_for_user(session->worker, connection, queued)) {
             dispatch_queued(session->worker, connection, queued);
