@@ -92,6 +92,20 @@ class ClientsTest(unittest.TestCase):
             for _ in range(10):
                 self.assertEqual(west.nodes[0].ask("GET", "a", port=west.nodes[0].replica_port), b"1")
 
+    def test_the_standby_site_reads_during_a_slot_migration(self) -> None:
+        """No read misses the migrating key."""
+        with TwoSites(2, config="cluster-node-timeout 3000") as cluster:
+            self.fill(cluster)
+            readers = [self.connect(node, node.replica_port) for node in cluster.west.nodes]
+
+            def has_migrated() -> bool:
+                for reader in readers:
+                    self.assertEqual(reader.ask_each([["GET", "b"], ["MGET", "a", "b"]]), [b"1", [b"1", b"1"]])
+                return [node.ask("DBSIZE") for node in cluster.west.nodes] == [0, 2]
+
+            cluster.east.nodes[1].ask("CLUSTER", "MIGRATION", "IMPORT", 3300, 3300)
+            wait_until("the key has migrated", has_migrated)
+
     def test_a_node_that_restarts_empty_serves_nothing(self) -> None:
         """Its topology still calls it complete."""
         with TwoSites(config='appendonly no\nsave ""') as cluster:
