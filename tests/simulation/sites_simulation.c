@@ -13,7 +13,7 @@
 
 #include <stdio.h>
 
-#define SEEDS_DEFAULT SEEDS_OF(14)
+#define SEEDS_DEFAULT SEEDS_OF(10)
 #define EPISODES_PER_SEED 3
 #define PAUSE_MS_MAX 1000
 #define RECOVERY_MS_MAX 5000

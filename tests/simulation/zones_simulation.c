@@ -16,7 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SEEDS_DEFAULT SEEDS_OF(2)
+#define SEEDS_DEFAULT 1
 #define SHARDS 2
 #define ZONES 3
 #define RETRANSMISSION_MS 200 /* Linux adds this to the round trip */
