@@ -75,6 +75,7 @@ static const struct {
     {"+commandlog", "COMMANDLOG GET 1 slow", true},
     {"+cluster", "CLUSTER OVERRIDE", true},
     {"+cluster -cluster|failover -cluster|reset", "CLUSTER OVERRIDE", false},
+    {"+cluster -cluster|failover -cluster|reset", "CLUSTER SITE DETACH", false},
     {"+cluster|override", "CLUSTER OVERRIDE", true},
     {"+cluster -cluster|setslot -cluster|migration", "CLUSTER REBALANCE", false},
     {"+cluster -cluster|replicate", "CLUSTER FOLLOW NO ONE", false},

@@ -22,6 +22,7 @@ static const struct mighty_command {
     {"config|overrides", "config|get", true, 0},
     {"cluster|follow", "replicaof cluster|replicate", true, 0},
     {"cluster|override", "cluster|failover cluster|reset", true, 0},
+    {"cluster|site", "cluster|failover cluster|reset", true, 0},
     {"cluster|rebalance", SLOT_MOVERS, true, 0},
     {"cluster|unsafe-scripts", SLOT_MOVERS, true, 0},
     {"cluster|migrateslots", SLOT_MOVERS, true, 0},

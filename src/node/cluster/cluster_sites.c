@@ -2,6 +2,7 @@
 
 #include "core/cluster/map/map_sites.h"
 #include "node/cluster/cluster_plans.h"
+#include "node/config/parts.h"
 
 /* Plans a switchover to the named site. */
 static void plan_switch(struct cluster_plan *plan, struct span name) {
@@ -25,6 +26,8 @@ void plan_site(struct cluster_plan *plan, const struct span *args, uint32_t args
     const bool promotes = span_is(args[2], "promote") && (args_count == 3 || is_forced);
     if (!switches && !detaches && !promotes) {
         plan_refuse(plan, "syntax error");
+    } else if (!map_has_standby(plan->map) && atomic_load(&plan->server->seat->is_fenced)) {
+        plan_refuse(plan, "The other site was promoted, and has not sent its topology yet");
     } else if (!map_has_standby(plan->map)) {
         plan_refuse(plan, "The cluster has no standby site");
     } else if (switches) {

@@ -204,10 +204,9 @@ static const struct option rows[] = {
          "joins another one."),
     {ROW("cluster-peers", peers, OPTION_IMMUTABLE | OPTION_MULTI, "",
          "Addresses of all nodes of this site, including this one, as HOST:PORT. Append @BUSPORT "
-         "for a node "
-         "that sets cluster-port. Empty nodes with the same list form a cluster by themselves, "
-         "added nodes join it, and a node that has lost its disk returns as a replica. Implies "
-         "cluster-enabled yes."),
+         "for a node that sets cluster-port. Empty nodes with the same list form a cluster by "
+         "themselves, added nodes join it, and a node that has lost its disk returns as a replica. "
+         "Implies cluster-enabled yes."),
      .type = OPTION_LIST, .max = PEER_ADDRESSES_MAX, .settle = settle_peers},
     {ROW("cluster-remote-peers", remote_peers, OPTION_IMMUTABLE | OPTION_MULTI, "",
          "Addresses of some nodes in the other site, in the format of cluster-peers. An empty node "
@@ -215,8 +214,8 @@ static const struct option rows[] = {
      .type = OPTION_LIST, .max = PEER_ADDRESSES_MAX, .settle = settle_peers},
     INTEGER("cluster-copies", copies, OPTION_IMMUTABLE, "3", 1, 16,
             "Number of nodes per shard in this site, including the primary, when cluster-peers is "
-            "set. With fewer "
-            "peers, all of them form one shard. Lowering it does not change existing shards."),
+            "set. With fewer peers, all of them form one shard. Lowering it does not change "
+            "existing shards."),
     BOOL(
         "cluster-bootstrap", bootstrap, OPTION_IMMUTABLE, "yes",
         "Creates a new cluster when all cluster-peers are empty. With no, an empty node only joins "

@@ -337,6 +337,7 @@ void option_changes_register(struct server *server) {
         {"cluster-announce-hostname", change_cluster},
         {"cluster-announce-human-nodename", change_cluster},
         {"availability-zone", change_cluster},
+        {"cluster-site", change_cluster},
         {"cluster-preferred-endpoint-type", change_cluster},
         {"cluster-migration-barrier", change_cluster},
         {"cluster-allow-replica-migration", change_cluster},
