@@ -47,6 +47,25 @@ class Sites(SiteScenarios):
         self.write("promoted")
         self.assertTrue(self._has_all_data())
 
+    def test_a_site_is_named_at_runtime_and_lost_writes_are_pointed_out(self) -> None:
+        east, west = self.start(), self.start(WEST)
+        self.tool("create", east, west, "--yes")
+        self.fill()
+        east.ask("CONFIG", "SET", *EAST.split())
+        eventually(lambda: self.sites(west)["home"] == "east")
+        east.ask("CONFIG", "SET", *WEST.split())
+        self.assertIn("has cluster-site west, but is in site east", self.check(east)[0])
+        west.kill()
+        east.ask("SET", "lost", "write")
+        east.kill()
+        west.start()
+        self.site(west, "promote")
+        east.start()
+        eventually(lambda: self.sites(west)["promotable"])
+        self.assertIn(f"divergence files: {east}", self.check(west)[0])
+        self.assertIn(f"divergence files: {east}", self.site(west, "switch", "east", "--force", "--dry-run"))
+        self.assertNotIn("Next steps", self.site(west, "promote", status=69))
+
     def test_a_forced_promotion_says_how_to_regain_the_quorum(self) -> None:
         east, west = self.create_sites(2, 2, "write-quorum 2")
         self.lose(*east, west[1])

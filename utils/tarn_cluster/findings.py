@@ -56,6 +56,8 @@ def growth_notes(cluster: Cluster) -> List[str]:
     if idle and any(cluster.owners):
         text = (f"the shard of {named(idle)} owns no slots. To use it" if len(idle) == 1 else
                 f"the shards of {named(idle)} own no slots. To use them")
+        if cluster.sites.standby:
+            text += f" once site {cluster.sites.standby} has a replica of every shard"
         notes.append(f"Note: {text}: {cluster.suggest('rebalance')}")
     return notes
 

@@ -30,7 +30,8 @@ def switch_objections(cluster: Cluster) -> Iterator[str]:
         yield f"Clients may fail after the switchover, because {finding.text}\n    {finding.command}"
     if unread := [node.address for node in cluster.nodes.values()
                   if "fail" not in node.flags and (node.users is None or node.options is None)]:
-        yield f"Users and options were not compared, because ACL LIST or CONFIG GET failed on {named(unread)}."
+        yield (f"Users and options were not compared, because ACL LIST or CONFIG GET failed on {named(unread)}. "
+               "Connect as a user that may run them and CLUSTER SITE.")
 
 
 class Promotion(NamedTuple):

@@ -14,7 +14,7 @@ from .members import PATIENCE_SECONDS, wait_until
 from .node import Node, named, parse_info
 from .settings import read_settings
 from .site_plans import Promotion, accepts_writes, plan_promotion, running
-from .sites import site_shards, suggest_at
+from .sites import site_shards
 from .verbs import Run
 
 PROBE_SECONDS = 0.6             # for an answer from the other site
@@ -31,10 +31,11 @@ class PromotionRun(Run):
         cluster, promoter = self._read_site()
         site, other = promoter.site, cluster.sites.other(promoter.site)
         if _is_home(cluster, site):
-            text = f"is already the home site. To promote {other} instead: " + suggest_at(cluster, other, "site", "promote")
-            if not cluster.sites.generation:
-                raise NodeError(f"site {site} {text}")
-            self.say(f"Site {site} {text}")
+            # No standby node is complete between a promotion and the return of the other site.
+            if not cluster.sites.generation or any(node.is_complete for node in cluster.site_nodes(other)):
+                raise NodeError(f"site {site} is already the home site, unless {other} was promoted without its knowledge. "
+                                "To promote a site, name one of its nodes with --node. See: " + cluster.suggest("check"))
+            self.say(f"Site {site} is already the home site.")
             return 0 if self.args.dry_run else self._finish(cluster, site)
         plan = plan_promotion(cluster, promoter, _probe(cluster, other))
         self.say(f"Site {site} becomes the home site, without site {other}.")

@@ -46,11 +46,13 @@ class SiteRun(Run):
         if self.args.site == cluster.sites.home or cluster.sites.is_switching or any(node.slots for node in nodes):
             raise NodeError(f"site {self.args.site} still has primaries or voters. First run: "
                             + cluster.suggest("site", "switch", cluster.sites.other(self.args.site)))
-        self.say(f"Site {self.args.site} leaves the cluster, and the data of its nodes is deleted: "
-                 f"{named(node.address for node in nodes)}. The cluster will not survive the loss of {cluster.sites.home}.")
+        self.say(f"Site {self.args.site} leaves the cluster, which will then not survive the loss of {cluster.sites.home}.")
+        if running := [node.address for node in nodes if not node.failed]:
+            self.say(f"The data of these nodes is deleted: {named(running)}.")
         if down := [node.address for node in nodes if node.failed]:
             self.say(f"These nodes are unreachable, and keep their data: {named(down)}. Stop them, and empty their data "
-                     "directories before they run again.")
+                     f"directories before they run again. If {self.args.site} has been promoted and reconnects, it becomes "
+                     f"the home site despite this removal, and the later writes of {cluster.sites.home} are rolled back.")
         if not agreed(self.args):
             return 0
         for node in nodes:
@@ -124,6 +126,8 @@ class SiteRun(Run):
         self.say(f"Site {cluster.sites.standby} becomes the home site, and {cluster.sites.home} the standby site. Each shard "
                  "pauses its writes briefly, and loses none.")
         self.say_list("Shards", [f"{shard.title}: lag {shard.lag or 'unknown'}" for shard in sites.standby_shards(cluster)])
+        for note in sites.replay_notes(cluster):
+            self.say(note)
         objections = list(switch_objections(cluster))
         self.say_list("Risks that need --force", objections)
         if objections and not self.args.force:

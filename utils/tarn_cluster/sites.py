@@ -103,13 +103,34 @@ def switch_progress(nodes: Sequence[Node]) -> str:
 def _promotion_text(cluster: Cluster) -> str:
     """Says whether the standby site could be promoted now."""
     nodes = cluster.site_nodes(cluster.sites.standby)
-    if is_standby_down(cluster) and all(node.problem for node in nodes) and any(node.is_complete for node in nodes):
-        return "unknown, because the site is unreachable"
+    if is_standby_down(cluster) and all(node.problem for node in nodes):
+        is_detached = not any(node.is_complete for node in nodes)
+        return "unknown, because the site is unreachable" + (" and detached" if is_detached else "")
     if lacking := [slot for shard in standby_shards(cluster) if not shard.candidates for slot in shard.primary.slots]:
         return f"not possible without losing older data: the site has no complete copy of slots {brief_ranges(lacking)}"
     if down := [node.address for node in nodes if node.blocks_promotion]:
         return f"possible, but needs --force if these nodes are down: {named(down)}"
     return "possible now"
+
+
+def replay_notes(cluster: Cluster) -> List[str]:
+    """Points out the writes that a promotion has discarded. The nodes do not know whether they were replayed."""
+    nodes = [node.address for node in cluster.site_nodes(cluster.sites.standby) if node.number("tarn_divergence_effects")]
+    if not nodes or not cluster.sites.generation:
+        return []
+    return [f"Note: these nodes have saved lost writes in divergence files: {named(nodes)}. If you have not replayed them, "
+            "do so before a switchover. See: tarn-log diverged replay"]
+
+
+def _name_notes(cluster: Cluster) -> List[str]:
+    """Points out the nodes whose cluster-site the cluster has rejected, if their options were read."""
+    return [f"Note: {node.address} has cluster-site {name}, but is in site {node.site}. Correct the option"
+            for node in cluster.nodes.values() if (name := (node.options or {}).get("cluster-site")) and name != node.site]
+
+
+def _ready_count(cluster: Cluster, shard: SiteShard) -> int:
+    """Counts the candidates. In a cut-off standby site nobody marks nodes as failed, so they must answer."""
+    return sum(not (cluster.is_cut_off and node.problem) for node in shard.candidates)
 
 
 def status_lines(cluster: Cluster) -> List[str]:
@@ -123,9 +144,10 @@ def status_lines(cluster: Cluster) -> List[str]:
                                                 ("Standby", sites.standby, sites.home, is_standby_down(cluster)))]
     if sites.is_switching:
         return [*lines, f"Switchover to {sites.home} in progress: {switch_progress(list(cluster.nodes.values()))}"]
-    lines += (f"    {shard.title}: lag {shard.lag or 'unknown'}; {len(shard.candidates)} of "
+    lines += (f"    {shard.title}: lag {shard.lag or 'unknown'}; {_ready_count(cluster, shard)} of "
               f"{count_text(len(shard.nodes), 'node')} ready" for shard in standby_shards(cluster))
-    return [*lines, f"Promotion of {sites.standby}: {_promotion_text(cluster)}"]
+    return [*lines, f"Promotion of {sites.standby}: {_promotion_text(cluster)}", *replay_notes(cluster),
+            *_name_notes(cluster)]
 
 
 def as_json(cluster: Cluster) -> Optional[Dict[str, Any]]:
@@ -138,7 +160,7 @@ def as_json(cluster: Cluster) -> Optional[Dict[str, Any]]:
         "connected": not cluster.is_cut_off and not is_standby_down(cluster),
         "promotable": bool(shards) and all(shard.candidates for shard in shards),
         "shards": [{"shard": shard.primary.id, "slots": slot_ranges(shard.primary.slots),
-                    "standby_nodes": len(shard.nodes), "ready_nodes": len(shard.candidates),
+                    "standby_nodes": len(shard.nodes), "ready_nodes": _ready_count(cluster, shard),
                     "lag_seconds": shard.lag.seconds if shard.lag else None,
                     "lag_bytes": shard.lag.bytes if shard.lag else None} for shard in shards],
     }
