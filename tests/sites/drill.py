@@ -27,7 +27,7 @@ FINAL_STATES = ("completed", "failed", "canceled")
 
 def migrations(node: Node) -> list[dict[str, Any]]:
     """The node's running and recent slot migrations."""
-    return [pairs(task) for task in node.ask("CLUSTER", "MIGRATION", "STATUS", "ALL")]
+    return [pairs(task) for task in node.poll("CLUSTER", "MIGRATION", "STATUS", "ALL")]
 
 
 class Drill:
@@ -210,12 +210,12 @@ class Drill:
     @staticmethod
     def _import_slots(node: Node, completed: set[str]) -> None:
         """Makes an idle primary import the first range of the migrating slots that it lacks."""
-        if node.ask("ROLE")[0] != b"master":
+        if node.poll("ROLE")[0] != b"master":
             return
         tasks = migrations(node)
         completed.update(task["id"] for task in tasks if task["state"] == "completed")
         if all(task["state"] in FINAL_STATES for task in tasks):
-            for first, last, primary, *_ in node.ask("CLUSTER", "SLOTS"):
+            for first, last, primary, *_ in node.poll("CLUSTER", "SLOTS"):
                 if first in MIGRATING and primary[1] != node.port:
                     node.ask("CLUSTER", "MIGRATION", "IMPORT", first, min(last, MIGRATING[-1]))
                     return
@@ -223,7 +223,7 @@ class Drill:
     # ---- checks ----
 
     def _copies_are_equal(self) -> bool:
-        return all(len({node.ask("DEBUG", "DIGEST") for node in self.home.shard(index) + self.standby.shard(index)}) == 1
+        return all(len({node.poll("DEBUG", "DIGEST") for node in self.home.shard(index) + self.standby.shard(index)}) == 1
                    for index in range(self.cluster.shards))
 
     def _read_lists(self, keys: list[str]) -> dict[str, list[bytes]]:

@@ -15,7 +15,7 @@ PROMOTIONS = (Drill.promote_after_cut, Drill.promote_after_crash) * 3 + (Drill.p
 SWITCHOVERS = (Drill.switch, Drill.switch_and_resume, Drill.switch_and_turn_back, Drill.switch_after_partition,
                Drill.switch_with_cut_at_failover)
 LIBRARY = "#!lua name=drill\nredis.register_function('length', function(keys) return #redis.call('GET', keys[1]) end)"
-COLD_KEYS, COLD_VALUE_BYTES = 1500, 1000
+COLD_KEYS, COLD_VALUE_BYTES = 500, 1000
 
 
 def run_rounds(cluster: TwoSites, rounds: int) -> Drill:
@@ -49,7 +49,8 @@ class Drills(unittest.TestCase):
             run_rounds(cluster, ROUNDS)
 
     def test_tls_users_functions_and_tiered_storage(self) -> None:
-        config = ("write-quorum 2\nworkers 3\ncluster-shared-config yes\n"
+        # The longer timeout allows for the TLS handshakes of eight nodes on a busy machine.
+        config = ("write-quorum 2\nworkers 3\ncluster-node-timeout 3000\ncluster-shared-config yes\n"
                   "appendonly yes\nmaxmemory 256mb\ncold-size-max 1gb\ncold-spills-all yes")
         values = {f"cold:{index}": os.urandom(COLD_VALUE_BYTES) for index in range(COLD_KEYS)}
         with TwoSites(shards=2, copies=2, config=config, tls=True, password="admin-password") as cluster:

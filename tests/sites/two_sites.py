@@ -66,6 +66,7 @@ class Node:
         self.address = Address(site.host, port)
         self.directory = site.cluster.root / f"{site.name}-{port}"
         self.process: subprocess.Popen[bytes] | None = None
+        self._idle_wires: list[Wire] = []
 
     def __repr__(self) -> str:
         return self.directory.name
@@ -91,6 +92,9 @@ class Node:
             self.process.kill()
             self.process.wait()
             self.process = None
+        with suppress(IndexError):
+            while True:
+                self._idle_wires.pop().close()
 
     def connect(self, port: int = 0) -> Wire:
         """Connects from the node's own site, by default to the main port."""
@@ -101,17 +105,33 @@ class Node:
         with closing(self.connect(port)) as wire:
             return wire.ask(*words)
 
+    def poll(self, *words: Word) -> Any:
+        """Sends a read-only command, on an idle connection if one works. TLS handshakes would overload a test that
+        polls."""
+        with suppress(IndexError, NodeError):
+            return self._poll_on(self._idle_wires.pop(), words)
+        return self._poll_on(self.connect(), words)
+
+    def _poll_on(self, wire: Wire, words: tuple[Word, ...]) -> Any:
+        try:
+            reply = wire.ask(*words)
+        except NodeError:
+            wire.close()
+            raise
+        self._idle_wires.append(wire)
+        return reply
+
     def info(self, *sections: str) -> dict[str, str]:
         """The fields of INFO."""
-        return dict(line.split(":", 1) for line in self.ask("INFO", *sections).decode().splitlines() if ":" in line)
+        return dict(line.split(":", 1) for line in self.poll("INFO", *sections).decode().splitlines() if ":" in line)
 
     def id(self) -> str:
         """The node ID."""
-        return self.ask("CLUSTER", "MYID").decode()
+        return self.poll("CLUSTER", "MYID").decode()
 
     def sites(self) -> dict[str, Any]:
         """The reply to CLUSTER SITES, with "nodes" indexed by ID."""
-        reply = pairs(self.ask("CLUSTER", "SITES"))
+        reply = pairs(self.poll("CLUSTER", "SITES"))
         return {**reply, "nodes": {node["id"]: node for node in map(pairs, reply["nodes"])}}
 
     def http(self, path: str) -> tuple[int, str]:
@@ -150,7 +170,7 @@ class Site(Namespace):
     def primary(self, shard: int = 0) -> Node:
         """Waits until the shard has a primary in this site."""
         return wait_until(f"{self.name} has a primary", lambda: [
-            node for node in self.shard(shard) if node.ask("ROLE")[0] == b"master"])[0]
+            node for node in self.shard(shard) if node.poll("ROLE")[0] == b"master"])[0]
 
     def head(self, shard: int = 0) -> Node:
         """Waits until the shard has a head in this site."""
@@ -261,7 +281,7 @@ class TwoSites:
             return all(view["home"] == home.name and not view["switching"]
                        and all(view["nodes"].get(node_id, {}).get(flag) for node_id, flag in flags.items())
                        for view in map(Node.sites, self.running())) and all(
-                           b"cluster_state:ok" in node.ask("CLUSTER", "INFO") for node in home.running())
+                           b"cluster_state:ok" in node.poll("CLUSTER", "INFO") for node in home.running())
         wait_until(f"the cluster has settled with {home.name} as its home site", is_settled)
 
     def switch(self, target: Site) -> None:
