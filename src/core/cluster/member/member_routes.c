@@ -210,9 +210,20 @@ static struct survey survey_of(const struct member *member) {
     return survey;
 }
 
+/* Returns how long the direct link to the node may be silent. Retransmissions are normal between
+ * the sites, and outside a switchover no lease depends on that link. */
+static uint64_t link_patience_ms(const struct member *member, uint16_t place) {
+    const struct map *map = member->state.map;
+    const uint16_t me = member_me(member);
+    return me != MAP_NOBODY && !map_same_site(map, me, place) && !map->sites.is_switching
+               ? member->timing.failed_ms
+               : patience_ms(member);
+}
+
 /* Tells whether the direct link to the node may be broken. Time counts only while the node is
  * expected to send pulses to this one, and while this one runs. */
-static bool is_link_doubtful(struct member *member, struct member_node *node, bool sends_pulses) {
+static bool is_link_doubtful(struct member *member, uint16_t place, bool sends_pulses) {
+    struct member_node *node = member_node_at(member, place);
     struct member_route *route = &node->route;
     if (sends_pulses) {
         if (member->now_ms - route->expected_ms > 2 * member->timing.heartbeat_ms) {
@@ -220,7 +231,7 @@ static bool is_link_doubtful(struct member *member, struct member_node *node, bo
         }
         route->expected_ms = member->now_ms;
     }
-    return !node->is_linked || member->now_ms - route->heard_ms > patience_ms(member);
+    return !node->is_linked || member->now_ms - route->heard_ms > link_patience_ms(member, place);
 }
 
 /* A link that is up may only have been slow. So a path through relays waits half a heartbeat for
@@ -306,7 +317,7 @@ static bool look_at(struct member *member, uint16_t place, struct survey *survey
     /* Most links that are down are being dialed, or their node is about to be known as failed. */
     uint64_t since_ms = route->heard_ms > node->known_ms ? route->heard_ms : node->known_ms;
     bool is_long_down = !node->is_linked && member->now_ms - since_ms >= member->timing.failed_ms;
-    if (is_urgent ? is_link_doubtful(member, node, sends_pulses) : is_long_down) {
+    if (is_urgent ? is_link_doubtful(member, place, sends_pulses) : is_long_down) {
         route->has_own_doubt = true;
         seek_begin(member, route);
     }
