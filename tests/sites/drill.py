@@ -37,6 +37,7 @@ class Drill:
         self.cluster = cluster
         self.home = cluster.east
         self._lists: dict[str, list[bytes]] = {}    # as the earlier steps left them
+        self._unacknowledged: set[bytes] = set()
         self._migrations = 0
 
     @property
@@ -63,6 +64,7 @@ class Drill:
                                 for key in keys if slot_of(key) not in MIGRATING}
         history = writers.history()
         lost = list_history.check(history, self._read_lists(keys), promotion)
+        self._unacknowledged.update(write.value for write in history if write.length is None)
         self._check_divergence_files(lost)
         for node, size in log_sizes.items():
             self._check_no_slot_was_copied(node, node.log()[size:])
@@ -227,14 +229,16 @@ class Drill:
                    for index in range(self.cluster.shards))
 
     def _read_lists(self, keys: list[str]) -> dict[str, list[bytes]]:
-        """Returns these lists, and checks that those of the earlier steps are unchanged."""
+        """Returns these lists, and checks that those of the earlier steps are unchanged. TCP may still deliver a
+        write long after its client has timed out."""
         def read() -> dict[str, list[bytes]]:
             with closing(node.connect(node.standalone_port)) as wire:
                 return dict(zip(all_keys, wire.ask_all([("LRANGE", key, 0, -1) for key in all_keys])))
 
         node, all_keys = self.home.nodes[0], [*self._lists, *keys]
         lists = wait_until("the lists are read", read)
-        changed = [key for key, values in self._lists.items() if lists[key] != values]
+        changed = [key for key, values in self._lists.items() if lists[key][:len(values)] != values
+                   or not self._unacknowledged.issuperset(lists[key][len(values):])]
         assert not changed, f"older data has changed: {changed}"
         self._lists = lists
         return {key: lists[key] for key in keys}
