@@ -31,6 +31,7 @@ from .verbs import Run
 
 # An election, or the detection of a failure, may still be under way. A refusal is final only after this time.
 SETTLE_SECONDS = 5
+ELECTION_SECONDS = 2            # for an automatic failover, which a forced one must not preempt
 JOIN_SECONDS = 15               # for waiting peers to join, once the cluster has a leader
 POLL_SECONDS = 0.3
 
@@ -80,10 +81,14 @@ class RecoveryRun(Run):
         return home_survivors(found)
 
     def _plan(self, found: Survivors) -> Tuple[Survivors, RecoveryPlan]:
-        deadline = time.monotonic() + SETTLE_SECONDS
-        while time.monotonic() < deadline:
+        """Plans the recovery. While the voters may still elect an in-sync replica, surveys the cluster again."""
+        began = time.monotonic()
+        while time.monotonic() < began + SETTLE_SECONDS:
             with suppress(NodeError):
-                return found, make_plan(found)
+                plan = make_plan(found)
+                may_elect = not plan.seed and any(shard.copy and shard.copy.is_in_sync for shard in plan.shards)
+                if not may_elect or time.monotonic() >= began + ELECTION_SECONDS:
+                    return found, plan
             time.sleep(POLL_SECONDS)
             found = self._survey()
         return found, make_plan(found)
