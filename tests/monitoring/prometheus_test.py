@@ -1,4 +1,4 @@
-"""A real Prometheus scrapes a cluster of a primary and its replica.
+"""A real Prometheus scrapes a cluster of a primary and its replica, which also has a standby node.
 
 It asks the primary at metrics-port by TLS, and the replica at its clients' port, as a user who may only run INFO.
 """
@@ -138,7 +138,8 @@ class Scraped(unittest.TestCase):
         clients = []
         front_port = port_pick()
         for options in (["--metrics-port", str(cls.metrics_port), "--cold-size-max", "1gb", *tls],
-                        ["--metrics-allow", "127.0.0.1", "--cluster-standalone-port", str(front_port)]):
+                        ["--metrics-allow", "127.0.0.1", "--cluster-standalone-port", str(front_port)],
+                        ["--cluster-site", "west"]):
             node = Server(TARN_SERVER, ["--bind", "127.0.0.1", "--cluster-enabled", "yes", "--appendonly", "yes",
                                         "--appendfsync", "always", "--cluster-replica-no-failover", "yes", *options],
                           workers=2)
@@ -152,6 +153,8 @@ class Scraped(unittest.TestCase):
         until_ok(cls.client, "CLUSTER", "MEET", "127.0.0.1", str(cls.nodes[1].port))
         until_ok(replica, "CLUSTER", "REPLICATE", cls.client.command("CLUSTER", "MYID").raw.split()[1])
         own_slots(cls.client, 0, 16383)
+        until_ok(cls.client, "CLUSTER", "MEET", "127.0.0.1", str(cls.nodes[2].port))
+        until_ok(clients[2], "CLUSTER", "REPLICATE", cls.client.command("CLUSTER", "MYID").raw.split()[1])
         cls.client.command("CLIENT", "PAUSE", "1000", "WRITE")
         until_ok(cls.client, "SET", HOT_KEY, "1", "EX", "100000")
         front = Connection(front_port)

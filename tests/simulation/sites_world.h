@@ -17,7 +17,7 @@
 #define SITES_PROMOTION_TICKET 8
 
 #define FOR_NODES(sites, name)                                                                     \
-    for (struct node *name = (sites)->world->nodes;                                                \
+    for (struct node * (name) = (sites)->world->nodes;                                             \
          (name) < (sites)->world->nodes + (sites)->world->count; (name)++)
 
 /* What the checks remember of a node, also while it is down. */

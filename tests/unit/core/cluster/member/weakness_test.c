@@ -295,7 +295,7 @@ static struct weakness_view fill_sites(void) {
     }
     ck_assert(maps_apply(maps_slots(MAP_SLOTS_ADD, 'a', 0, 9)));
     replicate('b', 'a');
-    for (char name = 'd'; name <= 'e'; name++) {
+    for (char name = 'd'; name != 'f'; name++) {
         struct map_change change = maps_change(MAP_NODE_SITE, name);
         change.flag = true;
         snprintf(change.site, sizeof(change.site), "west");
