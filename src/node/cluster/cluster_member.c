@@ -818,6 +818,10 @@ int cluster_member_open(struct cluster_seat *seat) {
     cluster_member_listen(part, &seat->sockets);
     seat->profile = cluster_profile_read(seat->server);
     (void)cluster_overrides_offer(seat, part->member);
+    /* INFO must name the site before the cluster thread first runs: tools place nodes by it. */
+    struct cluster_figures figures = {.voters = 0};
+    member_site_status_read(part->member, &figures.sites);
+    cluster_set_figures(seat, &figures);
     publish(part);
     return 0;
 }
