@@ -4,7 +4,7 @@
  *   HELLO -> WANT -> IMAGES -> LOG
  *
  *   HELLO   the replica says where its log ends, and in which histories       [hello comes]
- *           -> its plan: go on, cut, or begin anew                            [source: admits]
+ *           -> its plan: resume, truncate, or full sync                       [source: admits]
  *   WANT    it says which slots' images it needs                              [want comes]
  *   IMAGES  they are sent as fast as they are made and it takes them          [source: end]
  *   LOG     the log from the plan's position on, and beats
@@ -65,7 +65,8 @@ struct feed_source {
     void (*digest)(void *context, const struct message_digest *digest);
     /* A part of a value that feed_fetch() asked for; likewise. */
     void (*value)(void *context, const struct message_value *value);
-    /* Whether the replica may get its plan now. If not, each feed_fill() asks again. NULL: yes. */
+    /* Whether the replica's sync may start. If not, each feed_fill() asks again. If the callback is
+     * NULL, the sync starts at once. */
     bool (*admits)(void *context, const struct message_hello *hello);
 };
 

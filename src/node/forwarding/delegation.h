@@ -25,8 +25,8 @@ int64_t delegation_digest(const struct map *map);
 bool delegation_has_watches(const struct connection *connection);
 /* Returns the delegate of a cross-shard request, or MAP_NOBODY if this node coordinates it. */
 uint16_t delegation_choose(const struct connection *connection, const struct request *request);
-/* Likewise for WATCH, and for EXEC after WATCH, on any number of shards. Returns MAP_NOBODY for
- * other requests. */
+/* Returns the delegate of WATCH, or of EXEC after WATCH, even if the keys are on one shard.
+ * Returns MAP_NOBODY for other requests, or if this node coordinates the request. */
 uint16_t delegation_choose_for_watch(const struct connection *connection,
                                      const struct request *request);
 

@@ -168,7 +168,8 @@ static bool take_script(const struct word *word) {
     return true;
 }
 
-/* Takes the digest for the next request. Each delegated request begins with this word. */
+/* Stores the topology digest that the next request expects. Each delegated request begins with
+ * this message, so the retry state of the previous one is cleared. */
 static bool take_expect(const struct word *word) {
     forget_tries(word->connection);
     return number_parse(word->args[0], &word->connection->outlet->expected_digest);

@@ -499,7 +499,7 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
     }
     if (is_ready) {
         status = truncate_log(saving, change, leaves_log, base_end);
-        if (plan->mode != PLAN_CUT || change->needs_base) { /* The data is copied anew. */
+        if (plan->mode != PLAN_CUT || change->needs_base) { /* A full sync follows. */
             saving->undo.began_ms = clock_wall_ms();
         }
     }

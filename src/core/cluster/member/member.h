@@ -150,8 +150,8 @@ struct member_outlet {
      * while the role stays, as it is alone in its set. Never told between the time of a role and
      * that of its lease: a new role begins with none. */
     void (*lease)(void *context, uint64_t until_ms);
-    /* What the other site has of this shard has changed. It begins as STANDBY_PROGRESS_NONE. May be
-     * NULL. */
+    /* Reports a change in the other site's replication progress for this shard. The initial value
+     * is STANDBY_PROGRESS_NONE. The callback may be NULL. */
     void (*standby)(void *context, const struct standby_progress *progress);
     /* member_targets() has changed. */
     void (*targets)(void *context);
@@ -309,7 +309,7 @@ struct member_replication {
     uint64_t written; /* WAL offset */
     uint64_t synced;  /* WAL offset; without appendonly, the same as written */
 };
-/* How often member_replication_set() must be called, at least. */
+/* Returns the longest allowed interval between two calls of member_replication_set(). */
 uint64_t member_reading_period_ms(const struct member *member);
 void member_replication_set(struct member *member, const struct member_replication *replication,
                             uint64_t now_ms);

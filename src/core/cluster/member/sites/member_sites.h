@@ -63,7 +63,7 @@ struct site_message {
     uint64_t synced;
 };
 
-/* What a primary knows of a remote node in the current epoch. */
+/* A remote node's progress, as tracked by its primary. Reset with each epoch. */
 struct site_copy {
     struct site_message report; /* the last one */
     uint64_t reported_ms;       /* 0: there is none */
@@ -77,7 +77,7 @@ struct site_copy {
     uint64_t mark; /* the end of the WAL at the following reading */
 };
 
-/* What a node knows of its shard's sites in the current epoch. */
+/* The state of the shard's replication between the sites. Reset with each epoch. */
 struct site_epoch {
     uint64_t began_ms;
     uint64_t shard_hash;  /* of the shard's slots and complete nodes */
