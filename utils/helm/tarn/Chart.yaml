@@ -2,6 +2,6 @@ apiVersion: v2
 name: tarn
 description: A Redis-compatible data store with automatic failover and sharding
 type: application
-version: 0.3.0
-appVersion: "0.3.0"
+version: 0.4.0
+appVersion: "0.4.0"
 keywords: [redis, valkey, cache, database]
