@@ -21,6 +21,8 @@
  *                 PUBLISH; probes, subsets, previews and group marks in cross-shard commands
  *   11     0.3.0  sites: their state and changes in the map, their bus message, and compressed
  *                 replication links
+ *   12     0.4.0  consumer groups with more than 1,048,576 consumers; removal of deleted users from
+ *                 the overrides
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -42,8 +44,9 @@ enum {
     FEATURES_PEERS = 9,
     FEATURES_SHARDING = 10,
     FEATURES_SITES = 11,
-    FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level that a command or value needs */
-    FEATURES_KNOWN = FEATURES_SITES,    /* by this version */
+    FEATURES_AGING = 12,
+    FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level in the row of a command or type */
+    FEATURES_KNOWN = FEATURES_AGING,    /* by this version */
 };
 
 #endif
