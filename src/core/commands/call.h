@@ -68,6 +68,11 @@ struct call_environment {
     uint64_t misses;
     /* Warms the cold value at the place without a read, if the value was fetched ahead; or NULL. */
     bool (*warm_fetched)(struct call_environment *environment, const struct place *place);
+    /* Requests a feature level that a command needs because of the data that it found. Returns
+     * false, and appends an error, if the level cannot be written now. Without `error`, it only
+     * tells the cluster that the level will be needed soon. NULL: all levels can be written. */
+    bool (*request_level)(void *context, unsigned level, struct buffer *error);
+    void *level_context;
 };
 
 /* State of a command that asks worker by worker (COMMAND_GATHERS): it runs once on each, in the
