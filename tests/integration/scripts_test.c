@@ -300,6 +300,60 @@ START_TEST(each_text_of_eval_runs_its_own_script_before_and_after_a_flush) {
 }
 END_TEST
 
+/* Returns the memory of the Lua state that runs the client's scripts, with its garbage. */
+static long long lua_kib(redisContext *client) {
+    redisReply *reply = redisCommand(client, "EVAL return(collectgarbage('count')) 0");
+    ck_assert_int_eq(reply->type, REDIS_REPLY_INTEGER);
+    const long long kib = reply->integer;
+    freeReplyObject(reply);
+    return kib;
+}
+
+START_TEST(scripts_that_contain_their_data_do_not_accumulate) {
+    static char filler[100000];
+    memset(filler, 'x', sizeof(filler) - 1);
+    struct server server = server_start(options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    for (int number = 1000; number < 1200; number++) {
+        redisReply *reply = redisCommand(client, "EVAL return#'%d%s' 0", number, filler);
+        ck_assert_int_eq(reply->integer, (long long)strlen(filler) + 4);
+        freeReplyObject(reply);
+    }
+    ck_assert_int_lt(lua_kib(client), 10000);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+/* A full collection clears weak references. Lua's incremental collector rarely gets that far. */
+START_TEST(much_live_memory_does_not_cause_a_collection_after_each_run) {
+    struct server server = server_start(options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    freeReplyObject(
+        redisCommand(client, "FUNCTION LOAD %s",
+                     "#!lua name=large\n local kept, weak = {} "
+                     "redis.register_function('fill', function() local part = string.rep('x', 1e6) "
+                     "  for i = 1, 36 do kept[i] = part .. i end "
+                     "  weak = setmetatable({}, {__mode = 'v'}) return 1 end) "
+                     "redis.register_function('collected', function() "
+                     "  local before = weak[1] weak[1] = {} return before and 0 or 1 end)"));
+    EXPECT(client, ":1", "FCALL fill 0");
+    long long collections = 0;
+    for (int i = 0; i < 50; i++) {
+        redisReply *reply = redisCommand(client, "FCALL collected 0");
+        ck_assert_int_eq(reply->type, REDIS_REPLY_INTEGER);
+        collections += reply->integer;
+        freeReplyObject(reply);
+    }
+    ck_assert_int_lt(collections, 5);
+    EXPECT(client, "+OK", "FUNCTION FLUSH");
+    EXPECT_PART(client, "not found", "FCALL fill 0");
+    ck_assert_int_lt(lua_kib(client), 10000);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         functions_outlive_a_crash_and_a_snapshot,
@@ -315,6 +369,8 @@ int main(void) {
         commands_that_wait_for_something_answer_a_script_at_once,
         a_script_does_not_change_the_cluster,
         each_text_of_eval_runs_its_own_script_before_and_after_a_flush,
+        scripts_that_contain_their_data_do_not_accumulate,
+        much_live_memory_does_not_cause_a_collection_after_each_run,
     };
     Suite *suite = suite_create("scripts");
     TCase *cases = tcase_create("scripts");

@@ -16,6 +16,9 @@
  * time. */
 #define UNCOUNTED_BYTES_MAX ((size_t)1024 * 1024)
 
+/* Between runs, garbage may exceed the live memory by this much. */
+#define IDLE_GARBAGE_BYTES ((size_t)4 * 1024 * 1024)
+
 /* The run has come to look_above_bytes. False: it may not have so much. */
 static bool may_grow(struct interpreter *interpreter, size_t used_bytes) {
     if (used_bytes > interpreter->max_bytes) {
@@ -67,14 +70,16 @@ static int note_error(lua_State *lua) {
     return 1;
 }
 
+/* Returns the memory use halfway between the live memory and the limit. */
+static size_t halfway_bytes(const struct interpreter *interpreter) {
+    return interpreter->live_bytes / 2 + interpreter->max_bytes / 2;
+}
+
 /* Lua's collector waits until memory has grown by a factor, and knows no limit. This collects
  * whenever garbage may have taken half of the room that was left after the last time. */
 static void keep_room(struct interpreter *interpreter) {
-    if (UNLIKELY(interpreter->used_bytes > interpreter->collect_above_bytes)) {
+    if (UNLIKELY(interpreter->used_bytes > halfway_bytes(interpreter))) {
         interpreter_collect(interpreter);
-        size_t used = interpreter->used_bytes;
-        size_t room = used < interpreter->max_bytes ? interpreter->max_bytes - used : 0;
-        interpreter->collect_above_bytes = used + room / 2;
     }
 }
 
@@ -132,7 +137,6 @@ static void count_run(struct interpreter *interpreter) {
 static void begin_run(struct interpreter *interpreter) {
     count_run(interpreter);
     interpreter->is_running = true;
-    interpreter->collect_above_bytes = interpreter->max_bytes / 2;
     interpreter->look_above_bytes = interpreter->max_bytes;
     if (interpreter->is_watched) {
         size_t uncounted_max = interpreter->used_bytes + UNCOUNTED_BYTES_MAX;
@@ -198,9 +202,11 @@ int interpreter_run(struct interpreter *interpreter, int entry, void *argument) 
     lua_rawgeti(lua, LUA_REGISTRYINDEX, interpreter->handler);
     lua_rawgeti(lua, LUA_REGISTRYINDEX, entry);
     lua_pushlightuserdata(lua, argument);
+    const size_t live_bytes = interpreter->live_bytes;
     begin_run(interpreter);
     int status = lua_pcall(lua, 1, 0, 1);
     end_run(interpreter);
+    interpreter->live_bytes = live_bytes; /* A collection in the run counts its variables, too. */
     if (UNLIKELY(interpreter->output.capacity > OUTPUT_KEPT_BYTES)) {
         buffer_free(&interpreter->output);
     }
@@ -234,4 +240,14 @@ void interpreter_check_output(lua_State *lua, const struct buffer *output) {
 
 void interpreter_collect(struct interpreter *interpreter) {
     lua_gc(interpreter->lua, LUA_GCCOLLECT, 0);
+    interpreter->live_bytes = interpreter->used_bytes;
+}
+
+bool interpreter_wants_collection(const struct interpreter *interpreter) {
+    return interpreter->used_bytes > 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES ||
+           interpreter->used_bytes > halfway_bytes(interpreter);
+}
+
+void interpreter_note_garbage(struct interpreter *interpreter, size_t bytes) {
+    interpreter->live_bytes -= bytes < interpreter->live_bytes ? bytes : interpreter->live_bytes;
 }

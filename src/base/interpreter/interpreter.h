@@ -58,10 +58,10 @@ struct interpreter {
     lua_State *lua;
     struct pool pool;
     size_t used_bytes;
+    size_t live_bytes; /* an estimate: what the last full collection left */
     size_t max_bytes;
-    size_t look_above_bytes;    /* in a run: beyond that it counts, or gets no more */
-    size_t collect_above_bytes; /* in a run: more than that calls for a collection */
-    struct buffer output;       /* what an encoder writes */
+    size_t look_above_bytes; /* in a run: beyond that it counts, or gets no more */
+    struct buffer output;    /* what an encoder writes */
     struct json_options json;
     uint64_t random; /* of math.random() */
     /* Called in a run after each INTERPRETER_INSTRUCTIONS; true: the run is to end; or NULL. */
@@ -128,5 +128,10 @@ void interpreter_check_end(lua_State *lua);
 
 /* Collects all garbage. */
 void interpreter_collect(struct interpreter *interpreter);
+/* Returns whether there may be enough garbage to justify a full collection between runs. The
+ * threshold grows with the live memory, so collections cost a constant time per allocated byte. */
+bool interpreter_wants_collection(const struct interpreter *interpreter);
+/* Reports that the owner has dropped its references to at most so many bytes. */
+void interpreter_note_garbage(struct interpreter *interpreter, size_t bytes);
 
 #endif

@@ -72,3 +72,14 @@ void argument_table_set(struct argument_table *table, lua_State *lua, const stru
     lua_pop(lua, 1);
     table->count = count;
 }
+
+void argument_table_clear(struct argument_table *table, lua_State *lua) {
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, interpreter_of(lua)->globals);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, table->name);
+    lua_pushnil(lua);
+    lua_rawset(lua, -3);
+    lua_pop(lua, 1);
+    lua_pushboolean(lua, 0);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, table->table);
+    table->count = ARGUMENT_TABLE_KEPT_MAX + 1;
+}

@@ -29,4 +29,7 @@ void argument_table_set(struct argument_table *table, lua_State *lua, const stru
 /* Pushes a new table with these elements. */
 void argument_table_push(lua_State *lua, const struct span *items, uint32_t count);
 
+/* Drops the table of the last run, so that its strings can be collected. Between runs. */
+void argument_table_clear(struct argument_table *table, lua_State *lua);
+
 #endif

@@ -3,10 +3,13 @@
 
 #define NO_SCRIPT "NOSCRIPT No matching script. Please use EVAL."
 
+/* Compiles and caches a script. On failure, replies with the error and returns NULL. */
 static struct compiled *compile(struct session *session, struct machine *machine,
                                 const unsigned char *sha, struct span source) {
     struct buffer error = BUFFER_EMPTY;
-    struct compiled *compiled = machine_compile(machine, sha, source, &error);
+    const bool is_known = script_store_has(&session_node(session)->scripts->store, sha);
+    struct compiled_cache *cache = is_known ? &machine->known_scripts : &machine->new_scripts;
+    struct compiled *compiled = machine_compile(machine, cache, sha, source, &error);
     if (compiled == NULL) {
         buffer_append_byte(&error, '\0');
         reply_error(session->reply, error.bytes);
@@ -55,6 +58,7 @@ static struct compiled *find_sha(struct session *session, struct machine *machin
     return compiled;
 }
 
+/* Runs EVAL, EVALSHA or one of their read-only forms. */
 static void eval(struct session *session, bool is_sha, bool is_read_only) {
     struct machine *machine = scripts_machine(session->worker);
     struct script_run run = {0};
@@ -70,6 +74,7 @@ static void eval(struct session *session, bool is_sha, bool is_read_only) {
         return;
     }
     script_note_call(&session_node(session)->scripts->store, &compiled->script);
+    machine_touch(compiled);
     run.name = compiled->name;
     run.function = compiled->function;
     run.flags = compiled->flags;

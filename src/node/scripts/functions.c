@@ -194,6 +194,8 @@ void functions_drop(struct machine *machine, struct function_library *library) {
     list_remove(&library->link);
     memory_free(library->name);
     memory_free(library);
+    interpreter_note_garbage(machine->interpreter,
+                             SIZE_MAX); /* Its variables can be of any size. */
 }
 
 void functions_keep(struct machine *machine, struct function_library *library) {
@@ -258,6 +260,7 @@ static bool run_source(struct machine *machine, struct span source,
     }
     lua_settop(lua, 0);
     set_redis(lua, set, set->table);
+    machine_limit_garbage(machine);
     return status == 0;
 }
 

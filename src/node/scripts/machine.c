@@ -13,9 +13,6 @@
 
 #include <lauxlib.h>
 
-/* An idle machine holds no more garbage than that. */
-#define IDLE_BYTES_MAX ((size_t)32 * 1024 * 1024)
-
 /* The collector looks at all that is alive in each of its rounds. Where that is little, a round is
  * due once there is so much garbage, in percent of it. */
 #define SMALL_BYTES ((size_t)1024 * 1024)
@@ -71,12 +68,18 @@ static int run(lua_State *lua) {
 
 struct compilation {
     struct span source;
+    unsigned flags;
     int function;
+    size_t bytes; /* about what the function takes */
 };
 
+/* Compiles a struct compilation, and measures the result. */
 static int compile(lua_State *lua) {
     struct compilation *compilation = lua_touserdata(lua, 1);
+    const size_t before = interpreter_of(lua)->used_bytes;
     if (interpreter_load(lua, compilation->source, "@user_script")) {
+        const size_t after = interpreter_of(lua)->used_bytes;
+        compilation->bytes = after > before ? after - before : 0;
         compilation->function = luaL_ref(lua, LUA_REGISTRYINDEX);
         return 0;
     }
@@ -106,6 +109,10 @@ struct machine *machine_new(void) {
     interpreter->context = machine;
     interpreter->must_end = look_up;
     machine->interpreter = interpreter;
+    list_init(&machine->new_scripts.scripts);
+    list_init(&machine->known_scripts.scripts);
+    machine->new_scripts.bytes_max = MACHINE_NEW_BYTES_MAX;
+    machine->known_scripts.bytes_max = MACHINE_KNOWN_BYTES_MAX;
     machine->run_entry = interpreter_add_entry(interpreter, run);
     machine->compile_entry = interpreter_add_entry(interpreter, compile);
     argument_table_open(&machine->keys_table, interpreter->lua, "KEYS");
@@ -118,19 +125,44 @@ struct machine *machine_new(void) {
     return machine;
 }
 
+/* Collects all garbage, including the arguments of the last script. */
+static void collect(struct machine *machine) {
+    argument_table_clear(&machine->keys_table, machine->interpreter->lua);
+    argument_table_clear(&machine->args_table, machine->interpreter->lua);
+    interpreter_collect(machine->interpreter);
+}
+
+void machine_limit_garbage(struct machine *machine) {
+    if (UNLIKELY(interpreter_wants_collection(machine->interpreter))) {
+        collect(machine);
+    }
+}
+
+/* Frees the least recently used script of a cache that is not empty. */
+static void evict(struct machine *machine, struct compiled_cache *cache) {
+    struct compiled *compiled = LIST_ENTRY(cache->scripts.next, struct compiled, link);
+    list_remove(&compiled->link);
+    cache->count--;
+    cache->bytes -= compiled->bytes;
+    sha_table_remove(&machine->functions, compiled);
+    for (size_t i = 0; i < (size_t)1 << MACHINE_RECENT_BITS; i++) {
+        machine->recent[i] = machine->recent[i] == compiled ? NULL : machine->recent[i];
+    }
+    luaL_unref(machine->interpreter->lua, LUA_REGISTRYINDEX, compiled->function);
+    interpreter_note_garbage(machine->interpreter, compiled->bytes);
+    if (compiled->script != NULL) {
+        script_release(compiled->script);
+    }
+    memory_free(compiled);
+}
+
 void machine_forget(struct machine *machine) {
-    size_t at = 0;
-    for (struct compiled *compiled;
-         (compiled = sha_table_next(&machine->functions, &at)) != NULL;) {
-        luaL_unref(machine->interpreter->lua, LUA_REGISTRYINDEX, compiled->function);
-        if (compiled->script != NULL) {
-            script_release(compiled->script);
-        }
-        memory_free(compiled);
+    while (machine->functions.count > 0) {
+        evict(machine,
+              machine->new_scripts.count > 0 ? &machine->new_scripts : &machine->known_scripts);
     }
     sha_table_free(&machine->functions);
-    memset(machine->recent, 0, sizeof(machine->recent));
-    interpreter_collect(machine->interpreter);
+    collect(machine);
 }
 
 void machine_free(struct machine *machine) {
@@ -178,12 +210,12 @@ struct compiled *machine_find_source(struct machine *machine, struct span source
     return found;
 }
 
-/* A reference to a function of the source, or LUA_NOREF: the error is appended. */
-static int make_function(struct machine *machine, struct span source, unsigned *flags,
-                         struct buffer *error) {
+/* Compiles the source. On failure, appends an error and returns LUA_NOREF as the function. */
+static struct compilation make_function(struct machine *machine, struct span source,
+                                        struct buffer *error) {
     struct compilation compilation = {.function = LUA_NOREF};
-    if (!script_read_flags(source, &compilation.source, flags, error)) {
-        return LUA_NOREF;
+    if (!script_read_flags(source, &compilation.source, &compilation.flags, error)) {
+        return compilation;
     }
     lua_State *lua = machine->interpreter->lua;
     if (interpreter_run(machine->interpreter, machine->compile_entry, &compilation) != 0) {
@@ -191,32 +223,42 @@ static int make_function(struct machine *machine, struct span source, unsigned *
                       lua_tostring(lua, -1));
     }
     lua_settop(lua, 0);
-    return compilation.function;
+    return compilation;
 }
 
-struct compiled *machine_compile(struct machine *machine, const unsigned char sha[SHA1_BYTES],
-                                 struct span source, struct buffer *error) {
-    if (machine->functions.count >= MACHINE_FUNCTIONS_MAX) {
-        machine_forget(machine);
-    }
-    unsigned flags;
-    int function = make_function(machine, source, &flags, error);
-    if (function == LUA_NOREF) {
+struct compiled *machine_compile(struct machine *machine, struct compiled_cache *cache,
+                                 const unsigned char sha[SHA1_BYTES], struct span source,
+                                 struct buffer *error) {
+    ASSERT(machine->run == NULL);
+    const struct compilation compilation = make_function(machine, source, error);
+    if (compilation.function == LUA_NOREF) {
+        machine_limit_garbage(machine);
         return NULL;
     }
     struct compiled *compiled = memory_alloc_zeroed(sizeof(*compiled));
     memcpy(compiled->sha, sha, SHA1_BYTES);
     hex_write(compiled->name, sha, SHA1_BYTES);
-    compiled->flags = flags;
-    compiled->function = function;
+    compiled->flags = compilation.flags;
+    compiled->function = compilation.function;
+    compiled->cache = cache;
+    compiled->bytes = compilation.bytes + source.length;
     sha_table_add(&machine->functions, compiled);
+    list_init(&compiled->link);
+    list_push_back(&cache->scripts, &compiled->link);
+    cache->count++;
+    cache->bytes += compiled->bytes;
+    while (cache->count > MACHINE_FUNCTIONS_MAX ||
+           (cache->count > 1 && cache->bytes > cache->bytes_max)) {
+        evict(machine, cache);
+    }
+    machine_limit_garbage(machine);
     return compiled;
 }
 
 bool machine_check(struct machine *machine, struct span source, struct buffer *error) {
-    unsigned flags;
-    int function = make_function(machine, source, &flags, error);
+    int function = make_function(machine, source, error).function;
     luaL_unref(machine->interpreter->lua, LUA_REGISTRYINDEX, function);
+    machine_limit_garbage(machine);
     return function != LUA_NOREF;
 }
 
@@ -297,9 +339,7 @@ void machine_run(struct machine *machine, struct script_run *run) {
         write_failure(interpreter, run);
     }
     lua_settop(interpreter->lua, 0);
-    if (UNLIKELY(interpreter->used_bytes > IDLE_BYTES_MAX)) {
-        interpreter_collect(interpreter);
-    }
+    machine_limit_garbage(machine);
     set_pause(interpreter);
     json_options_reset(&interpreter->json);
 }

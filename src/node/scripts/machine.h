@@ -13,9 +13,19 @@
 #include "node/scripts/script.h"
 #include "node/worker/session/session.h"
 
-/* Functions that a machine keeps. Beyond that it forgets them all, and makes anew those that are
- * still called. */
-#define MACHINE_FUNCTIONS_MAX 2000
+/* A machine has two LRU caches of compiled scripts. A script whose text the node has not seen
+ * before goes into the small one, because it may contain its data and never run again. An evicted
+ * script is compiled again at its next call. */
+#define MACHINE_FUNCTIONS_MAX 2000 /* in each cache */
+#define MACHINE_NEW_BYTES_MAX ((size_t)2 * 1024 * 1024)
+#define MACHINE_KNOWN_BYTES_MAX ((size_t)32 * 1024 * 1024)
+
+struct compiled_cache {
+    struct list scripts; /* of struct compiled, least recently used first */
+    size_t count;
+    size_t bytes;
+    size_t bytes_max; /* only a single script can exceed it */
+};
 
 /* A script, ready to be called. */
 struct compiled {
@@ -24,7 +34,10 @@ struct compiled {
     unsigned flags; /* enum script_flag */
     int function;   /* a reference */
     struct script *script;
-    bool has_traits; /* they are computed at their first use */
+    struct compiled_cache *cache;
+    struct list link; /* in the cache */
+    size_t bytes;     /* of the function and its text */
+    bool has_traits;  /* they are computed at their first use */
     struct script_traits traits;
 };
 
@@ -72,6 +85,8 @@ struct machine {
     struct interpreter *interpreter;
     struct sha_table functions;                        /* of struct compiled */
     struct compiled *recent[1 << MACHINE_RECENT_BITS]; /* by a hash of the name or text */
+    struct compiled_cache new_scripts;
+    struct compiled_cache known_scripts;
     struct function_set libraries;
     struct script_run *run;      /* the one that is under way, or NULL */
     struct span *args;           /* of redis.call() */
@@ -101,10 +116,19 @@ static inline struct compiled *machine_find(const struct machine *machine,
 struct compiled *machine_find_name(struct machine *machine, struct span name);
 /* The same by the script's text. A script that ran recently is found without its SHA-1. */
 struct compiled *machine_find_source(struct machine *machine, struct span source);
-/* Makes a function of the source. NULL: the error is appended. The caller adds the script that the
- * function holds. */
-struct compiled *machine_compile(struct machine *machine, const unsigned char sha[SHA1_BYTES],
-                                 struct span source, struct buffer *error);
+/* Compiles the source into one of the machine's caches, which may evict other scripts. Returns
+ * NULL and appends an error on failure. The caller sets the result's `script`. */
+struct compiled *machine_compile(struct machine *machine, struct compiled_cache *cache,
+                                 const unsigned char sha[SHA1_BYTES], struct span source,
+                                 struct buffer *error);
+/* Makes the script the most recently used one of its cache. */
+static inline void machine_touch(struct compiled *compiled) {
+    list_remove(&compiled->link);
+    list_push_back(&compiled->cache->scripts, &compiled->link);
+}
+/* Runs a full collection if there is much garbage. Call it after each use of the interpreter: Lua's
+ * own collector ignores what the compiler allocates, and does nothing between runs. */
+void machine_limit_garbage(struct machine *machine);
 /* Whether the source can be compiled; if not, the error is appended. */
 bool machine_check(struct machine *machine, struct span source, struct buffer *error);
 /* Forgets all functions. */
