@@ -3,8 +3,10 @@
 #include "base/bytes.h"
 #include "base/varint.h"
 #include "core/store/cold/cold_arrivals.h"
+#include "core/store/features.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
+#include "core/store/stream/stream_type.h"
 #include "core/store/value.h"
 
 #define HEAD_BYTES 5
@@ -206,6 +208,10 @@ enum effect_read_status effect_read(struct span *content, struct effect_record *
 }
 
 unsigned effect_level(const struct effect *effect) {
+    if (effect->kind == EFFECT_STREAM_ELEMENT &&
+        stream_element_features(effect->field) == FEATURES_AGING) {
+        return FEATURES_AGING;
+    }
     return effect->kind == EFFECT_VALUE_RESTORE ? value_payload_features(effect->value)
                                                 : effect_kind_find(effect->kind)->features;
 }

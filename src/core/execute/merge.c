@@ -58,7 +58,10 @@ static bool mark_effect(void *context, const struct tail_effect *effect) {
     slot_set_add(&merge->slots, record->slot);
     mark(merge, record->key);
     merge->has_expiring |= merge_parts_is_expiring(&record->effect);
-    merge->has_later_streams |= effect_level(&record->effect) == FEATURES_STREAMS_8_8;
+    merge->has_later_streams |=
+        record->effect.kind == EFFECT_VALUE_RESTORE
+            ? value_payload_type_features(record->effect.value) == FEATURES_STREAMS_8_8
+            : effect_level(&record->effect) == FEATURES_STREAMS_8_8;
     if (record->effect.kind == EFFECT_KEY_MOVE) {
         mark(merge, record->effect.field);
     }

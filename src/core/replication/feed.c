@@ -106,9 +106,10 @@ __attribute__((format(printf, 2, 3))) static bool fail(struct feed *feed, const 
 
 /* ---- a replica of an earlier version ---- */
 
+/* Returns whether the replica can read the bytes. No data needs more than FEATURES_AGING. */
 static bool can_read(const struct feed *feed, struct span bytes,
                      unsigned (*features)(struct span bytes)) {
-    return feed->plan.features >= FEATURES_DATA || feed->plan.features >= features(bytes);
+    return feed->plan.features >= FEATURES_AGING || feed->plan.features >= features(bytes);
 }
 
 static bool refuse_version(struct feed *feed, struct buffer *out) {

@@ -5,6 +5,7 @@
 #include "core/commands/keyspace/carriage.h"
 #include "node/forwarding/forwarding.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/feature_admission.h"
 
 #define SCRATCH_IDLE_MS 1000
 /* A scratch that has held more is not reused. The memory that an emptied store keeps would count
@@ -105,6 +106,8 @@ struct scratch *scratch_begin(struct worker *worker, const struct scratch_listen
             .keyspace = keyspace_new(node->store_options, 1, node->keyspace->database_count, seeds),
             .options = node->store_options,
             .random = &worker->random,
+            .request_level = feature_admission_request_level,
+            .level_context = worker->node,
             .observer = {.context = scratch,
                          .effect = note_effect,
                          .event = note_event,

@@ -3,6 +3,9 @@
 #include "node/worker/databases.h"
 #include "node/worker/script_needs.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/slots/long_restore.h"
+
+#define ENABLING "TRYAGAIN The cluster is enabling this command on all nodes for its first use"
 
 /* Returns ADMISSION_HELD, and notes that the request waits for the cluster. */
 static enum admission held_for_cluster(struct worker *worker) {
@@ -65,6 +68,9 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
         .args = request_args(connection, request),
         .args_count = request->args_count,
     };
+    if (long_restore_has_begun(connection, request)) {
+        return ADMISSION_GRANTED; /* Its first run was admitted, which may scan the payload. */
+    }
     if (feature_admission_refuse_databases(worker, connection, &command)) {
         return ADMISSION_REFUSED;
     }
@@ -103,12 +109,27 @@ bool feature_admission_has_level(struct worker *worker, struct connection *conne
     enum features_answer answer = features_ask(features, level, &error);
     if (answer != FEATURES_GRANTED) {
         buffer_append_byte(&error, '\0');
-        admission_reject(
-            worker, connection, command->command,
-            answer == FEATURES_WAIT
-                ? "TRYAGAIN The cluster is enabling this command on all nodes for its first use"
-                : error.bytes);
+        admission_reject(worker, connection, command->command,
+                         answer == FEATURES_WAIT ? ENABLING : error.bytes);
     }
     buffer_free(&error);
+    return answer == FEATURES_GRANTED;
+}
+
+bool feature_admission_request_level(void *context, unsigned level, struct buffer *error) {
+    struct node *node = context;
+    if (level <= atomic_load(&node->features.allowed)) {
+        return true;
+    }
+    if (error == NULL && node->cluster == NULL) {
+        return false; /* Only a cluster needs time to enable a level. */
+    }
+    struct buffer ignored = BUFFER_EMPTY;
+    error = error == NULL ? &ignored : error;
+    const enum features_answer answer = features_ask(&node->features, level, error);
+    if (answer == FEATURES_WAIT) {
+        buffer_append_string(error, ENABLING);
+    }
+    buffer_free(&ignored);
     return answer == FEATURES_GRANTED;
 }

@@ -25,6 +25,9 @@ bool feature_admission_refuse_databases(struct worker *worker, struct connection
 bool feature_admission_has_level(struct worker *worker, struct connection *connection,
                                  const struct queued_command *command);
 
+/* Implements call_environment.request_level. The context is the node. */
+bool feature_admission_request_level(void *context, unsigned level, struct buffer *error);
+
 /* Applies both checks to a command of a script. Inline, because most commands need neither. */
 static inline bool feature_admission_for_script(struct worker *worker,
                                                 struct connection *connection,

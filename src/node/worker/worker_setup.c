@@ -6,6 +6,7 @@
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
+#include "node/worker/feature_admission.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/hot/read_leases.h"
@@ -88,6 +89,8 @@ struct worker *worker_new(struct node *node, uint32_t index) {
         .keyspace = node->keyspace,
         .options = node->store_options,
         .random = &worker->random,
+        .request_level = feature_admission_request_level,
+        .level_context = node,
     };
     list_init(&worker->connections);
     list_init(&worker->readable);

@@ -5,6 +5,7 @@
 
 #include "core/commands/command.h"
 #include "core/commands/stream/stream_effects.h"
+#include "core/commands/stream/stream_limits.h"
 #include "core/store/features.h"
 
 extern const struct command stream_commands[];

@@ -19,8 +19,8 @@ static void reply_summary(struct reply *reply, const struct stream_group *group)
     stream_reply_id(reply, pending_last(&group->pending));
     struct reply_mark mark = reply_mark_here(reply);
     size_t count = 0;
-    for (uint32_t i = 0; i < group->consumers_count; i++) {
-        const struct stream_consumer *consumer = group->consumers[i];
+    for (uint32_t i = 0; i < group_consumer_count(group); i++) {
+        const struct stream_consumer *consumer = group_consumer_at(group, i);
         if (pending_count(&consumer->pending) != 0) {
             count++;
             reply_array(reply, 2);

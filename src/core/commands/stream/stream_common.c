@@ -170,10 +170,10 @@ struct stream_consumer *stream_consumer_for(struct call *call, struct place *pla
     if (consumer != NULL) {
         return consumer;
     }
-    if (group->consumers_count == GROUP_CONSUMERS_MAX) {
-        reply_error(call->reply, "ERR the consumer group has too many consumers");
+    if (!stream_limit_admit(call, &stream_consumers_limit, group_consumer_count(group))) {
         return NULL;
     }
+    stream_limit_mark(call, place, &stream_consumers_limit, group_consumer_count(group));
     call_emit(call, place,
               &(struct effect){.kind = EFFECT_STREAM_CONSUMER_CREATE,
                                .event = EVENT_XGROUP_CREATECONSUMER_ID,

@@ -6,8 +6,8 @@
 
 bool stream_is_needed(const struct stream_value *stream, struct stream_id id) {
     struct pending pending;
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        const struct stream_group *group = stream->groups[i];
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        const struct stream_group *group = stream_group_at(stream, i);
         if (stream_id_compare(group->last_id, id) < 0 ||
             pending_find(&group->pending, id, &pending)) {
             return true;
@@ -19,12 +19,12 @@ bool stream_is_needed(const struct stream_value *stream, struct stream_id id) {
 /* Takes the id off all pending lists. */
 static void drop_references(struct call *call, struct place *place, struct stream_id id) {
     const struct stream_value *stream = stream_at_place(place);
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
         struct stream_effect_ids ids = {.bytes = BUFFER_EMPTY};
         struct pending pending;
-        if (pending_find(&stream->groups[i]->pending, id, &pending)) {
+        if (pending_find(&stream_group_at(stream, i)->pending, id, &pending)) {
             stream_effect_ids_add(&ids, id);
-            stream_emit_acknowledge(call, place, group_name(stream->groups[i]), &ids);
+            stream_emit_acknowledge(call, place, group_name(stream_group_at(stream, i)), &ids);
         }
     }
 }

@@ -267,7 +267,7 @@ static bool are_stream_numbers(struct span value) {
 }
 
 static bool has_room_for(const struct stream_group *group, struct span consumer) {
-    return group->consumers_count < GROUP_CONSUMERS_MAX || group_find(group, consumer) != NULL;
+    return group_consumer_count(group) < STREAM_NAMES_MAX || group_find(group, consumer) != NULL;
 }
 
 static bool fits_group(const struct stream_group *group, const struct effect *effect) {
@@ -327,7 +327,7 @@ static bool fits(const struct place *place, const struct effect *effect) {
     case EFFECT_STREAM_GROUP_CREATE:
     case EFFECT_STREAM_GROUP_PUT:
         return are_group_numbers(effect->value) &&
-               (stream == NULL || stream->groups_count < STREAM_GROUPS_MAX ||
+               (stream == NULL || stream_group_count(stream) < STREAM_NAMES_MAX ||
                 stream_find_group(stream, effect->field) != NULL);
     case EFFECT_STREAM_PRODUCERS_PUT:
     case EFFECT_STREAM_REMEMBER:

@@ -274,6 +274,7 @@ void stream_element_commands(const struct effect_record *record, struct buffer *
     nearest.effect.field = span_of(name.bytes + 1, name.length - 1);
     switch (name.bytes[0]) {
     case STREAM_ELEMENT_NUMBERS:
+    case STREAM_ELEMENT_EXTENDED:
         break;
     case STREAM_ELEMENT_ENTRY:
         write_add(&nearest, commands);

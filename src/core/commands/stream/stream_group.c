@@ -92,6 +92,7 @@ static int64_t limit_entries_read(const struct stream_value *stream, int64_t ent
     return entries_read > 0 && (uint64_t)entries_read > added ? (int64_t)added : entries_read;
 }
 
+/* XGROUP CREATE key group id [MKSTREAM] [ENTRIESREAD count] */
 static void xgroup_create(struct call *call) {
     struct place place;
     struct stream_id id;
@@ -112,10 +113,11 @@ static void xgroup_create(struct call *call) {
         reply_error(call->reply, "BUSYGROUP Consumer Group name already exists");
         return;
     }
-    if (stream != NULL && stream->groups_count == STREAM_GROUPS_MAX) {
-        reply_error(call->reply, "ERR the stream has too many consumer groups");
+    const uint32_t groups = stream == NULL ? 0 : stream_group_count(stream);
+    if (!stream_limit_admit(call, &stream_groups_limit, groups)) {
         return;
     }
+    stream_limit_mark(call, &place, &stream_groups_limit, groups);
     arguments_notify_new(call, &place);
     stream_emit_group(call, &place, EFFECT_STREAM_GROUP_CREATE, EVENT_XGROUP_CREATE_ID,
                       call->args[GROUP], id, limit_entries_read(stream, entries_read));

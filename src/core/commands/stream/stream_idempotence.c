@@ -61,8 +61,9 @@ static void forget_old(struct call *call, struct place *place, const struct prod
 
 void stream_sweep_producers(struct call *call, struct place *place) {
     struct producers *producers = stream_at_place(place)->producers;
-    for (int i = 0; i < SWEPT_PRODUCERS && producers->count > 0; i++) {
-        forget_old(call, place, producers->items[producers->swept++ % producers->count]);
+    for (int i = 0; i < SWEPT_PRODUCERS && producers_count(producers) > 0; i++) {
+        forget_old(call, place,
+                   producers_at(producers, producers->swept++ % producers_count(producers)));
     }
 }
 
@@ -129,13 +130,10 @@ static void digest_fields(const struct call *call, uint32_t first_field, char *d
     bytes_store_u64(digest + sizeof(uint64_t), sum.high64 ^ rotate(parity.low64));
 }
 
-/* False: the reply says that there is none. */
+/* Returns whether the producer exists or can be added. If not, replies with an error. */
 static bool has_room(struct call *call, const struct stream_value *stream, struct span producer) {
-    if (!producers_have_room(stream->producers, producer)) {
-        reply_error(call->reply, "ERR the stream has too many producers");
-        return false;
-    }
-    return true;
+    return producers_find(stream->producers, producer) != NULL ||
+           stream_limit_admit(call, &stream_producers_limit, producers_count(stream->producers));
 }
 
 /* A redis-server has decided already: it hands on a new message with its id, and a repeated one
@@ -167,6 +165,9 @@ void stream_remember(struct call *call, struct place *place, const struct produc
     if (stream->producers == NULL) {
         struct producers_numbers numbers = numbers_of(call, stream);
         emit_numbers(call, place, &numbers);
+    }
+    if (producers_find(stream->producers, produced->producer) == NULL) {
+        stream_limit_mark(call, place, &stream_producers_limit, producers_count(stream->producers));
     }
     struct buffer value = BUFFER_EMPTY;
     stream_effect_produced(&value, produced);

@@ -59,13 +59,13 @@ static void xinfo_groups(struct call *call) {
     if (stream == NULL) {
         return;
     }
-    reply_array(call->reply, stream->groups_count);
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        const struct stream_group *group = stream->groups[i];
+    reply_array(call->reply, stream_group_count(stream));
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        const struct stream_group *group = stream_group_at(stream, i);
         reply_map(call->reply, 6);
         reply_bulk_string(call->reply, "name");
         reply_bulk(call->reply, group_name(group));
-        reply_number_pair(call->reply, "consumers", group->consumers_count);
+        reply_number_pair(call->reply, "consumers", group_consumer_count(group));
         reply_number_pair(call->reply, "pending", pending_count(&group->pending));
         reply_id_pair(call->reply, "last-delivered-id", group->last_id);
         reply_progress(call->reply, stream, group);
@@ -88,9 +88,9 @@ static void xinfo_consumers(struct call *call) {
                            (int)call->args[KEY].length, call->args[KEY].bytes);
         return;
     }
-    reply_array(call->reply, group->consumers_count);
-    for (uint32_t i = 0; i < group->consumers_count; i++) {
-        const struct stream_consumer *consumer = group->consumers[i];
+    reply_array(call->reply, group_consumer_count(group));
+    for (uint32_t i = 0; i < group_consumer_count(group); i++) {
+        const struct stream_consumer *consumer = group_consumer_at(group, i);
         reply_map(call->reply, 4);
         reply_bulk_string(call->reply, "name");
         reply_bulk(call->reply, consumer_name(consumer));
@@ -111,8 +111,8 @@ static void xinfo_consumers(struct call *call) {
 static void reply_producers(const struct call *call, const struct producers *producers) {
     uint64_t active = 0;
     uint64_t messages = 0;
-    for (uint32_t i = 0; i < producers->count; i++) {
-        const struct producer *producer = producers->items[i];
+    for (uint32_t i = 0; i < producers_count(producers); i++) {
+        const struct producer *producer = producers_at(producers, i);
         uint64_t count =
             producer->messages.element_count - stream_count_old(call, producers, producer);
         active += count != 0;
@@ -196,9 +196,9 @@ static void reply_full_group(struct reply *reply, const struct stream_value *str
     reply_progress(reply, stream, group);
     reply_pending(reply, group, NULL, count);
     reply_bulk_string(reply, "consumers");
-    reply_array(reply, group->consumers_count);
-    for (uint32_t i = 0; i < group->consumers_count; i++) {
-        const struct stream_consumer *consumer = group->consumers[i];
+    reply_array(reply, group_consumer_count(group));
+    for (uint32_t i = 0; i < group_consumer_count(group); i++) {
+        const struct stream_consumer *consumer = group_consumer_at(group, i);
         reply_map(reply, 5);
         reply_bulk_string(reply, "name");
         reply_bulk(reply, consumer_name(consumer));
@@ -215,9 +215,9 @@ static void reply_full(const struct call *call, const struct stream_value *strea
     reply_bulk_string(reply, "entries");
     stream_reply_entries(reply, stream, &all, count, false);
     reply_bulk_string(reply, "groups");
-    reply_array(reply, stream->groups_count);
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        reply_full_group(reply, stream, stream->groups[i], count);
+    reply_array(reply, stream_group_count(stream));
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        reply_full_group(reply, stream, stream_group_at(stream, i), count);
     }
 }
 
@@ -254,7 +254,7 @@ static void xinfo_stream(struct call *call) {
         return;
     }
     reply_numbers(call, stream, 3);
-    reply_number_pair(call->reply, "groups", stream->groups_count);
+    reply_number_pair(call->reply, "groups", stream_group_count(stream));
     reply_edge(call->reply, stream, false);
     reply_edge(call->reply, stream, true);
 }

@@ -1,8 +1,7 @@
 #include "core/commands/stream/stream.h"
 #include "core/commands/wait.h"
 #include "core/store/access.h"
-
-#include <stdlib.h>
+#include "core/store/stream/stream_idle.h"
 
 /* Arguments of XREAD and XREADGROUP. */
 struct read {
@@ -441,8 +440,8 @@ static void answer_history(struct call *call, struct group_read *group,
 
 /* ---- CLAIM: entries that are pending for long come first ---- */
 
-/* Most pending entries that one command compares. A list can have millions. */
-#define CLAIM_LOOKED_AT_MAX 65536
+/* The most pending entries of a stream that one command claims. A list can have millions. */
+#define CLAIMED_MAX 65536
 
 static bool is_idle(const struct call *call, const struct read *read,
                     const struct pending *pending) {
@@ -468,27 +467,17 @@ static void reply_long_entry(struct reply *reply, struct entries_reader *entry) 
     }
 }
 
-/* Answers how many entries were replied; those that have gone from the stream are forgotten. */
+/* Replies with the longest idle entries, and returns their number. Adds the IDs of deleted entries
+ * that it passes to `gone`. */
 static uint64_t answer_idle(struct call *call, struct group_read *group, struct buffer *delivered,
                             struct stream_effect_ids *gone) {
-    struct buffer idle = BUFFER_EMPTY;
-    struct pending_reader reader;
+    struct idle_reader reader;
     struct pending pending;
-    pending_open(&reader, &group->group->pending, STREAM_ID_MIN);
-    while (idle.length < CLAIM_LOOKED_AT_MAX * sizeof(pending) &&
-           pending_next_before(&reader, call->now_ms - (int64_t)group->read->idle_ms, &pending)) {
-        if (is_idle(call, group->read, &pending)) {
-            collect(&idle, &pending);
-        }
-    }
-    size_t found = idle.length / sizeof(pending);
-    if (found > 1) {
-        qsort(idle.bytes, found, sizeof(pending), pending_compare_idle);
-    }
     uint64_t count = 0;
-    for (size_t i = 0; i < found && answer_takes(call, group->answer, count); i++) {
+    idle_open(&reader, &group->group->pending);
+    while (count < CLAIMED_MAX && answer_takes(call, group->answer, count) &&
+           idle_next(&reader, &pending) && is_idle(call, group->read, &pending)) {
         struct entries_reader entry;
-        memcpy(&pending, idle.bytes + i * sizeof(pending), sizeof(pending));
         entries_open(&entry, &group->stream->entries, pending.id, pending.id, false);
         if (!entries_next(&entry)) {
             stream_effect_ids_add(gone, pending.id);
@@ -502,7 +491,7 @@ static uint64_t answer_idle(struct call *call, struct group_read *group, struct 
         group->answer->entries++;
         count++;
     }
-    buffer_free(&idle);
+    idle_close(&reader);
     return count;
 }
 
@@ -582,21 +571,26 @@ static void answer_group(struct call *call, struct group_read *group,
 
 /* ---- XREADGROUP ---- */
 
-/* False: *again_ms becomes the time until there may be one, if that is earlier. */
+/* Returns whether an entry can be claimed. If not, lowers *again_ms to the time until one may
+ * be. */
 static bool has_idle(const struct call *call, const struct group_read *group, int64_t *again_ms) {
-    struct pending_reader reader;
+    struct idle_reader reader;
     struct pending pending;
     int64_t before_ms = call->now_ms - (int64_t)group->read->idle_ms;
     int64_t next_ms = call->now_ms; /* Whatever is delivered while the command waits is later. */
-    pending_open(&reader, &group->group->pending, STREAM_ID_MIN);
-    while (pending_next_before(&reader, before_ms, &pending)) {
+    bool is_found = false;
+    idle_open(&reader, &group->group->pending);
+    while (!is_found && idle_next(&reader, &pending)) {
         if (pending.time_ms > before_ms) {
             next_ms = pending.time_ms < next_ms ? pending.time_ms : next_ms;
-        } else if (entries_has(&group->stream->entries, pending.id)) {
-            return true;
+            break;
         }
+        is_found = entries_has(&group->stream->entries, pending.id);
     }
-    next_ms = reader.left_out_ms < next_ms ? reader.left_out_ms : next_ms;
+    idle_close(&reader);
+    if (is_found) {
+        return true;
+    }
     int64_t wait_ms = next_ms > before_ms ? next_ms - before_ms : 1;
     *again_ms = *again_ms == 0 || wait_ms < *again_ms ? wait_ms : *again_ms;
     return false;
@@ -642,6 +636,15 @@ static bool read_group(struct call *call, const struct read *read, uint32_t key,
     return true;
 }
 
+/* Returns whether the consumer can read the stream of that key. If not, replies with an error. */
+static bool check_group(struct call *call, const struct read *read, uint32_t key) {
+    struct group_read group;
+    return open_group(call, read, key, &group) &&
+           (group_find(group.group, group.consumer) != NULL ||
+            stream_limit_admit(call, &stream_consumers_limit, group_consumer_count(group.group)));
+}
+
+/* XREADGROUP: reads each stream in turn, and blocks if none has entries for the consumer. */
 static void xreadgroup(struct call *call) {
     struct read read;
     if (!parse_read(call, &read)) {
@@ -651,8 +654,7 @@ static void xreadgroup(struct call *call) {
     /* All streams are looked at before one is changed. */
     for (uint32_t i = read.first_key; read.keys_count > 1 && i < read.first_key + read.keys_count;
          i++) {
-        struct group_read group;
-        if (call_can_look_at(call, i) && !open_group(call, &read, i, &group)) {
+        if (call_can_look_at(call, i) && !check_group(call, &read, i)) {
             return;
         }
     }

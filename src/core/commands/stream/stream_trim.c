@@ -108,8 +108,8 @@ static uint64_t count_wanted(const struct stream_value *stream, const struct str
 /* No group has the first so many entries pending any more. */
 static void drop_references(struct call *call, struct place *place, uint64_t count) {
     const struct stream_value *stream = stream_at_place(place);
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        const struct stream_group *group = stream->groups[i];
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        const struct stream_group *group = stream_group_at(stream, i);
         struct stream_effect_ids ids = {.bytes = BUFFER_EMPTY};
         struct entries_reader reader;
         struct pending pending;
@@ -133,8 +133,8 @@ static uint64_t trim_acknowledged(struct call *call, struct place *place,
     struct stream_id last = STREAM_ID_MAX;
     uint64_t gone = 0;
     /* Entries that one group has not read are needed, and all entries behind them. */
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        struct stream_id read = stream->groups[i]->last_id;
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        struct stream_id read = stream_group_at(stream, i)->last_id;
         last = stream_id_compare(read, last) < 0 ? read : last;
     }
     uint64_t looked_at = trim->strategy == TRIM_ID || trim->is_approximate ? count : UINT64_MAX;
@@ -163,7 +163,7 @@ uint64_t stream_run_trim(struct call *call, struct place *place, const struct st
     if (count == 0) {
         return 0;
     }
-    if (stream->groups_count > 0 && trim->references == REFERENCES_ACKED) {
+    if (stream_group_count(stream) > 0 && trim->references == REFERENCES_ACKED) {
         count = trim_acknowledged(call, place, trim, count);
         if (count > 0) {
             call_notify(call, EVENT_XTRIM_ID, place->key);

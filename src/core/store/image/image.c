@@ -545,16 +545,17 @@ bool image_report_escape(const struct image_reader *reader, struct buffer *repor
     return true;
 }
 
+/* Returns the highest feature level that the record's type or elements need. */
 static unsigned record_features(struct image_record *record) {
+    unsigned level = value_type_features(record->key.type);
     struct span name;
     struct span value;
     while (record->key.type == VALUE_STREAM && record->kind == IMAGE_ELEMENTS &&
            image_next_element(&record->value, &name, &value)) {
-        if (stream_type_is_of_8_8(name)) {
-            return FEATURES_STREAMS_8_8;
-        }
+        const unsigned own = stream_element_features(name);
+        level = own > level ? own : level;
     }
-    return value_type_features(record->key.type);
+    return level;
 }
 
 unsigned image_features(struct span bytes) {

@@ -215,6 +215,12 @@ void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct 
 }
 
 unsigned value_payload_features(struct span payload) {
+    const bool is_stream = find_payload_type(payload, RDB_VERSION_8_8)->type == VALUE_STREAM;
+    return is_stream && stream_payload_is_extended(payload) ? FEATURES_AGING
+                                                            : value_payload_type_features(payload);
+}
+
+unsigned value_payload_type_features(struct span payload) {
     uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
     if (type == RDB_TYPE_STREAM_8_6 || type == RDB_TYPE_STREAM_8_8) {
         return FEATURES_STREAMS_8_8;

@@ -94,6 +94,8 @@ void rdb_module_name_append(struct span bytes, struct buffer *text);
 
 /* The level of core/store/features.h that a node needs for this payload's value. */
 unsigned value_payload_features(struct span payload);
+/* The level that the payload's RDB type needs, whatever the size of the value. */
+unsigned value_payload_type_features(struct span payload);
 /* The version of the footer behind this payload: the oldest one that has its form, so that older
  * servers take it. */
 uint16_t value_payload_version(struct span payload);

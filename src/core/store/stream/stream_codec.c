@@ -19,11 +19,16 @@ enum { ID_BYTES = 16 };
 #define IN_GROUPS ((uint64_t)1 << 63)
 #define AS_8_8 ((uint64_t)1 << 62)
 #define IN_PRODUCERS ((uint64_t)1 << 61)
-#define OWNER_BITS 21
-#define RUN_BITS 23
+#define POSITION_BITS 62
 
-_Static_assert(GROUP_CONSUMERS_MAX < (uint64_t)1 << OWNER_BITS, "a position names a consumer");
-_Static_assert(STREAM_GROUPS_MAX <= (uint64_t)1 << (62 - OWNER_BITS - RUN_BITS), "and a group");
+_Static_assert(STREAM_NAMES_MAX < (uint64_t)1 << (POSITION_BITS / 2),
+               "a position names a group and a consumer");
+
+/* Returns the width of a position's field for the numbers up to max. The run gets the bits that the
+ * group and the consumer leave. */
+static unsigned field_bits(uint32_t max) {
+    return 32 - (unsigned)__builtin_clz(max | 1);
+}
 
 static void append_id(struct buffer *payload, struct stream_id id) {
     uint64_t parts[] = {__builtin_bswap64(id.ms), __builtin_bswap64(id.sequence)};
@@ -117,7 +122,7 @@ static void encode_numbers(const struct stream_value *stream, struct buffer *pay
     append_id_numbers(payload, first);
     append_id_numbers(payload, stream->max_deleted_id);
     rdb_length_append(payload, stream->entries_added);
-    rdb_length_append(payload, stream->groups_count);
+    rdb_length_append(payload, stream_group_count(stream));
 }
 
 static void encode_pending(const struct pending_list *list, uint64_t run, struct buffer *payload) {
@@ -163,10 +168,10 @@ static uint64_t encode_producer(const struct stream_value *stream, uint64_t inde
     if (index == 0) {
         rdb_length_append(payload, producers->numbers.duration_s);
         rdb_length_append(payload, producers->numbers.messages_max);
-        rdb_length_append(payload, producers->count);
+        rdb_length_append(payload, producers_count(producers));
     }
-    if (index < producers->count) {
-        const struct producer *producer = producers->items[index];
+    if (index < producers_count(producers)) {
+        const struct producer *producer = producers_at(producers, index);
         rdb_string_append(payload, producer_name(producer), false);
         rdb_length_append(payload, producer->messages.element_count);
         for (const struct producer_message *at = producer->oldest; at != NULL; at = at->next) {
@@ -183,11 +188,15 @@ static uint64_t encode_producer(const struct stream_value *stream, uint64_t inde
 /* Answers where it goes on. */
 static uint64_t encode_group_piece(const struct stream_value *stream, uint64_t position,
                                    bool is_8_8, struct buffer *payload) {
-    uint64_t number = (position & ~IN_GROUPS) >> (OWNER_BITS + RUN_BITS);
-    uint64_t owner = position >> RUN_BITS & (((uint64_t)1 << OWNER_BITS) - 1);
-    uint64_t run = position & (((uint64_t)1 << RUN_BITS) - 1);
-    const struct stream_group *group = stream->groups[number];
-    const struct stream_consumer *consumer = owner == 0 ? NULL : group->consumers[owner - 1];
+    const unsigned group_shift = POSITION_BITS - field_bits(stream_group_count(stream));
+    uint64_t number = (position & ~IN_GROUPS) >> group_shift;
+    const struct stream_group *group = stream_group_at(stream, number);
+    const unsigned owner_shift = group_shift - field_bits(group_consumer_count(group));
+    const uint64_t run_max = ((uint64_t)1 << owner_shift) - 1;
+    uint64_t owner = (position & (((uint64_t)1 << group_shift) - 1)) >> owner_shift;
+    uint64_t run = position & run_max;
+    const struct stream_consumer *consumer =
+        owner == 0 ? NULL : group_consumer_at(group, owner - 1);
     const struct pending_list *list = owner == 0 ? &group->pending : &consumer->pending;
     if (run == 0 && owner == 0) {
         rdb_string_append(payload, group_name(group), false);
@@ -204,20 +213,22 @@ static uint64_t encode_group_piece(const struct stream_value *stream, uint64_t p
         rdb_length_append(payload, pending_count(list));
     }
     encode_pending(list, run, payload);
+    while (run >= run_max && run + 1 < runs_length(&list->runs)) {
+        encode_pending(list, ++run, payload); /* No position can name this run. */
+    }
     if (run + 1 < runs_length(&list->runs)) {
         return position + 1;
     }
     if (owner == 0) {
-        rdb_length_append(payload, group->consumers_count);
+        rdb_length_append(payload, group_consumer_count(group));
     }
-    if (owner < group->consumers_count) {
-        return IN_GROUPS | number << (OWNER_BITS + RUN_BITS) | (owner + 1) << RUN_BITS;
+    if (owner < group_consumer_count(group)) {
+        return IN_GROUPS | number << group_shift | (owner + 1) << owner_shift;
     }
     if (is_8_8) {
         encode_released(group, payload);
     }
-    return number + 1 < stream->groups_count ? IN_GROUPS | (number + 1) << (OWNER_BITS + RUN_BITS)
-                                             : 0;
+    return number + 1 < stream_group_count(stream) ? IN_GROUPS | (number + 1) << group_shift : 0;
 }
 
 /* Answers where it goes on. */
@@ -234,7 +245,7 @@ static uint64_t encode_entries_piece(const struct stream_value *stream, uint64_t
         return position + 1;
     }
     encode_numbers(stream, payload);
-    return stream->groups_count > 0 ? IN_GROUPS : 0;
+    return stream_group_count(stream) > 0 ? IN_GROUPS : 0;
 }
 
 uint64_t stream_codec_encode(const struct entry *entry, uint64_t position, bool compresses,
@@ -557,7 +568,7 @@ static void read_next_consumer(struct decoder *decoder) {
     decoder->consumers_left--;
     struct span name = read_text(decoder);
     if (has_failed(decoder) || group_find(group, name) != NULL ||
-        group->consumers_count == GROUP_CONSUMERS_MAX) {
+        group_consumer_count(group) == STREAM_NAMES_MAX) {
         damaged(decoder);
         return;
     }
@@ -620,7 +631,7 @@ static void read_next_group(struct decoder *decoder) {
     decoder->groups_left--;
     struct span name = read_text(decoder);
     if (has_failed(decoder) || stream_find_group(decoder->stream, name) != NULL ||
-        decoder->stream->groups_count == STREAM_GROUPS_MAX) {
+        stream_group_count(decoder->stream) == STREAM_NAMES_MAX) {
         damaged(decoder);
         return;
     }

@@ -2,22 +2,32 @@
 
 #include "base/assertion.h"
 
-#define CONSUMERS_MIN 4
+static void hold_consumer(struct span element) {
+    struct stream_consumer *consumer = stream_index_object(element);
+    consumer->references++;
+}
+
+/* The group frees a consumer's pending list before it releases the consumer. */
+static void release_consumer(struct span element, struct heap *heap) {
+    struct stream_consumer *consumer = stream_index_object(element);
+    if (--consumer->references == 0) {
+        ASSERT(runs_length(&consumer->pending.runs) == 0);
+        heap_free(heap, consumer, sizeof(*consumer) + consumer->name_length);
+    }
+}
+
+static const struct sequence_kind consumers_kind = {STREAM_INDEX_LAYOUT, .hold = hold_consumer,
+                                                    .release = release_consumer};
 
 struct stream_group *group_new(struct heap *heap, struct span name) {
     struct stream_group *group = heap_alloc(heap, sizeof(*group) + name.length);
     *group = (struct stream_group){
         .entries_read = ENTRIES_READ_UNKNOWN,
         .pending = {.runs = RUNS_EMPTY, .has_deliveries = true},
-        .numbers_count = 1,
         .name_length = (uint32_t)name.length,
     };
     memcpy(group->name, name.bytes, name.length);
     return group;
-}
-
-static size_t array_bytes(const struct stream_group *group) {
-    return group->capacity * sizeof(struct stream_consumer *);
 }
 
 static struct stream_consumer *consumer_new(struct heap *heap, struct span name) {
@@ -25,36 +35,27 @@ static struct stream_consumer *consumer_new(struct heap *heap, struct span name)
     *consumer = (struct stream_consumer){
         .pending = {.runs = RUNS_EMPTY},
         .active_ms = -1,
+        .references = 1,
         .name_length = (uint32_t)name.length,
     };
     memcpy(consumer->name, name.bytes, name.length);
     return consumer;
 }
 
-static void consumer_free(struct heap *heap, struct stream_consumer *consumer) {
-    heap_free(heap, consumer, sizeof(*consumer) + consumer->name_length);
-}
-
 bool group_free(struct stream_group *group, struct heap *heap, size_t *left) {
-    struct sequence_context context = runs_context(heap);
-    if (!runs_free(&group->pending.runs, &context, left)) {
-        return false;
-    }
-    while (group->consumers_count > 0 && *left > 0) {
-        struct stream_consumer *consumer = group->consumers[group->consumers_count - 1];
-        if (!runs_free(&consumer->pending.runs, &context, left)) {
+    struct sequence_context by_name = {.kind = &consumers_kind, .heap = heap};
+    struct sequence_context by_number = {.kind = &stream_index_plain_kind, .heap = heap};
+    for (; group->freed_lists < group_consumer_count(group); group->freed_lists++) {
+        if (*left == 0 ||
+            !pending_free(&group_consumer_at(group, group->freed_lists)->pending, heap, left)) {
             return false;
         }
-        consumer_free(heap, consumer);
-        group->consumers_count--;
         *left -= *left > 0;
     }
-    if (group->consumers_count > 0) {
+    if (!pending_free(&group->pending, heap, left) ||
+        !sequence_free(&group->numbered, &by_number, left) ||
+        !sequence_free(&group->consumers, &by_name, left)) {
         return false;
-    }
-    if (group->capacity > 0) {
-        heap_free(heap, (void *)group->consumers, array_bytes(group));
-        heap_free(heap, (void *)group->numbered, array_bytes(group));
     }
     heap_free(heap, group, sizeof(*group) + group->name_length);
     return true;
@@ -65,32 +66,57 @@ struct stream_group *group_hold(const struct stream_group *group, struct heap *h
     struct stream_group *held = heap_alloc(heap, size);
     memcpy(held, group, size);
     held->pending.runs = runs_hold(&group->pending.runs);
-    if (group->capacity == 0) {
-        return held;
-    }
-    held->consumers = heap_alloc(heap, array_bytes(group));
-    held->numbered = heap_alloc(heap, array_bytes(group));
-    memset((void *)held->numbered, 0, array_bytes(group));
-    for (uint32_t i = 0; i < group->consumers_count; i++) {
-        const struct stream_consumer *from = group->consumers[i];
-        struct stream_consumer *consumer = consumer_new(heap, consumer_name(from));
-        consumer->seen_ms = from->seen_ms;
-        consumer->active_ms = from->active_ms;
-        consumer->number = from->number;
-        held->consumers[i] = consumer;
-        held->numbered[consumer->number] = consumer;
-    }
+    held->pending.idle = SEQUENCE_EMPTY;
+    held->consumers = sequence_hold(&group->consumers);
+    held->numbered = sequence_hold(&group->numbered);
+    held->freed_lists = group_consumer_count(group); /* They belong to the live group. */
     return held;
 }
 
 /* ---- consumers ---- */
 
-uint32_t group_find_place(const struct stream_group *group, struct span name) {
-    uint32_t low = 0;
-    uint32_t high = group->consumers_count;
+static int compare_name(const void *name, struct span element) {
+    return span_compare(*(const struct span *)name, consumer_name(stream_index_object(element)));
+}
+
+static int compare_number(const void *key, struct span element) {
+    const struct stream_consumer *consumer = stream_index_object(element);
+    const uint32_t number = *(const uint32_t *)key;
+    return (number > consumer->number) - (number < consumer->number);
+}
+
+struct stream_consumer *group_find(const struct stream_group *group, struct span name) {
+    uint64_t position;
+    return stream_index_find(&group->consumers, compare_name, &name, &position);
+}
+
+/* Returns the consumer with this number if all lower numbers are in use too, and otherwise NULL. */
+static struct stream_consumer *find_dense(const struct stream_group *group, uint32_t number) {
+    struct stream_consumer *consumer =
+        number > group->numbered.count ? NULL : stream_index_at(&group->numbered, number - 1);
+    return consumer != NULL && consumer->number == number ? consumer : NULL;
+}
+
+struct stream_consumer *group_numbered(const struct stream_group *group, uint32_t number) {
+    uint64_t position;
+    struct stream_consumer *consumer = find_dense(group, number);
+    if (consumer == NULL) {
+        consumer = stream_index_find(&group->numbered, compare_number, &number, &position);
+    }
+    ASSERT(consumer != NULL);
+    return consumer;
+}
+
+/* Returns the lowest unused number. Low numbers keep the records of pending entries narrow. */
+static uint32_t free_number(const struct stream_group *group) {
+    uint32_t low = 1;
+    uint32_t high = (uint32_t)group->numbered.count;
+    if (high == 0 || find_dense(group, high) != NULL) {
+        return high + 1;
+    }
     while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        if (span_compare(consumer_name(group->consumers[middle]), name) < 0) {
+        const uint32_t middle = (low + high) / 2;
+        if (find_dense(group, middle) != NULL) {
             low = middle + 1;
         } else {
             high = middle;
@@ -99,51 +125,17 @@ uint32_t group_find_place(const struct stream_group *group, struct span name) {
     return low;
 }
 
-struct stream_consumer *group_find(const struct stream_group *group, struct span name) {
-    uint32_t place = group_find_place(group, name);
-    return place < group->consumers_count &&
-                   span_equal(consumer_name(group->consumers[place]), name)
-               ? group->consumers[place]
-               : NULL;
-}
-
-static void grow(struct stream_group *group, struct heap *heap) {
-    size_t before = array_bytes(group);
-    group->capacity = group->capacity == 0 ? CONSUMERS_MIN : 2 * group->capacity;
-    if (before == 0) {
-        group->consumers = heap_alloc(heap, array_bytes(group));
-        group->numbered = heap_alloc(heap, array_bytes(group));
-        group->numbered[0] = NULL;
-    } else {
-        group->consumers = heap_realloc(heap, (void *)group->consumers, before, array_bytes(group));
-        group->numbered = heap_realloc(heap, (void *)group->numbered, before, array_bytes(group));
-    }
-}
-
-static uint32_t free_number(struct stream_group *group) {
-    if (group->numbers_count == group->consumers_count + 1) {
-        return group->numbers_count++;
-    }
-    uint32_t number = 1;
-    while (group->numbered[number] != NULL) {
-        number++;
-    }
-    return number;
-}
-
 struct stream_consumer *group_add(struct stream_group *group, struct heap *heap, struct span name) {
-    ASSERT(group->consumers_count < GROUP_CONSUMERS_MAX);
-    if (group->consumers_count + 1 >= group->capacity) {
-        grow(group, heap);
-    }
+    struct sequence_context by_name = {.kind = &consumers_kind, .heap = heap};
+    struct sequence_context by_number = {.kind = &stream_index_plain_kind, .heap = heap};
+    uint64_t position;
+    const void *existing = stream_index_find(&group->consumers, compare_name, &name, &position);
+    ASSERT(existing == NULL);
+    ASSERT(group_consumer_count(group) < STREAM_NAMES_MAX);
     struct stream_consumer *consumer = consumer_new(heap, name);
     consumer->number = free_number(group);
-    group->numbered[consumer->number] = consumer;
-    uint32_t place = group_find_place(group, name);
-    memmove((void *)(group->consumers + place + 1), (void *)(group->consumers + place),
-            (group->consumers_count - place) * sizeof(consumer));
-    group->consumers[place] = consumer;
-    group->consumers_count++;
+    stream_index_insert(&group->numbered, &by_number, consumer->number - 1, consumer);
+    stream_index_insert(&group->consumers, &by_name, position, consumer);
     return consumer;
 }
 
@@ -166,15 +158,17 @@ static void forget_ids(struct stream_group *group, struct sequence_context *cont
 
 void group_remove(struct stream_group *group, struct sequence_context *context,
                   struct stream_consumer *consumer) {
+    struct sequence_context by_name = {.kind = &consumers_kind, .heap = context->heap};
+    struct sequence_context by_number = {.kind = &stream_index_plain_kind, .heap = context->heap};
+    const struct span name = consumer_name(consumer);
+    uint64_t position;
     forget_ids(group, context, consumer);
-    size_t left = SIZE_MAX;
-    runs_free(&consumer->pending.runs, context, &left);
-    uint32_t place = group_find_place(group, consumer_name(consumer));
-    group->consumers_count--;
-    memmove((void *)(group->consumers + place), (void *)(group->consumers + place + 1),
-            (group->consumers_count - place) * sizeof(consumer));
-    group->numbered[consumer->number] = NULL;
-    consumer_free(context->heap, consumer);
+    pending_free(&consumer->pending, context->heap, &(size_t){SIZE_MAX});
+    stream_index_find(&group->numbered, compare_number, &consumer->number, &position);
+    sequence_remove(&group->numbered, &by_number, position, 1, NULL);
+    stream_index_find(&group->consumers, compare_name, &name, &position);
+    sequence_remove(&group->consumers, &by_name, position, 1, NULL);
+    context->copied_bytes += by_name.copied_bytes + by_number.copied_bytes;
 }
 
 /* ---- deliveries ---- */
@@ -185,7 +179,7 @@ static void disown(struct stream_group *group, struct sequence_context *context,
     if (pending_is_released(pending)) {
         group->released_count--;
     } else {
-        pending_remove(&group->numbered[pending->consumer]->pending, context, pending->id);
+        pending_remove(&group_numbered(group, pending->consumer)->pending, context, pending->id);
     }
 }
 
@@ -203,7 +197,7 @@ void group_deliver(struct stream_group *group, struct sequence_context *context,
         group->last_release =
             pending->time_ms > group->last_release ? pending->time_ms : group->last_release;
     } else if (changes_owner) {
-        pending_put(&group->numbered[pending->consumer]->pending, context, pending);
+        pending_put(&group_numbered(group, pending->consumer)->pending, context, pending);
     }
 }
 
@@ -218,16 +212,16 @@ bool group_acknowledge(struct stream_group *group, struct sequence_context *cont
     return true;
 }
 
+static size_t consumer_bytes(const void *object, size_t samples) {
+    const struct stream_consumer *consumer = object;
+    return heap_class_bytes(sizeof(*consumer) + consumer->name_length) +
+           runs_memory_bytes(&consumer->pending.runs, samples);
+}
+
 size_t group_memory_bytes(const struct stream_group *group, size_t samples) {
-    size_t bytes = heap_class_bytes(sizeof(*group) + group->name_length) +
-                   runs_memory_bytes(&group->pending.runs, samples);
-    if (group->capacity > 0) {
-        bytes += 2 * heap_class_bytes(array_bytes(group));
-    }
-    for (uint32_t i = 0; i < group->consumers_count; i++) {
-        const struct stream_consumer *consumer = group->consumers[i];
-        bytes += heap_class_bytes(sizeof(*consumer) + consumer->name_length) +
-                 runs_memory_bytes(&consumer->pending.runs, samples);
-    }
-    return bytes;
+    return heap_class_bytes(sizeof(*group) + group->name_length) +
+           runs_memory_bytes(&group->pending.runs, samples) +
+           sequence_memory_bytes(&group->pending.idle, samples) +
+           sequence_memory_bytes(&group->numbered, samples) +
+           stream_index_memory_bytes(&group->consumers, samples, consumer_bytes);
 }

@@ -1,6 +1,7 @@
 #include "core/store/stream/stream_pending.h"
 
 #include "base/assertion.h"
+#include "core/store/stream/stream_idle.h"
 
 /* With the run's head a size class of the heap. */
 #define CONTENT_BYTES 992
@@ -124,16 +125,96 @@ static uint32_t search(const struct run_reference *reference, struct stream_id i
     return low;
 }
 
+/* ---- ranks ---- */
+
+/* Returns pending_rank() of a delivery, without decoding the rest of a narrow record. */
+static inline uint64_t read_rank(const struct run_reference *reference, uint32_t index) {
+    const struct run *run = reference->run;
+    if (UNLIKELY(run->form != FORM_DELIVERIES)) {
+        struct pending pending;
+        read_record(reference, index, &pending);
+        return pending_rank(&pending);
+    }
+    struct narrow narrow;
+    memcpy(&narrow, run->bytes + index * sizeof(narrow), sizeof(narrow));
+    return pending_rank(&(struct pending){.time_ms = (int64_t)run->mark.ms + narrow.time_ms,
+                                          .consumer = narrow.consumer});
+}
+
+/* Moves the cursor to the first record with the lowest rank that is at least rank_min. Returns
+ * false if there is none. */
+static bool seek_rank(struct pending_cursor *cursor, uint64_t rank_min) {
+    bool is_found = false;
+    for (uint32_t i = 0; i < cursor->reference.count; i++) {
+        const uint64_t rank = read_rank(&cursor->reference, i);
+        if (rank >= rank_min && (!is_found || rank < cursor->rank)) {
+            is_found = true;
+            cursor->rank = rank;
+            cursor->index = i;
+            if (rank == rank_min) {
+                break;
+            }
+        }
+    }
+    return is_found;
+}
+
+/* Recomputes the lowest rank of an unshared run after a record with changed_rank was added to it
+ * or removed from it. */
+static void update_rank(struct pending_list *list, struct heap *heap, uint64_t run,
+                        const struct run_reference *reference, uint64_t changed_rank) {
+    uint64_t *lowest = &reference->run->mark.sequence;
+    if (!list->has_deliveries || changed_rank > *lowest) {
+        return;
+    }
+    struct pending_cursor cursor = {.reference = *reference};
+    seek_rank(&cursor, changed_rank);
+    if (cursor.rank != *lowest) {
+        idle_index_remove(list, heap, run);
+        *lowest = cursor.rank;
+        idle_index_add(list, heap, run);
+    }
+}
+
 /* ---- runs ---- */
+
+/* Inserts a run and its key. The idle index begins with the second run. */
+static void insert_run(struct pending_list *list, struct sequence_context *context, uint64_t run,
+                       const struct run_reference *reference) {
+    runs_insert(&list->runs, context, run, reference);
+    idle_index_add(list, context->heap, run);
+    if (runs_length(&list->runs) == 2) {
+        idle_index_add(list, context->heap, 1 - run);
+    }
+}
+
+/* Removes a run and its key. The idle index ends when one run is left. */
+static void remove_run(struct pending_list *list, struct sequence_context *context, uint64_t run) {
+    idle_index_remove(list, context->heap, run);
+    if (runs_length(&list->runs) == 2) {
+        idle_index_remove(list, context->heap, 1 - run);
+    }
+    runs_remove(&list->runs, context, run, 1, NULL);
+}
+
+/* Replaces a run and its key. */
+static void replace_run(struct pending_list *list, struct sequence_context *context, uint64_t run,
+                        const struct run_reference *reference) {
+    idle_index_remove(list, context->heap, run);
+    runs_replace(&list->runs, context, run, reference);
+    idle_index_add(list, context->heap, run);
+}
 
 /* A run of these records, as narrow as can be, with room for some more. */
 static struct run_reference make_run(const struct pending_list *list, struct heap *heap,
                                      const struct pending *records, uint32_t count) {
     struct run head = {.form = list->has_deliveries ? FORM_DELIVERIES : 0,
-                       .mark.ms = (uint64_t)records[0].time_ms};
+                       .mark = {.ms = (uint64_t)records[0].time_ms, .sequence = UINT64_MAX}};
     for (uint32_t i = 0; i < count && list->has_deliveries; i++) {
         uint64_t time_ms = (uint64_t)records[i].time_ms;
         head.mark.ms = time_ms < head.mark.ms ? time_ms : head.mark.ms;
+        uint64_t rank = pending_rank(&records[i]);
+        head.mark.sequence = rank < head.mark.sequence ? rank : head.mark.sequence;
     }
     struct run_reference reference = {.base = records[0].id, .run = &head, .count = count};
     for (uint32_t i = 0; i < count; i++) {
@@ -182,7 +263,7 @@ static void rebuild(struct pending_list *list, struct sequence_context *context,
         first = index + 1 == count ? index : count / 2;
         made = make_run(list, context->heap, records, first);
     }
-    runs_replace(&list->runs, context, run, &made);
+    replace_run(list, context, run, &made);
     while (first < count) {
         uint32_t part = count - first;
         made = make_run(list, context->heap, records + first, part);
@@ -191,7 +272,7 @@ static void rebuild(struct pending_list *list, struct sequence_context *context,
             run_release(context->heap, made.run);
             made = make_run(list, context->heap, records + first, part);
         }
-        runs_insert(&list->runs, context, ++run, &made);
+        insert_run(list, context, ++run, &made);
         first += part;
     }
 }
@@ -233,6 +314,7 @@ bool pending_find(const struct pending_list *list, struct stream_id id, struct p
     return stream_id_compare(found->id, id) == 0;
 }
 
+/* Inserts a record that fits the form and the maximum size of its run. */
 static void add_in_place(struct pending_list *list, struct sequence_context *context, uint64_t run,
                          uint32_t index, const struct pending *pending) {
     struct run_reference reference;
@@ -245,6 +327,7 @@ static void add_in_place(struct pending_list *list, struct sequence_context *con
     reference.run->used += (uint32_t)size;
     reference.count++;
     runs_put(&list->runs, context, run, &reference);
+    update_rank(list, context->heap, run, &reference, pending_rank(pending));
 }
 
 bool pending_put(struct pending_list *list, struct sequence_context *context,
@@ -252,7 +335,7 @@ bool pending_put(struct pending_list *list, struct sequence_context *context,
     struct run_reference reference;
     if (list->runs.count == 0) {
         reference = make_run(list, context->heap, pending, 1);
-        runs_insert(&list->runs, context, 0, &reference);
+        insert_run(list, context, 0, &reference);
         return true;
     }
     uint64_t run = runs_find(&list->runs, pending->id);
@@ -265,7 +348,10 @@ bool pending_put(struct pending_list *list, struct sequence_context *context,
         rebuild(list, context, run, index, pending);
     } else if (is_there) {
         runs_change(&list->runs, context, run, &reference);
+        const uint64_t before = read_rank(&reference, index);
+        const uint64_t after = pending_rank(pending);
         write_record(&reference, index, pending);
+        update_rank(list, context->heap, run, &reference, before < after ? before : after);
     } else {
         add_in_place(list, context, run, index, pending);
     }
@@ -293,8 +379,8 @@ static void join_next(struct pending_list *list, struct sequence_context *contex
         run_release(context->heap, made.run);
         return;
     }
-    runs_remove(&list->runs, context, run + 1, 1, NULL);
-    runs_replace(&list->runs, context, run, &made);
+    remove_run(list, context, run + 1);
+    replace_run(list, context, run, &made);
 }
 
 bool pending_remove(struct pending_list *list, struct sequence_context *context,
@@ -310,12 +396,13 @@ bool pending_remove(struct pending_list *list, struct sequence_context *context,
         return false;
     }
     if (reference.count == 1) {
-        runs_remove(&list->runs, context, run, 1, NULL);
+        remove_run(list, context, run);
         return true;
     }
     runs_change(&list->runs, context, run, &reference);
     size_t size = record_bytes[reference.run->form];
     char *place = reference.run->bytes + index * size;
+    const uint64_t rank = list->has_deliveries ? read_rank(&reference, index) : 0;
     reference.run->used -= (uint32_t)size;
     memmove(place, place + size, reference.run->used - index * size);
     reference.count--;
@@ -324,6 +411,7 @@ bool pending_remove(struct pending_list *list, struct sequence_context *context,
             run_resize(context->heap, reference.run, reference.run->used + SLACK_RECORDS * size);
     }
     runs_put(&list->runs, context, run, &reference);
+    update_rank(list, context->heap, run, &reference, rank);
     if (reference.count == records_max(reference.run) / SPARSE_PARTS) {
         join_next(list, context, run);
     }
@@ -344,14 +432,14 @@ static uint32_t leave_others(struct pending *records, uint32_t count, uint32_t c
 void pending_remove_consumer(struct pending_list *list, struct sequence_context *context,
                              uint32_t consumer) {
     struct pending records[RECORDS_MAX + 1];
-    struct runs left = RUNS_EMPTY;
+    struct pending_list left = {.runs = RUNS_EMPTY, .has_deliveries = true};
     uint32_t count = 0;
     for (uint64_t run = 0; run < runs_length(&list->runs); run++) {
         struct run_reference reference;
         runs_get(&list->runs, run, &reference);
         if (count > 0 && count + reference.count > CONTENT_BYTES / record_bytes[FORM_DELIVERIES]) {
             struct run_reference made = make_run(list, context->heap, records, count);
-            runs_insert(&left, context, runs_length(&left), &made);
+            insert_run(&left, context, runs_length(&left.runs), &made);
             count = 0;
         }
         uint32_t read = read_all(&reference, records + count);
@@ -359,18 +447,24 @@ void pending_remove_consumer(struct pending_list *list, struct sequence_context 
     }
     if (count > 0) {
         struct run_reference made = make_run(list, context->heap, records, count);
-        runs_insert(&left, context, runs_length(&left), &made);
+        insert_run(&left, context, runs_length(&left.runs), &made);
     }
     size_t all = SIZE_MAX;
-    runs_free(&list->runs, context, &all);
-    list->runs = left;
+    pending_free(list, context->heap, &all);
+    *list = left;
+}
+
+bool pending_free(struct pending_list *list, struct heap *heap, size_t *left) {
+    struct sequence_context runs = runs_context(heap);
+    struct sequence_context idle = {.kind = &idle_index_kind, .heap = heap};
+    return runs_free(&list->runs, &runs, left) && sequence_free(&list->idle, &idle, left);
 }
 
 /* ---- reading ---- */
 
 void pending_open_run(struct pending_reader *reader, const struct pending_list *list,
                       uint64_t run) {
-    *reader = (struct pending_reader){.list = list, .run = run, .left_out_ms = INT64_MAX};
+    *reader = (struct pending_reader){.list = list, .run = run};
     if (run < runs_length(&list->runs)) {
         runs_get(&list->runs, run, &reader->reference);
     }
@@ -397,10 +491,6 @@ bool pending_next(struct pending_reader *reader, struct pending *pending) {
 
 bool pending_next_before(struct pending_reader *reader, int64_t time_ms, struct pending *pending) {
     while (reader->reference.run != NULL && (int64_t)reader->reference.run->mark.ms > time_ms) {
-        int64_t earliest_ms = (int64_t)reader->reference.run->mark.ms;
-        if (earliest_ms < reader->left_out_ms) {
-            reader->left_out_ms = earliest_ms;
-        }
         if (reader->run + 1 >= runs_length(&reader->list->runs)) {
             return false;
         }
@@ -414,4 +504,21 @@ struct stream_id pending_last(const struct pending_list *list) {
     struct run_reference last;
     runs_get(&list->runs, runs_length(&list->runs) - 1, &last);
     return read_id(&last, last.count - 1);
+}
+
+struct pending_cursor pending_cursor_open(const struct pending_list *list, uint64_t run) {
+    struct pending_cursor cursor = {.index = 0};
+    runs_get(&list->runs, run, &cursor.reference);
+    seek_rank(&cursor, 0);
+    return cursor;
+}
+
+bool pending_cursor_take(struct pending_cursor *cursor, struct pending *pending) {
+    read_record(&cursor->reference, cursor->index, pending);
+    while (++cursor->index < cursor->reference.count) {
+        if (read_rank(&cursor->reference, cursor->index) == cursor->rank) {
+            return true;
+        }
+    }
+    return cursor->rank != UINT64_MAX && seek_rank(cursor, cursor->rank + 1);
 }

@@ -36,13 +36,19 @@ static inline int64_t pending_delivered_ms(const struct pending *pending) {
     return pending_is_released(pending) ? 0 : pending->time_ms;
 }
 
+/* Entries with a lower rank are claimed first. */
+static inline uint64_t pending_rank(const struct pending *pending) {
+    return (uint64_t)pending->time_ms | (uint64_t)!pending_is_released(pending) << 63;
+}
+
 /* For qsort(): the order in which entries are claimed. Released ones come first, then the one that
  * has been idle longest. */
 int pending_compare_idle(const void *lhs, const void *rhs);
 
 struct pending_list {
     struct runs runs;
-    bool has_deliveries; /* a group's list, not a consumer's */
+    struct sequence idle; /* the runs in idle order: stream_idle.h */
+    bool has_deliveries;  /* a group's list, not a consumer's */
 };
 
 static inline uint64_t pending_count(const struct pending_list *list) {
@@ -62,13 +68,15 @@ bool pending_remove(struct pending_list *list, struct sequence_context *context,
 void pending_remove_consumer(struct pending_list *list, struct sequence_context *context,
                              uint32_t consumer);
 
+/* Frees about *left runs, and counts them down. Returns true when the list is empty. */
+bool pending_free(struct pending_list *list, struct heap *heap, size_t *left);
+
 /* Goes through ids in their order. Lives no longer than the list stays as it is. */
 struct pending_reader {
     const struct pending_list *list;
     uint64_t run;
     uint32_t index;
     struct run_reference reference;
-    int64_t left_out_ms; /* pending_next_before(): the earliest time in runs left out */
 };
 
 /* first: the smallest id to come. */
@@ -81,5 +89,16 @@ bool pending_next(struct pending_reader *reader, struct pending *pending);
 bool pending_next_before(struct pending_reader *reader, int64_t time_ms, struct pending *pending);
 /* The largest id. The list has one. */
 struct stream_id pending_last(const struct pending_list *list);
+
+/* Reads one run of a group's list in the order of rank and ID. */
+struct pending_cursor {
+    struct run_reference reference;
+    uint64_t rank; /* of the current entry */
+    uint32_t index;
+};
+
+struct pending_cursor pending_cursor_open(const struct pending_list *list, uint64_t run);
+/* Reads the current entry, and advances. Returns false if that entry was the last one. */
+bool pending_cursor_take(struct pending_cursor *cursor, struct pending *pending);
 
 #endif

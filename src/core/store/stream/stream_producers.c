@@ -3,15 +3,13 @@
 #include "base/hash/hash.h"
 #include "core/store/image/cut.h"
 
-#define CAPACITY_MIN 4
-
 bool producers_numbers_are_valid(const struct producers_numbers *numbers) {
     return numbers->duration_s >= 1 && numbers->duration_s <= PRODUCERS_DURATION_MAX_S &&
            numbers->messages_max >= 1 && numbers->messages_max <= PRODUCERS_MESSAGES_MAX;
 }
 
 bool producers_are_used(const struct producers *producers) {
-    return producers != NULL && (producers->count != 0 || producers->numbers.added != 0 ||
+    return producers != NULL && (producers_count(producers) != 0 || producers->numbers.added != 0 ||
                                  producers->numbers.duplicates != 0 ||
                                  producers->numbers.duration_s != PRODUCERS_DURATION_DEFAULT_S ||
                                  producers->numbers.messages_max != PRODUCERS_MESSAGES_DEFAULT);
@@ -79,7 +77,14 @@ static struct producer *producer_new(struct heap *heap, struct span name) {
     return producer;
 }
 
-static void producer_release(struct heap *heap, struct producer *producer) {
+static void hold_producer(struct span element) {
+    struct producer *producer = stream_index_object(element);
+    producer->references++;
+}
+
+/* Frees the producer and its messages with the last reference. */
+static void release_producer(struct span element, struct heap *heap) {
+    struct producer *producer = stream_index_object(element);
     if (--producer->references != 0) {
         return;
     }
@@ -90,109 +95,87 @@ static void producer_release(struct heap *heap, struct producer *producer) {
     heap_free(heap, producer, sizeof(*producer) + producer->name_length);
 }
 
-/* The producer at that place, ready to be changed: a copy, if a cut shares it. */
-static struct producer *unshare(struct store *store, struct producer **place) {
-    struct producer *shared = *place;
-    if (shared->references > 1) {
-        size_t used_bytes = store->heap.used_bytes;
-        *place = producer_new(&store->heap, producer_name(shared));
-        for (const struct producer_message *at = shared->oldest; at != NULL; at = at->next) {
-            add_newest(store, *place, producer_message_name(at), at->id);
-        }
-        shared->references--;
-        cut_after_copy(store, store->heap.used_bytes - used_bytes);
-    }
-    return *place;
-}
-
 /* ---- all producers ---- */
 
-static size_t items_bytes(const struct producers *producers) {
-    return producers->capacity * sizeof(struct producer *);
-}
+static const struct sequence_kind producers_kind = {STREAM_INDEX_LAYOUT, .hold = hold_producer,
+                                                    .release = release_producer};
 
-static struct producers *producers_of_capacity(struct heap *heap, uint32_t capacity) {
-    struct producers *producers = heap_alloc(heap, sizeof(*producers));
-    *producers = (struct producers){.numbers = PRODUCERS_NUMBERS_DEFAULT, .capacity = capacity};
-    producers->items = (struct producer **)heap_alloc(heap, items_bytes(producers));
-    return producers;
+/* Returns the producer at that position for a change. Copies it first if a snapshot shares it. */
+static struct producer *unshare(struct store *store, struct producers *producers,
+                                uint64_t position) {
+    struct sequence_context context = {.kind = &producers_kind, .heap = &store->heap};
+    struct producer *shared = stream_index_at(&producers->items, position);
+    struct producer *own = shared;
+    stream_index_replace(&producers->items, &context, position, shared);
+    if (shared->references > 1) {
+        size_t used_bytes = store->heap.used_bytes;
+        own = producer_new(&store->heap, producer_name(shared));
+        for (const struct producer_message *at = shared->oldest; at != NULL; at = at->next) {
+            add_newest(store, own, producer_message_name(at), at->id);
+        }
+        context.copied_bytes += store->heap.used_bytes - used_bytes;
+        shared->references--;
+        stream_index_replace(&producers->items, &context, position, own);
+    }
+    cut_after_copy(store, context.copied_bytes);
+    return own;
 }
 
 struct producers *producers_new(struct heap *heap) {
-    return producers_of_capacity(heap, CAPACITY_MIN);
+    struct producers *producers = heap_alloc(heap, sizeof(*producers));
+    *producers = (struct producers){.numbers = PRODUCERS_NUMBERS_DEFAULT};
+    return producers;
 }
 
 struct producers *producers_hold(const struct producers *producers, struct heap *heap) {
-    struct producers *held = producers_of_capacity(heap, producers->capacity);
-    held->numbers = producers->numbers;
-    for (; held->count < producers->count; held->count++) {
-        held->items[held->count] = producers->items[held->count];
-        held->items[held->count]->references++;
-    }
+    struct producers *held = heap_alloc(heap, sizeof(*held));
+    *held = *producers;
+    held->items = sequence_hold(&producers->items);
     return held;
 }
 
+/* Frees one producer at a time, because a leaf of the index can lead to a million messages. */
 bool producers_free(struct producers *producers, struct heap *heap, size_t *left) {
-    while (producers->count > 0) {
+    struct sequence_context context = {.kind = &producers_kind, .heap = heap};
+    while (producers_count(producers) > 0) {
         if (*left == 0) {
             return false;
         }
-        struct producer *producer = producers->items[--producers->count];
-        size_t count = producer->messages.element_count;
+        const uint32_t last = producers_count(producers) - 1;
+        size_t count = producers_at(producers, last)->messages.element_count;
         *left -= count < *left ? count : *left;
-        producer_release(heap, producer);
+        sequence_remove(&producers->items, &context, last, 1, NULL);
     }
-    heap_free(heap, (void *)producers->items, items_bytes(producers));
     heap_free(heap, producers, sizeof(*producers));
     return true;
 }
 
-/* The index of the first producer whose name is not before that one. True: it has that name. */
-static bool find_index(const struct producers *producers, struct span name, uint32_t *index) {
-    uint32_t end = producers->count;
-    for (*index = 0; *index < end;) {
-        uint32_t middle = (*index + end) / 2;
-        if (span_compare(producer_name(producers->items[middle]), name) < 0) {
-            *index = middle + 1;
-        } else {
-            end = middle;
-        }
-    }
-    return end < producers->count && span_equal(producer_name(producers->items[end]), name);
+static int compare_name(const void *name, struct span element) {
+    return span_compare(*(const struct span *)name, producer_name(stream_index_object(element)));
 }
 
 const struct producer *producers_find(const struct producers *producers, struct span name) {
-    uint32_t index;
-    return producers != NULL && find_index(producers, name, &index) ? producers->items[index]
-                                                                    : NULL;
+    uint64_t position;
+    return producers == NULL ? NULL
+                             : stream_index_find(&producers->items, compare_name, &name, &position);
 }
 
 bool producers_have_room(const struct producers *producers, struct span name) {
-    return producers == NULL || producers->count < STREAM_PRODUCERS_MAX ||
-           producers_find(producers, name) != NULL;
-}
-
-static void insert(struct heap *heap, struct producers *producers, uint32_t index,
-                   struct span name) {
-    ASSERT(producers->count < STREAM_PRODUCERS_MAX);
-    if (producers->count == producers->capacity) {
-        size_t before = items_bytes(producers);
-        producers->capacity *= 2;
-        producers->items =
-            (struct producer **)heap_realloc(heap, (void *)producers->items, before, 2 * before);
-    }
-    memmove((void *)(producers->items + index + 1), (void *)(producers->items + index),
-            (producers->count++ - index) * sizeof(struct producer *));
-    producers->items[index] = producer_new(heap, name);
+    return producers_count(producers) < STREAM_NAMES_MAX || producers_find(producers, name) != NULL;
 }
 
 void producers_put(struct store *store, struct producers *producers,
                    const struct produced *produced) {
-    uint32_t index;
-    if (!find_index(producers, produced->producer, &index)) {
-        insert(&store->heap, producers, index, produced->producer);
+    struct sequence_context context = {.kind = &producers_kind, .heap = &store->heap};
+    uint64_t position;
+    if (stream_index_find(&producers->items, compare_name, &produced->producer, &position) ==
+        NULL) {
+        ASSERT(producers_count(producers) < STREAM_NAMES_MAX);
+        stream_index_insert(&producers->items, &context, position,
+                            producer_new(&store->heap, produced->producer));
+        cut_after_copy(store, context.copied_bytes);
     }
-    struct producer *producer = unshare(store, &producers->items[index]);
+    struct producer *producer = unshare(store, producers, position);
     const struct table_cell *cell = find_cell(store, producer, produced->name);
     if (cell != NULL) {
         ((struct producer_message *)table_cell_element(*cell))->id = produced->id;
@@ -201,42 +184,40 @@ void producers_put(struct store *store, struct producers *producers,
     add_newest(store, producer, produced->name, produced->id);
     if (producer->messages.element_count > producers->numbers.messages_max) {
         remove_oldest(store, producer);
+    } else {
+        producers->message_count++;
     }
 }
 
 void producers_forget(struct store *store, struct producers *producers, struct span name,
                       uint64_t count) {
-    uint32_t index;
-    bool is_there = find_index(producers, name, &index);
-    ASSERT(is_there);
-    if (count == producers->items[index]->messages.element_count) {
-        producer_release(&store->heap, producers->items[index]);
-        memmove((void *)(producers->items + index), (void *)(producers->items + index + 1),
-                (--producers->count - index) * sizeof(struct producer *));
+    struct sequence_context context = {.kind = &producers_kind, .heap = &store->heap};
+    uint64_t position;
+    const struct producer *found =
+        stream_index_find(&producers->items, compare_name, &name, &position);
+    ASSERT(found != NULL);
+    producers->message_count -= count;
+    if (count == found->messages.element_count) {
+        sequence_remove(&producers->items, &context, position, 1, NULL);
+        cut_after_copy(store, context.copied_bytes);
         return;
     }
-    for (struct producer *producer = unshare(store, &producers->items[index]); count > 0; count--) {
+    for (struct producer *producer = unshare(store, producers, position); count > 0; count--) {
         remove_oldest(store, producer);
     }
 }
 
-size_t producers_messages_count(const struct producers *producers) {
-    size_t count = 0;
-    for (uint32_t i = 0; i < producers->count; i++) {
-        count += producers->items[i]->messages.element_count;
-    }
-    return count;
+/* The oldest message of a producer stands for all of them. */
+static size_t producer_bytes(const void *object, size_t samples) {
+    (void)samples;
+    const struct producer *producer = object;
+    size_t message_bytes = sizeof(*producer->oldest) + producer->oldest->name_length;
+    return heap_class_bytes(sizeof(*producer) + producer->name_length) +
+           table_bytes(&producer->messages) +
+           producer->messages.element_count * heap_class_bytes(message_bytes);
 }
 
-/* The oldest message of a producer stands for all of them. */
-size_t producers_memory_bytes(const struct producers *producers) {
-    size_t bytes = heap_class_bytes(sizeof(*producers)) + heap_class_bytes(items_bytes(producers));
-    for (uint32_t i = 0; i < producers->count; i++) {
-        const struct producer *producer = producers->items[i];
-        size_t message_bytes = sizeof(*producer->oldest) + producer->oldest->name_length;
-        bytes += heap_class_bytes(sizeof(*producer) + producer->name_length) +
-                 table_bytes(&producer->messages) +
-                 producer->messages.element_count * heap_class_bytes(message_bytes);
-    }
-    return bytes;
+size_t producers_memory_bytes(const struct producers *producers, size_t samples) {
+    return heap_class_bytes(sizeof(*producers)) +
+           stream_index_memory_bytes(&producers->items, samples, producer_bytes);
 }

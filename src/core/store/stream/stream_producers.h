@@ -16,8 +16,8 @@
 
 #include "core/store/store.h"
 #include "core/store/stream/stream_id.h"
+#include "core/store/stream/stream_index.h"
 
-#define STREAM_PRODUCERS_MAX ((uint32_t)1 << 20)
 /* Redis' limits and defaults. */
 #define PRODUCERS_DURATION_MAX_S 86400
 #define PRODUCERS_MESSAGES_MAX 10000
@@ -53,10 +53,9 @@ struct producers_numbers {
 
 struct producers {
     struct producers_numbers numbers;
-    struct producer **items; /* by name */
-    uint32_t count;
-    uint32_t capacity;
-    uint32_t swept; /* of this process: where commands look for old messages next */
+    struct sequence items;  /* an index by name, which owns them */
+    uint64_t message_count; /* of all producers */
+    uint32_t swept;         /* of this process: where commands look for old messages next */
 };
 
 /* A message as effects and files have it. */
@@ -74,13 +73,24 @@ static inline struct span producer_message_name(const struct producer_message *m
     return span_of(message->name, message->name_length);
 }
 
+/* producers may be NULL. */
+static inline uint32_t producers_count(const struct producers *producers) {
+    return producers == NULL ? 0 : (uint32_t)producers->items.count;
+}
+
+/* Returns the producer at this position in the order of names. */
+static inline const struct producer *producers_at(const struct producers *producers,
+                                                  uint64_t position) {
+    return stream_index_at(&producers->items, position);
+}
+
 /* Duration and most messages are within their limits. */
 bool producers_numbers_are_valid(const struct producers_numbers *numbers);
 /* False: NULL, or nothing differs from a new stream. Then images and files leave all of it out. */
 bool producers_are_used(const struct producers *producers);
 
 struct producers *producers_new(struct heap *heap);
-/* The same producers, each under one more reference. */
+/* Returns a snapshot, for producers_free(). Takes constant time. */
 struct producers *producers_hold(const struct producers *producers, struct heap *heap);
 /* Frees about so many messages, which it counts down. True: all has gone. */
 bool producers_free(struct producers *producers, struct heap *heap, size_t *left);
@@ -89,7 +99,7 @@ bool producers_free(struct producers *producers, struct heap *heap, size_t *left
 const struct producer *producers_find(const struct producers *producers, struct span name);
 const struct producer_message *producer_find(const struct store *store,
                                              const struct producer *producer, struct span name);
-/* False: the producer would be a new one beyond STREAM_PRODUCERS_MAX. producers may be NULL. */
+/* False: the producer would be a new one beyond STREAM_NAMES_MAX. producers may be NULL. */
 bool producers_have_room(const struct producers *producers, struct span name);
 /* Remembers the message; the producer's oldest one may go for it. A message of the same name only
  * gets the new id. There is room. */
@@ -99,7 +109,6 @@ void producers_put(struct store *store, struct producers *producers,
 void producers_forget(struct store *store, struct producers *producers, struct span name,
                       uint64_t count);
 
-size_t producers_messages_count(const struct producers *producers);
-size_t producers_memory_bytes(const struct producers *producers);
+size_t producers_memory_bytes(const struct producers *producers, size_t samples);
 
 #endif

@@ -25,7 +25,7 @@ struct run {
     uint16_t gone;     /* for the content: entries that were deleted from here */
     uint8_t form;      /* for the content: how it is written */
     uint8_t spare;
-    struct stream_id mark; /* for the content: the last id, or the earliest time */
+    struct stream_id mark; /* for the content: the last id, or the earliest time and rank */
     char bytes[];
 };
 _Static_assert(sizeof(struct run) == 32, "a run of 992 bytes fits a class of 1024");

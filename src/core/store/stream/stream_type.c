@@ -10,10 +10,10 @@
 
 #define IN_GROUPS ((uint64_t)1 << 63)
 #define IN_PRODUCERS ((uint64_t)1 << 62)
-#define PIECE_BITS 44
+#define PIECE_BITS 32
 #define PIECE_CONSUMERS 64
 
-_Static_assert(STREAM_GROUPS_MAX <= (uint64_t)1 << (62 - PIECE_BITS), "a position names a group");
+_Static_assert(STREAM_NAMES_MAX <= (uint64_t)1 << (62 - PIECE_BITS), "a position names a group");
 
 struct walk {
     element_visit *visit;
@@ -42,12 +42,17 @@ static void visit(struct walk *walk) {
     walk->visit(buffer_span(&walk->name), buffer_span(&walk->value), walk->context);
 }
 
+/* Visits the stream's numbers, and the marker of an extended stream. */
 static void walk_stream(struct walk *walk, const struct stream_value *stream) {
     begin(walk, STREAM_ELEMENT_NUMBERS);
     put_id(&walk->value, stream->last_id);
     put_id(&walk->value, stream->max_deleted_id);
     varint_append(&walk->value, stream->entries_added);
     visit(walk);
+    if (stream_is_extended(stream)) {
+        begin(walk, STREAM_ELEMENT_EXTENDED);
+        visit(walk);
+    }
 }
 
 static void walk_run(struct walk *walk, const struct stream_value *stream, uint64_t run) {
@@ -70,8 +75,8 @@ static void walk_group(struct walk *walk, const struct stream_group *group) {
 }
 
 static void walk_consumers(struct walk *walk, const struct stream_group *group, uint64_t first) {
-    for (uint64_t i = first; i < group->consumers_count && i < first + PIECE_CONSUMERS; i++) {
-        const struct stream_consumer *consumer = group->consumers[i];
+    for (uint64_t i = first; i < group_consumer_count(group) && i < first + PIECE_CONSUMERS; i++) {
+        const struct stream_consumer *consumer = group_consumer_at(group, i);
         begin(walk, STREAM_ELEMENT_CONSUMER);
         put_text(&walk->name, group_name(group));
         buffer_append_span(&walk->name, consumer_name(consumer));
@@ -96,7 +101,8 @@ static void walk_pending(struct walk *walk, const struct stream_group *group, ui
         } else {
             varint_append(&walk->value, (uint64_t)pending.time_ms);
             varint_append(&walk->value, pending.count);
-            buffer_append_span(&walk->value, consumer_name(group->numbered[pending.consumer]));
+            buffer_append_span(&walk->value,
+                               consumer_name(group_numbered(group, pending.consumer)));
         }
         visit(walk);
     }
@@ -105,7 +111,7 @@ static void walk_pending(struct walk *walk, const struct stream_group *group, ui
 /* Piece 0 has the numbers, each later one a producer. Answers where the walk goes on. */
 static uint64_t walk_producers(struct walk *walk, const struct producers *producers,
                                uint64_t piece) {
-    const struct producer *producer = piece == 0 ? NULL : producers->items[piece - 1];
+    const struct producer *producer = piece == 0 ? NULL : producers_at(producers, piece - 1);
     if (producer == NULL) {
         begin(walk, STREAM_ELEMENT_PRODUCERS);
         varint_append(&walk->value, producers->numbers.duration_s);
@@ -122,7 +128,7 @@ static uint64_t walk_producers(struct walk *walk, const struct producers *produc
             visit(walk);
         }
     }
-    return piece < producers->count ? IN_PRODUCERS | (piece + 1) : 0;
+    return piece < producers_count(producers) ? IN_PRODUCERS | (piece + 1) : 0;
 }
 
 /* Answers where the walk goes on. */
@@ -130,8 +136,8 @@ static uint64_t walk_group_piece(struct walk *walk, const struct stream_value *s
                                  uint64_t position) {
     uint64_t number = (position & ~IN_GROUPS) >> PIECE_BITS;
     uint64_t piece = position & (((uint64_t)1 << PIECE_BITS) - 1);
-    const struct stream_group *group = stream->groups[number];
-    uint64_t consumer_pieces = 1 + group->consumers_count / PIECE_CONSUMERS;
+    const struct stream_group *group = stream_group_at(stream, number);
+    uint64_t consumer_pieces = 1 + group_consumer_count(group) / PIECE_CONSUMERS;
     if (piece == 0) {
         walk_group(walk, group);
     }
@@ -143,7 +149,7 @@ static uint64_t walk_group_piece(struct walk *walk, const struct stream_value *s
     if (piece + 1 < consumer_pieces + runs_length(&group->pending.runs)) {
         return position + 1;
     }
-    return number + 1 < stream->groups_count ? IN_GROUPS | (number + 1) << PIECE_BITS : 0;
+    return number + 1 < stream_group_count(stream) ? IN_GROUPS | (number + 1) << PIECE_BITS : 0;
 }
 
 static uint64_t walk(const struct entry *entry, uint64_t position, element_visit *visitor,
@@ -163,7 +169,7 @@ static uint64_t walk(const struct entry *entry, uint64_t position, element_visit
         if (position < runs) {
             walk_run(&walk, stream, position);
         }
-        next = position + 1 < runs ? position + 1 : stream->groups_count > 0 ? IN_GROUPS : 0;
+        next = position + 1 < runs ? position + 1 : stream_group_count(stream) > 0 ? IN_GROUPS : 0;
     }
     buffer_free(&walk.name);
     buffer_free(&walk.value);
@@ -243,6 +249,8 @@ static bool parse(struct span name, struct span value, struct parsed *parsed) {
         return varint_read_span(&name, &parsed->group) && take_id(&name, &parsed->id) &&
                name.length == 0 && varint_read(&value, &numbers[0]) && numbers[0] <= INT64_MAX &&
                varint_read(&value, &numbers[1]) && (parsed->consumer = value, true);
+    case STREAM_ELEMENT_EXTENDED:
+        return name.length == 0 && value.length == 0;
     default:
         return parse_of_8_8(name, value, parsed);
     }
@@ -256,7 +264,7 @@ static bool is_element(struct span name, struct span value) {
 static struct stream_group *group_for(struct store *store, struct stream_value *stream,
                                       struct span name) {
     struct stream_group *group = stream_find_group(stream, name);
-    if (group == NULL && stream->groups_count < STREAM_GROUPS_MAX) {
+    if (group == NULL && stream_group_count(stream) < STREAM_NAMES_MAX) {
         group = stream_add_group(store, stream, name);
     }
     return group;
@@ -265,7 +273,7 @@ static struct stream_group *group_for(struct store *store, struct stream_value *
 static struct stream_consumer *consumer_for(struct store *store, struct stream_group *group,
                                             struct span name) {
     struct stream_consumer *consumer = group_find(group, name);
-    if (consumer == NULL && group->consumers_count < GROUP_CONSUMERS_MAX) {
+    if (consumer == NULL && group_consumer_count(group) < STREAM_NAMES_MAX) {
         consumer = group_add(group, &store->heap, name);
     }
     return consumer;
@@ -331,6 +339,8 @@ static bool add(struct store *store, struct table_cell *cell, struct span name, 
         }
         producers_put(store, stream_producers_for(store, stream), &parsed.produced);
         break;
+    case STREAM_ELEMENT_EXTENDED:
+        break;
     default:
         add_to_group(store, stream, &parsed);
     }
@@ -393,7 +403,15 @@ static struct span compared(struct span name, struct span value,
 }
 
 bool stream_type_is_of_8_8(struct span name) {
-    return name.length > 0 && name.bytes[0] >= STREAM_ELEMENT_RELEASED;
+    return name.length > 0 && name.bytes[0] >= STREAM_ELEMENT_RELEASED &&
+           name.bytes[0] <= STREAM_ELEMENT_MESSAGE;
+}
+
+unsigned stream_element_features(struct span name) {
+    if (name.length > 0 && name.bytes[0] == STREAM_ELEMENT_EXTENDED) {
+        return FEATURES_AGING;
+    }
+    return stream_type_is_of_8_8(name) ? FEATURES_STREAMS_8_8 : FEATURES_COLLECTIONS;
 }
 
 const struct type stream_type = {

@@ -4,7 +4,6 @@
 #include "core/store/image/cut.h"
 #include "core/store/stream/stream_type.h"
 
-#define GROUPS_MIN 4
 /* With the run's head this stays within one size of the allocator. */
 #define RUN_BYTES_MAX ((size_t)64 * 1024)
 #define RUN_BYTES_MIN ((size_t)64)
@@ -98,63 +97,41 @@ uint64_t stream_count_below(const struct stream_value *stream, struct stream_id 
 
 /* ---- groups ---- */
 
-/* The index of the first group whose name is not before that one. */
-static uint32_t find_place(const struct stream_value *stream, struct span name) {
-    uint32_t low = 0;
-    uint32_t high = stream->groups_count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        if (span_compare(group_name(stream->groups[middle]), name) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+static struct sequence_context groups_context(struct store *store) {
+    return (struct sequence_context){.kind = &stream_index_plain_kind, .heap = &store->heap};
+}
+
+static int compare_name(const void *name, struct span element) {
+    return span_compare(*(const struct span *)name, group_name(stream_index_object(element)));
 }
 
 struct stream_group *stream_find_group(const struct stream_value *stream, struct span name) {
-    uint32_t place = find_place(stream, name);
-    return place < stream->groups_count && span_equal(group_name(stream->groups[place]), name)
-               ? stream->groups[place]
-               : NULL;
-}
-
-static size_t groups_bytes(const struct stream_value *stream) {
-    return stream->groups_capacity * sizeof(struct stream_group *);
+    uint64_t position;
+    return stream_index_find(&stream->groups, compare_name, &name, &position);
 }
 
 struct stream_group *stream_add_group(struct store *store, struct stream_value *stream,
                                       struct span name) {
-    ASSERT(stream->groups_count < STREAM_GROUPS_MAX);
-    if (stream->groups_count == stream->groups_capacity) {
-        size_t before = groups_bytes(stream);
-        stream->groups_capacity = before == 0 ? GROUPS_MIN : 2 * stream->groups_capacity;
-        size_t after = groups_bytes(stream);
-        stream->groups = before == 0
-                             ? heap_alloc(&store->heap, after)
-                             : heap_realloc(&store->heap, (void *)stream->groups, before, after);
-    }
-    uint32_t place = find_place(stream, name);
+    struct sequence_context context = groups_context(store);
+    uint64_t position;
+    const void *existing = stream_index_find(&stream->groups, compare_name, &name, &position);
+    ASSERT(existing == NULL);
+    ASSERT(stream_group_count(stream) < STREAM_NAMES_MAX);
     struct stream_group *group = group_new(&store->heap, name);
-    memmove((void *)(stream->groups + place + 1), (void *)(stream->groups + place),
-            (stream->groups_count - place) * sizeof(group));
-    stream->groups[place] = group;
-    stream->groups_count++;
+    stream_index_insert(&stream->groups, &context, position, group);
     return group;
 }
 
 void stream_remove_group(struct store *store, struct stream_value *stream,
                          struct stream_group *group) {
-    uint32_t place = find_place(stream, group_name(group));
-    stream->groups_count--;
-    memmove((void *)(stream->groups + place), (void *)(stream->groups + place + 1),
-            (stream->groups_count - place) * sizeof(group));
+    struct sequence_context context = groups_context(store);
+    const struct span name = group_name(group);
+    uint64_t position;
+    stream_index_find(&stream->groups, compare_name, &name, &position);
+    sequence_remove(&stream->groups, &context, position, 1, NULL);
     /* Its lists may be long: it is buried with a stream of its own. */
     struct stream_value *grave = stream_new(store);
-    grave->groups_capacity = 1;
-    grave->groups = heap_alloc(&store->heap, groups_bytes(grave));
-    grave->groups[grave->groups_count++] = group;
+    stream_index_insert(&grave->groups, &context, 0, group);
     store_bury_large(store, &stream_type, grave);
 }
 
@@ -202,12 +179,22 @@ void stream_set_producers(struct store *store, struct stream_value *stream,
 }
 
 bool stream_needs_8_8(const struct stream_value *stream) {
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        if (stream->groups[i]->released_count != 0) {
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        if (stream_group_at(stream, i)->released_count != 0) {
             return true;
         }
     }
     return producers_are_used(stream->producers);
+}
+
+bool stream_is_extended(const struct stream_value *stream) {
+    bool is_extended = stream_group_count(stream) > STREAM_LEGACY_GROUPS_MAX ||
+                       producers_count(stream->producers) > STREAM_LEGACY_PRODUCERS_MAX;
+    for (uint32_t i = 0; !is_extended && i < stream_group_count(stream); i++) {
+        is_extended =
+            group_consumer_count(stream_group_at(stream, i)) > STREAM_LEGACY_CONSUMERS_MAX;
+    }
+    return is_extended;
 }
 
 /* ---- how far a group is ---- */
@@ -256,14 +243,13 @@ size_t stream_value_count(const struct entry *entry) {
         return 0;
     }
     const struct stream_value *stream = stream_of(entry);
-    size_t count = 1 + stream->entries.count;
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        const struct stream_group *group = stream->groups[i];
-        count += 1 + group->consumers_count + pending_count(&group->pending);
+    size_t count = 1 + stream->entries.count + stream_is_extended(stream);
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        const struct stream_group *group = stream_group_at(stream, i);
+        count += 1 + group_consumer_count(group) + pending_count(&group->pending);
     }
-    return producers_are_used(stream->producers)
-               ? count + 1 + producers_messages_count(stream->producers)
-               : count;
+    return producers_are_used(stream->producers) ? count + 1 + stream->producers->message_count
+                                                 : count;
 }
 
 void stream_value_unpack(struct store *store, struct table_cell *cell) {
@@ -272,18 +258,18 @@ void stream_value_unpack(struct store *store, struct table_cell *cell) {
     }
 }
 
+static size_t group_bytes(const void *group, size_t samples) {
+    return group_memory_bytes(group, samples);
+}
+
 size_t stream_value_memory_bytes(const struct store *store, const struct entry *entry,
                                  size_t samples) {
     (void)store;
     const struct stream_value *stream = stream_of(entry);
     size_t bytes = heap_class_bytes(sizeof(*stream)) + runs_memory_bytes(&stream->entries, samples);
-    if (stream->groups_capacity != 0) {
-        bytes += heap_class_bytes(groups_bytes(stream));
-    }
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        bytes += group_memory_bytes(stream->groups[i], samples);
-    }
-    return stream->producers == NULL ? bytes : bytes + producers_memory_bytes(stream->producers);
+    bytes += stream_index_memory_bytes(&stream->groups, samples, group_bytes);
+    return stream->producers == NULL ? bytes
+                                     : bytes + producers_memory_bytes(stream->producers, samples);
 }
 
 bool stream_value_free(struct store *store, void *large, size_t *elements) {
@@ -292,19 +278,17 @@ bool stream_value_free(struct store *store, void *large, size_t *elements) {
     if (!runs_free(&stream->entries, &context, elements)) {
         return false;
     }
-    while (stream->groups_count > 0) {
-        if (*elements == 0 ||
-            !group_free(stream->groups[stream->groups_count - 1], &store->heap, elements)) {
+    context = groups_context(store);
+    while (stream_group_count(stream) > 0) {
+        const uint32_t last = stream_group_count(stream) - 1;
+        if (*elements == 0 || !group_free(stream_group_at(stream, last), &store->heap, elements)) {
             return false;
         }
-        stream->groups_count--;
+        sequence_remove(&stream->groups, &context, last, 1, NULL);
         *elements -= *elements > 0;
     }
     if (stream->producers != NULL && !producers_free(stream->producers, &store->heap, elements)) {
         return false;
-    }
-    if (stream->groups_capacity != 0) {
-        heap_free(&store->heap, (void *)stream->groups, groups_bytes(stream));
     }
     heap_free(&store->heap, stream, sizeof(*stream));
     return true;
@@ -315,11 +299,11 @@ void *stream_value_hold(struct store *store, const struct entry *entry) {
     struct stream_value *held = heap_alloc(&store->heap, sizeof(*held));
     *held = *stream;
     held->entries = runs_hold(&stream->entries);
-    if (stream->groups_capacity != 0) {
-        held->groups = heap_alloc(&store->heap, groups_bytes(stream));
-    }
-    for (uint32_t i = 0; i < stream->groups_count; i++) {
-        held->groups[i] = group_hold(stream->groups[i], &store->heap);
+    held->groups = SEQUENCE_EMPTY;
+    struct sequence_context context = groups_context(store);
+    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
+        stream_index_insert(&held->groups, &context, i,
+                            group_hold(stream_group_at(stream, i), &store->heap));
     }
     if (stream->producers != NULL) {
         held->producers = producers_hold(stream->producers, &store->heap);

@@ -21,10 +21,8 @@ struct stream_value {
     struct stream_id last_id;        /* that an entry ever had */
     struct stream_id max_deleted_id; /* the largest one that XDEL deleted, or zero */
     uint64_t entries_added;          /* ever */
-    struct stream_group **groups;    /* by name */
-    uint32_t groups_count;
-    uint32_t groups_capacity;
-    struct producers *producers; /* NULL until XADD IDMP or XCFGSET */
+    struct sequence groups;          /* a plain index by name, which snapshots do not share */
+    struct producers *producers;     /* NULL until XADD IDMP or XCFGSET */
 };
 
 static inline struct stream_value *stream_of(const struct entry *entry) {
@@ -59,9 +57,19 @@ uint64_t stream_count_below(const struct stream_value *stream, struct stream_id 
 
 /* ---- groups ---- */
 
+static inline uint32_t stream_group_count(const struct stream_value *stream) {
+    return (uint32_t)stream->groups.count;
+}
+
+/* Returns the group at this position in the order of names. */
+static inline struct stream_group *stream_group_at(const struct stream_value *stream,
+                                                   uint64_t position) {
+    return stream_index_at(&stream->groups, position);
+}
+
 /* NULL: there is none. */
 struct stream_group *stream_find_group(const struct stream_value *stream, struct span name);
-/* There is none of this name, and fewer than STREAM_GROUPS_MAX. */
+/* There is none of this name, and fewer than STREAM_NAMES_MAX. */
 struct stream_group *stream_add_group(struct store *store, struct stream_value *stream,
                                       struct span name);
 void stream_remove_group(struct store *store, struct stream_value *stream,
@@ -82,6 +90,8 @@ void stream_set_producers(struct store *store, struct stream_value *stream,
 
 /* Tells whether the stream has producers or released ids, which need Redis 8.8's RDB format. */
 bool stream_needs_8_8(const struct stream_value *stream);
+/* Returns whether the stream exceeds a legacy limit (stream_index.h). */
+bool stream_is_extended(const struct stream_value *stream);
 
 /* ---- how far a group is (Redis' own estimate) ---- */
 

@@ -297,7 +297,7 @@ static void features_tell(struct replica_links *links) {
     LIST_FOR_EACH(place, &links->links) {
         const struct link *link = LIST_ENTRY(place, struct link, socket.list);
         limit.known = link->features < limit.known ? link->features : limit.known;
-        if (link->features < FEATURES_DATA && length < sizeof(limit.behind)) {
+        if (link->features < FEATURES_AGING && length < sizeof(limit.behind)) {
             length +=
                 (size_t)snprintf(limit.behind + length, sizeof(limit.behind) - length, "%s%s:%u",
                                  length == 0 ? "" : ", ", link->socket.address, link->socket.port);

@@ -88,14 +88,14 @@ START_TEST(producers_that_left_are_forgotten_by_later_entries) {
         snprintf(line, sizeof(line), "XADD s IDMP p%d a * f v", i);
         call_harness_line(&harness, line);
     }
-    ck_assert_uint_eq(stream_in(&harness, "s")->producers->count, 50);
+    ck_assert_uint_eq(producers_count(stream_in(&harness, "s")->producers), 50);
     harness.now_ms += 100000;
     ck_assert_ptr_nonnull(
         strstr(call_harness_line(&harness, "XINFO STREAM s"), "pids-tracked\r\n:0"));
     for (int i = 0; i < 25; i++) {
         call_harness_line(&harness, "XADD s * f v");
     }
-    ck_assert_uint_eq(stream_in(&harness, "s")->producers->count, 0);
+    ck_assert_uint_eq(producers_count(stream_in(&harness, "s")->producers), 0);
     call_harness_close(&harness);
 }
 END_TEST
@@ -105,7 +105,7 @@ START_TEST(idmpauto_has_the_digest_of_redis) {
     struct call_harness harness;
     call_harness_open(&harness, families, 1);
     call_harness_line(&harness, "XADD s IDMPAUTO p * f v g w");
-    ck_assert_mem_eq(stream_in(&harness, "s")->producers->items[0]->oldest->name,
+    ck_assert_mem_eq(producers_at(stream_in(&harness, "s")->producers, 0)->oldest->name,
                      "\x84]\t\x93Z\xdc\xe8\xc4\x9c{#\x95P\xde+\xcd", 16);
     call_harness_close(&harness);
 }
@@ -118,9 +118,10 @@ START_TEST(a_cut_keeps_the_producers_of_its_moment) {
     call_harness_line(&harness, "XADD s IDMP p a * f v");
     struct stream_value *held = stream_value_hold(store, call_harness_entry(&harness, "s"));
     call_harness_line(&harness, "XADD s IDMP p b * f v");
-    ck_assert_uint_eq(producers_messages_count(stream_in(&harness, "s")->producers), 2);
+    ck_assert_uint_eq(stream_in(&harness, "s")->producers->message_count, 2);
     call_harness_line(&harness, "XCFGSET s IDMP-MAXSIZE 1");
-    ck_assert_uint_eq(producers_messages_count(held->producers), 1);
+    ck_assert_uint_eq(held->producers->message_count, 1);
+    ck_assert_uint_eq(producers_at(held->producers, 0)->messages.element_count, 1);
     ck_assert(stream_value_free(store, held, &(size_t){SIZE_MAX}));
     call_harness_close(&harness);
 }
@@ -171,11 +172,33 @@ START_TEST(only_idempotent_entries_need_the_later_level) {
 }
 END_TEST
 
+START_TEST(claim_finds_the_longest_idle_entries_at_the_end_of_a_large_backlog) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    for (int i = 0; i < 70000; i++) {
+        call_harness_line(&harness, "XADD s 1-* f v");
+    }
+    call_harness_line(&harness, "XGROUP CREATE s g 0");
+    call_harness_line(&harness, "XREADGROUP GROUP g crashed STREAMS s >");
+    call_harness_line(&harness, "XCLAIM s g crashed 0 1-68000 TIME 0");
+    call_harness_line(&harness, "XNACK s g FAIL IDS 2 1-69000 1-67000");
+    harness.now_ms += 10;
+    const char *const order[] = {"1-69000", "1-67000", "1-68000", "1-0", "1-1\r"};
+    for (size_t i = 0; i < UNIT_COUNT(order); i++) {
+        const char *reply =
+            call_harness_line(&harness, "XREADGROUP GROUP g new COUNT 1 CLAIM 10 STREAMS s >");
+        ck_assert_msg(strstr(reply, order[i]) != NULL, "%s", reply);
+    }
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         released_entries_are_claimed_first_also_in_a_copy,
         a_message_is_recognised_within_duration_and_size,
         producers_that_left_are_forgotten_by_later_entries,
+        claim_finds_the_longest_idle_entries_at_the_end_of_a_large_backlog,
         idmpauto_has_the_digest_of_redis,
         a_cut_keeps_the_producers_of_its_moment,
         an_image_needs_the_later_level_only_while_it_has_such_state,

@@ -1,5 +1,6 @@
 /* Streams against a model: an array of entries, and per group who has which of them pending. Random
  * changes, with cuts in between, whose images are what the stream was when they began. */
+#include "core/store/stream/stream_idle.h"
 #include "core/store/stream/stream_value.h"
 
 #include "base/memory.h"
@@ -327,7 +328,7 @@ static void expect_pending(const struct model *model, unsigned group_number) {
             ck_assert_int_eq(stream_id_compare(pending.id, item->id), 0);
             ck_assert_int_eq(pending.time_ms, item->pending[group_number].time_ms);
             ck_assert_uint_eq(pending.count, item->pending[group_number].count);
-            ck_assert_ptr_eq(group->numbered[pending.consumer], consumers[consumer]);
+            ck_assert_ptr_eq(group_numbered(group, pending.consumer), consumers[consumer]);
             ck_assert(pending_next(&own[consumer], &pending));
             ck_assert_int_eq(stream_id_compare(pending.id, item->id), 0);
         }
@@ -360,6 +361,23 @@ static void expect_old(struct model *model, unsigned group_number) {
     }
 }
 
+/* The idle reader returns all pending entries in order, and opens at most one run for each. */
+static void expect_idle_order(const struct pending_list *list) {
+    struct idle_reader reader;
+    struct pending previous = {.count = 0};
+    struct pending pending;
+    uint64_t count = 0;
+    bool is_right = true;
+    idle_open(&reader, list);
+    for (; idle_next(&reader, &pending); previous = pending) {
+        is_right &= count++ == 0 || pending_compare_idle(&previous, &pending) < 0;
+        is_right &= reader.opened_runs <= count;
+    }
+    idle_close(&reader);
+    ck_assert(is_right);
+    ck_assert_uint_eq(count, pending_count(list));
+}
+
 static void expect_all(struct model *model) {
     const struct stream_value *stream = stream_of(entry_of(model));
     ck_assert_uint_eq(stream_length(stream), model->length);
@@ -376,6 +394,7 @@ static void expect_all(struct model *model) {
     for (unsigned i = 0; i < GROUPS; i++) {
         expect_pending(model, i);
         expect_old(model, i);
+        expect_idle_order(&stream_group_at(stream, i)->pending);
     }
 }
 
@@ -523,14 +542,14 @@ START_TEST(stream_packs_entries_and_what_is_pending) {
 }
 END_TEST
 
-START_TEST(group_reads_on_when_there_is_no_room_for_another) {
+START_TEST(many_groups_are_freed_in_steps) {
     struct model *model = model_open(1, 100, 4096);
     struct buffer value = BUFFER_EMPTY;
     char name[16];
     struct effect effect = {.kind = EFFECT_STREAM_GROUP_CREATE};
     stream_effect_group(&value, STREAM_ID_MIN, 0);
     effect.value = buffer_span(&value);
-    for (unsigned i = 0; i < STREAM_GROUPS_MAX; i++) {
+    for (unsigned i = 0; i < 10000; i++) {
         snprintf(name, sizeof(name), "%08u", i);
         effect.field = span_of_string(name);
         apply(model, &effect);
@@ -538,13 +557,45 @@ START_TEST(group_reads_on_when_there_is_no_room_for_another) {
     effect.kind = EFFECT_STREAM_GROUP_PUT;
     ck_assert_int_eq(apply(model, &effect), 0);
     struct place place = store_fixture_place(&model->source, 0, span_of_string(KEY));
-    effect.field = span_of_string("another");
-    ck_assert_int_eq(stream_effect_check(&place, &effect), EFFECT_REPLAY_OUT_OF_RANGE);
-    /* They are freed in steps, too. */
     effect_apply(&place, &(struct effect){.kind = EFFECT_KEY_DELETE});
     ck_assert(!store_bury_step(model->source.store, 1000));
     buffer_free(&value);
     model_close(model);
+}
+END_TEST
+
+START_TEST(snapshot_shares_consumers_and_outlives_them) {
+    enum { COUNT = 10000 };
+    struct store_fixture fixture;
+    store_fixture_open(&fixture);
+    struct heap *heap = &fixture.store->heap;
+    struct sequence_context context = runs_context(heap);
+    const size_t empty_bytes = heap->used_bytes;
+    struct stream_group *group = group_new(heap, span_of_string("g"));
+    for (uint32_t i = 1; i <= COUNT; i++) {
+        group_add(group, heap, span_of((const char *)&i, sizeof(i)));
+        group_deliver(group, &context, &(struct pending){.id.ms = i, .consumer = i});
+    }
+    const size_t full_bytes = heap->used_bytes;
+    struct stream_group *held = group_hold(group, heap);
+    ck_assert_uint_lt(heap->used_bytes - full_bytes, 1000);
+    for (uint32_t i = 3; i <= COUNT; i += 3) {
+        group_remove(group, &context, group_numbered(group, i));
+    }
+    ck_assert_uint_eq(group_add(group, heap, span_of_string("a"))->number, 3);
+    ck_assert_uint_eq(group_add(group, heap, span_of_string("b"))->number, 6);
+    unsigned steps = 0;
+    while (!group_free(group, heap, &(size_t){100})) {
+        steps++;
+    }
+    ck_assert_uint_gt(steps, 50);
+    for (uint32_t i = 1; i <= COUNT; i++) {
+        ck_assert_ptr_eq(group_find(held, span_of((const char *)&i, sizeof(i))),
+                         group_numbered(held, i));
+    }
+    ck_assert(group_free(held, heap, &(size_t){SIZE_MAX}));
+    ck_assert_uint_eq(heap->used_bytes, empty_bytes);
+    store_fixture_close(&fixture);
 }
 END_TEST
 
@@ -602,10 +653,9 @@ END_TEST
 
 int main(void) {
     const TTest *tests[] = {
-        stream_is_an_array_whatever_changes,
-        stream_packs_entries_and_what_is_pending,
-        payload_does_not_grow_without_bounds,
-        group_reads_on_when_there_is_no_room_for_another,
+        stream_is_an_array_whatever_changes,         stream_packs_entries_and_what_is_pending,
+        payload_does_not_grow_without_bounds,        many_groups_are_freed_in_steps,
+        snapshot_shares_consumers_and_outlives_them,
     };
     return unit_run(unit_suite("stream value", tests, UNIT_COUNT(tests)));
 }

@@ -2,6 +2,7 @@
 
 #include "core/commands/command.h"
 #include "core/commands/effect.h"
+#include "node/worker/feature_admission.h"
 
 /* SET key value, by an effect that not all versions know. */
 static void novel_run(struct call *call) {
@@ -108,6 +109,23 @@ START_TEST(a_level_that_depends_on_the_arguments_is_checked_for_each_request) {
 }
 END_TEST
 
+START_TEST(a_running_command_can_request_a_level) {
+    struct workers *workers = workers_new(1);
+    struct node *node = &workers->node;
+    struct buffer error = BUFFER_EMPTY;
+    features_init(&node->features);
+    limit(workers, FEATURES_OF_CLUSTER, FEATURES_SITES, FEATURES_AGING, "");
+    ck_assert(!feature_admission_request_level(node, FEATURES_AGING, &error));
+    ck_assert_mem_eq(error.bytes, "TRYAGAIN", strlen("TRYAGAIN"));
+    ck_assert_uint_eq(atomic_load(&node->features.wanted), FEATURES_AGING);
+    limit(workers, FEATURES_OF_CLUSTER, FEATURES_AGING, FEATURES_AGING, "");
+    ck_assert(feature_admission_request_level(node, FEATURES_AGING, &error));
+    buffer_free(&error);
+    features_free(&node->features);
+    workers_free(workers);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("features");
     TCase *tcase = tcase_create("admission");
@@ -117,6 +135,7 @@ int main(void) {
         FEATURES_SIDES);
     tcase_add_test(tcase, it_waits_while_the_cluster_agrees_on_what_all_know);
     tcase_add_test(tcase, a_level_that_depends_on_the_arguments_is_checked_for_each_request);
+    tcase_add_test(tcase, a_running_command_can_request_a_level);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }
