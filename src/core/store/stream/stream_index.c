@@ -9,14 +9,38 @@ void *stream_index_at(const struct sequence *index, uint64_t position) {
     return stream_index_object(sequence_get(index, &stream_index_plain_kind, position).bytes);
 }
 
+/* Implements stream_index_find() for an index with a single leaf, which is the usual case. */
+static void *find_in_leaf(struct sequence_rest leaf,
+                          int (*compare)(const void *key, struct span element), const void *key,
+                          uint64_t *position) {
+    uint64_t low = 0;
+    uint64_t high = leaf.count;
+    while (low < high) {
+        const uint64_t middle = (low + high) / 2;
+        const struct span element = span_of(leaf.bytes + middle * sizeof(void *), sizeof(void *));
+        const int order = compare(key, element);
+        if (order == 0) {
+            *position = middle;
+            return stream_index_object(element);
+        }
+        if (order > 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    *position = low;
+    return NULL;
+}
+
 void *stream_index_find(const struct sequence *index,
                         int (*compare)(const void *key, struct span element), const void *key,
                         uint64_t *position) {
-    if (index->count == 1) { /* Most streams have one group. */
-        const struct span only = sequence_get(index, &stream_index_plain_kind, 0).bytes;
-        const int order = compare(key, only);
-        *position = order > 0;
-        return order == 0 ? stream_index_object(only) : NULL;
+    if (index->count > 0) {
+        const struct sequence_rest leaf = sequence_read_rest(index, &stream_index_plain_kind, 0);
+        if (leaf.count == index->count) {
+            return find_in_leaf(leaf, compare, key, position);
+        }
     }
     const struct sequence_sought sought = {.compare = compare, .context = key};
     return sequence_find_equal(index, &stream_index_plain_kind, &sought, position)
