@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/hash/hash.h"
 #include "core/cluster/member/member_bus.h"
+#include "core/cluster/member/member_deletions.h"
 #include "core/cluster/member/member_file.h"
 #include "core/cluster/member/sites/member_sites.h"
 
@@ -23,6 +24,10 @@ static void check_message(struct span bytes) {
     ASSERT(member_message_read(buffer_span(&once), &message));
     member_message_write(&message, &twice);
     ASSERT(span_equal(buffer_span(&once), buffer_span(&twice)));
+    if (message.kind == MEMBER_DELETIONS) {
+        struct deletions_message deletions;
+        (void)deletions_message_read(message.bytes, &deletions);
+    }
     if (message.kind == MEMBER_SITE) {
         struct site_message site;
         (void)site_message_read(message.bytes, &site);

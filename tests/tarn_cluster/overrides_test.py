@@ -20,6 +20,8 @@ from tarn_cluster.node import parse_info
 USERS = "user old on >sesame-old ~* &* +@all\nuser shop on >sesame-shop ~shop:* +get\n"
 ALONE = "cluster-enabled yes\ncluster-shared-config yes\n"
 WAIT_SECONDS = 60
+# Each of these deletions takes more than half of the overrides, so it fits only after the other one has been purged.
+LARGE_DELETIONS = [f"ACL DELUSER {letter * 70000}" for letter in "xy"]
 
 
 class Peer(undo_test.Node):
@@ -261,6 +263,47 @@ class Overrides(undo_test.Tools):
         node.ask("CONFIG", "REWRITE")
         node.restart("--cluster-shared-config", "no")
         self.assertEqual(node.ask("ACL", "USERS"), [b"app", b"default", b"shop"])
+
+    def test_deletions_are_purged_unless_a_node_is_down_or_defines_the_user(self) -> None:
+        first, second, third = peers = self.peers(3, USERS)
+        second.ask("ACL", "SETUSER", "hidden", "on", ">sesame")
+        third.kill()
+        self.assertEqual(first.send("ACL SETUSER lease on >sesame", "ACL DELUSER old lease hidden local included unloaded",
+                                    LARGE_DELETIONS[0]), [b"OK", 2, 0])
+        self.assertIn(f"until node {third} confirms", str(second.send(LARGE_DELETIONS[1])))
+        second.ask("ACL", "SETUSER", "local")
+        included = Path(self.folder, "included.conf")
+        included.write_text("user included on >sesame\n", encoding="utf-8")
+        first.file.write_text(first.file.read_text("utf-8") + f"include {included}\nuser unloaded on >sesame\n")
+        third.launch()
+        wait_until("the change fits", lambda: second.send(LARGE_DELETIONS[1]) == [0])
+        for peer in peers:
+            self.assertFalse(peer.login("lease", "sesame"))
+            self.assertEqual(peer.send(*LARGE_DELETIONS), [0, 0])
+        self.assertEqual([row[0] for row in first.ask("ACL", "OVERRIDES")[:5]],
+                         [b"hidden", b"included", b"local", b"old", b"unloaded"])
+        first.restart()
+        self.assertEqual(first.ask("ACL", "USERS"), [b"default", b"shop"])
+
+    def test_a_purge_needs_readable_files_that_lack_the_user(self) -> None:
+        users, later = Path(self.folder, "users.acl"), Path(self.folder, "later.acl")
+        users.write_text(USERS, encoding="utf-8")
+        node, = self.peers(1, f"{ALONE}aclfile ../users.acl\n")
+        node.send("ACL DELUSER old added later lease")
+        users.write_text("user added on >sesame\n", encoding="utf-8")
+        node.file.write_text(f"{ALONE}aclfile ../later.acl\n")
+        for spoil in (lambda: None, lambda: os.mkfifo(later), lambda: later.write_text("invalid", encoding="utf-8")):
+            spoil()
+            self.assertIn(f":{node.address.port} confirms", str(node.send(*LARGE_DELETIONS)))
+            later.unlink(missing_ok=True)
+        self.assertEqual(node.log.read_text("utf-8").count("Cannot purge deleted users"), 1)
+        later.write_text("user later on >sesame\n", encoding="utf-8")
+        for command, kept in (("PING", [b"added", b"later", b"old"]), ("ACL LOAD", [b"added", b"later"])):
+            self.assertEqual(node.send(command, *LARGE_DELETIONS)[1:], [0, 0])
+            self.assertEqual([row[0] for row in node.ask("ACL", "OVERRIDES") if row[0] < b"x"], kept)
+            self.assertNotIn(b"old", node.ask("ACL", "USERS"))
+        node.restart("--cluster-ignore-overrides", "yes")
+        self.assertIn("limit of 128 KiB", str(node.send(*LARGE_DELETIONS)))
 
     def test_an_invalid_or_forbidden_change_stores_nothing(self) -> None:
         node, = self.peers(1, ALONE + USERS + "appendonly no\n")

@@ -13,6 +13,7 @@
 #include "node/cluster/cluster_balance.h"
 #include "node/cluster/cluster_connectivity.h"
 #include "node/cluster/cluster_databases.h"
+#include "node/cluster/cluster_deletions.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/cluster/cluster_scripts.h"
@@ -57,6 +58,7 @@ struct cluster_member {
     struct cluster_links *links;
     struct cluster_balance *balance;
     struct cluster_scripts *scripts;
+    struct cluster_deletions *deletions;
     struct cluster_connectivity connectivity;
     bool has_ports;                /* the member must announce other ports */
     struct member_target *targets; /* room for all that there can be */
@@ -424,6 +426,8 @@ static void timer_arm(struct cluster_member *part) {
     uint64_t due_ms = member_tick_ms(part->member);
     uint64_t links_ms = cluster_links_due_ms(part->links);
     due_ms = links_ms < due_ms ? links_ms : due_ms;
+    const uint64_t deletions_ms = cluster_deletions_due_ms(part->deletions);
+    due_ms = deletions_ms < due_ms ? deletions_ms : due_ms;
     if (map_has_standby(member_map(part->member))) {
         const uint64_t reading_ms = part->reported_ms + member_reading_period_ms(part->member);
         due_ms = reading_ms < due_ms ? reading_ms : due_ms;
@@ -591,6 +595,7 @@ void cluster_member_step(struct cluster_member *part) {
     }
     features_step(part);
     databases_step(part);
+    cluster_deletions_step(part->deletions, part->member, now_ms(part));
     cluster_scripts_step(part->scripts, part->member, now_ms(part));
     cluster_balance_step(part->balance, part->member, now_ms(part));
     publications_step(part);
@@ -713,6 +718,7 @@ void cluster_member_close(struct cluster_member *part) {
     }
     offload_free(part->raft_writer);
     cluster_balance_free(part->balance);
+    cluster_deletions_free(part->deletions);
     cluster_scripts_close(part->scripts);
     memory_free(part->targets);
     memory_free(part);
@@ -731,6 +737,7 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
                    &(struct features_limit){.known = FEATURES_KNOWN});
     part->balance = cluster_balance_new(seat);
     part->scripts = cluster_scripts_open(seat);
+    part->deletions = cluster_deletions_new(seat->server);
     part->targets = memory_alloc(MEMBER_TARGETS_MAX * sizeof(*part->targets));
     part->links = cluster_links_new(&(struct cluster_links_plan){
         .loop = seat->loop,

@@ -479,34 +479,38 @@ bool config_try(struct config *config, const struct span *pairs, size_t count,
 /* Reloading: a second configuration is loaded from the same sources, and what they say anew is set.
  * What they said before stays as CONFIG SET has left it. */
 
-/* Its options are its own; sources_free() frees both. Notes are only what no earlier one said. */
-static struct config *sources_load(const struct config *config, struct buffer *notes,
-                                   struct buffer *error) {
-    struct options *options = memory_alloc_zeroed(sizeof(*options));
-    struct config *fresh = config_new_as(config, options);
+struct config *config_sources_new(const struct config *config) {
+    struct config *fresh = config_new_as(config, memory_alloc_zeroed(sizeof(struct options)));
     buffer_append_span(&fresh->standard_input, buffer_span(&config->standard_input));
-    buffer_append_span(&fresh->noted_lines, buffer_span(&config->noted_lines));
     fresh->arguments = memory_alloc_zeroed((config->argument_count + 1) * sizeof(char *));
     fresh->argument_count = config->argument_count;
     for (size_t i = 0; i < config->argument_count; i++) {
         fresh->arguments[i] = memory_copy_string(config->arguments[i]);
     }
+    return fresh;
+}
+
+void config_sources_free(struct config *fresh) {
+    struct options *options = fresh->options;
+    config_free(fresh);
+    memory_free(options);
+}
+
+/* Loads a second configuration from the same sources, without repeating earlier notes. Returns NULL
+ * if that fails. */
+static struct config *sources_load(const struct config *config, struct buffer *notes,
+                                   struct buffer *error) {
+    struct config *fresh = config_sources_new(config);
+    buffer_append_span(&fresh->noted_lines, buffer_span(&config->noted_lines));
     ASSERT(fresh->count == config->count);
     for (size_t i = 0; i < config->count; i++) {
         fresh->entries[i].noted = config->entries[i].noted;
     }
     if (config_load(fresh, notes, error) == CONFIG_REQUEST_FAIL) {
-        config_free(fresh);
-        memory_free(options);
+        config_sources_free(fresh);
         return NULL;
     }
     return fresh;
-}
-
-static void sources_free(struct config *fresh) {
-    struct options *options = fresh->options;
-    config_free(fresh);
-    memory_free(options);
 }
 
 static void source_take(struct config_entry *entry, const struct config_entry *fresh) {
@@ -525,7 +529,7 @@ void config_file_written(struct config *config) {
         }
     }
     if (fresh != NULL) {
-        sources_free(fresh);
+        config_sources_free(fresh);
     }
     buffer_free(&ignored);
 }
@@ -606,6 +610,6 @@ bool config_reload(struct config *config, struct buffer *notes, struct buffer *e
     buffer_free(&reason);
     buffer_free(&news_notes);
     assignments_free(news, count);
-    sources_free(fresh);
+    config_sources_free(fresh);
     return failed == count;
 }

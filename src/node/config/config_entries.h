@@ -43,6 +43,7 @@ struct config {
     struct buffer user_lines;     /* the lines `user`: config_user_lines.c */
     struct buffer noted_lines;    /* what loading_note() has said: the log gets each line once */
     struct buffer standard_input; /* what "-" has read, kept for config_reload() */
+    bool rejects_pipes;           /* loading fails at a file that cannot be read twice */
 };
 
 #define CONFIG_TABLE_COUNT 8
@@ -64,6 +65,11 @@ bool config_entry_is(const struct config_entry *entry, struct span text);
 
 /* As config_new(), for sources with relative paths that begin where those of another one do. */
 struct config *config_new_as(const struct config *config, struct options *options);
+/* Returns a configuration with its own options, which config_load() fills from the sources of
+ * CONFIG. Any thread, because it reads only fields that do not change after startup. */
+struct config *config_sources_new(const struct config *config);
+/* Frees such a configuration and its options. */
+void config_sources_free(struct config *fresh);
 
 /* The lines of a file: they end with LF or CR LF, in a file without LF with CR. */
 struct config_lines {

@@ -32,6 +32,8 @@ bool loading_words(struct loading *loading, const struct span *words, size_t cou
 bool loading_include(struct loading *loading, struct span pattern, struct buffer *reason);
 bool loading_text(struct loading *loading, const char *name, struct span text);
 bool loading_file(struct loading *loading, const char *path);
+/* Whether PATH is a pipe or a device, so that reading it again could block or find nothing. */
+bool config_is_pipe(const char *path);
 
 /* Adds the note "BEFORE 'NAME' AFTER", unless this configuration has given it already. */
 void loading_note(struct loading *loading, const char *before, struct span name, const char *after);

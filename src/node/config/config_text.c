@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <glob.h>
+#include <sys/stat.h>
 
 /* Loads one file, or all that a pattern finds, in the order of their names. False: `reason` says
  * why when the line is at fault; what is wrong in a file has been reported, and `reason` is
@@ -140,7 +141,16 @@ bool loading_text(struct loading *loading, const char *name, struct span text) {
     return true;
 }
 
+bool config_is_pipe(const char *path) {
+    struct stat status;
+    return stat(path, &status) == 0 && !S_ISREG(status.st_mode) && strcmp(path, "/dev/null") != 0;
+}
+
 bool loading_file(struct loading *loading, const char *path) {
+    if (loading->config->rejects_pipes && config_is_pipe(path)) {
+        loading_report_file(loading, path, "it is not a regular file");
+        return false;
+    }
     if (loading->files == CONFIG_INCLUDE_FILES_MAX) {
         loading_report_file(loading, path, "too many included files");
         return false;

@@ -181,6 +181,57 @@ bool config_users_load(const struct config *config, struct users *users, struct 
     return is_done;
 }
 
+/* Adds the users in TEXT, which has the form of an ACL file, to USERS, which may have them. */
+static bool scan_text(const struct config *fresh, struct span text, struct users *users) {
+    const struct rule_setting setting = config_rule_setting(fresh);
+    struct buffer ignored = BUFFER_EMPTY;
+    struct users found;
+    users_init(&found);
+    const bool is_valid = config_users_parse(&found, &setting, "", text, &ignored);
+    for (size_t i = 0; i < found.count; i++) {
+        users_put(users, user_copy(found.items[i]));
+    }
+    users_free(&found);
+    buffer_free(&ignored);
+    return is_valid;
+}
+
+/* Adds the users of the ACL file NAME, unless NAME is empty. A relative name starts at
+ * DIRECTORY. */
+static bool scan_file(const struct config *fresh, const char *directory, const char *name,
+                      struct users *users) {
+    if (name[0] == '\0') {
+        return true;
+    }
+    struct buffer path = BUFFER_EMPTY;
+    struct buffer text = BUFFER_EMPTY;
+    if (name[0] != '/') {
+        buffer_format(&path, "%s/", directory);
+    }
+    buffer_append(&path, name, strlen(name) + 1);
+    const bool is_done = !config_is_pipe(path.bytes) &&
+                         file_read_whole(path.bytes, USERS_FILE_BYTES_MAX, &text) == FILE_DONE &&
+                         scan_text(fresh, buffer_span(&text), users);
+    buffer_free(&text);
+    buffer_free(&path);
+    return is_done;
+}
+
+/* ACL LOAD reads the ACL file of the running server, and a restart may read another one. */
+bool config_users_scan(const struct config *config, struct users *users) {
+    struct config *fresh = config_sources_new(config);
+    const struct server_options *next = &fresh->options->server;
+    struct buffer ignored = BUFFER_EMPTY;
+    fresh->rejects_pipes = true;
+    const bool is_done = config_load(fresh, &ignored, &ignored) == CONFIG_REQUEST_RUN &&
+                         scan_text(fresh, span_of_string(next->user), users) &&
+                         scan_file(fresh, next->dir, next->aclfile, users) &&
+                         scan_file(fresh, ".", config->options->server.aclfile, users);
+    buffer_free(&ignored);
+    config_sources_free(fresh);
+    return is_done;
+}
+
 /* ---- writing ---- */
 
 int config_users_save(const struct config *config, const struct users *users) {

@@ -31,6 +31,10 @@ bool config_users_parse(struct users *users, const struct rule_setting *setting,
  * directory. False: as above. */
 bool config_users_load(const struct config *config, struct users *users, struct buffer *error);
 
+/* Reads the configuration's files again, and adds to USERS every user that a restart, SIGHUP or ACL
+ * LOAD would create now. Returns false if a file is unreadable, invalid or a pipe. Any thread. */
+bool config_users_scan(const struct config *config, struct users *users);
+
 /* ACL SAVE: replaces the file of `aclfile` in one step. 0 or an errno. */
 int config_users_save(const struct config *config, const struct users *users);
 

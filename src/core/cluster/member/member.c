@@ -194,6 +194,7 @@ void member_settle(struct member *member) {
         }
         member_features_settle(member);
         member_overrides_settle(member);
+        is_moving |= member_deletions_settle(member);
         is_moving |= member_proposals_settle(member);
         is_moving |= member_join_settle(member);
         is_moving |= site_promotion_settle(member);
@@ -338,6 +339,7 @@ void member_close(struct member *member) {
     member_meets_free(member);
     member_balance_free(member);
     member_overrides_free(member);
+    member_deletions_clear(member);
     member_state_free(&member->state);
     map_return(member->map);
     member_file_free(&member->file);
@@ -472,6 +474,9 @@ static void own_received(struct member *member, struct member_node *node,
         break;
     case MEMBER_OVERRIDES:
         member_overrides_received(member, node, message->bytes);
+        break;
+    case MEMBER_DELETIONS:
+        member_deletions_received(member, node, message->bytes);
         break;
     case MEMBER_SCRIPTS:
         member_scripts_received(member, message->bytes);

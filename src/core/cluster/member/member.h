@@ -34,6 +34,7 @@
  *   balance/           figures of slots, and moves that the leader begins by itself
  *   member_profiles    which nodes have other users or options than the rest
  *   member_overrides   users and options that the cluster stores
+ *   member_deletions   purging deleted users from those overrides
  *   member_scripts     which scripts are unsafe to shard
  *   member_stop        whether the cluster can do without this node
  *   member_weakness    tells what the cluster could not survive

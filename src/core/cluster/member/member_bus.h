@@ -50,6 +50,8 @@
  *   30    overrides      length 4, bytes of member_overrides.h
  *   31    scripts        length 4, bytes of unsafe_scripts.h. Needs FEATURES_SHARDING
  *   32    site           length 4, bytes of sites/member_sites.h. Needs FEATURES_SITES
+ *   33    deletions      length 4, bytes of member_deletions.h. Only for nodes that know
+ *                        FEATURES_AGING
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
  * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
@@ -103,6 +105,7 @@ enum member_message_kind {
     MEMBER_OVERRIDES = 30,
     MEMBER_SCRIPTS = 31,
     MEMBER_SITE = 32,
+    MEMBER_DELETIONS = 33,
 };
 
 struct member_hello {

@@ -10,6 +10,7 @@
 #include "core/cluster/member/balance/member_balance.h"
 #include "core/cluster/member/member.h"
 #include "core/cluster/member/member_bus.h"
+#include "core/cluster/member/member_deletions.h"
 #include "core/cluster/member/member_file.h"
 #include "core/cluster/member/member_overrides.h"
 #include "core/cluster/member/member_scripts.h"
@@ -90,6 +91,7 @@ struct member_node {
     struct profile_verdict verdict; /* of the leader */
     uint64_t overrides_applied;     /* the version that the node has reported */
     uint64_t overrides_awaited; /* it waits for this node to apply that version; 0: it does not */
+    struct deletions_peer deletions;
     struct peer_contact contact;
     struct member_scripts_sent scripts_sent;
     struct site_message site_answer; /* to this node's promotion */
@@ -191,9 +193,11 @@ struct member_overrides {
     uint64_t joined_ms;             /* when the wait for the first such read began */
     uint64_t read_due_ms;
     struct member_wish wish; /* the active change; is_done once it is committed */
-    struct buffer changes;   /* its batch, until it is proposed */
+    struct buffer changes;   /* its batch */
     bool is_proposed;
-    uint64_t committed; /* the version that the nodes must apply */
+    bool lacks_space;       /* it waits for a purge of deletions */
+    uint64_t tried_version; /* the last version into which it did not fit */
+    uint64_t committed;     /* the version that the nodes must apply */
     uint64_t ask_due_ms;
 };
 
@@ -285,6 +289,7 @@ struct member {
     struct member_profiles profiles;
     struct member_scripts scripts;
     struct member_overrides overrides;
+    struct member_deletions deletions;
     struct member_peers peers;
     struct member_sites sites;
     struct member_wish promotion;
@@ -676,6 +681,8 @@ void member_profile_received(struct member *member, struct member_node *node, st
 
 /* Notes that this read has succeeded. */
 void member_overrides_confirmed(struct member *member);
+/* Whether the node has put this version of its group's overrides, or a later one, into effect. */
+bool member_overrides_has_applied(struct member *member, uint64_t version);
 /* Takes a MEMBER_OVERRIDES message. */
 void member_overrides_received(struct member *member, struct member_node *node, struct span bytes);
 /* Updates the view, and advances the active change. */

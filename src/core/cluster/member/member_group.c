@@ -315,6 +315,7 @@ static void forget_group(struct member *member) {
     member_nodes_index(member);
     member->profiles = (struct member_profiles){.is_compared = false};
     member_sync_forget(member);
+    member_deletions_clear(member);
     member->epoch = 0;
     member->was_in_map = false;
     member->ask_count = 0;

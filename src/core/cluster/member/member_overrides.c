@@ -9,6 +9,9 @@
     "CLUSTERDOWN No majority of voters acknowledged the change. It may or may not take effect"
 /* Bounds the node addresses in an error, so that the advice after them fits. */
 #define NAMES_BYTES_MAX 120
+#define HOST_BYTES_MAX 64
+/* An error blames the deletions for a full set only if they take this much space. */
+#define BLAMED_BYTES_MIN (OVERRIDES_BYTES_MAX / 16)
 
 /* Whether this node knows a leader. */
 static bool has_leader(const struct member *member) {
@@ -142,6 +145,12 @@ void member_overrides_applied(struct member *member, uint64_t version, uint64_t 
     member_tick(member, now_ms);
 }
 
+bool member_overrides_has_applied(struct member *member, uint64_t version) {
+    const struct member_overrides *own = &member->overrides;
+    return raft_id_equal(&own->view_group, &member->file.group) &&
+           own->view.set.version >= version && member_self(member)->overrides_applied >= version;
+}
+
 /* Asks the running nodes of this site that have not applied the change yet, and answers when none
  * is left. */
 static void await_nodes(struct member *member) {
@@ -171,10 +180,17 @@ static void await_nodes(struct member *member) {
 
 /* ---- changes ---- */
 
-/* Ends a rejected change, or begins to wait for the nodes to apply it. */
+/* Ends a rejected change, or begins to wait for free space or for the nodes to apply the change. */
 static void proposal_done(struct member *member, uint64_t ticket, const char *error) {
     struct member_overrides *own = &member->overrides;
     (void)ticket;
+    if (error != NULL && strcmp(error, OVERRIDES_TOO_LARGE) == 0) {
+        own->is_proposed = false;
+        own->lacks_space = true;
+        own->tried_version = UINT64_MAX;
+        member_deletions_request(member);
+        return;
+    }
     if (error != NULL) {
         const bool is_unknown = strncmp(error, "CLUSTERDOWN", strlen("CLUSTERDOWN")) == 0;
         member_answer(member, &own->wish, is_unknown ? UNKNOWN_OUTCOME : error);
@@ -216,8 +232,52 @@ static void propose(struct member *member) {
     } else if (member->state.features < FEATURES_OVERRIDES) {
         member_features_propose(member, FEATURES_OVERRIDES);
     } else if (has_leader(member) && member->proposal_count < MEMBER_PROPOSALS_MAX) {
-        own->is_proposed = member_propose_entry(member, &entry, &own->changes, proposal_done, 0,
+        struct buffer changes = BUFFER_EMPTY;
+        buffer_append_span(&changes, buffer_span(&own->changes));
+        own->is_proposed = member_propose_entry(member, &entry, &changes, proposal_done, 0,
                                                 member_wish_ms(member));
+    }
+}
+
+/* Rejects a change that does not fit. Names the node that prevented a purge, if there is one. */
+static void reject_for_space(struct member *member, const struct raft_id *blocker) {
+    const struct map *map = member->state.map;
+    const uint16_t place = map == NULL ? (uint16_t)MAP_NOBODY : map_find(map, blocker->bytes);
+    char error[MEMBER_ERROR_BYTES] = OVERRIDES_TOO_LARGE;
+    if (place != MAP_NOBODY &&
+        overrides_deleted_bytes(&member->state.overrides) >= BLAMED_BYTES_MIN) {
+        const struct map_facts *facts = &map->nodes[place].facts;
+        (void)snprintf(error, sizeof(error),
+                       "ERR The cluster's overrides would exceed the limit of 128 KiB. Deleted "
+                       "users count until node %.*s:%u confirms that it lacks them. Start or "
+                       "upgrade it, or fix and reload its files",
+                       HOST_BYTES_MAX, map_facts_host(facts), map_facts_port(facts, false));
+    }
+    member_answer(member, &member->overrides.wish, error);
+}
+
+/* Whether the changes would be rejected for their size. */
+static bool exceeds_limit(const struct overrides *set, struct span changes) {
+    struct overrides trial = overrides_copy(set);
+    const char *error = overrides_apply(&trial, changes);
+    overrides_free(&trial);
+    return error != NULL && strcmp(error, OVERRIDES_TOO_LARGE) == 0;
+}
+
+/* Proposes the change again once it fits. Rejects it if a purge cannot free enough space. */
+static void await_space(struct member *member) {
+    struct member_overrides *own = &member->overrides;
+    const struct overrides *set = &member->state.overrides;
+    struct raft_id blocker = RAFT_ID_NONE;
+    if (own->tried_version != set->version) {
+        own->tried_version = set->version;
+        own->lacks_space = exceeds_limit(set, buffer_span(&own->changes));
+    }
+    if (!own->lacks_space) {
+        propose(member);
+    } else if (overrides_deleted_bytes(set) == 0 || member_deletions_await(member, &blocker) ||
+               member->now_ms >= own->wish.deadline_ms) {
+        reject_for_space(member, &blocker);
     }
 }
 
@@ -228,6 +288,8 @@ static void advance_change(struct member *member) {
         member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
     if (own->wish.is_done) {
         await_nodes(member);
+    } else if (own->lacks_space && !lacks_leader) {
+        await_space(member);
     } else if (lacks_leader || member->now_ms >= own->wish.deadline_ms) {
         member_proposals_withdraw(member, proposal_done);
         member_answer(member, &own->wish, own->is_proposed ? UNKNOWN_OUTCOME : NO_LEADER);
@@ -243,6 +305,7 @@ void member_overrides_change(struct member *member, uint64_t ticket, struct span
     member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
     member_wish_begin(member, &own->wish, ticket, 0);
     own->is_proposed = false;
+    own->lacks_space = false;
     buffer_clear(&own->changes);
     buffer_append_span(&own->changes, changes);
     member_settle(member);

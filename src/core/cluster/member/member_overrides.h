@@ -7,6 +7,7 @@
  *
  * A change
  *   wait for a leader and the feature level -> commit -> wait until the nodes report it as applied
+ * A change that does not fit is retried after a purge of deletions (member_deletions.h).
  *
  * Invariants
  *  1. The overrides in use never go back to an older version, unless a leader has confirmed them.

@@ -95,6 +95,14 @@ const struct override *overrides_find(const struct overrides *overrides,
                                                                             : NULL;
 }
 
+size_t overrides_deleted_bytes(const struct overrides *overrides) {
+    size_t bytes = 0;
+    for (size_t i = 0; i < overrides->count; i++) {
+        bytes += overrides->items[i].action == OVERRIDE_DELETE ? size_of(&overrides->items[i]) : 0;
+    }
+    return bytes;
+}
+
 /* Inserts, replaces or removes one item, without checking versions or the size limit. */
 static void put(struct overrides *overrides, const struct override *change) {
     const size_t i = lower_bound(overrides, change);

@@ -70,6 +70,8 @@ struct overrides overrides_copy(const struct overrides *overrides);
 /* Returns NULL if there is no such item. */
 const struct override *overrides_find(const struct overrides *overrides,
                                       enum override_subject subject, struct span name);
+/* Returns the part of size_bytes that deletions take. */
+size_t overrides_deleted_bytes(const struct overrides *overrides);
 
 /* Applies a batch atomically. Returns NULL, or an error reply. */
 const char *overrides_apply(struct overrides *overrides, struct span changes);

@@ -36,6 +36,7 @@ struct user *user_overrides_parse(const struct server *server, const struct over
 struct update {
     struct server *server;
     struct users *users;
+    struct users *hidden;
     struct users removed; /* freed only after their connections have been closed */
 };
 
@@ -69,7 +70,7 @@ static void replace_user(struct update *update, struct span name, struct user *u
 
 /* Applies one override. The first override of a name saves the node's own definition. */
 static void override_user(struct update *update, const struct override *item, bool is_first) {
-    struct users *hidden = &update->server->hidden_users;
+    struct users *hidden = update->hidden;
     const struct user *own = users_find(is_first ? update->users : hidden, item->name);
     if (own != NULL) {
         log_notice("The cluster has %s the user '%s'. This override hides the node's own "
@@ -77,17 +78,21 @@ static void override_user(struct update *update, const struct override *item, bo
                    item->action == OVERRIDE_DELETE ? "deleted" : "changed", own->name);
     }
     if (own != NULL && is_first) {
+        mutex_lock(&update->server->users_mutex);
         users_put(hidden, user_copy(own));
+        mutex_unlock(&update->server->users_mutex);
     }
     replace_user(update, item->name, user_overrides_parse(update->server, item));
 }
 
 /* Restores the node's own definition after a reset, or deletes the user if there is none. */
 static void restore_user(struct update *update, struct span name) {
-    struct users *hidden = &update->server->hidden_users;
+    struct users *hidden = update->hidden;
     struct user *own = users_find(hidden, name);
     if (own != NULL) {
+        mutex_lock(&update->server->users_mutex);
         users_remove(hidden, own);
+        mutex_unlock(&update->server->users_mutex);
         log_notice("The cluster's override of the user '%s' was reset. The node's own definition "
                    "applies again.",
                    own->name);
@@ -112,17 +117,22 @@ static void apply_differences(struct update *update, const struct overrides *bef
 }
 
 void user_overrides_apply(struct server *server, const struct overrides *before) {
-    struct update update = {.server = server, .users = &node_state_writable(&server->node)->users};
+    struct update update = {.server = server,
+                            .users = &node_state_writable(&server->node)->users,
+                            .hidden = &server->hidden_users};
     apply_differences(&update, before);
     login_review_all(&server->node, NULL);
     users_free(&update.removed);
 }
 
 void user_overrides_overlay(struct server *server, struct users *fresh) {
-    struct update update = {.server = server, .users = fresh};
-    users_free(&server->hidden_users);
-    server->hidden_users = (struct users){.count = 0};
+    struct users hidden = {.count = 0};
+    struct update update = {.server = server, .users = fresh, .hidden = &hidden};
     apply_differences(&update, &(struct overrides){.count = 0});
+    mutex_lock(&server->users_mutex);
+    users_free(&server->hidden_users);
+    server->hidden_users = hidden;
+    mutex_unlock(&server->users_mutex);
     users_free(&update.removed);
 }
 

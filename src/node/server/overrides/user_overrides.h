@@ -4,7 +4,7 @@
  * server.hidden_users has the node's own definition, if there is one. ACL SAVE and CONFIG REWRITE
  * write that definition, and resetting the override restores it.
  *
- * Thread: as for server_overrides.h.
+ * Thread: as for server_overrides.h. Both tables change only with server.users_mutex held.
  */
 #ifndef TARN_SERVER_USER_OVERRIDES_H
 #define TARN_SERVER_USER_OVERRIDES_H

@@ -1,6 +1,7 @@
 /* The cluster's overrides in simulated clusters: single scenarios, and a property under faults. */
 #include "core/cluster/member/member_overrides.h"
 
+#include "core/cluster/member/member_core.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 
@@ -8,6 +9,20 @@
 
 #define SEEDS 6
 #define ROUNDS 20
+#define NODES_MAX 5
+/* Names are this long in the tests of purging, so that a few deletions fill the overrides. */
+#define LONG_NAME_BYTES 10000
+#define LONG_NAMES 26
+#define LONG_NAMES_FITTING 13
+
+/* A node's files. A set of users has one bit for each long name. */
+static struct files {
+    uint32_t users;
+    uint64_t busy_until_ms; /* no check ends before this time */
+    uint64_t reader;        /* the start of the node that is running a check, or 0 */
+    struct buffer needed;
+    uint64_t cleared[LONG_NAMES]; /* the version of the last deletion that the files did not need */
+} files[NODES_MAX];
 
 /* Returns a node of the running test. */
 static struct node *at(size_t i) {
@@ -21,6 +36,10 @@ static void start_nodes(uint64_t seed, size_t count) {
     world->quorum = 1;
     world->voters = 3;
     world->shares_config = true;
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        buffer_free(&files[i].needed);
+        files[i] = (struct files){.users = 0};
+    }
     for (size_t i = 0; i < count; i++) {
         at(i)->features = FEATURES_KNOWN;
         world_start(at(i));
@@ -64,6 +83,29 @@ static void submit(const struct node *node, enum override_action action, const c
     buffer_free(&bytes);
 }
 
+/* Starts or ends the node's check of deletions against its files. */
+static void check_files(const struct node *node) {
+    struct files *own = &files[node->number];
+    struct buffer batch = BUFFER_EMPTY;
+    if (own->reader == node->starts && world->now_ms >= own->busy_until_ms) {
+        own->reader = 0;
+        member_deletions_checked(node->member, buffer_span(&own->needed), world_clock(node));
+    } else if (own->reader != node->starts && member_deletions_take_check(node->member, &batch)) {
+        own->reader = node->starts;
+        buffer_clear(&own->needed);
+    }
+    struct fields fields = {.rest = buffer_span(&batch)};
+    for (struct override item; override_take(&fields, &item);) {
+        const int user = item.name.bytes[0] - 'a';
+        if ((own->users >> user & 1) != 0) {
+            override_write(&item, &own->needed);
+        } else {
+            own->cleared[user] = item.version;
+        }
+    }
+    buffer_free(&batch);
+}
+
 /* Runs one turn, in which the first COUNT nodes put their overrides into effect. */
 static void turn(size_t count) {
     world_turn(world);
@@ -72,6 +114,11 @@ static void turn(size_t count) {
         if (member != NULL) {
             member_overrides_applied(member, member_overrides(member)->set.version,
                                      world_clock(at(i)));
+        }
+    }
+    for (size_t i = 0; i < world->count; i++) {
+        if (at(i)->member != NULL) {
+            check_files(at(i));
         }
     }
 }
@@ -262,6 +309,244 @@ START_TEST(no_node_accepts_logins_without_an_acknowledged_deletion) {
 }
 END_TEST
 
+/* ---- purging deletions ---- */
+
+/* Returns a long name, which is valid until the next call. */
+static const char *long_name(size_t user) {
+    static char name[LONG_NAME_BYTES + 1];
+    memset(name, 'a' + (int)user, LONG_NAME_BYTES);
+    return name;
+}
+
+/* Lets time pass, while the first COUNT nodes put their overrides into effect. */
+static void run_ms(uint64_t duration_ms, size_t count) {
+    for (const uint64_t until_ms = world->now_ms + duration_ms; world->now_ms < until_ms;) {
+        turn(count);
+    }
+}
+
+/* Deletes the first COUNT long names at node 1. */
+static void delete_long_names(size_t count) {
+    for (size_t user = 0; user < count; user++) {
+        commit(at(1), OVERRIDE_DELETE, long_name(user));
+    }
+}
+
+/* Restarts a node with the version that knows this feature level. */
+static void restart_as(struct node *node, uint16_t features) {
+    if (node->member != NULL) {
+        world_stop(node, false);
+    }
+    node->features = features;
+    world_start(node);
+}
+
+/* Starts a round with three deletions, in which the answer of node 2 is late. */
+static void start_slow_round(void) {
+    files[2].busy_until_ms = UINT64_MAX;
+    delete_long_names(3);
+    run_ms(200, world->count);
+    ck_assert_uint_ne(files[2].reader, 0);
+}
+
+START_TEST(deletions_are_purged_only_when_they_take_much_space_and_no_node_needs_them) {
+    start_nodes(2, 4);
+    form();
+    files[3].users = 1;
+    delete_long_names(2);
+    run_ms(2000, 4);
+    ck_assert_uint_eq(member_overrides(at(0)->member)->set.count, 2);
+    commit(at(0), OVERRIDE_DELETE, long_name(2));
+    run_ms(500, 4);
+    ck_assert_uint_eq(member_overrides(at(0)->member)->set.count, 1);
+    ck_assert(has(at(3), OVERRIDE_DELETE, long_name(0)));
+    ck_assert_uint_lt(member_features(at(0)->member).used, FEATURES_AGING);
+    end();
+}
+END_TEST
+
+START_TEST(a_full_set_accepts_a_change_as_soon_as_the_last_member_confirms) {
+    enum { DOWN, STANDBY_DOWN, OLDER, HUNG, DEFINES, CAUSES };
+    for (int cause = 0; cause < CAUSES; cause++) {
+        start_nodes(2, 4);
+        if (cause == STANDBY_DOWN) {
+            world_stop(at(3), false);
+            world_wipe(at(3));
+            memcpy(at(3)->site, "west", sizeof("west"));
+            ck_assert_str_eq(give_slot(at(0), 1), "");
+        }
+        restart_as(at(3), cause == OLDER ? FEATURES_SITES : FEATURES_KNOWN);
+        form();
+        ck_assert(map_has_standby(at(0)->map) == (cause == STANDBY_DOWN));
+        if (cause == DOWN || cause == STANDBY_DOWN) {
+            world_stop(at(3), true);
+        }
+        files[3].busy_until_ms = cause == HUNG ? UINT64_MAX : 0;
+        files[3].users = cause == DEFINES ? UINT32_MAX : 0;
+        delete_long_names(LONG_NAMES_FITTING);
+        char blamed[MEMBER_ERROR_BYTES];
+        const struct map_facts *facts =
+            &at(0)->map->nodes[map_find(at(0)->map, at(3)->id.bytes)].facts;
+        (void)snprintf(blamed, sizeof(blamed), "until node %.64s:", map_facts_host(facts));
+        for (size_t entry = 0; entry < 3; entry++) {
+            submit(at(entry), OVERRIDE_SET, "new");
+            const char *error = finish();
+            ck_assert_msg(strstr(error, blamed) != NULL, "cause %d: %s", cause, error);
+        }
+        files[3].busy_until_ms = 0;
+        files[3].users = 1;
+        restart_as(at(3), FEATURES_KNOWN);
+        AWAIT(is_usable(at(3)));
+        pass_ms(200);
+        commit(at((size_t)cause % 3), OVERRIDE_SET, "new");
+        ck_assert_uint_eq(member_overrides(at(0)->member)->set.count, 2);
+        ck_assert(has(at(3), OVERRIDE_DELETE, long_name(0)));
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_node_confirms_no_deletion_that_it_has_not_applied) {
+    start_nodes(2, 3);
+    form();
+    delete_long_names(2);
+    submit(at(0), OVERRIDE_DELETE, long_name(2));
+    run_ms(1000, 2);
+    ck_assert(has(at(0), OVERRIDE_DELETE, long_name(2)));
+    run_ms(200, 3);
+    ck_assert_ptr_null(user_at(at(0), long_name(2)));
+    end();
+}
+END_TEST
+
+START_TEST(a_user_that_changes_during_a_round_is_not_purged) {
+    start_nodes(2, 3);
+    form();
+    start_slow_round();
+    commit(at(0), OVERRIDE_SET, long_name(0));
+    files[0].users = 2;
+    commit(at(0), OVERRIDE_DELETE, long_name(1));
+    files[2].busy_until_ms = 0;
+    run_ms(200, 3);
+    ck_assert(has(at(0), OVERRIDE_SET, long_name(0)));
+    ck_assert(has(at(0), OVERRIDE_DELETE, long_name(1)));
+    ck_assert_ptr_null(user_at(at(0), long_name(2)));
+    end();
+}
+END_TEST
+
+START_TEST(an_answer_counts_only_for_its_own_round) {
+    start_nodes(2, 3);
+    form();
+    start_slow_round();
+    struct member *leader = world_leader(world)->member;
+    const uint64_t current = leader->deletions.round.number;
+    for (uint64_t number = current - 1; number <= current; number++) {
+        struct buffer answer = BUFFER_EMPTY;
+        fields_put_u8(&answer, DELETIONS_ANSWER);
+        fields_put_u64(&answer, number);
+        fields_put_u64(&answer, 0);
+        fields_put_id(&answer, &RAFT_ID_NONE);
+        member_deletions_received(leader, member_node_find(leader, &at(2)->id),
+                                  buffer_span(&answer));
+        buffer_free(&answer);
+        run_ms(200, 3);
+        ck_assert(has(at(0), OVERRIDE_DELETE, long_name(0)) == (number != current));
+    }
+    end();
+}
+END_TEST
+
+START_TEST(a_node_that_joins_before_the_purge_is_asked_too) {
+    size_t joins_before = 0;
+    for (uint64_t delay_ms = 0; delay_ms < 150; delay_ms += WORLD_TURN_MS) {
+        start_nodes(2, 4);
+        world->count = 3;
+        form();
+        world->count = 4;
+        files[3].users = 1;
+        start_slow_round();
+        files[2].busy_until_ms = world->now_ms + delay_ms;
+        world_meet(at(3), at(0), TICKET);
+        const struct member_state *state = &world_leader(world)->member->state;
+        while (state->map->nodes_count == 3) {
+            turn(4);
+        }
+        const bool is_before = state->overrides.count != 0;
+        joins_before += is_before;
+        run_ms(1000, 4);
+        ck_assert(!is_before || has(at(3), OVERRIDE_DELETE, long_name(0)));
+        end();
+    }
+    ck_assert_uint_gt(joins_before, 0);
+}
+END_TEST
+
+/* Checks that each deletion that the node has lost since BEFORE was cleared by every node's files.
+ * Updates BEFORE, and returns the number of those deletions. */
+static size_t check_purges(const struct node *node, struct overrides *before) {
+    const struct overrides *now = &member_overrides(node->member)->set;
+    size_t count = 0;
+    if (now->version <= before->version) {
+        return 0;
+    }
+    for (size_t i = 0; i < before->count; i++) {
+        const struct override *item = &before->items[i];
+        const bool is_purged = overrides_find(now, OVERRIDE_USER, item->name) == NULL;
+        count += is_purged;
+        for (size_t j = 0; is_purged && j < world->count; j++) {
+            ck_assert_msg(files[j].cleared[item->name.bytes[0] - 'a'] >= item->version,
+                          "seed %llu: purged without node %zu", (unsigned long long)world->seed, j);
+        }
+    }
+    overrides_free(before);
+    *before = overrides_copy(now);
+    return count;
+}
+
+/* May make a running node change a user, get other files, read them slowly, or crash. */
+static void disturb(struct node *node) {
+    const uint64_t choice = world_below(world, 3000);
+    const size_t user = world_below(world, LONG_NAMES);
+    if (choice < 20 && !node->member->overrides.wish.is_active) {
+        submit(node, choice < 2 ? OVERRIDE_SET : OVERRIDE_DELETE, long_name(user));
+    } else if (choice == 20) {
+        files[node->number].users = 1U << user;
+    } else if (choice == 21) {
+        files[node->number].busy_until_ms = world->now_ms + world_below(world, 3000);
+    } else if (choice == 22 || (choice == 23 && node == world_leader(world))) {
+        world_stop(node, user % 2 == 0);
+        node->down_until = world->now_ms + 1 + world_below(world, 1000);
+    }
+}
+
+START_TEST(no_fault_purges_a_deletion_without_every_member) {
+    size_t purged = 0;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        start_nodes(seed, 3 + seed % 3);
+        form();
+        world->network.keeps_order = false;
+        world->network.loss = 10;
+        world->network.repeat = 20;
+        world->network.slow = 20;
+        world->network.slow_ms = 3000;
+        struct overrides latest = {.count = 0};
+        for (const uint64_t until_ms = world->now_ms + LIMIT_MS; world->now_ms < until_ms;) {
+            turn(world->count);
+            for (size_t i = 0; i < world->count; i++) {
+                if (at(i)->member != NULL) {
+                    purged += check_purges(at(i), &latest);
+                    disturb(at(i));
+                }
+            }
+        }
+        overrides_free(&latest);
+        end();
+    }
+    ck_assert_uint_gt(purged, (size_t)SEEDS * LONG_NAMES_FITTING);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_change_is_answered_once_every_running_node_has_applied_it,
@@ -272,6 +557,13 @@ int main(void) {
         a_node_that_leaves_keeps_the_overrides_but_does_not_bring_them_back,
         a_node_that_missed_compacted_entries_gets_the_overrides_from_a_snapshot,
         no_node_accepts_logins_without_an_acknowledged_deletion,
+        deletions_are_purged_only_when_they_take_much_space_and_no_node_needs_them,
+        a_full_set_accepts_a_change_as_soon_as_the_last_member_confirms,
+        a_node_confirms_no_deletion_that_it_has_not_applied,
+        a_user_that_changes_during_a_round_is_not_purged,
+        an_answer_counts_only_for_its_own_round,
+        a_node_that_joins_before_the_purge_is_asked_too,
+        no_fault_purges_a_deletion_without_every_member,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));
 }
