@@ -36,6 +36,15 @@ static const struct released {
     {"2dece86/tail", "--appendonly yes"},
     {"2dece86/tiered", "--appendonly yes --cold-size-max 64mb --maxmemory 16mb"},
     {"2dece86/records", "--appendonly yes --cluster-enabled yes"},
+    {"09edfb0/log", "--appendonly yes"},
+    {"09edfb0/log_old", "--appendonly no"},
+    {"09edfb0/flushed", "--appendonly yes"},
+    {"09edfb0/replica", "--appendonly yes"},
+    {"09edfb0/divergence", "--appendonly yes"},
+    {"09edfb0/cluster", "--appendonly yes --cluster-enabled yes"},
+    {"09edfb0/tail", "--appendonly yes"},
+    {"09edfb0/tiered", "--appendonly yes --cold-size-max 64mb --maxmemory 16mb"},
+    {"09edfb0/records", "--appendonly yes --cluster-enabled yes"},
 };
 
 /* The program runs in the build's folder, which may be anywhere. */

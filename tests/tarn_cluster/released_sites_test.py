@@ -1,0 +1,80 @@
+"""Opens the cluster that version 0.3.0 left in tests/released: three peers, a standby node, and full overrides."""
+
+import os
+import socket
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import redis
+from compat.cluster import wait_until
+from compat.server import BUS_OFFSET, take
+from peer_nodes import Peer, PeersCase
+from undo_test import TARN_SERVER
+
+FIXTURE = Path(__file__).resolve().parent.parent / "released" / "09edfb0" / "sites.tar.gz"
+PASSWORD_CHANGE = "ACL SETUSER shop resetpass >new-password"
+
+
+def send(peer: Peer, command: str) -> Any:
+    """Runs a command at the standalone port, and returns its reply or the text of its error."""
+    try:
+        return peer.ask(*command.split(), port=peer.standalone_port)
+    except redis.RedisError as error:
+        return str(error)
+
+
+class ReleasedSites(PeersCase):
+    """`utils/upgrade-test COMMIT --sites` sets OLD_SERVER, which makes this a rolling upgrade under writes."""
+
+    def unpack(self) -> None:
+        """Creates the peers. Each directory is named after the port that the stored topology has for its node."""
+        subprocess.run(["tar", "-xzf", FIXTURE, "-C", self.root], check=True)
+        for config in sorted(Path(self.root).glob("*.conf")):
+            peer = Peer(self.root)
+            peer.port, peer.directory, peer.config = int(config.stem), str(config.with_suffix("")), str(config)
+            wait_until("no other test uses the port", lambda port=peer.port: take(port))
+            for port in (peer.port, peer.port + BUS_OFFSET):
+                socket.create_server(("127.0.0.1", port)).close()   # Fails if another program listens there.
+            self.addCleanup(peer.stop)
+            self.peers.append(peer)
+
+    def await_health(self) -> None:
+        """Waits until the home nodes vote and are in sync, and the standby node could be promoted."""
+        wait_until("the home site is healthy", lambda: all(
+            peer.is_ready() and peer.info().get("tarn_cluster_voters") == "3" for peer in self.peers[:-1]))
+        wait_until("the standby node is complete", lambda: self.peers[-1].info().get("tarn_site_candidate") == "1")
+
+    def check_contents(self) -> None:
+        """Compares each node with what the released version reported."""
+        for peer, line in zip(self.peers, FIXTURE.with_name("sites.txt").read_text("utf-8").splitlines(), strict=True):
+            self.assertEqual([peer.ask("CLUSTER", "MYID"), peer.ask("DEBUG", "DIGEST")], line.split())
+            self.assertEqual(peer.ask("AUTH", "app", "app-password"), "OK")
+            self.assertEqual(peer.ask("CONFIG", "GET", "maxmemory-policy")[1], "allkeys-adaptive")
+            self.assertEqual(len(peer.ask("CLUSTER", "UNSAFE-SCRIPTS")), 1)
+            self.assertEqual(peer.ask("SELECT", 2), "OK")
+            self.assertRaises(redis.ResponseError, peer.ask, "SELECT", 1)
+
+    def upgrade_in_turn(self) -> None:
+        """Replaces each old node. Until the last one is gone, no deletion is purged."""
+        writer = self.start_writer()
+        for peer in self.peers:
+            self.assertIn("limit of 128 KiB", send(self.peers[0], PASSWORD_CHANGE))
+            peer.stop(is_graceful=True)
+            peer.start()
+            self.await_health()
+        self.check_writer(writer)
+
+    def test_a_released_cluster_keeps_its_state_and_frees_its_overrides(self) -> None:
+        self.unpack()
+        for peer in self.peers:
+            peer.start(program=os.environ.get("OLD_SERVER", TARN_SERVER))
+        self.await_health()
+        self.check_contents()
+        if "OLD_SERVER" in os.environ:
+            self.upgrade_in_turn()
+        wait_until("the password changes", lambda: send(self.peers[-1], PASSWORD_CHANGE) == "OK")
+        for peer in self.peers:
+            wait_until("the node has the change", lambda peer=peer: send(peer, "AUTH shop new-password") == "OK")
+            self.assertEqual([row[0] for row in peer.ask("ACL", "OVERRIDES")], ["app", "former-east", "former-west", "shop"])
+            self.assertEqual(peer.ask("ACL", "USERS"), ["app", "default", "shop"])
