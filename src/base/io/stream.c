@@ -76,6 +76,10 @@ bool stream_flush(struct stream *stream) {
         if (stream->out.capacity > OUT_KEPT_BYTES) {
             buffer_free(&stream->out);
         }
+    } else if (stream->sent >= OUT_KEPT_BYTES && stream->sent >= stream_waiting_bytes(stream) / 4) {
+        /* A peer that always lags would otherwise make the buffer keep all that was ever sent. */
+        buffer_consume(&stream->out, stream->sent);
+        stream->sent = 0;
     }
     return true;
 }

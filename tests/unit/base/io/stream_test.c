@@ -86,6 +86,22 @@ START_TEST(stream_sends_what_the_socket_takes_and_the_rest_when_it_can) {
 }
 END_TEST
 
+START_TEST(stream_drops_sent_bytes_although_the_peer_always_lags) {
+    struct pair pair;
+    pair_begin(&pair);
+    while (pair.stream.sent_bytes < MUCH) {
+        const size_t missing = MUCH / 4 - stream_waiting_bytes(&pair.stream);
+        memset(buffer_reserve(&pair.stream.out, missing), 'x', missing);
+        buffer_commit(&pair.stream.out, missing);
+        turn(&pair);
+        ck_assert(stream_flush(&pair.stream));
+        drain(pair.other);
+        ck_assert_uint_lt(pair.stream.out.length, MUCH / 2);
+    }
+    pair_end(&pair);
+}
+END_TEST
+
 START_TEST(stream_tells_that_something_came_until_it_is_read) {
     struct pair pair;
     char bytes[8];
@@ -136,6 +152,7 @@ int main(void) {
     const TTest *tests[] = {
         stream_is_not_told_of_input_while_it_does_not_listen,
         stream_sends_what_the_socket_takes_and_the_rest_when_it_can,
+        stream_drops_sent_bytes_although_the_peer_always_lags,
         stream_tells_that_something_came_until_it_is_read,
         stream_tells_that_the_other_side_has_gone,
     };
