@@ -53,9 +53,9 @@
 #define OPLOG_SHARED_WRITE_BYTES ((uint64_t)512 * 1024)
 #define OPLOG_SHARED_SYNC_MS (OPLOG_SYNC_PERIOD_MS / 4)
 /* Frames in memory: written ones that no sync has covered; beyond it nothing more is written. */
-#define OPLOG_UNSYNCED_BYTES_MAX ((uint64_t)64 * 1024 * 1024)
+#define OPLOG_UNSYNCED_BYTES_MAX ((uint64_t)32 * 1024 * 1024)
 /* Frames in memory that are not written yet; from it on the log is full. */
-#define OPLOG_PENDING_BYTES_MAX ((uint64_t)64 * 1024 * 1024)
+#define OPLOG_PENDING_BYTES_MAX ((uint64_t)32 * 1024 * 1024)
 /* Empty frames kept for the next appends: what one sync covers, and what comes while it lasts. */
 #define OPLOG_SPARE_BYTES_MAX (2 * OPLOG_SYNC_BYTES)
 

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #define WAIT_FOR_EVER INT64_MAX
+/* Spare frames are freed after this long without a sync. */
+#define SPARE_KEPT_US ((int64_t)2 * OPLOG_SYNC_PERIOD_MS * 1000)
 
 /* What one sync covers. */
 struct sync_work {
@@ -219,16 +221,35 @@ static int64_t due_us(const struct oplog *oplog, int64_t now_us) {
     return next_us > now_us ? next_us : now_us + (int64_t)OPLOG_SYNC_PERIOD_MS * 1000;
 }
 
+/* Frees the spare frames. They count as the log's memory until they are gone. With the mutex, which
+ * is released meanwhile. */
+static void free_spare_frames(struct oplog *oplog) {
+    struct list frames;
+    list_init(&frames);
+    oplog->synced_bytes = oplog->spare_bytes;
+    held_frames_keep(oplog, &frames, 0);
+    mutex_unlock(&oplog->mutex);
+    held_frames_free(&frames);
+    memory_forget_freed();
+    mutex_lock(&oplog->mutex);
+    oplog->synced_bytes = 0;
+}
+
 void syncer_main(void *context) {
     struct oplog *oplog = context;
     mutex_lock(&oplog->mutex);
     while (!oplog->is_stopping) {
         int64_t now_us = clock_monotonic_us();
         int64_t until_us = due_us(oplog, now_us);
+        const int64_t idle_us =
+            oplog->spare_bytes == 0 ? WAIT_FOR_EVER : oplog->sync_began_us + SPARE_KEPT_US;
         if (until_us <= now_us) {
             syncer_step(oplog);
+        } else if (idle_us <= now_us) {
+            free_spare_frames(oplog);
         } else {
-            clock_condition_wait(&oplog->syncer_wake, &oplog->mutex, until_us);
+            clock_condition_wait(&oplog->syncer_wake, &oplog->mutex,
+                                 until_us < idle_us ? until_us : idle_us);
         }
     }
     mutex_unlock(&oplog->mutex);
