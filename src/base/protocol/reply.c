@@ -1,6 +1,7 @@
 #include "base/protocol/reply.h"
 
 #include "base/assertion.h"
+#include "base/headroom.h"
 #include "base/memory.h"
 
 #define REPLY_BLOCKS_CAPACITY_MIN 4
@@ -24,6 +25,31 @@ void reply_clear(struct reply *reply) {
     ASSERT(reply->blocks_bytes == 0);
     buffer_clear(&reply->buffer);
     reply->is_cut = false;
+    reply->private_bytes = 0;
+    reply->checked_bytes = 0;
+}
+
+bool reply_has_memory_for(const struct reply *reply, size_t bytes) {
+    size_t total;
+    return !__builtin_add_overflow(reply_own_bytes(reply), bytes, &total) &&
+           (reply->memory_max == 0 || total <= reply->memory_max) && headroom_allows_request(total);
+}
+
+void reply_refuse(struct reply *reply, struct reply_mark mark) {
+    reply_rewind(reply, mark);
+    reply_error(reply,
+                "OOM The reply is too large for the available memory. Request less data at once");
+}
+
+bool reply_check_limits(struct reply *reply) {
+    if (reply->is_cut) {
+        return true;
+    }
+    const bool is_over = reply->bytes_max != 0 && reply_bytes(reply) >= reply->bytes_max;
+    reply->is_cut = is_over || !reply_has_memory_for(reply, 0);
+    reply->cut_bytes = is_over ? reply->bytes_max : reply_bytes(reply);
+    reply->checked_bytes = headroom_next_check(reply->buffer.length + reply->private_bytes);
+    return reply->is_cut;
 }
 
 size_t reply_memory_bytes(const struct reply *reply) {
@@ -290,7 +316,14 @@ void reply_rewind(struct reply *reply, struct reply_mark mark) {
     ASSERT(mark.blocks_count <= reply->blocks_count);
     release_blocks_from(reply, mark.blocks_count);
     reply->buffer.length = mark.at;
-    reply->is_cut = reply->is_cut && reply_bytes(reply) >= reply->bytes_max;
+    if (reply->private_bytes > reply->blocks_bytes) {
+        reply->private_bytes = reply->blocks_bytes;
+    }
+    if (UNLIKELY(reply->is_cut) && reply_bytes(reply) < reply->cut_bytes) {
+        reply->is_cut = false;
+        reply->checked_bytes = reply->buffer.length + reply->private_bytes;
+        buffer_shrink(&reply->buffer); /* Its unused capacity would count toward maxmemory. */
+    }
 }
 
 void reply_append_part(struct reply *to, const struct reply *from, struct reply_mark begin,
@@ -308,7 +341,10 @@ void reply_append_part(struct reply *to, const struct reply *from, struct reply_
         block_hold(item.block);
         push_block(to, item);
     }
-    to->is_cut = to->is_cut || from->is_cut;
+    if (UNLIKELY(from->is_cut) && !to->is_cut) {
+        to->is_cut = true;
+        to->cut_bytes = reply_bytes(to);
+    }
 }
 
 void reply_append(struct reply *to, const struct reply *from) {

@@ -21,6 +21,9 @@
 /* The most bytes that a header takes: its type, a number, CR LF. */
 #define REPLY_HEADER_BYTES_MAX (1 + NUMBER_TEXT_BYTES_MAX + 2)
 
+/* A reply may grow by this much without a check of the available memory. */
+#define REPLY_UNCHECKED_BYTES ((size_t)256 * 1024)
+
 struct reply_block {
     size_t at;           /* bytes of the buffer that go out before it */
     struct block *block; /* one reference */
@@ -33,10 +36,14 @@ struct reply {
     struct reply_block *blocks;
     uint32_t blocks_count;
     uint32_t blocks_capacity;
-    size_t blocks_bytes; /* sum of the lengths */
-    int protocol;        /* 2 or 3 */
-    bool is_cut;         /* elements were left out: the reply must not be sent */
-    size_t bytes_max;    /* a larger reply is never sent: see reply_is_full(); 0: no limit */
+    size_t blocks_bytes;  /* sum of the lengths */
+    int protocol;         /* 2 or 3 */
+    bool is_cut;          /* elements were left out: the reply must not be sent */
+    size_t bytes_max;     /* a larger reply is never sent: see reply_is_full(); 0: no limit */
+    size_t memory_max;    /* likewise, for reply_own_bytes() */
+    size_t private_bytes; /* of blocks_bytes, those of blocks that were made for this reply */
+    size_t checked_bytes; /* memory has been checked for this much text and private blocks */
+    size_t cut_bytes;     /* with is_cut: a rewind to fewer bytes makes the reply whole again */
 };
 
 /* Where a deferred header goes; see reply_mark_here(). */
@@ -54,15 +61,31 @@ static inline size_t reply_bytes(const struct reply *reply) {
     return reply->buffer.length + reply->blocks_bytes;
 }
 
-/* True: the reply will never be sent, because it is beyond what its client may leave unread. A
- * command asks before each element that it writes, and leaves out the rest: neither time nor memory
- * goes into a reply for nobody. The count that was written before need not be right then. */
+/* Returns the memory that exists only for the reply's content. Stored values are not included. */
+static inline size_t reply_own_bytes(const struct reply *reply) {
+    return reply->buffer.length + reply->private_bytes +
+           reply->blocks_count * sizeof(*reply->blocks);
+}
+
+/* Whether there is memory for this many more bytes, by memory_max and base/headroom.h. */
+bool reply_has_memory_for(const struct reply *reply, size_t bytes);
+/* Replaces everything after the mark with an error that says that the reply does not fit. */
+void reply_refuse(struct reply *reply, struct reply_mark mark);
+
+/* The slow half of reply_is_full(). */
+bool reply_check_limits(struct reply *reply);
+
+/* Whether the reply exceeds its client's output limit or the available memory. Such a reply is
+ * marked as cut, and is never sent. A command asks before each element that it writes, and omits
+ * the rest, so the count that it wrote before need not be right. */
 static inline bool reply_is_full(struct reply *reply) {
-    if (LIKELY(reply->bytes_max == 0 || reply_bytes(reply) < reply->bytes_max)) {
+    if (LIKELY(!reply->is_cut &&
+               reply->buffer.length + reply->private_bytes <
+                   reply->checked_bytes + REPLY_UNCHECKED_BYTES &&
+               (reply->bytes_max == 0 || reply_bytes(reply) < reply->bytes_max))) {
         return false;
     }
-    reply->is_cut = true;
-    return true;
+    return reply_check_limits(reply);
 }
 
 /* What it takes of memory: values that others hold, too, by its share of them. */

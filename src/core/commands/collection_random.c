@@ -5,6 +5,9 @@
 
 /* Fewer than a part of a large collection are drawn; more are chosen in one walk. */
 #define DRAWN_PARTS 4
+/* The size of a reply is predicted from at least this many bytes and draws. */
+#define SAMPLE_BYTES ((size_t)64 * 1024)
+#define SAMPLE_DRAWS 16
 
 struct draw {
     const struct collection_reply *what;
@@ -123,6 +126,42 @@ static void reply_different(struct draw *draw, uint64_t count) {
     visit_elements(draw, select_visit, &selection);
 }
 
+/* ---- with repetitions ---- */
+
+/* Whether there is memory for `count` more elements of this average size. The reply stops growing
+ * at the client's output limit. */
+static bool has_memory_for(const struct reply *reply, uint64_t count, size_t element_bytes) {
+    size_t bytes;
+    if (__builtin_mul_overflow(count, element_bytes, &bytes)) {
+        bytes = SIZE_MAX;
+    }
+    return reply_has_memory_for(
+        reply, reply->bytes_max != 0 && reply->bytes_max < bytes ? reply->bytes_max : bytes);
+}
+
+/* Replies with `count` independent draws. The count is not bounded by the collection, so the first
+ * draws predict the size of the reply, and one that cannot fit is refused early. */
+static void reply_repeated(struct draw *draw, uint64_t count) {
+    struct reply *reply = draw->call->reply;
+    const struct reply_mark mark = reply_mark_here(reply);
+    const size_t before = reply_own_bytes(reply);
+    bool is_predicted = false;
+    reply_count(draw, count);
+    for (uint64_t done = 1; done <= count && !reply_is_full(reply); done++) {
+        struct element element;
+        draw_any(draw, &element);
+        reply_one(element.name, element.value, draw);
+        const size_t bytes = reply_own_bytes(reply) - before;
+        if (!is_predicted && bytes >= SAMPLE_BYTES && done >= SAMPLE_DRAWS) {
+            is_predicted = true;
+            if (!has_memory_for(reply, count - done, bytes / done)) {
+                reply_refuse(reply, mark);
+                return;
+            }
+        }
+    }
+}
+
 /* ---- the command ---- */
 
 /* Reads the count and the option. False: the reply says what is wrong. */
@@ -184,11 +223,7 @@ void collection_random(struct call *call, const struct collection_reply *what) {
     }
     if (wanted >= 0) {
         reply_different(&draw, (uint64_t)wanted);
-        return;
-    }
-    reply_count(&draw, (uint64_t)-wanted);
-    for (; wanted < 0 && !reply_is_full(call->reply); wanted++) {
-        draw_any(&draw, &element);
-        reply_one(element.name, element.value, &draw);
+    } else {
+        reply_repeated(&draw, (uint64_t)-wanted);
     }
 }

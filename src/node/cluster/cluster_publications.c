@@ -1,6 +1,7 @@
 #include "node/cluster/cluster_publications.h"
 
 #include "base/bytes.h"
+#include "base/headroom.h"
 #include "base/io/clock.h"
 #include "base/io/mutex_ranks.h"
 #include "base/logger.h"
@@ -10,9 +11,12 @@
 #include "core/cluster/member/bus_publication.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/worker.h"
 
 #define TELL_MS 1000
+/* An empty queue keeps at most this capacity, which counts toward maxmemory. */
+#define QUEUE_KEPT_BYTES ((size_t)128 * 1024)
 /* A direct link that carries messages repeats their number at this interval. */
 #define NUMBER_PERIOD_MS 1000
 
@@ -84,14 +88,19 @@ void cluster_publications_free(struct cluster_publications *publications) {
 
 /* ---- to other nodes ---- */
 
-static bool message_put(struct buffer *out, bool is_sharded, struct span channel,
-                        struct span text) {
+/* Queues a message for the cluster thread, or returns false if it does not fit. A worker allocates
+ * the queue, so it would count toward maxmemory unless it were declared. With the mutex. */
+static bool message_put(struct cluster_publications *publications, bool is_sharded,
+                        struct span channel, struct span text) {
+    struct buffer *out = &publications->waiting;
     struct message_header header = {.is_sharded = is_sharded,
                                     .length = bus_publication_bytes(channel, text)};
     if (header.length > BUS_PUBLICATION_BYTES_MAX ||
-        out->length + sizeof(header) + header.length > PUBLICATIONS_BYTES_MAX) {
+        out->length + sizeof(header) + header.length > PUBLICATIONS_BYTES_MAX ||
+        !headroom_fits_append(out, sizeof(header) + header.length)) {
         return false;
     }
+    transit_add(publications->node, sizeof(header) + header.length);
     buffer_append(out, &header, sizeof(header));
     bus_publication_write(out, channel, text);
     return true;
@@ -123,7 +132,7 @@ void cluster_publish_message(struct worker *worker, bool is_sharded, struct span
         return;
     }
     mutex_lock(&publications->mutex);
-    bool is_put = message_put(&publications->waiting, is_sharded, channel, text);
+    bool is_put = message_put(publications, is_sharded, channel, text);
     bool wakes = !publications->is_woken &&
                  (publications->waiting.length >= BUS_BATCH_BYTES_MAX || !publishes_more(worker));
     publications->is_woken |= wakes;
@@ -263,11 +272,13 @@ void cluster_publications_send(struct cluster_publications *publications,
         }
     }
     publications->number = number;
+    const size_t taken_bytes = taken.length;
     buffer_clear(&taken);
-    if (taken.capacity > BUS_BODY_BYTES_MAX) {
+    if (taken.capacity > QUEUE_KEPT_BYTES) {
         buffer_free(&taken);
         buffer_free(&publications->frame);
     }
+    transit_remove(publications->node, taken_bytes);
     publications->sending = taken;
 }
 

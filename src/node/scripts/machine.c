@@ -26,6 +26,7 @@ static void answer_client(const struct script_run *run) {
     struct reply *reply = &run->connection->reply;
     reply->protocol = run->client_protocol;
     reply->bytes_max = run->client_bytes_max;
+    reply->memory_max = run->client_memory_max;
 }
 
 /* Calls a script, which finds KEYS and ARGV among its globals. */
@@ -319,7 +320,12 @@ void machine_run(struct machine *machine, struct script_run *run) {
     run->protocol = 2;
     run->client_protocol = connection->reply.protocol;
     run->client_bytes_max = connection->reply.bytes_max;
+    run->client_memory_max = connection->reply.memory_max;
     connection->reply.bytes_max = 0;
+    connection->reply.memory_max = 0;
+    /* In a transaction whose reply has been cut, the script must still see whole replies. */
+    const bool was_cut = connection->reply.is_cut;
+    connection->reply.is_cut = false;
     run->mark = reply_mark_here(&connection->reply);
     machine->run = run;
     connection->flags |= CONNECTION_IN_SCRIPT;
@@ -337,6 +343,10 @@ void machine_run(struct machine *machine, struct script_run *run) {
     } else if (status != 0) {
         reply_rewind(&connection->reply, run->mark);
         write_failure(interpreter, run);
+    }
+    if (UNLIKELY(was_cut)) {
+        connection->reply.is_cut = true;
+        connection->reply.cut_bytes = 0;
     }
     lua_settop(interpreter->lua, 0);
     machine_limit_garbage(machine);

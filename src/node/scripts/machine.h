@@ -67,6 +67,7 @@ struct script_run {
     int protocol;              /* of what redis.call() answers: redis.setresp() */
     int client_protocol;       /* of the script's own answer */
     size_t client_bytes_max;   /* likewise: its commands answer the script whole */
+    size_t client_memory_max;  /* likewise */
     int32_t slot;              /* in a cluster: of its keys so far, or -1 */
     struct script_footprint *footprint; /* in a cluster, during the run */
     struct reply_mark mark;

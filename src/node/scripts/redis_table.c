@@ -230,7 +230,7 @@ static bool push_kept_ok(lua_State *lua, struct script_run *run) {
 
 /* ---- the call ---- */
 
-/* Its answer is on the top of the stack. True: it is an error. */
+/* Runs a command, and pushes its reply. Returns whether that is an error. */
 static bool call(lua_State *lua) {
     struct script_run *run = run_of(lua);
     uint32_t count;
@@ -244,6 +244,10 @@ static bool call(lua_State *lua) {
     if (UNLIKELY(!execute(run, args, count))) {
         interpreter_of(lua)->is_ending = true;
         interpreter_check_end(lua);
+    }
+    if (UNLIKELY(reply->is_cut)) {
+        reply_refuse(reply, run->mark);
+        reply->is_cut = false;
     }
     reply->protocol = run->client_protocol;
     bool is_error = !push_kept_ok(lua, run) && lua_reply_push(lua, reply, run->mark);

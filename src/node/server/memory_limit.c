@@ -1,11 +1,14 @@
 #include "node/server/memory_limit.h"
 
+#include "base/headroom.h"
 #include "base/io/control_group.h"
 #include "base/logger.h"
 #include "base/protocol/info_fields.h"
+#include "node/worker/cold/spilling.h"
 #include "node/worker/worker.h"
 
 #include <inttypes.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 /* The log warns at each multiple of WARNING_STEP_PERCENT from NEAR_PERCENT on. It begins at
@@ -13,6 +16,8 @@
 #define EARLY_PERCENT 75
 #define NEAR_PERCENT 90
 #define WARNING_STEP_PERCENT ((uint64_t)5)
+/* One request may always use this much memory, however low maxmemory is. */
+#define REQUEST_BYTES_MIN ((uint64_t)64 * 1024 * 1024)
 
 static uint64_t in_mib(uint64_t bytes) {
     return bytes >> 20;
@@ -61,7 +66,35 @@ static uint64_t percent_of(const struct store_options *options) {
     return options->maxmemory_setting < 0 ? (uint64_t)-options->maxmemory_setting : 0;
 }
 
-void memory_limit_apply(struct memory_limit *limit) {
+/* Returns the lower of the limits on the address space and the data segment, or 0. */
+static uint64_t address_limit(void) {
+    struct rlimit space = {.rlim_cur = RLIM_INFINITY};
+    struct rlimit data = space;
+    (void)getrlimit(RLIMIT_AS, &space);
+    (void)getrlimit(RLIMIT_DATA, &data);
+    const rlim_t bytes = space.rlim_cur < data.rlim_cur ? space.rlim_cur : data.rlim_cur;
+    return bytes == RLIM_INFINITY ? 0 : bytes;
+}
+
+/* Sets the limits of base/headroom.h. A request may need `needed_bytes` to read the data once. */
+static void set_headroom(const struct memory_limit *limit, uint64_t needed_bytes) {
+    const uint64_t maxmemory = atomic_load(&limit->maxmemory);
+    const uint64_t least = needed_bytes > REQUEST_BYTES_MIN ? needed_bytes : REQUEST_BYTES_MIN;
+    headroom_set_limits(&(struct headroom_limits){
+        .resident_bytes = atomic_load(&limit->available_bytes),
+        .address_bytes = address_limit(),
+        .request_bytes = maxmemory == 0 || maxmemory > least ? maxmemory : least,
+    });
+}
+
+/* Returns the memory for a reply with all data, which is less compact than the data itself. */
+static uint64_t full_reply_bytes(const struct node *node) {
+    return 2 * node_heap_bytes(node) +
+           (node_cold(node) == NULL ? 0 : (uint64_t)SPILLING_EXCESS_BYTES_MAX);
+}
+
+/* Derives the bytes of maxmemory from the option. */
+static void set_maxmemory(struct memory_limit *limit) {
     ASSERT(node_is_stopped(&limit->server->node));
     struct store_options *options = &limit->server->options->store;
     const uint64_t percent = percent_of(options);
@@ -73,6 +106,12 @@ void memory_limit_apply(struct memory_limit *limit) {
                    in_mib((uint64_t)options->maxmemory), percent, in_mib(available));
     }
     advise_on_maxmemory(limit, (uint64_t)options->maxmemory);
+    atomic_store(&limit->maxmemory, (uint64_t)options->maxmemory);
+}
+
+void memory_limit_apply(struct memory_limit *limit) {
+    set_maxmemory(limit);
+    set_headroom(limit, full_reply_bytes(&limit->server->node));
 }
 
 /* Lets maxmemory follow a changed limit. Under a stop. */
@@ -90,7 +129,8 @@ void memory_limit_init(struct memory_limit *limit, struct server *server) {
         .visit = {.run = follow_limit, .context = limit},
     };
     measure(limit);
-    memory_limit_apply(limit);
+    set_maxmemory(limit);
+    set_headroom(limit, 0);
 }
 
 /* Warns once at each level. A level warns again only after the use was two steps below it. */
@@ -117,6 +157,7 @@ void memory_limit_watch(struct memory_limit *limit) {
     if (measure(limit) && !atomic_exchange(&limit->is_visit_posted, true)) {
         stop_post(&limit->server->node, &limit->visit);
     }
+    set_headroom(limit, full_reply_bytes(&limit->server->node));
     warn_of_use(limit);
 }
 

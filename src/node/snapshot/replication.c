@@ -1,6 +1,7 @@
 #include "node/snapshot/replication.h"
 
 #include "base/assertion.h"
+#include "base/headroom.h"
 #include "base/io/clock.h"
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
@@ -390,13 +391,21 @@ static uint64_t absent_needs(struct replication *replication, const struct reten
     return needs;
 }
 
+/* While less memory than this is available, a WAL in memory keeps no more than this. */
+#define SCARCE_MEMORY_BYTES ((uint64_t)32 * 1024 * 1024)
+
+/* Returns how much of the WAL is kept at most for connected replicas. */
 static uint64_t bytes_kept(const struct replication *replication, bool is_memory) {
     const struct replication_settings *settings = &replication->settings;
     uint64_t backlog = replication->has_backlog ? settings->backlog_bytes : 0;
     if (!is_memory) {
         return UINT64_MAX;
     }
-    return settings->memory_bytes_max > backlog ? settings->memory_bytes_max : backlog;
+    const uint64_t bytes =
+        settings->memory_bytes_max > SCARCE_MEMORY_BYTES && !headroom_fits(SCARCE_MEMORY_BYTES)
+            ? SCARCE_MEMORY_BYTES
+            : settings->memory_bytes_max;
+    return bytes > backlog ? bytes : backlog;
 }
 
 /* Adds the needs of connected remote copies. A WAL in memory has the same limits for the sites as

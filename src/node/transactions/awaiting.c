@@ -78,8 +78,8 @@ bool awaiting_is_wanted(const struct connection *connection, const struct queued
     struct call_waiting waiting = {.note = BUFFER_EMPTY};
     struct reply reply;
     reply_init(&reply, 2);
-    scratch_run(scratch,
-                &(struct scratch_run){connection, command, connection->database, &reply, &waiting});
+    scratch_run(scratch, &(struct scratch_run){connection, command, connection->database, &reply,
+                                               &waiting, 0});
     scratch_end(scratch);
     reply_free(&reply);
     *wanted =

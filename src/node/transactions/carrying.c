@@ -1,5 +1,6 @@
 #include "node/transactions/carrying.h"
 
+#include "base/headroom.h"
 #include "base/memory.h"
 #include "node/transactions/narrowing.h"
 #include "node/transactions/scratch.h"
@@ -10,6 +11,12 @@
     "CROSSSLOT A cross-shard command uses a key that is modified by a script or SWAPDB in the "    \
     "same transaction. Give the keys a common hash tag, or use an unsharded database"
 #define HAS_TOTALS "CROSSSLOT MAXCOUNT and MAXSIZE need all streams on one shard"
+
+#define COPY_LIMIT_MAX ((uint64_t)1 << 56)
+/* Covers the headers of effects and replies when cluster-copy-limit is small. */
+#define OUTPUT_MARGIN_BYTES ((size_t)2 * 1024 * 1024)
+/* A value that its items spell out takes at most this many times their size. */
+#define MEMORY_PER_ITEM_MAX 64
 
 /* ---- ways and views ---- */
 
@@ -295,15 +302,56 @@ static bool needs_look(const struct carrying *carrying) {
     return false;
 }
 
-/* Makes the parts of a look at the views that are due. */
+/* Returns cluster-copy-limit, capped so that small multiples of it cannot overflow. */
+static uint64_t copy_limit(const struct carrying *carrying) {
+    const uint64_t limit =
+        (uint64_t)carrying->plan->connection->home->node->options->cluster_copy_limit;
+    return limit < COPY_LIMIT_MAX ? limit : COPY_LIMIT_MAX;
+}
+
+/* Whether the view counts toward cluster-copy-limit. The others have at most one element. */
+static bool is_limited(const struct fetch *fetch) {
+    if (fetch->view == CARRIAGE_FIRST || fetch->view == CARRIAGE_LAST) {
+        return fetch->pops_count > 1 || !span_is(fetch->argument, "1");
+    }
+    return fetch->view == CARRIAGE_WHOLE || fetch->view == CARRIAGE_SUBSET ||
+           fetch->view == CARRIAGE_PREVIEW || fetch->view == CARRIAGE_PROBE;
+}
+
+/* Chooses the views of the next look and the limit for each, so that the look cannot bring more
+ * than twice cluster-copy-limit.
+ *
+ * If the request is within the limit, at most half of its views exceed an equal share. So the share
+ * can double for the next look, and N views need about log2(N) looks at worst. */
+static void share_limit(struct carrying *carrying) {
+    const uint64_t limit = copy_limit(carrying);
+    uint64_t count = 0;
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        count += fetch_at(carrying, i)->is_due && is_limited(fetch_at(carrying, i));
+    }
+    const uint64_t least = carrying->was_share_small ? 2 * carrying->share_bytes + 1 : 0;
+    uint64_t share = count == 0 ? limit : 2 * limit / count;
+    share = share > least ? share : least;
+    carrying->share_bytes = share < limit ? share : limit;
+    carrying->was_share_small = false;
+    uint64_t left = 2 * limit;
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        struct fetch *fetch = fetch_at(carrying, i);
+        const uint64_t bytes = is_limited(fetch) ? carrying->share_bytes : 0;
+        fetch->is_asked = fetch->is_due && bytes <= left;
+        left -= fetch->is_asked ? bytes : 0;
+    }
+}
+
+/* Makes the parts of a look at views that are due. */
 static void ask(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
-    const int64_t limit = plan->connection->home->node->options->cluster_copy_limit;
+    share_limit(carrying);
     plan_clear_parts(plan);
     carrying->has_looked = true;
     for (size_t i = 0; i < fetches_count(carrying); i++) {
         const struct fetch *fetch = fetch_at(carrying, i);
-        if (!fetch->is_due) {
+        if (!fetch->is_asked) {
             continue;
         }
         const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
@@ -321,7 +369,7 @@ static void ask(struct carrying *carrying) {
         } else {
             reply_bulk(out, fetch->argument);
         }
-        reply_bulk_integer(out, limit);
+        reply_bulk_integer(out, (int64_t)carrying->share_bytes);
         if (fetch->group.bytes != NULL) {
             piece.args_count = 6;
             out = plan_add(plan, &piece);
@@ -335,28 +383,29 @@ static void ask(struct carrying *carrying) {
     }
 }
 
-/* Keeps what the look has brought. False: that is too much. */
+/* Keeps what the look has brought. A view that exceeded its share stays due. Returns false if the
+ * request exceeds cluster-copy-limit. */
 static bool take_answers(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
     bool is_whole = true;
     size_t bytes = 0;
     for (size_t i = 0; i < fetches_count(carrying); i++) {
         struct fetch *fetch = fetch_at(carrying, i);
-        if (fetch->is_due) {
+        if (fetch->is_asked) {
             const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
             struct plan_part *part = plan_part_of_key(plan, key.database, key.key);
-            fetch->is_due = false;
             buffer_clear(&fetch->effects);
-            is_whole &=
-                plan_take_string(part, &fetch->effects) == '$' && narrowing_take_header(fetch);
+            fetch->is_due = plan_take_string(part, &fetch->effects) != '$';
+            carrying->was_share_small |= fetch->is_due;
+            is_whole &= fetch->is_due ? carrying->share_bytes < copy_limit(carrying)
+                                      : narrowing_take_header(fetch);
             fetch->lacks_group = fetch->group.bytes != NULL && plan_take_string(part, NULL) == '-';
         }
-        if (fetch->view == CARRIAGE_WHOLE || fetch->view == CARRIAGE_SUBSET ||
-            fetch->view == CARRIAGE_PREVIEW || fetch->pops_count > 1) {
+        if (!fetch->is_due && is_limited(fetch)) {
             bytes += fetch->effects.length;
         }
     }
-    return is_whole && bytes <= (uint64_t)plan->connection->home->node->options->cluster_copy_limit;
+    return is_whole && bytes <= copy_limit(carrying);
 }
 
 /* ---- the final parts ---- */
@@ -392,6 +441,7 @@ static void take_item(void *context, struct scratch_key key, struct span item, b
     }
     buffer_append_span(&carrying->items, item);
     carrying->items_write |= writes;
+    carrying->output_bytes += item.length;
 }
 
 /* Adds a command that has the key's shard track the key. The look itself tracks nothing, because a
@@ -520,31 +570,71 @@ static void add_on_streams(struct carrying *carrying, uint32_t index) {
     }
 }
 
-/* Makes the parts, with the views that are there. False: they cannot be loaded. */
+/* Returns how many bytes the commands in the scratch may produce. A transaction can multiply one
+ * fetched value, for example by copying it to many keys. */
+static size_t output_bytes_max(const struct carrying *carrying) {
+    size_t bytes = copy_limit(carrying) + OUTPUT_MARGIN_BYTES;
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        bytes += is_limited(fetch_at(carrying, i)) ? 0 : fetch_at(carrying, i)->effects.length;
+    }
+    for (uint32_t i = 0; i < carrying->plan->commands_count; i++) {
+        bytes += queued_command_bytes(&carrying->plan->commands[i].command);
+    }
+    return 2 * bytes;
+}
+
+/* Runs a command in the scratch. Sets plan.error if its result is too large. */
+static void run_in_scratch(struct carrying *carrying, struct scratch *scratch,
+                           struct plan_command *planned, size_t bytes_max) {
+    struct plan *plan = carrying->plan;
+    const size_t before = scratch_bytes(scratch);
+    const size_t output_before = carrying->output_bytes;
+    reply_clear(&planned->fixed);
+    planned->merge = MERGE_FIXED;
+    carrying->tracks_reads =
+        tracker_if_on(plan->connection) != NULL && (row_of(planned)->flags & COMMAND_READONLY) != 0;
+    if (!scratch_run(scratch, &(struct scratch_run){.connection = plan->connection,
+                                                    .command = &planned->command,
+                                                    .database = planned->database,
+                                                    .reply = &planned->fixed,
+                                                    .result_bytes_max = bytes_max})) {
+        plan->error = headroom_allows_request(bytes_max) && !planned->fixed.is_cut
+                          ? CARRIAGE_TOO_LARGE
+                          : NO_MEMORY;
+    }
+    flush_items(carrying);
+    /* SETRANGE and SETBIT make a large value from a small item. */
+    const size_t growth = scratch_bytes(scratch) > before ? scratch_bytes(scratch) - before : 0;
+    if (growth / MEMORY_PER_ITEM_MAX > carrying->output_bytes - output_before) {
+        carrying->output_bytes += growth;
+    }
+    carrying->output_bytes += reply_own_bytes(&planned->fixed);
+}
+
+/* Makes the parts, with the views that are there. May set plan.error. Returns false if the views
+ * cannot be loaded. */
 static bool make_parts(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
     struct scratch *scratch = scratch_begin(
         plan->connection->home, &(struct scratch_listener){carrying, take_item, take_read});
+    const size_t bytes_max = output_bytes_max(carrying);
     bool is_loaded = true;
+    carrying->output_bytes = 0;
     plan_clear_parts(plan);
     for (size_t i = 0; i < fetches_count(carrying) && is_loaded; i++) {
         const struct fetch *fetch = fetch_at(carrying, i);
         is_loaded = !fetch->is_for_scratch || scratch_load(scratch, buffer_span(&fetch->effects));
     }
-    for (uint32_t i = 0; i < plan->commands_count && is_loaded; i++) {
+    for (uint32_t i = 0; i < plan->commands_count && is_loaded && plan->error == NULL; i++) {
         struct plan_command *planned = &plan->commands[i];
         const enum way way = carrying->ways[i];
         if (way == WAY_SCRATCH || way == WAY_FLUSH || way == WAY_INTERSECTION ||
             way == WAY_DIFFERENCE || way == WAY_IF_FREE) {
-            reply_clear(&planned->fixed);
-            planned->merge = MERGE_FIXED;
-            carrying->tracks_reads = tracker_if_on(plan->connection) != NULL &&
-                                     (row_of(planned)->flags & COMMAND_READONLY) != 0;
-            scratch_run(scratch, &(struct scratch_run){.connection = plan->connection,
-                                                       .command = &planned->command,
-                                                       .database = planned->database,
-                                                       .reply = &planned->fixed});
-            flush_items(carrying);
+            if (carrying->output_bytes > bytes_max) {
+                plan->error = CARRIAGE_TOO_LARGE;
+                break;
+            }
+            run_in_scratch(carrying, scratch, planned, bytes_max);
         }
         if (way == WAY_FIRST_KEY) {
             add_on_first_key(carrying, i);
@@ -569,7 +659,9 @@ enum carrying_outcome carrying_step(struct carrying *carrying) {
             plan->error = CARRIAGE_TOO_LARGE;
             return CARRYING_REFUSES;
         }
-        narrowing_continue(carrying);
+        if (!needs_look(carrying)) {
+            narrowing_continue(carrying);
+        }
     }
     if (!needs_look(carrying) && !make_parts(carrying)) {
         plan->error = NO_MEMORY;

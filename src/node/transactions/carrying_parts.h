@@ -27,7 +27,8 @@ struct fetch {
     struct span argument;
     struct buffer request; /* holds an argument that is not part of the command */
     struct span group;     /* of XREADGROUP, which must exist; or without bytes */
-    bool is_due;           /* the next look, or the one in progress, fetches the view */
+    bool is_due;           /* the view has yet to be fetched */
+    bool is_asked;         /* the look in progress fetches it */
     bool is_for_scratch;
     uint32_t command;    /* the first one that names the key */
     bool is_shared;      /* another command in the scratch names the key, too */
@@ -48,8 +49,10 @@ struct carrying {
     uint32_t *fetch_of; /* by mention: its fetch */
     struct buffer fetches;
     bool has_looked;
-    bool finds_keys;   /* a command reads keys that it does not name */
-    bool tracks_reads; /* the client may cache the reply of the command in the scratch */
+    uint64_t share_bytes; /* the limit for each view in the last look */
+    bool was_share_small; /* a view exceeded that limit */
+    bool finds_keys;      /* a command reads keys that it does not name */
+    bool tracks_reads;    /* the client may cache the reply of the command in the scratch */
     struct buffer marks;
     struct span first_marks;
 
@@ -58,6 +61,7 @@ struct carrying {
     struct buffer items_key;
     uint32_t items_database;
     bool items_write;
+    size_t output_bytes; /* of all items and replies that the scratch has made */
 };
 
 /* Returns the number of fetches. */

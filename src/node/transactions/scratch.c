@@ -1,5 +1,6 @@
 #include "node/transactions/scratch.h"
 
+#include "base/glob.h"
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/keyspace/carriage.h"
@@ -15,6 +16,7 @@
 struct scratch {
     struct worker *worker;
     struct call_environment environment;
+    struct store_options options; /* for the running command */
     struct scratch_listener listener;
     struct buffer item;
     enum event told; /* the event of the last effect, which its item has already */
@@ -54,7 +56,7 @@ static void give_move(struct scratch *scratch, const struct place *place,
     place_find(&target);
     give_effect(scratch, &target, &(struct effect){.kind = EFFECT_KEY_DELETE});
     buffer_append_byte(&scratch->item, CARRIAGE_EFFECT);
-    carriage_write_value(&scratch->item, &target, place_entry(&target));
+    carriage_write_value(&scratch->item, &target, place_entry(&target), SIZE_MAX);
     give_item(scratch, (struct scratch_key){target.database, target.key}, true);
     give_effect(scratch, place,
                 &(struct effect){.kind = EFFECT_KEY_DELETE, .event = effect->event});
@@ -104,7 +106,7 @@ struct scratch *scratch_begin(struct worker *worker, const struct scratch_listen
         scratch->worker = worker;
         scratch->environment = (struct call_environment){
             .keyspace = keyspace_new(node->store_options, 1, node->keyspace->database_count, seeds),
-            .options = node->store_options,
+            .options = &scratch->options,
             .random = &worker->random,
             .request_level = feature_admission_request_level,
             .level_context = worker->node,
@@ -140,7 +142,15 @@ const struct entry *scratch_find(const struct scratch *scratch, struct scratch_k
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 
-void scratch_run(struct scratch *scratch, const struct scratch_run *run) {
+/* Whether a reply is an error for lack of memory. That of a Bloom filter has the code ERR. */
+static bool lacks_memory(struct span reply) {
+    return span_starts_with(reply, span_of_string("-OOM ")) ||
+           glob_match(span_of_string("-ERR * would exceed maxmemory *"), reply);
+}
+
+bool scratch_run(struct scratch *scratch, const struct scratch_run *run) {
+    scratch->options = *scratch->worker->node->store_options;
+    scratch->options.maxmemory = (int64_t)run->result_bytes_max;
     struct call call = {
         .environment = &scratch->environment,
         .command = run->command->command->command,
@@ -163,6 +173,11 @@ void scratch_run(struct scratch *scratch, const struct scratch_run *run) {
         scratch->worker->executor.corrections.hits += (int64_t)scratch->environment.hits;
         scratch->worker->executor.corrections.misses += (int64_t)scratch->environment.misses;
     }
+    return !run->reply->is_cut && !lacks_memory(buffer_span(&run->reply->buffer));
+}
+
+size_t scratch_bytes(const struct scratch *scratch) {
+    return store_of(scratch)->heap.used_bytes;
 }
 
 void scratch_end(struct scratch *scratch) {

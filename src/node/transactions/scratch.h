@@ -49,10 +49,13 @@ struct scratch_run {
     uint32_t database;
     struct reply *reply;
     struct call_waiting *waiting; /* NULL: the command does not wait */
+    size_t result_bytes_max;      /* takes the place of maxmemory for the command; 0: no limit */
 };
 
-/* Runs a data command. */
-void scratch_run(struct scratch *scratch, const struct scratch_run *run);
+/* Runs a data command. Returns false if there was no memory for its result or reply. */
+bool scratch_run(struct scratch *scratch, const struct scratch_run *run);
+/* Returns the memory that the values take. */
+size_t scratch_bytes(const struct scratch *scratch);
 void scratch_end(struct scratch *scratch);
 
 /* Frees the worker's scratch if it is not in use lately, or with `is_final`. */

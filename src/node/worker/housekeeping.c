@@ -168,6 +168,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
 void housekeeping_tick(struct worker *worker) {
     worker_publish_memory(worker);
     if (!worker->cron_is_due) {
+        client_eviction_check(worker);
         return;
     }
     worker->cron_is_due = false;

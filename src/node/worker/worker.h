@@ -158,6 +158,8 @@ struct worker {
     bool is_late;                  /* a command took long since the clock was read */
     bool evicts_on;                /* memory is short, and the next tick shall evict more */
     uint64_t memory_ceiling;       /* while evictions go on: commands may take no more */
+    int64_t clients_due_bytes;     /* memory_thread_bytes() at which clients are measured early */
+    int64_t clients_step_bytes;    /* the growth between two such measurements */
     bool may_hold;                 /* log or image may have no room in this tick */
     bool may_fetch;                /* the node had cold values at the tick's begin */
     bool log_has_failed;           /* at the tick's begin: nothing new can be appended for now */

@@ -1,8 +1,10 @@
 #include "core/commands/bitmap/bitmap.h"
 
+#include "base/headroom.h"
 #include "base/memory.h"
 #include "core/commands/arguments.h"
 #include "core/commands/bitmap/bits.h"
+#include "core/commands/result_size.h"
 #include "core/commands/string/string.h"
 #include "core/commands/value_needs.h"
 
@@ -287,7 +289,8 @@ static void copy_source(struct span source, unsigned char *result, size_t length
 
 /* False: there is no memory for the bits that several sources have, and the reply says so. */
 static bool find_alone(struct call *call, unsigned char *result, size_t length) {
-    struct block *repeated = block_try_new(length);
+    struct block *repeated =
+        call->is_of_primary || headroom_has_pages(2 * length) ? block_try_new(length) : NULL;
     if (repeated == NULL) {
         string_reply_no_memory(call);
         return false;
@@ -352,11 +355,12 @@ static void delete_target(struct call *call) {
     }
 }
 
+/* BITOP operation destination source ... */
 static void bitop(struct call *call) {
     const struct operation *operation = parse_operation(call);
     size_t length;
     if (operation == NULL || !check_sources_count(call, operation) ||
-        !measure_sources(call, &length)) {
+        !measure_sources(call, &length) || !result_size_check(call, length, true)) {
         return;
     }
     unsigned char small[BLOCK_BYTES_MIN];

@@ -42,6 +42,7 @@ static void reply_bits(struct call *call, struct bloom *bloom, int64_t iterator)
     reply_array(call->reply, 2);
     reply_integer(call->reply, iterator + (int64_t)length);
     reply_bulk_block(call->reply, block, 0, length);
+    call->reply->private_bytes += length;
     block_release(block);
 }
 

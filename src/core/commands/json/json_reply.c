@@ -1,19 +1,25 @@
 #include "core/commands/json/json_request.h"
 
+#include "base/headroom.h"
 #include "core/store/json/json_number.h"
 
 /* ---- the limit ---- */
 
 bool json_reply_grant(struct json_request *request, const struct json_value *value) {
     const struct json_style *style = &request->style;
+    const size_t steps_before = request->text_bytes / HEADROOM_SMALL_BYTES;
     if (value->tree == NULL && json_style_is_plain(style)) {
         request->text_bytes += value->content.length; /* A cheap estimate of the text's length. */
     } else {
         request->text_bytes += json_styled_bytes(value, style, JSON_REPLY_BYTES_MAX) +
                                style->newline.length + style->level * style->indent.length;
     }
-    return request->text_bytes <= JSON_REPLY_BYTES_MAX ||
-           json_request_fail(request, "ERR JSON reply is larger than the limit of 1 GiB");
+    if (request->text_bytes > JSON_REPLY_BYTES_MAX) {
+        return json_request_fail(request, "ERR JSON reply is larger than the limit of 1 GiB");
+    }
+    return request->text_bytes / HEADROOM_SMALL_BYTES == steps_before ||
+           headroom_allows_request(request->text_bytes) ||
+           json_request_fail(request, "OOM JSON reply is too large for the available memory");
 }
 
 bool json_reply_grant_matches(struct json_request *request) {

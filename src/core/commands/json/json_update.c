@@ -1,5 +1,6 @@
 #include "core/commands/json/json_update.h"
 
+#include "base/headroom.h"
 #include "core/commands/arguments.h"
 #include "core/commands/command.h"
 #include "core/commands/json/json_effects.h"
@@ -143,10 +144,18 @@ static bool check_limits(struct json_update *update, const struct json_intent *i
     if (intent->match->depth + (intent->step != NULL) + update->operand.depth > JSON_DEPTH_MAX) {
         return json_request_fail(&update->request, "ERR recursion limit exceeded");
     }
+    const size_t steps_before = update->growth_bytes / HEADROOM_SMALL_BYTES;
     update->growth_bytes += growth_of(update, intent);
     if (outgrows_memory(update)) {
         return json_request_fail(&update->request,
                                  "OOM command would add more JSON than 'maxmemory' allows");
+    }
+    /* The added text goes into both the document and the WAL. */
+    if (update->growth_bytes / HEADROOM_SMALL_BYTES != steps_before &&
+        update->growth_bytes <= JSON_TEXT_BYTES_MAX && !update->request.call->is_of_primary &&
+        !headroom_fits(2 * update->growth_bytes)) {
+        return json_request_fail(&update->request,
+                                 "OOM command would add more JSON than fits in memory");
     }
     const size_t bytes = root->tree != NULL ? json_text_bytes(root)
                                             : JSON_TEXT_PER_BYTE_MAX * json_pack_of(root).length;

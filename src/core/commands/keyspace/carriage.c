@@ -16,10 +16,16 @@
 #define SAMPLED_ELEMENTS 64
 /* A value takes at most about so many times more memory than its payload has bytes. */
 #define MEMORY_PER_PAYLOAD 8
+/* So much of an element's value may be a number or an expiration time, which a payload shortens. */
+#define ELEMENT_HEAD_BYTES_MAX 32
 
 /* A probe includes a value that is within both of these limits. */
 #define PROBE_MEMBERS_MAX 256
 #define PROBE_BYTES_MAX 4096
+
+/* A view is refused once the earlier views in the same reply exceed its limit by this much. An
+ * entry node of version 0.3.0 or earlier grants the full limit to every key. */
+#define EARLIER_VIEWS_BYTES_MAX ((size_t)8 * 1024 * 1024)
 
 #define AWAIT_FIRST_KEY 3
 
@@ -45,8 +51,8 @@ void carriage_write_effect(struct buffer *out, const struct place *place,
     }
 }
 
-void carriage_write_value(struct buffer *out, const struct place *place,
-                          const struct entry *entry) {
+bool carriage_write_value(struct buffer *out, const struct place *place, const struct entry *entry,
+                          size_t bytes_max) {
     char scratch[NUMBER_TEXT_BYTES_MAX];
     struct buffer payload = BUFFER_EMPTY;
     struct effect effect = {.expiry_ms = entry_expiry(entry)};
@@ -56,14 +62,21 @@ void carriage_write_value(struct buffer *out, const struct place *place,
         effect.is_raw = entry_has(entry, ENTRY_FLAG_RAW);
         effect.is_text = entry_kind(entry) != ENTRY_INTEGER;
     } else {
-        value_encode(entry, false, &payload);
+        uint64_t position = 0;
+        do {
+            position = value_encode_piece(entry, position, false, &payload);
+        } while (position != 0 && payload.length <= bytes_max);
         effect.kind = EFFECT_VALUE_RESTORE;
         effect.value = buffer_span(&payload);
         effect.is_table = entry_kind_is_large(entry_kind(entry));
         effect.number = VALUE_ACCESS_NEW;
     }
-    carriage_write_effect(out, place, &effect);
+    const bool fits = effect.value.length <= bytes_max;
+    if (fits) {
+        carriage_write_effect(out, place, &effect);
+    }
     buffer_free(&payload);
+    return fits;
 }
 
 /* Appends an effect that adds one element. */
@@ -136,24 +149,31 @@ static struct span mark_of(const struct entry *entry, char text[STREAM_ID_TEXT_B
 struct subset {
     struct builder builder;
     uint64_t missing_count;
+    size_t left_bytes; /* for the names that are too long to be stored as numbers */
+    bool is_too_large;
 };
 
 /* Adds a member to a subset that is not full. */
 static void add_to_subset(struct span name, struct span value, void *context) {
     struct subset *subset = context;
-    if (subset->missing_count > 0) {
-        subset->missing_count -= builder_add(&subset->builder, name, value) == VALUE_DECODED;
+    if (subset->missing_count > 0 && builder_add(&subset->builder, name, value) == VALUE_DECODED) {
+        const size_t bytes = name.length > NUMBER_TEXT_BYTES_MAX ? name.length : 0;
+        subset->is_too_large = bytes > subset->left_bytes;
+        subset->left_bytes -= subset->is_too_large ? 0 : bytes;
+        subset->missing_count = subset->is_too_large ? 0 : subset->missing_count - 1;
     }
 }
 
-/* Appends the subset of a set or sorted set that the call's argument describes. */
-static void write_subset(const struct call *call, struct place *place, struct buffer *out) {
+/* Appends the subset of a set or sorted set that the call's argument describes. Returns false if it
+ * exceeds the limit. */
+static bool write_subset(const struct call *call, struct place *place, size_t limit,
+                         struct buffer *out) {
     const struct entry *entry = place_entry(place);
     const enum value_type type = value_type_of(entry);
     struct span names = call->args[3];
-    struct subset subset;
+    struct subset subset = {.left_bytes = limit};
     if (!varint_read(&names, &subset.missing_count) || subset.missing_count == 0) {
-        return;
+        return true;
     }
     collection_build(call, place->key, type, &subset.builder);
     subset.builder.type->unpack(place->store, &subset.builder.cell); /* Packs are slow to fill. */
@@ -170,8 +190,11 @@ static void write_subset(const struct call *call, struct place *place, struct bu
     do {
         position = type_of(entry)->walk(entry, position, add_to_subset, &subset);
     } while (position != 0 && subset.missing_count > 0);
-    carriage_write_value(out, place, table_cell_element(subset.builder.cell));
+    const bool fits =
+        !subset.is_too_large &&
+        carriage_write_value(out, place, table_cell_element(subset.builder.cell), limit);
     collection_drop(&subset.builder);
+    return fits;
 }
 
 /* Returns a low estimate of the size of the whole view. */
@@ -183,6 +206,28 @@ static size_t least_bytes_of(struct place *place) {
     return type_of(entry)->encoded_bytes_max != NULL
                ? value_encoded_bytes_max(entry)
                : value_memory_bytes(place->store, entry, SAMPLED_ELEMENTS) / MEMORY_PER_PAYLOAD;
+}
+
+/* Adds the bytes of an element that no encoding can shorten to the sum in `context`. */
+static void count_content(struct span name, struct span value, void *context) {
+    *(size_t *)context +=
+        (name.length > NUMBER_TEXT_BYTES_MAX ? name.length : 0) +
+        (value.length > ELEMENT_HEAD_BYTES_MAX ? value.length - ELEMENT_HEAD_BYTES_MAX : 0);
+}
+
+/* Whether the elements of a collection certainly exceed the limit. Sampling can miss large
+ * elements, and one piece of a payload can hold many of them. */
+static bool has_more_content(const struct entry *entry, size_t limit) {
+    const enum value_type type = value_type_of(entry);
+    if (type == VALUE_STRING || type == VALUE_STREAM || type_of(entry)->encoded_bytes_max != NULL) {
+        return false;
+    }
+    size_t bytes = 0;
+    uint64_t position = 0;
+    do {
+        position = type_of(entry)->walk(entry, position, count_content, &bytes);
+    } while (position != 0 && bytes <= limit);
+    return bytes > limit;
 }
 
 /* Appends the header of a probe, and returns the view that must follow it. */
@@ -202,9 +247,13 @@ static bool write_view(struct call *call, struct place *place, enum carriage_vie
     uint64_t limit = 0;
     uint64_t count = 0;
     number_parse_unsigned(call->args[4], &limit);
+    if (view != CARRIAGE_STUB && view != CARRIAGE_MEMBER &&
+        reply_bytes(call->reply) > limit + EARLIER_VIEWS_BYTES_MAX) {
+        return false;
+    }
     if (view == CARRIAGE_PREVIEW) {
         /* The margin is for an error message. The coordinator applies the exact limit. */
-        return preview_run(call, place, call->args[3], out) &&
+        return preview_run(call, place, call->args[3], limit + PROBE_BYTES_MAX, out) &&
                out->length <= limit + PROBE_BYTES_MAX;
     }
     if (entry == NULL) {
@@ -212,11 +261,8 @@ static bool write_view(struct call *call, struct place *place, enum carriage_vie
     }
     const enum value_type type = value_type_of(entry);
     if (view == CARRIAGE_WHOLE) {
-        const size_t least_bytes = least_bytes_of(place);
-        if (least_bytes <= limit) {
-            carriage_write_value(out, place, entry);
-        }
-        return least_bytes <= limit && out->length <= limit;
+        return least_bytes_of(place) <= limit && !has_more_content(entry, limit) &&
+               carriage_write_value(out, place, entry, limit) && out->length <= limit;
     }
     if ((view == CARRIAGE_FIRST || view == CARRIAGE_LAST) && type == VALUE_LIST &&
         number_parse_unsigned(call->args[3], &count)) {
@@ -224,7 +270,9 @@ static bool write_view(struct call *call, struct place *place, enum carriage_vie
     } else if (view == CARRIAGE_MEMBER && type == VALUE_SET) {
         write_member(out, place, call->args[3]);
     } else if (view == CARRIAGE_SUBSET && carriage_members_count(entry) != 0) {
-        write_subset(call, place, out);
+        if (!write_subset(call, place, limit, out)) {
+            return false;
+        }
     } else {
         write_stub(out, place, entry);
     }

@@ -82,7 +82,9 @@ void carriage_write_string(struct buffer *out, struct span string);
 /* Appends the entry of an effect on the key at the place, with its value. */
 void carriage_write_effect(struct buffer *out, const struct place *place,
                            const struct effect *effect);
-/* Appends the entry of the effect that puts the whole value of `entry` at the place. */
-void carriage_write_value(struct buffer *out, const struct place *place, const struct entry *entry);
+/* Appends the entry of the effect that puts the whole value of `entry` at the place. Returns false,
+ * and appends nothing, as soon as the value proves larger than `bytes_max`. */
+bool carriage_write_value(struct buffer *out, const struct place *place, const struct entry *entry,
+                          size_t bytes_max);
 
 #endif

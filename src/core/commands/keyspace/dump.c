@@ -1,5 +1,6 @@
 #include "core/commands/keyspace/dump.h"
 
+#include "base/headroom.h"
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/restoring.h"
 #include "core/commands/string/string.h"
@@ -19,7 +20,7 @@ static void append_dump(const struct entry *entry, struct buffer *bytes) {
 
 /* A large one is made in a block, which goes to the client without a copy. */
 static void reply_large_dump(struct call *call, const struct entry *entry, size_t bytes_max) {
-    struct block *block = block_try_new(bytes_max);
+    struct block *block = headroom_has_pages(bytes_max) ? block_try_new(bytes_max) : NULL;
     if (block == NULL) {
         string_reply_no_memory(call);
         return;
@@ -29,6 +30,7 @@ static void reply_large_dump(struct call *call, const struct entry *entry, size_
     ASSERT(bytes.bytes == block->bytes);
     block->length = bytes.length;
     reply_bulk_block(call->reply, block, 0, block->length);
+    call->reply->private_bytes += block->length;
     block_release(block);
 }
 

@@ -3,6 +3,7 @@
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/note.h"
+#include "core/commands/result_size.h"
 #include "core/commands/value_needs.h"
 #include "core/store/cold/cold.h"
 #include "core/store/payload/value_codec.h"
@@ -278,26 +279,36 @@ static void reply_same_object(struct call *call) {
     reply_error(call->reply, "ERR source and destination objects are the same");
 }
 
-/* Answers whether there is a copy now. */
-static bool copy_key(struct call *call, const struct copy_options *options) {
+/* Whether there is memory for a copy of the value. If not, the reply says so. */
+static bool may_copy(struct call *call, const struct entry *source) {
+    const struct store *store = call_store(call, slot_of_key(call->args[1]));
+    return result_size_check(call, value_memory_bytes(store, source, SAMPLED_ELEMENTS),
+                             value_type_of(source) == VALUE_STRING);
+}
+
+/* Copies the key if the options allow it, and replies. */
+static void copy_key(struct call *call, const struct copy_options *options) {
     struct entry *source = call_read(call, call->args[1]);
     if (source == NULL) {
-        return false;
+        reply_integer(call->reply, 0);
+        return;
     }
     uint32_t before = enter_database(call, options->database);
     struct place target;
     bool is_free = keys_write(call, call->args[2], &target) == NULL;
     /* An expired target has been let go: that moves no entry. */
-    if (is_free || options->replaces) {
+    if (!is_free && !options->replaces) {
+        reply_integer(call->reply, 0);
+    } else if (may_copy(call, source)) {
         struct replacement types = {.before = arguments_type_at(&target)};
         carry(call,
               &(struct carriage){.entry = source, .target = &target, .event = EVENT_COPY_TO_ID});
         types.after = arguments_type_at(&target);
         arguments_notify_replaced(call, target.key, types);
         call->changes = 1;
+        reply_integer(call->reply, 1);
     }
     call->database = before;
-    return is_free || options->replaces;
 }
 
 static void copy(struct call *call) {
@@ -309,7 +320,7 @@ static void copy(struct call *call) {
         reply_same_object(call);
         return;
     }
-    reply_integer(call->reply, copy_key(call, &options));
+    copy_key(call, &options);
 }
 
 /* Moves a key between a spread and a whole database by one effect in each. A move of the key's slot

@@ -14,6 +14,8 @@ struct preview {
     const struct place *source;
     struct buffer effect;
     enum event event;
+    size_t bytes_max;
+    bool is_too_large;
 };
 
 static const struct previewed {
@@ -81,14 +83,14 @@ static void run(struct preview *preview, struct buffer *answer) {
 }
 
 bool preview_run(const struct call *call, const struct place *source, struct span request,
-                 struct buffer *answer) {
+                 size_t bytes_max, struct buffer *answer) {
     struct buffer args = BUFFER_EMPTY;
     for (struct span arg; varint_read_span(&request, &arg);) {
         buffer_append(&args, &arg, sizeof(arg));
     }
     struct reply reply;
     reply_init(&reply, 2);
-    struct preview preview = {.call = *call, .source = source};
+    struct preview preview = {.call = *call, .source = source, .bytes_max = bytes_max};
     preview.call.args = (const struct span *)(const void *)args.bytes;
     preview.call.args_count = (uint32_t)(args.length / sizeof(struct span));
     preview.call.blocks = NULL;
@@ -102,7 +104,7 @@ bool preview_run(const struct call *call, const struct place *source, struct spa
     buffer_free(&preview.effect);
     reply_free(&reply);
     buffer_free(&args);
-    return preview.call.command != NULL;
+    return preview.call.command != NULL && !preview.is_too_large;
 }
 
 uint16_t preview_slot(const struct call *call) {
@@ -110,11 +112,22 @@ uint16_t preview_slot(const struct call *call) {
     return LIST_ENTRY(call, struct preview, call)->source->slot;
 }
 
+bool preview_check_size(struct call *call, size_t bytes) {
+    ASSERT(call->is_preview);
+    struct preview *preview = LIST_ENTRY(call, struct preview, call);
+    preview->is_too_large = bytes > preview->bytes_max;
+    if (preview->is_too_large) {
+        reply_error(call->reply, CARRIAGE_TOO_LARGE);
+    }
+    return !preview->is_too_large;
+}
+
 void preview_keep(struct call *call, const struct entry *result, enum event event) {
     ASSERT(call->is_preview);
     struct preview *preview = LIST_ENTRY(call, struct preview, call);
     preview->event = event;
-    carriage_write_value(&preview->effect, preview->source, result);
+    preview->is_too_large =
+        !carriage_write_value(&preview->effect, preview->source, result, preview->bytes_max);
 }
 
 /* ---- on the coordinator ---- */

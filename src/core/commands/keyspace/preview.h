@@ -28,12 +28,16 @@ extern const struct command preview_store_command;
 
 /* ---- on the shard of the source key ---- */
 
-/* Runs the request, and appends the answer. Returns false if the request is invalid. */
+/* Runs the request, and appends the answer. Returns false if the request is invalid, or its result
+ * has more than `bytes_max` bytes. */
 bool preview_run(const struct call *call, const struct place *source, struct span request,
-                 struct buffer *answer);
+                 size_t bytes_max, struct buffer *answer);
 
 /* For a call with is_preview: returns the slot in whose store the result must be built. */
 uint16_t preview_slot(const struct call *call);
+/* For a call with is_preview: whether a result of this size is allowed. If not, the reply is
+ * written, and the command must return. */
+bool preview_check_size(struct call *call, size_t bytes);
 /* For a call with is_preview: keeps a copy of a result that is not empty. */
 void preview_keep(struct call *call, const struct entry *result, enum event event);
 

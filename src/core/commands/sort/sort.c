@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/commands/collection.h"
+#include "core/commands/result_size.h"
 #include "core/commands/sort/sort_items.h"
 #include "core/commands/sort/sort_pattern.h"
 #include "core/commands/value_needs.h"
@@ -269,27 +270,38 @@ static void answer(struct sort *sort) {
     }
 }
 
-static void store_value(struct sort *sort, const struct sort_pattern *get, struct span element,
-                        struct builder *builder) {
-    struct sort_value value;
-    char scratch[ELEMENT_SCRATCH_BYTES];
-    bool is_there = sort_pattern_read(&sort->reading, get, element, scratch, &value);
-    builder_add(builder, span_of(NULL, 0), is_there ? value.text : span_of("", 0));
+/* Adds an element, or the values of its GET patterns, to the list. Returns false, with an error
+ * reply, if the list becomes too large. */
+static bool store_element(struct sort *sort, struct span element, struct builder *builder,
+                          struct result_size *size) {
+    const struct options *options = &sort->options;
+    for (uint32_t i = 0; i == 0 || i < options->gets_count; i++) {
+        struct sort_value value = {.text = element};
+        char scratch[ELEMENT_SCRATCH_BYTES];
+        if (options->gets_count != 0 &&
+            !sort_pattern_read(&sort->reading, &options->gets[i], element, scratch, &value)) {
+            value.text = span_of("", 0);
+        }
+        if (!result_size_add(size, sort->call, value.text, 0)) {
+            return false;
+        }
+        builder_add(builder, span_of(NULL, 0), value.text);
+    }
+    return true;
 }
 
+/* Stores the result as a list, and replies with its length. */
 static void store(struct sort *sort) {
     struct call *call = sort->call;
     const struct options *options = &sort->options;
     struct span target = call->args[options->target];
     struct builder builder;
+    struct result_size size = {0};
     collection_build(call, target, VALUE_LIST, &builder);
     for (uint64_t i = 0; i < sort->result.count; i++) {
-        struct span element = result_element(sort, i);
-        for (uint32_t j = 0; j < options->gets_count; j++) {
-            store_value(sort, &options->gets[j], element, &builder);
-        }
-        if (options->gets_count == 0) {
-            builder_add(&builder, span_of(NULL, 0), element);
+        if (!store_element(sort, result_element(sort, i), &builder, &size)) {
+            collection_drop(&builder);
+            return;
         }
     }
     size_t count = collection_put(call, target, &builder, EVENT_SORTSTORE_ID);

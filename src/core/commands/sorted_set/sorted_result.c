@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/commands/collection.h"
+#include "core/commands/result_size.h"
 #include "core/commands/sorted_set/sorted.h"
 
 #include <stdlib.h>
@@ -111,6 +112,12 @@ static void build(const struct sorted_result *result, struct builder *builder) {
 
 void sorted_result_store(const struct sorted_result *result, struct call *call, struct span key,
                          enum event event) {
+    struct result_size size = {0};
+    for (size_t i = 0; i < result->count; i++) {
+        if (!result_size_add(&size, call, result->members[i].name, sizeof(double))) {
+            return;
+        }
+    }
     struct builder builder;
     collection_build(call, key, VALUE_SORTED_SET, &builder);
     build(result, &builder);

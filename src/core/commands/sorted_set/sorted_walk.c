@@ -1,5 +1,6 @@
 #include "core/commands/sorted_set/sorted.h"
 
+#include "core/commands/result_size.h"
 #include "core/commands/sorted_set/sorted_result.h"
 #include "core/commands/value_needs.h"
 #include "core/store/features.h"
@@ -163,6 +164,7 @@ static void zrevrangebylex(struct call *call) {
                                         .takes_scores = true});
 }
 
+/* ZRANGESTORE destination source min max ... */
 static void zrangestore(struct call *call) {
     struct request request = {.key = 2, .takes_by = true, .takes_direction = true};
     if (!read_request(call, &request)) {
@@ -174,11 +176,16 @@ static void zrangestore(struct call *call) {
         return;
     }
     struct sorted_result result = SORTED_RESULT_EMPTY;
+    struct result_size size = {0};
     if (entry != NULL) {
         struct sorted_reader reader;
         struct sorted_member member;
         uint64_t count = open_reader(entry, &request, &reader);
         for (; count != 0 && sorted_reader_next(&reader, &member); count--) {
+            if (!result_size_add(&size, call, member.name, sizeof(member.score))) {
+                sorted_result_free(&result);
+                return;
+            }
             sorted_result_add(&result, member.name, member.score);
         }
         sorted_result_order(&result); /* They may have come backwards. */

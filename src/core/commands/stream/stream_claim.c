@@ -100,6 +100,9 @@ static void reply_search(struct call *call, const struct stream_group *group,
         if ((uint64_t)idle_ms < search->idle_ms) {
             continue;
         }
+        if (reply_is_full(call->reply)) {
+            break;
+        }
         count++;
         reply_array(call->reply, 4);
         stream_reply_id(call->reply, pending.id);

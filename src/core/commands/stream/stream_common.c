@@ -129,6 +129,9 @@ void stream_reply_id(struct reply *reply, struct stream_id id) {
 void stream_reply_entry(struct reply *reply, struct entries_reader *reader) {
     struct span name;
     struct span value;
+    if (reply_is_full(reply)) {
+        return;
+    }
     reply_array(reply, 2);
     stream_reply_id(reply, reader->id);
     reply_array(reply, 2 * reader->fields_count);

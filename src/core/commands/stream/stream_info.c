@@ -174,7 +174,7 @@ static void reply_pending(struct reply *reply, const struct stream_group *group,
     reply_bulk_string(reply, "pending");
     reply_array(reply, count);
     pending_open(&reader, list, STREAM_ID_MIN);
-    for (; count > 0 && pending_next(&reader, &pending); count--) {
+    for (; count > 0 && !reply_is_full(reply) && pending_next(&reader, &pending); count--) {
         reply_array(reply, consumer == NULL ? 4 : 3);
         stream_reply_id(reply, pending.id);
         if (consumer == NULL) {

@@ -461,7 +461,7 @@ static void reply_long_entry(struct reply *reply, struct entries_reader *entry) 
     reply_array(reply, 4);
     stream_reply_id(reply, entry->id);
     reply_array(reply, 2 * entry->fields_count);
-    while (entries_field(entry, &name, &value)) {
+    while (!reply_is_full(reply) && entries_field(entry, &name, &value)) {
         reply_bulk(reply, name);
         reply_bulk(reply, value);
     }

@@ -1,6 +1,7 @@
 #include "core/commands/string/lcs.h"
 
 #include "base/assertion.h"
+#include "base/headroom.h"
 #include "base/memory.h"
 
 static uint32_t *cell(const struct lcs *lcs, size_t i, size_t j) {
@@ -31,7 +32,8 @@ size_t lcs_table_bytes(struct span a, struct span b) {
 bool lcs_init(struct lcs *lcs, struct span a, struct span b) {
     ASSERT(a.length <= LCS_BYTES_MAX && b.length <= LCS_BYTES_MAX);
     *lcs = (struct lcs){.a = a, .b = b};
-    lcs->lengths = memory_try_alloc(lcs_table_bytes(a, b));
+    const size_t bytes = lcs_table_bytes(a, b);
+    lcs->lengths = headroom_allows_request(bytes) ? memory_try_alloc(bytes) : NULL;
     if (lcs->lengths == NULL) {
         return false;
     }

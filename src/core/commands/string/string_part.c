@@ -1,6 +1,7 @@
 #include "core/commands/string/string.h"
 
 #include "core/commands/arguments.h"
+#include "core/commands/result_size.h"
 #include "core/commands/value_needs.h"
 
 /* ---- reading ---- */
@@ -48,6 +49,13 @@ static void string_length(struct call *call) {
 }
 
 bool string_reserve(struct call *call, const struct place *place, size_t length_bytes) {
+    if (UNLIKELY(length_bytes >= BLOCK_BYTES_MIN)) {
+        const size_t old_bytes =
+            place->cell == NULL ? 0 : value_string_length(table_cell_element(*place->cell));
+        if (length_bytes > old_bytes && !result_size_check(call, length_bytes - old_bytes, true)) {
+            return false;
+        }
+    }
     if (value_string_reserve(place->store, place->cell, length_bytes)) {
         return true;
     }

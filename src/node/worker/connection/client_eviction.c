@@ -1,7 +1,14 @@
 #include "node/worker/connection/client_eviction.h"
 
+#include "base/headroom.h"
 #include "core/store/store_options.h"
 #include "node/worker/connection/client_info.h"
+
+#define STEPS_PER_LIMIT 4
+/* Keeps the cost of measuring many connections small against the work that allocated the bytes. */
+#define STEP_BYTES_PER_CONNECTION ((uint64_t)1024)
+/* A lack of memory does not disconnect ordinary clients, however many there are. */
+#define EMERGENCY_VICTIM_BYTES_MIN ((size_t)256 * 1024)
 
 uint64_t client_memory_limit(const struct node *node) {
     int64_t limit = node->options->maxmemory_clients;
@@ -74,10 +81,31 @@ static bool is_my_turn(const struct worker *worker, uint64_t limit) {
     return sum > limit;
 }
 
+void client_evict(struct connection *connection) {
+    if (!connection->closes) {
+        client_info_log(LOG_NOTICE, "Evicting client: ", connection, "");
+        connection_close(connection);
+        atomic_fetch_add(&connection->home->node->counters.evicted_clients, 1);
+    }
+}
+
+/* Sets how much the worker may allocate before it measures again. */
+static void schedule(struct worker *worker, uint64_t limit) {
+    const uint64_t basis =
+        limit == 0 || limit > CLIENT_EMERGENCY_BYTES ? CLIENT_EMERGENCY_BYTES : limit;
+    worker->clients_step_bytes = (int64_t)(basis / STEPS_PER_LIMIT / worker->node->worker_count +
+                                           worker->connections_count * STEP_BYTES_PER_CONNECTION);
+    worker->clients_due_bytes = memory_thread_bytes(&worker->memory) + worker->clients_step_bytes;
+}
+
 void client_eviction_step(struct worker *worker) {
-    struct node *node = worker->node;
-    uint64_t limit = client_memory_limit(node);
+    uint64_t limit = client_memory_limit(worker->node);
+    if ((limit == 0 || limit > CLIENT_EMERGENCY_BYTES) && !headroom_fits(CLIENT_EMERGENCY_BYTES)) {
+        limit = CLIENT_EMERGENCY_BYTES;
+    }
+    schedule(worker, limit);
     if (limit == 0) {
+        publish(worker, 0, 0);
         return;
     }
     struct victims victims = {.count = 0};
@@ -88,9 +116,11 @@ void client_eviction_step(struct worker *worker) {
         if (!is_my_turn(worker, limit)) {
             return;
         }
-        client_info_log(LOG_NOTICE, "Evicting client: ", largest->connection, "");
-        connection_close(largest->connection);
-        atomic_fetch_add(&node->counters.evicted_clients, 1);
+        if (limit != client_memory_limit(worker->node) &&
+            largest->bytes < EMERGENCY_VICTIM_BYTES_MIN) {
+            break;
+        }
+        client_evict(largest->connection);
         sum -= largest->bytes;
     }
     publish(worker, sum, 0); /* What else there is, the next period measures. */

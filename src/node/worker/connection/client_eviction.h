@@ -4,7 +4,11 @@
  * Each worker measures its own connections once a period, and publishes their sum and the largest
  * of them; while the node's sum is too large, the worker that has the largest connection of all
  * closes it, up to CLIENT_EVICTIONS_MAX in a period. Those that said CLIENT NO-EVICT ON count, but
- * stay. Costs nothing without a limit.
+ * stay.
+ *
+ * A period is long enough for buffers to displace a small cache. So a worker also measures whenever
+ * it has allocated a fraction of the limit. While the process is about to run out of memory
+ * (base/headroom.h), the limit is at most CLIENT_EMERGENCY_BYTES, even without maxmemory-clients.
  */
 #ifndef TARN_WORKER_CLIENT_EVICTION_H
 #define TARN_WORKER_CLIENT_EVICTION_H
@@ -13,10 +17,24 @@
 
 /* Connections that one worker evicts in one period. */
 #define CLIENT_EVICTIONS_MAX 128
+#define CLIENT_EMERGENCY_BYTES ((size_t)32 * 1024 * 1024)
 
 /* Bytes that maxmemory-clients allows; 0: there is no limit. */
 uint64_t client_memory_limit(const struct node *node);
 /* Once a period: measures, and closes what is too much. */
 void client_eviction_step(struct worker *worker);
+/* Closes the connection, logs it and counts it as evicted. At home. */
+void client_evict(struct connection *connection);
+
+/* Runs the step early if the worker has allocated enough since the last one. Any of the worker's
+ * connections may be closed. */
+static inline void client_eviction_check(struct worker *worker) {
+    const int64_t bytes = memory_thread_bytes(&worker->memory);
+    if (UNLIKELY(bytes > worker->clients_due_bytes)) {
+        client_eviction_step(worker);
+    } else if (bytes + worker->clients_step_bytes < worker->clients_due_bytes) {
+        worker->clients_due_bytes = bytes + worker->clients_step_bytes;
+    }
+}
 
 #endif

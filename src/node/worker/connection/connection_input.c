@@ -1,4 +1,5 @@
 /* Input of connections: reading, and parsing ahead. */
+#include "base/headroom.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/protocol/http.h"
@@ -164,7 +165,8 @@ static bool input_make_room(struct connection *connection) {
         size_t doubled = connection->input_capacity * 2;
         size_t capacity = doubled < limit ? doubled : limit;
         transit_declare(connection, capacity);
-        char *grown = memory_try_alloc(capacity);
+        char *grown =
+            headroom_has_pages(connection->input_length) ? memory_try_alloc(capacity) : NULL;
         if (grown == NULL) {
             close_without_memory(connection, capacity);
             return false;
@@ -255,7 +257,7 @@ static bool large_make_room(struct connection *connection) {
     if (capacity > connection->large_length) {
         capacity = connection->large_length;
     }
-    return block_try_reserve(&connection->large, capacity);
+    return headroom_has_pages(capacity) && block_try_reserve(&connection->large, capacity);
 }
 
 static size_t read_large(struct connection *connection, size_t budget) {

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/sentinel_face.h"
+#include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
@@ -79,6 +80,7 @@ static void put_aside(struct connection *connection) {
     buffer_shrink(&piece->reply.buffer);
     reply_init(reply, piece->reply.protocol);
     reply->bytes_max = piece->reply.bytes_max;
+    reply->memory_max = piece->reply.memory_max;
     list_push_back(&connection->pieces, &piece->link);
     connection->pieces_count++;
     connection->pieces_bytes += reply_bytes(&piece->reply);
@@ -239,6 +241,10 @@ void connection_write(struct connection *connection) {
     if (connection->is_away || connection->gather.store_count != 0) {
         return;
     }
+    if (UNLIKELY(connection->reply.is_cut)) {
+        connection_close_over_output(connection);
+        return;
+    }
     if (!connection->is_writable || UNLIKELY(connection->remote.holds_output) ||
         is_uncounted(connection)) {
         put_aside(connection);
@@ -388,6 +394,9 @@ static const struct client_output_limit *limit_of(const struct connection *conne
 void connection_limit_reply(struct connection *connection) {
     int64_t most = limit_of(connection)->hard_bytes;
     connection->reply.bytes_max = most == 0 ? 0 : (size_t)most + OUTPUT_PIECE_BYTES_MIN;
+    connection->reply.memory_max = (connection->flags & CONNECTION_NO_EVICT) != 0
+                                       ? 0
+                                       : client_memory_limit(connection->home->node);
 }
 
 /* Whether a client that has not logged in has too much output. Such a client gets only errors, or
@@ -412,7 +421,10 @@ void connection_check_output_limit(struct connection *connection) {
     } else if (now_ms - connection->soft_limit_since_ms > limit->soft_seconds * 1000) {
         is_over = true;
     }
-    if (is_over) {
+    if (is_over && connection->reply.memory_max != 0 &&
+        reply_own_bytes(&connection->reply) > connection->reply.memory_max) {
+        client_evict(connection);
+    } else if (is_over) {
         connection_close_over_output(connection);
     }
 }
@@ -425,7 +437,10 @@ void connection_end_over_limit(const struct worker *worker, struct connection *c
     if (connection->face == FACE_TUNNEL) {
         transit_declare(connection, 0);
     }
-    if (connection->reply.is_cut ||
+    /* The replies of a transaction or pipeline add up, even if each has only one element. */
+    const struct request_list *list = connection->requests;
+    const bool has_more = list != NULL && list->next < list->count;
+    if ((has_more ? reply_is_full(&connection->reply) : connection->reply.is_cut) ||
         (most != 0 && connection_output_bytes(connection) >= (size_t)most)) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     }

@@ -1,6 +1,7 @@
 #include "node/worker/connection/transit.h"
 
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/pubsub/notices.h"
 
 /* A reply is collected, kept for merging and copied to the output, in buffers with spare room. */
 #define COPIES_MAX 4
@@ -63,11 +64,21 @@ void transit_forget(struct connection *connection) {
     set_bound(connection, 0);
 }
 
+void transit_add(struct node *node, size_t bytes) {
+    atomic_fetch_add(&node->counters.transit_bound, (uint64_t)bytes * COPIES_MAX);
+}
+
+void transit_remove(struct node *node, size_t bytes) {
+    atomic_fetch_sub(&node->counters.transit_bound, (uint64_t)bytes * COPIES_MAX);
+}
+
 uint64_t transit_bound(const struct node *node) {
+    uint64_t bound = atomic_load(&node->counters.transit_bound);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (atomic_load(&node->workers[i]->has_undeclared_transit)) {
             return UINT64_MAX;
         }
+        bound += (uint64_t)notices_pending_bytes(node->workers[i]) * COPIES_MAX;
     }
-    return atomic_load(&node->counters.transit_bound);
+    return bound;
 }

@@ -1,5 +1,6 @@
 /* Transit memory: large requests and replies that pass through this node on their way to or from
  * another one. They are not this node's data, so they must not cause evictions or OOM errors.
+ * The same holds for messages that wait for the cluster bus or for another worker.
  *
  * maxmemory applies to what the allocator reports, and a value in transit is copied several times.
  * The copies are not tracked one by one. Each connection declares an upper bound, and the counted
@@ -23,6 +24,11 @@ void transit_declare(struct connection *connection, size_t more_bytes);
 void transit_review(struct connection *connection);
 /* Withdraws the bound of a connection whose buffers have been freed. */
 void transit_forget(struct connection *connection);
+
+/* Declares bytes of a queue that belongs to no connection, before they are allocated, and withdraws
+ * them after they are freed. Any thread. */
+void transit_add(struct node *node, size_t bytes);
+void transit_remove(struct node *node, size_t bytes);
 
 /* Brackets code that cannot declare its allocations in advance. Other workers may measure the
  * memory meanwhile. */

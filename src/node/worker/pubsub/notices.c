@@ -57,6 +57,7 @@ void notices_free(struct notices *notices) {
     memory_free(notices);
 }
 
+/* Delivers the notices of a post, and frees it. */
 static void arrived(struct worker *worker, struct notices_post *arrival) {
     const char *at = arrival->bytes.bytes;
     const char *end = at + arrival->bytes.length;
@@ -92,8 +93,9 @@ static void arrived(struct worker *worker, struct notices_post *arrival) {
             break;
         }
     }
-    atomic_fetch_sub(&worker->notices->arriving_bytes, arrival->bytes.length);
-    post_free(arrival);
+    const size_t bytes = arrival->bytes.length;
+    post_free(arrival); /* First, or the buffer would briefly count toward maxmemory. */
+    atomic_fetch_sub(&worker->notices->arriving_bytes, bytes);
     notices_settle_losses(worker);
 }
 
@@ -187,6 +189,10 @@ void notices_receive(struct worker *worker) {
 bool notices_are_pending(const struct worker *worker) {
     return atomic_load(&worker->notices->arriving_bytes) != 0 ||
            atomic_load(&worker->notices->lost) != 0;
+}
+
+size_t notices_pending_bytes(const struct worker *worker) {
+    return atomic_load(&worker->notices->arriving_bytes);
 }
 
 void notices_exchange(const struct node *node) {

@@ -6,6 +6,7 @@
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
+#include "node/worker/connection/client_eviction.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/applying.h"
@@ -462,6 +463,7 @@ void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span cha
 
 size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
                       struct span text) {
+    client_eviction_check(worker); /* One tick can copy many messages to many subscribers. */
     return deliver(
         worker->pubsub, kind,
         (struct message){.channel = channel, .text = text, .deaf_faces = 1U << FACE_TUNNEL});

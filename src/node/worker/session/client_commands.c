@@ -164,6 +164,7 @@ static void set_flag(struct session *session, unsigned flag) {
 
 static void no_evict_command(struct session *session) {
     set_flag(session, CONNECTION_NO_EVICT);
+    connection_limit_reply(session->connection);
 }
 
 static void no_touch_command(struct session *session) {

@@ -250,6 +250,7 @@ static void reset_command(struct session *session) {
         ~(unsigned)(CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP_NEXT | CONNECTION_NO_TOUCH |
                     CONNECTION_NO_EVICT | CONNECTION_ASKING | CONNECTION_READONLY);
     connection->flags |= connection->poses_as_replica ? CONNECTION_READONLY : 0;
+    connection_limit_reply(connection);
     connection->is_mute = false;
     connection->order = ORDER_OF_SERVER;
     connection->maintenance = MAINTENANCE_OFF;

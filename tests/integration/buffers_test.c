@@ -1,0 +1,275 @@
+/* Limits are checked before the memory is spent, and buffers do not displace keys. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* nftw, prlimit */
+#endif
+
+#include "tests/integration/faces.h"
+#include "tests/integration/replicas.h"
+#include "tests/unit/mock_groups.h"
+
+#include <sys/resource.h>
+
+#define MIB (1024LL * 1024)
+#define NODES 3
+#define NO_WAL "--appendonly no --save \"\" --enable-debug-command yes"
+
+/* Returns a field of the process's status file, in bytes. */
+static long long status_bytes(const struct server *server, const char *name) {
+    char text[4096];
+    (void)snprintf(text, sizeof(text), "/proc/%d/status", server->pid);
+    FILE *file = fopen(text, "r");
+    ck_assert_ptr_nonnull(file);
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
+    (void)fclose(file);
+    const char *line = strstr(text, name);
+    ck_assert_ptr_nonnull(line);
+    return strtoll(line + strlen(name), NULL, 10) * 1024;
+}
+
+/* Expects a peak of resident memory below the bound. Sanitizers keep freed memory. */
+static void expect_peak(const struct server *server, long long bytes) {
+    if (!server_is_sanitized()) {
+        ck_assert_int_lt(status_bytes(server, "VmHWM:"), bytes);
+    }
+}
+
+/* Runs a script without keys, and expects a reply that contains `part`. */
+static void expect_script(redisContext *client, const char *part, const char *script) {
+    redisReply *reply = redisCommand(client, "EVAL %s 0", script);
+    ck_assert_msg(reply != NULL && reply->str != NULL && strstr(reply->str, part) != NULL, "%s",
+                  script);
+    freeReplyObject(reply);
+}
+
+/* Creates values with one element of 100 kB, and a list of 5000 short elements. */
+static void fill(redisContext *client) {
+    expect_script(
+        client, "OK",
+        "local v = ('x'):rep(1e5) redis.call('sadd', 's', v) redis.call('zadd', 'z', 1, v) "
+        "redis.call('hset', 'h', 'f', v) for i = 1, 5000 do redis.call('rpush', 'l', 'h') end "
+        "return redis.call('set', 'text', v:sub(1, 11000))");
+}
+
+/* Expects a disconnection, without any part of the reply. */
+static void expect_no_reply(redisContext *client, const char *command) {
+    char byte;
+    client_send(client, command);
+    ck_assert_int_le(recv(client->fd, &byte, 1, 0), 0);
+    redisFree(client);
+}
+
+/* Sends requests that would each need about 500 MB. */
+static void check_amplifiers(const struct server *server) {
+    static const char *const refused[] = {
+        "SRANDMEMBER s -5000",
+        "ZRANDMEMBER z -5000 WITHSCORES",
+        "HRANDFIELD h -5000 WITHVALUES",
+        "HRANDFIELD h -9223372036854775807",
+        "SETRANGE new 500000000 x",
+        "SETBIT new 4000000000 1",
+        "SORT l BY nosort GET *->f STORE new",
+    };
+    redisContext *client = server_connect(server);
+    fill(client);
+    for (size_t i = 0; i < UNIT_COUNT(refused); i++) {
+        EXPECT_PART(client, "-OOM", refused[i]);
+    }
+    EXPECT_PART(client, "Insufficient memory", "LCS text text");
+    expect_script(client, "OOM", "return redis.call('sort', 'l', 'by', 'nosort', 'get', '*->f')");
+    EXPECT(client, ":0", "EXISTS new");
+
+    /* A transaction still runs to its end, and its scripts see whole replies. */
+    redisContext *greedy = server_connect(server);
+    EXPECT(greedy, "+OK", "MULTI");
+    EXPECT(greedy, "+QUEUED", "SORT l BY nosort GET *->f");
+    EXPECT(greedy, "+QUEUED", "EVAL redis.call('set','n',#redis.call('lrange','l',0,9)) 0");
+    expect_no_reply(greedy, "EXEC");
+    EXPECT(client, "10", "GET n");
+    redisFree(client);
+}
+
+START_TEST(maxmemory_bounds_the_memory_of_a_request) {
+    struct server server = server_start("--workers 3", NO_WAL, "--maxmemory 32mb", NULL);
+    check_amplifiers(&server);
+    expect_peak(&server, 300 * MIB);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(requests_and_unread_replies_stay_within_the_cgroup_limit) {
+    if (server_is_sanitized()) {
+        unit_skip("a sanitizer needs more memory");
+        return;
+    }
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_SELF, "0::/pod\n"});
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/pod/memory.max", "104857600\n"});
+    struct server server = server_start("--workers 1", NO_WAL, "--control-group-root", root, NULL);
+    check_amplifiers(&server);
+    redisContext *deaf = server_connect(&server);
+    for (int i = 0; i < 3000; i++) {
+        (void)send(deaf->fd, "HGET h f\r\n", 10, MSG_NOSIGNAL);
+    }
+    server_expect_log(&server, "cmd=hget");
+    expect_peak(&server, 100 * MIB + status_bytes(&server, "RssFile:"));
+    redisFree(deaf);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
+START_TEST(a_limited_address_space_does_not_end_the_server) {
+    if (server_is_sanitized()) {
+        unit_skip("a sanitizer cannot run with little address space");
+        return;
+    }
+    struct server server = server_start("--workers 1", NO_WAL, NULL);
+    const rlim_t bytes = (rlim_t)(status_bytes(&server, "VmSize:") + 200 * MIB);
+    ck_assert_int_eq(prlimit(server.pid, RLIMIT_AS, &(struct rlimit){bytes, bytes}, NULL), 0);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 100gb"); /* Reads the limits again. */
+    check_amplifiers(&server);
+    EXPECT(client, "+OK", "DEBUG POPULATE 10000 key 1000");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(maxmemory_clients_stops_a_reply_early) {
+    struct server server = server_start(NO_WAL, "--maxmemory-clients 2mb", NULL);
+    redisContext *client = server_connect(&server);
+    fill(client);
+    const long long before = status_bytes(&server, "VmHWM:");
+    expect_no_reply(server_connect(&server), "SORT l BY nosort GET *->f");
+    ck_assert_int_eq(info(client, "evicted_clients"), 1);
+    expect_peak(&server, before + 32 * MIB);
+    EXPECT(client, "+OK", "CLIENT NO-EVICT ON");
+    redisReply *reply = redisCommand(client, "SRANDMEMBER s -50");
+    ck_assert_uint_eq(reply->elements, 50);
+    freeReplyObject(reply);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(an_idle_wal_frees_its_buffers) {
+    struct server server = server_start("--workers 1 --appendonly yes", NULL);
+    redisContext *client = server_connect(&server);
+    for (int i = 0; i < 100; i++) {
+        ck_assert_str_eq(client_ask_with(client, "SET a", 10000).bytes, "+OK");
+    }
+    eventually_int(info(client, "mem_aof_buffer"), <, 100000);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+/* ---- in a cluster ---- */
+
+/* Sends a command once for each number below `count`, which goes between its two halves. */
+static void ask_for_each(redisContext *client, const char *head, int count, const char *tail) {
+    for (int i = 0; i < count; i++) {
+        char command[64];
+        (void)snprintf(command, sizeof(command), "%s%d %s", head, i, tail);
+        ck_assert_int_ne(client_ask(client, command).bytes[0], '-');
+    }
+}
+
+static void check_copy_limit(const struct server *nodes) {
+    enum { KEYS = 40 };
+    redisContext *client = standalone_connect(&nodes[0]);
+    char bitop[512] = "BITOP OR all";
+    for (int i = 0; i < KEYS; i++) {
+        (void)snprintf(bitop + strlen(bitop), sizeof(bitop) - strlen(bitop), " k%d", i);
+    }
+    EXPECT(client, "+OK", "CONFIG SET cluster-copy-limit 1mb");
+    /* Uneven sizes within the limit take several looks. */
+    ask_for_each(client, "SETRANGE k", KEYS, "9 x");
+    ask_for_each(client, "SETRANGE k", 4, "99999 x");
+    EXPECT(client, ":700000", "SETRANGE k9 699999 x");
+    EXPECT_PART(client, "cluster-copy-limit", bitop);
+    EXPECT(client, ":1", "DEL k0");
+    EXPECT(client, ":700000", bitop);
+    EXPECT(client, ":12", "BITCOUNT all");
+
+    ask_for_each(client, "SETRANGE k", KEYS, "699999 x");
+    const long long before = status_bytes(&nodes[0], "VmHWM:");
+    EXPECT_PART(client, "cluster-copy-limit", bitop);
+    EXPECT(client, "+OK", "MULTI");
+    ask_for_each(client, "COPY all copy", 100, "REPLACE");
+    EXPECT_PART(client, "cluster-copy-limit", "EXEC");
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "SETBIT a 2000000000 1");
+    EXPECT(client, "+QUEUED", "RENAME a b");
+    EXPECT_PART(client, "cluster-copy-limit", "EXEC");
+    expect_peak(&nodes[0], before + 48 * MIB);
+    EXPECT(client, ":0", "EXISTS a b copy0");
+    EXPECT(client, ":1", "SADD a x");
+    EXPECT_PART(client, "-OOM", "SRANDMEMBER a -9223372036854775807");
+    EXPECT(client, "+OK", "FLUSHALL SYNC");
+    redisFree(client);
+}
+
+/* Publishes more than the node's free memory: to a stopped node, and then to deaf subscribers. */
+static void check_publish(const struct server *nodes) {
+    enum { SUBSCRIBERS = 20 };
+    redisContext *client = server_connect(&nodes[1]);
+    redisContext *subscribers[SUBSCRIBERS];
+    EXPECT(client, "+OK", "DEBUG POPULATE 1000 {c} 100");
+    const long long counted =
+        info(client, "used_memory") - info(client, "mem_not_counted_for_evict");
+    freeReplyObject(
+        redisCommand(client, "CONFIG SET maxmemory %lld maxmemory-clients 2mb", counted + 8 * MIB));
+    server_pause(&nodes[2]);
+    expect_script(client, "done",
+                  "local m = ('x'):rep(1e5) for i = 1, 400 do redis.call('publish', 'c', m) end "
+                  "return 'done'");
+    for (int i = 0; i < SUBSCRIBERS; i++) {
+        subscribers[i] = server_connect(&nodes[1]);
+        EXPECT_PART(subscribers[i], ":1", "SUBSCRIBE c");
+    }
+    expect_script(client, "done",
+                  "local m = ('x'):rep(500) for i = 1, 4000 do redis.call('publish', 'c', m) end "
+                  "return 'done'");
+    server_resume(&nodes[2]);
+    eventually_int(info(client, "evicted_clients"), >, 0);
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+    for (int i = 0; i < SUBSCRIBERS; i++) {
+        redisFree(subscribers[i]);
+    }
+    redisFree(client);
+}
+
+/* Runs a check on a new cluster with three shards. */
+static void with_cluster(void (*check)(const struct server *nodes)) {
+    struct server nodes[NODES];
+    faces_start(nodes, NODES,
+                NO_WAL " --maxmemory-policy allkeys-lru --cluster-node-timeout 30000");
+    faces_form(nodes, NODES, NODES);
+    check(nodes);
+    nodes_stop(nodes, NODES);
+}
+
+START_TEST(the_copy_limit_is_checked_before_copying) {
+    with_cluster(check_copy_limit);
+}
+END_TEST
+
+START_TEST(published_messages_evict_no_keys) {
+    with_cluster(check_publish);
+}
+END_TEST
+
+int main(void) {
+    const TTest *const tests[] = {
+        maxmemory_bounds_the_memory_of_a_request,
+        requests_and_unread_replies_stay_within_the_cgroup_limit,
+        a_limited_address_space_does_not_end_the_server,
+        maxmemory_clients_stops_a_reply_early,
+        an_idle_wal_frees_its_buffers,
+        the_copy_limit_is_checked_before_copying,
+        published_messages_evict_no_keys,
+    };
+    return unit_run(unit_suite("buffers", tests, UNIT_COUNT(tests)));
+}
