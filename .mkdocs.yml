@@ -34,6 +34,7 @@ nav:
       - Cluster: cluster.md
       - Slot migration: moves.md
       - Eviction: eviction.md
+      - Buffers and tables: buffers.md
       - Tiered storage: cold.md
   - Using:
       - Standalone port: one-server.md

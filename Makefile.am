@@ -225,7 +225,7 @@ nobase_dist_doc_DATA = \
 	docs/peers.md docs/sites.md \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/health.md docs/helm.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
-	docs/access.md docs/cold.md docs/containers.md docs/eviction.md docs/notifications.md docs/tracking.md \
+	docs/access.md docs/buffers.md docs/cold.md docs/containers.md docs/eviction.md docs/notifications.md docs/tracking.md \
 	docs/one-server.md docs/pipelines.md docs/sentinel.md docs/databases.md docs/differences.md \
 	docs/commands.md docs/options.md docs/info.md docs/undo-command.md \
 	docs/operations.md docs/page.md docs/production.md \
