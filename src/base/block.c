@@ -18,6 +18,7 @@ struct block *block_try_new(size_t capacity) {
     if (block == NULL) {
         return NULL;
     }
+    block = memory_unpad(block, size, 0);
     atomic_init(&block->references, 1);
     block->length = 0;
     block->capacity = size - sizeof(struct block);
@@ -60,6 +61,7 @@ bool block_try_reserve(struct block **block, size_t capacity) {
     if (moved == NULL) {
         return false;
     }
+    moved = memory_unpad(moved, size, block_occupied_bytes(moved));
     moved->capacity = size - sizeof(struct block);
     ASSERT(moved->capacity >= capacity);
     *block = moved;

@@ -40,25 +40,42 @@ static inline struct size_class class_of(size_t size_bytes) {
                         HEAP_COARSE_STEP_BYTES, size_bytes);
 }
 
-static bool is_small(size_t size_bytes) {
-#ifdef TARN_SANITIZED
-    (void)size_bytes;
-    return false;
-#else
-    return size_bytes <= HEAP_SMALL_BYTES_MAX;
-#endif
-}
-
 void heap_init(struct heap *heap) {
+    memset(heap, 0, sizeof(*heap));
     for (size_t i = 0; i < HEAP_CLASSES; i++) {
-        list_init(&heap->open[i]);
+        list_init(&heap->classes[i].open);
+        list_init(&heap->draining[i]);
     }
     regions_init(&heap->regions);
-    heap->used_bytes = 0;
-    heap->held_bytes = 0;
 }
 
+/* Starts to drain a slab that is in no list. */
+static void drain_begin(struct heap *heap, struct heap_slab *slab) {
+    if (heap->drain_filter == NULL) {
+        heap->drain_filter = memory_map(HEAP_DRAIN_FILTER_BYTES);
+    }
+    slab->is_draining = true;
+    heap->drain_filter[heap_drain_index(slab)]++;
+    heap->classes[slab->class].draining_count++;
+    list_push_front(&heap->draining[slab->class], &slab->link);
+}
+
+/* Stops draining a slab that has left its list. */
+static void drain_end(struct heap *heap, struct heap_slab *slab) {
+    if (slab->is_draining) {
+        slab->is_draining = false;
+        heap->drain_filter[heap_drain_index(slab)]--;
+        heap->classes[slab->class].draining_count--;
+    }
+}
+
+/* Returns an empty slab, which is in no list, to its region. */
 static void slab_free(struct heap *heap, struct heap_slab *slab) {
+    struct heap_class *class = &heap->classes[slab->class];
+    ASSERT(slab->used == 0);
+    ASSERT(class->free_objects >= class->slab_objects);
+    class->free_objects -= class->slab_objects;
+    drain_end(heap, slab);
     heap->held_bytes -= HEAP_SLAB_BYTES;
     regions_give(&heap->regions, slab->region, slab);
 }
@@ -66,9 +83,13 @@ static void slab_free(struct heap *heap, struct heap_slab *slab) {
 void heap_free_all(struct heap *heap) {
     ASSERT(heap->used_bytes == 0);
     for (size_t i = 0; i < HEAP_CLASSES; i++) {
-        for (struct list *link; (link = list_pop_front(&heap->open[i])) != NULL;) {
+        for (struct list *link; (link = list_pop_front(&heap->classes[i].open)) != NULL;) {
             slab_free(heap, LIST_ENTRY(link, struct heap_slab, link));
         }
+    }
+    if (heap->drain_filter != NULL) {
+        memory_unmap(heap->drain_filter, HEAP_DRAIN_FILTER_BYTES);
+        heap->drain_filter = NULL;
     }
     regions_free_all(&heap->regions);
     ASSERT(heap->held_bytes == 0);
@@ -79,12 +100,12 @@ size_t heap_packed_bytes(size_t size_bytes) {
     /* The sanitizer lends no byte more than was asked for. */
     return size_bytes;
 #else
-    return is_small(size_bytes) ? class_of(size_bytes).object_bytes
-                                : memory_class_bytes(size_bytes);
+    return heap_is_small(size_bytes) ? class_of(size_bytes).object_bytes
+                                     : memory_class_bytes(size_bytes);
 #endif
 }
 
-/* Opens an empty slab for the class. */
+/* Returns a new, empty slab of the class, which is in no list yet. */
 static struct heap_slab *slab_new(struct heap *heap, struct size_class class) {
     struct region *region;
     struct heap_slab *slab = regions_take(&heap->regions, &region);
@@ -96,8 +117,21 @@ static struct heap_slab *slab_new(struct heap *heap, struct size_class class) {
         .object_bytes = (uint16_t) class.object_bytes,
         .region = region,
     };
-    list_push_front(&heap->open[class.number], &slab->link);
+    heap->classes[class.number].slab_objects = (uint32_t)count;
+    heap->classes[class.number].free_objects += count;
     heap->held_bytes += HEAP_SLAB_BYTES;
+    heap->grown_bytes += HEAP_SLAB_BYTES;
+    return slab;
+}
+
+/* Opens a slab for a class that has none: the one that started to drain last, or else a new one. */
+static __attribute__((noinline)) struct heap_slab *slab_open(struct heap *heap,
+                                                             struct size_class class) {
+    struct list *link = list_pop_front(&heap->draining[class.number]);
+    struct heap_slab *slab =
+        link == NULL ? slab_new(heap, class) : LIST_ENTRY(link, struct heap_slab, link);
+    drain_end(heap, slab);
+    list_push_front(&heap->classes[class.number].open, &slab->link);
     return slab;
 }
 
@@ -105,8 +139,8 @@ static struct heap_slab *slab_new(struct heap *heap, struct size_class class) {
 static void *small_alloc(struct heap *heap, size_t size_bytes) {
     struct size_class class = class_of(size_bytes);
     size_t size = class.object_bytes;
-    struct list *open = &heap->open[class.number];
-    struct heap_slab *slab = list_is_empty(open) ? slab_new(heap, class)
+    struct list *open = &heap->classes[class.number].open;
+    struct heap_slab *slab = list_is_empty(open) ? slab_open(heap, class)
                                                  : LIST_ENTRY(open->next, struct heap_slab, link);
     void *object = slab->free;
     if (object != NULL) {
@@ -116,6 +150,7 @@ static void *small_alloc(struct heap *heap, size_t size_bytes) {
         slab->fresh += size;
     }
     slab->used++;
+    heap->classes[class.number].free_objects--;
     if (slab->free == NULL && slab->fresh == slab->end) {
         list_remove(&slab->link);
     }
@@ -125,32 +160,33 @@ static void *small_alloc(struct heap *heap, size_t size_bytes) {
 
 /* Gives the object back to its slab, and an empty slab to its region (invariant 3). */
 static void small_free(struct heap *heap, void *object, size_t size_bytes) {
-    struct heap_slab *slab = (void *)((uintptr_t)object & ~(uintptr_t)(HEAP_SLAB_BYTES - 1));
+    struct heap_slab *slab = heap_slab_of(object);
     ASSERT(slab->class == class_of(size_bytes).number);
     ASSERT(slab->used > 0);
-    struct list *open = &heap->open[slab->class];
+    struct list *open = &heap->classes[slab->class].open;
+    heap->classes[slab->class].free_objects++;
     heap->used_bytes -= slab->object_bytes;
     memcpy(object, &slab->free, sizeof(slab->free));
     slab->free = object;
     slab->used--;
     if (!list_is_linked(&slab->link)) {
         list_push_front(open, &slab->link);
-    } else if (slab->used == 0 && open->next != open->previous) {
+    } else if (slab->used == 0 && (slab->is_draining || open->next != open->previous)) {
         list_remove(&slab->link);
         slab_free(heap, slab);
     }
 }
 
 void *heap_packed_alloc(struct heap *heap, size_t size_bytes) {
-    if (is_small(size_bytes)) {
+    if (heap_is_small(size_bytes)) {
         return small_alloc(heap, size_bytes);
     }
     heap_account(heap, memory_class_bytes(size_bytes));
-    return memory_alloc(size_bytes);
+    return memory_unpad(memory_alloc(size_bytes), size_bytes, 0);
 }
 
 void heap_packed_free(struct heap *heap, void *object, size_t size_bytes) {
-    if (is_small(size_bytes)) {
+    if (heap_is_small(size_bytes)) {
         small_free(heap, object, size_bytes);
         return;
     }
@@ -165,10 +201,10 @@ void *heap_packed_realloc(struct heap *heap, void *object, size_t old_bytes, siz
     if (heap_packed_bytes(old_bytes) == heap_packed_bytes(new_bytes)) {
         return object;
     }
-    if (!is_small(old_bytes) && !is_small(new_bytes)) {
+    if (!heap_is_small(old_bytes) && !heap_is_small(new_bytes)) {
         heap_unaccount(heap, memory_class_bytes(old_bytes));
         heap_account(heap, memory_class_bytes(new_bytes));
-        return memory_realloc(object, new_bytes);
+        return memory_unpad(memory_realloc(object, new_bytes), new_bytes, old_bytes);
     }
     void *moved = heap_packed_alloc(heap, new_bytes);
     memcpy(moved, object, old_bytes < new_bytes ? old_bytes : new_bytes);
@@ -180,7 +216,7 @@ void *heap_packed_realloc(struct heap *heap, void *object, size_t old_bytes, siz
 
 /* In a class whose size is a multiple of 8, every object is aligned. The allocator aligns all. */
 static size_t aligned(size_t size_bytes) {
-    return is_small(size_bytes)
+    return heap_is_small(size_bytes)
                ? (size_bytes + HEAP_FINE_STEP_BYTES - 1) & ~(HEAP_FINE_STEP_BYTES - 1)
                : size_bytes;
 }
@@ -194,7 +230,7 @@ void *heap_alloc(struct heap *heap, size_t size_bytes) {
 }
 
 void *heap_try_alloc(struct heap *heap, size_t size_bytes) {
-    if (is_small(size_bytes)) {
+    if (heap_is_small(size_bytes)) {
         return small_alloc(heap, aligned(size_bytes));
     }
     void *object = memory_try_alloc(size_bytes);
@@ -210,4 +246,52 @@ void heap_free(struct heap *heap, void *object, size_t size_bytes) {
 
 void *heap_realloc(struct heap *heap, void *object, size_t old_bytes, size_t new_bytes) {
     return heap_packed_realloc(heap, object, aligned(old_bytes), aligned(new_bytes));
+}
+
+/* ---- compaction ---- */
+
+/* Returns the number of slabs that the class would not need if its objects were packed tightly. */
+static size_t surplus_slabs(const struct heap_class *class) {
+    return class->free_objects < class->slab_objects || class->slab_objects == 0
+               ? 0
+               : class->free_objects / class->slab_objects;
+}
+
+size_t heap_reclaimable_bytes(const struct heap *heap) {
+    size_t slabs = 0;
+    for (size_t i = 0; i < HEAP_CLASSES; i++) {
+        slabs += surplus_slabs(&heap->classes[i]);
+    }
+    return slabs * HEAP_SLAB_BYTES;
+}
+
+/* Removes and returns the emptiest of the last open slabs. The fuller ones go to the front, where
+ * they receive the next objects. */
+static struct heap_slab *take_sparse_slab(struct list *open) {
+    ASSERT(!list_is_empty(open));
+    struct heap_slab *emptiest = NULL;
+    for (int i = 0; i < HEAP_DRAIN_SAMPLES; i++) {
+        struct heap_slab *slab = LIST_ENTRY(open->previous, struct heap_slab, link);
+        list_remove(&slab->link);
+        list_push_front(open, &slab->link);
+        emptiest = emptiest == NULL || slab->used < emptiest->used ? slab : emptiest;
+    }
+    list_remove(&emptiest->link);
+    return emptiest;
+}
+
+size_t heap_drain_slabs(struct heap *heap, size_t count_max) {
+    size_t count = 0;
+    for (size_t i = 0; i < HEAP_CLASSES; i++) {
+        struct heap_class *class = &heap->classes[i];
+        for (; count < count_max && surplus_slabs(class) > class->draining_count; count++) {
+            struct heap_slab *slab = take_sparse_slab(&class->open);
+            if (slab->used == 0) {
+                slab_free(heap, slab);
+            } else {
+                drain_begin(heap, slab);
+            }
+        }
+    }
+    return count;
 }

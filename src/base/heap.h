@@ -20,7 +20,9 @@
  *
  * Invariants
  *  1. All objects of a slab have one class; a free one holds the address of the next free one.
- *  2. A slab stands in its class' list of open slabs exactly while it has a free object.
+ *  2. A slab with a free object is either open or draining. New objects go to open slabs, and
+ *     compaction moves the objects of draining slabs there too (relocation.h). A class reopens its
+ *     draining slabs before it takes a new one, so draining never costs memory.
  *  3. A slab that becomes empty goes back to its region, unless it is the only open one of its
  *     class: at most one empty slab of a class is kept.
  *  4. used_bytes is the sum of the class sizes of the live objects; held_bytes what slabs and large
@@ -57,7 +59,7 @@
      1)
 
 struct heap_slab {
-    struct list link; /* among the open slabs of its class */
+    struct list link; /* among the open or the draining slabs of its class */
     void *free;       /* first free object that was used before */
     char *fresh;      /* first object that was never used */
     char *end;        /* where no object fits any more */
@@ -65,14 +67,30 @@ struct heap_slab {
     uint16_t class;
     uint16_t object_bytes;
     struct region *region;
+    bool is_draining;
+};
+
+struct heap_class {
+    struct list open;
+    size_t free_objects;   /* in open and draining slabs */
+    uint32_t slab_objects; /* the capacity of a slab; 0 until the class is first used */
+    uint32_t draining_count;
 };
 
 struct heap {
-    struct list open[HEAP_CLASSES];
+    struct heap_class classes[HEAP_CLASSES];
+    struct list draining[HEAP_CLASSES];
+    /* The number of draining slabs for each heap_drain_index(), or NULL. Compaction looks here
+     * first, because reading a slab's header for every object would double its cache and TLB
+     * misses. */
+    uint8_t *drain_filter;
     struct regions regions;
     size_t used_bytes;
     size_t held_bytes;
+    size_t grown_bytes; /* new slabs and large allocations since heap_take_growth() */
 };
+
+struct relocation;
 
 void heap_init(struct heap *heap);
 /* Every object must have been freed. */
@@ -105,6 +123,7 @@ void *heap_packed_realloc(struct heap *heap, void *object, size_t old_bytes, siz
 static inline void heap_account(struct heap *heap, size_t size_bytes) {
     heap->used_bytes += size_bytes;
     heap->held_bytes += size_bytes;
+    heap->grown_bytes += size_bytes;
 }
 
 static inline void heap_unaccount(struct heap *heap, size_t size_bytes) {
@@ -112,5 +131,50 @@ static inline void heap_unaccount(struct heap *heap, size_t size_bytes) {
     heap->used_bytes -= size_bytes;
     heap->held_bytes -= size_bytes;
 }
+
+/* ---- compaction ---- */
+
+/* The slab to drain is the emptiest among this many. */
+#define HEAP_DRAIN_SAMPLES 8
+/* Only the pages of drain_filter that match the heap's addresses become resident. */
+#define HEAP_DRAIN_FILTER_BYTES ((size_t)1024 * 1024)
+
+/* Whether an object of this size is in a slab. Other objects come from the allocator. */
+static inline bool heap_is_small(size_t size_bytes) {
+#ifdef TARN_SANITIZED
+    (void)size_bytes;
+    return false;
+#else
+    return size_bytes <= HEAP_SMALL_BYTES_MAX;
+#endif
+}
+
+/* The slab of a small object. */
+static inline struct heap_slab *heap_slab_of(const void *object) {
+    return (void *)((uintptr_t)object & ~(uintptr_t)(HEAP_SLAB_BYTES - 1)); // NOLINT
+}
+
+static inline size_t heap_drain_index(const void *object) {
+    return (uintptr_t)object / HEAP_SLAB_BYTES % HEAP_DRAIN_FILTER_BYTES;
+}
+
+/* Whether a small object is in a draining slab. */
+static inline bool heap_is_draining(const struct heap *heap, const void *object) {
+    return heap->drain_filter != NULL && heap->drain_filter[heap_drain_index(object)] != 0 &&
+           heap_slab_of(object)->is_draining;
+}
+
+/* Returns grown_bytes, and resets it. */
+static inline size_t heap_take_growth(struct heap *heap) {
+    const size_t bytes = heap->grown_bytes;
+    heap->grown_bytes = 0;
+    return bytes;
+}
+
+/* Returns the size of the slabs that moving objects could free. */
+size_t heap_reclaimable_bytes(const struct heap *heap);
+/* Starts to drain up to count_max slabs whose objects fit into the other slabs of their class.
+ * Returns their number. */
+size_t heap_drain_slabs(struct heap *heap, size_t count_max);
 
 #endif

@@ -54,6 +54,7 @@ __attribute__((weak)) const char *malloc_conf = "lg_tcache_max:21" BLOCKS_KEPT;
 
 #define TEXT_OF(token) #token
 #define TEXT_OF_VALUE(macro) TEXT_OF(macro)
+#define ALL_ARENAS "stats.arenas." TEXT_OF_VALUE(MALLCTL_ARENAS_ALL) "."
 
 /* Written by hand: whoever has no memory cannot format. */
 static _Noreturn void memory_exhausted(size_t size_bytes) {
@@ -226,6 +227,47 @@ static size_t statistic_read(const char *name) {
     return mallctl(name, &value, &value_bytes, NULL, 0) == 0 ? value : 0;
 }
 
+/* Unless it was built otherwise, jemalloc adds one page to each block that is too large for its
+ * slabs, and starts the block at a random offset. Version 5.3 has no option that turns this off. */
+#define SLAB_BLOCK_HALF_PAGES_MAX 7
+/* For a larger block, the added page is not worth a system call. */
+#define UNPADDED_PAGES_MAX 12
+
+/* Returns the size of that page, or 0 if there is none. */
+static size_t padding_bytes(void) {
+    static atomic_size_t known = SIZE_MAX;
+    if (UNLIKELY(atomic_load_explicit(&known, memory_order_relaxed) == SIZE_MAX)) {
+        bool pads = false;
+        if (mallctl("opt.cache_oblivious", &pads, &(size_t){sizeof(pads)}, NULL, 0) != 0) {
+            mallctl("config.cache_oblivious", &pads, &(size_t){sizeof(pads)}, NULL, 0);
+        }
+        atomic_store(&known, pads ? statistic_read("arenas.page") : 0);
+    }
+    return atomic_load_explicit(&known, memory_order_relaxed);
+}
+
+/* A block that is aligned to a page has no offset, so its padding is the whole page after it. */
+void *memory_unpad(void *block, size_t size_bytes, size_t content_bytes) {
+    const size_t page = padding_bytes();
+    if (size_bytes <= page / 2 * SLAB_BLOCK_HALF_PAGES_MAX ||
+        size_bytes > page * UNPADDED_PAGES_MAX) {
+        return block;
+    }
+    if (((uintptr_t)block & (page - 1)) != 0) {
+        void *aligned = mallocx(size_bytes, MALLOCX_ALIGN(page));
+        if (aligned == NULL) {
+            return block;
+        }
+        memcpy(aligned, block, content_bytes < size_bytes ? content_bytes : size_bytes);
+        dallocx(block, MALLOCX_TCACHE_NONE);
+        block = aligned;
+    } else if (content_bytes == 0) {
+        return block; /* Almost certainly an unpadded block from the thread's cache. */
+    }
+    memory_map_release((char *)block + sallocx(block, 0), page);
+    return block;
+}
+
 /* The number of jemalloc's arena for threads that called memory_allocate_apart(). 0: it
  * could not be made, so they use the arena that others use, too. */
 static atomic_uint arena_apart;
@@ -276,16 +318,27 @@ void memory_totals_read(struct memory_totals *totals) {
     uint64_t epoch = 1;
     size_t epoch_bytes = sizeof(epoch);
     mallctl("epoch", &epoch, &epoch_bytes, &epoch, epoch_bytes);
-    size_t kept = statistic_read("stats.arenas." TEXT_OF_VALUE(MALLCTL_ARENAS_ALL) ".tcache_bytes");
-    size_t muzzy_pages =
-        statistic_read("stats.arenas." TEXT_OF_VALUE(MALLCTL_ARENAS_ALL) ".pmuzzy");
+    size_t kept = statistic_read(ALL_ARENAS "tcache_bytes");
+    size_t muzzy_pages = statistic_read(ALL_ARENAS "pmuzzy");
+    size_t dirty_pages = statistic_read(ALL_ARENAS "pdirty");
+    size_t allocated = statistic_read("stats.allocated");
+    size_t active = statistic_read("stats.active");
+    size_t page_bytes = statistic_read("arenas.page");
+    size_t padding = padding_bytes() * (statistic_read(ALL_ARENAS "large.nmalloc") -
+                                        statistic_read(ALL_ARENAS "large.ndalloc"));
+    size_t resident_padding_max = statistic_read(ALL_ARENAS "large.allocated") / UNPADDED_PAGES_MAX;
     *totals = (struct memory_totals){
-        .allocated = statistic_read("stats.allocated") - kept + regions_taken_bytes(),
+        .allocated = allocated - kept + regions_taken_bytes(),
         .own = allocated_apart() + regions_apart_bytes(),
-        .active = statistic_read("stats.active") + regions_present_bytes(),
+        .active = active + regions_present_bytes(),
         .resident = statistic_read("stats.resident") + regions_present_bytes(),
         .retained = statistic_read("stats.retained"),
-        .muzzy = muzzy_pages * statistic_read("arenas.page"),
+        .muzzy = muzzy_pages * page_bytes,
+        .slab_waste = active > allocated + padding ? active - allocated - padding : 0,
+        .cached = kept,
+        .dirty = dirty_pages * page_bytes,
+        .metadata = statistic_read("stats.metadata") +
+                    (padding < resident_padding_max ? padding : resident_padding_max),
     };
 }
 
@@ -312,9 +365,76 @@ void memory_forget_freed(void) {
     mallctl("thread.tcache.flush", NULL, NULL, NULL, 0);
 }
 
+#define PURGE_TRIES_MAX 20
+#define PURGE_RETRY_US 500
+#define PURGE_LEFT_BYTES_MAX ((size_t)4 * 1024 * 1024)
+
+/* jemalloc silently skips an arena that another thread is purging. The mutex excludes our threads,
+ * and the retries outlast jemalloc's own. */
 void memory_purge(void) {
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
     memory_forget_freed();
-    mallctl("arena." TEXT_OF_VALUE(MALLCTL_ARENAS_ALL) ".purge", NULL, NULL, NULL, 0);
+    pthread_mutex_lock(&mutex);
+    for (int tries = 0; tries < PURGE_TRIES_MAX; tries++) {
+        struct memory_totals totals;
+        mallctl("arena." TEXT_OF_VALUE(MALLCTL_ARENAS_ALL) ".purge", NULL, NULL, NULL, 0);
+        memory_totals_read(&totals);
+        if (totals.dirty <= PURGE_LEFT_BYTES_MAX) {
+            break;
+        }
+        usleep(PURGE_RETRY_US);
+    }
+    pthread_mutex_unlock(&mutex);
+}
+
+#define NAME_PARTS(name) (sizeof(name) / sizeof((name)[0]))
+
+void memory_mover_init(struct memory_mover *mover) {
+    *mover = (struct memory_mover){0};
+    if (mallctlnametomib("arenas.lookup", mover->arena_name,
+                         &(size_t){NAME_PARTS(mover->arena_name)}) == 0 &&
+        mallctlnametomib("experimental.utilization.query", mover->utilization_name,
+                         &(size_t){NAME_PARTS(mover->utilization_name)}) == 0) {
+        mover->size_bytes_max = statistic_read("arenas.lextent.0.size") - 1;
+    }
+}
+
+/* The result of experimental.utilization.query. A bin has all slabs of one size class. */
+struct utilization {
+    uintptr_t filling_slab;
+    size_t slab_free;
+    size_t slab_blocks;
+    size_t slab_bytes;
+    size_t bin_free;
+    size_t bin_blocks;
+};
+
+bool memory_should_move(const struct memory_mover *mover, const void *block) {
+    struct utilization found;
+    if (mallctlbymib(mover->utilization_name, NAME_PARTS(mover->utilization_name), &found,
+                     &(size_t){sizeof(found)}, (void *)&block, sizeof(block)) != 0) {
+        return false;
+    }
+    const bool is_filling = (uintptr_t)block - found.filling_slab < found.slab_bytes;
+    const bool is_sparse = found.slab_free * found.bin_blocks >= found.bin_free * found.slab_blocks;
+    return found.slab_free != 0 && found.bin_free >= found.slab_blocks && is_sparse && !is_filling;
+}
+
+/* The thread's cache would reuse the slab that is being emptied, and another arena would need new
+ * slabs. */
+void *memory_move(const struct memory_mover *mover, void *block, size_t size_bytes) {
+    unsigned arena = 0;
+    if (mallctlbymib(mover->arena_name, NAME_PARTS(mover->arena_name), &arena,
+                     &(size_t){sizeof(arena)}, (void *)&block, sizeof(block)) != 0) {
+        return block;
+    }
+    void *moved = mallocx(size_bytes, MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE);
+    if (moved == NULL) {
+        return block;
+    }
+    memcpy(moved, block, size_bytes);
+    dallocx(block, MALLOCX_TCACHE_NONE);
+    return moved;
 }
 
 const char *memory_allocator_name(void) {
@@ -360,6 +480,12 @@ void memory_totals_read(struct memory_totals *totals) {
     };
 }
 
+void *memory_unpad(void *block, size_t size_bytes, size_t content_bytes) {
+    (void)size_bytes;
+    (void)content_bytes;
+    return block;
+}
+
 void memory_allocate_apart(void) {
 }
 
@@ -379,6 +505,23 @@ void memory_forget_freed(void) {
 
 void memory_purge(void) {
     malloc_trim(0);
+}
+
+void memory_mover_init(struct memory_mover *mover) {
+    *mover = (struct memory_mover){0};
+}
+
+bool memory_should_move(const struct memory_mover *mover, const void *block) {
+    (void)mover;
+    (void)block;
+    return false;
+}
+
+void *memory_move(const struct memory_mover *mover, void *block, size_t size_bytes) {
+    (void)mover;
+    void *moved = memory_copy(block, size_bytes);
+    memory_free(block);
+    return moved;
 }
 
 const char *memory_allocator_name(void) {

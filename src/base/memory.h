@@ -22,6 +22,11 @@ void memory_free(void *block); /* NULL is allowed */
 void *memory_try_alloc(size_t size_bytes);                /* NULL when there is none */
 void *memory_try_realloc(void *block, size_t size_bytes); /* NULL: none, and block is unchanged */
 
+/* For data that stays: releases the padding that jemalloc adds to a block of a few pages, which is
+ * up to a quarter of its size. Call it right after the block was allocated or resized to
+ * size_bytes. Returns the block's address from now on, and keeps the first content_bytes. */
+void *memory_unpad(void *block, size_t size_bytes, size_t content_bytes);
+
 /* Bytes that an allocation of size_bytes really occupies: the allocator's size class. */
 size_t memory_class_bytes(size_t size_bytes);
 /* Bytes that this block really occupies: with jemalloc the class of its size; in sanitizer builds
@@ -53,6 +58,11 @@ struct memory_totals {
     size_t resident;  /* mapped and present */
     size_t retained;  /* virtual memory kept without pages */
     size_t muzzy;     /* freed lazily to the system */
+    /* Resident memory of the allocator that the program does not use. */
+    size_t slab_waste; /* the free space of its partly used slabs */
+    size_t cached;     /* freed blocks that threads keep: memory_forget_freed() */
+    size_t dirty;      /* free pages: memory_purge() */
+    size_t metadata;   /* including an estimate of the padding of large blocks */
 };
 void memory_totals_read(struct memory_totals *totals);
 
@@ -84,6 +94,19 @@ void memory_give_back(void);
 void memory_forget_freed(void);
 /* Gives unused pages back to the system now (MEMORY PURGE). */
 void memory_purge(void);
+
+/* The allocator's interfaces for compaction, looked up once. */
+struct memory_mover {
+    size_t size_bytes_max; /* larger blocks have their own pages; 0 if no block should ever move */
+    size_t utilization_name[3];
+    size_t arena_name[2];
+};
+void memory_mover_init(struct memory_mover *mover);
+/* Whether a block of at most size_bytes_max is in a slab that is worth emptying. */
+bool memory_should_move(const struct memory_mover *mover, const void *block);
+/* Moves a block that was allocated with this size into the slab that the allocator is filling.
+ * Returns its new address, or the old one if there is no memory. */
+void *memory_move(const struct memory_mover *mover, void *block, size_t size_bytes);
 
 /* "jemalloc-5.3.0" or "libc", for INFO. */
 const char *memory_allocator_name(void);

@@ -28,7 +28,8 @@ static void count_taken(const struct regions *regions, ptrdiff_t pieces) {
 void regions_init(struct regions *regions) {
     size_t page_pieces = (memory_page_bytes() + REGION_PIECE_BYTES - 1) / REGION_PIECE_BYTES;
     ASSERT(page_pieces <= REGION_PIECES);
-    *regions = (struct regions){.page_pieces = page_pieces, .is_apart = memory_is_apart()};
+    *regions = (struct regions){
+        .spare_pieces = REGION_PIECES, .page_pieces = page_pieces, .is_apart = memory_is_apart()};
     list_init(&regions->open);
 }
 
@@ -95,6 +96,31 @@ static void page_release(struct regions *regions, struct region *region, uint64_
     count(&present_bytes, -(ptrdiff_t)regions->page_pieces);
 }
 
+/* Moves a region with free pieces to its end of the open list (invariant 1). */
+static void region_sort(struct regions *regions, struct region *region) {
+    list_remove(&region->link);
+    (region->idle != 0 ? list_push_front : list_push_back)(&regions->open, &region->link);
+}
+
+/* Releases idle pages of the first regions while there are too many (invariant 3). */
+static void release_excess(struct regions *regions) {
+    while (regions->idle_pieces >
+           regions->spare_pieces + regions->taken_pieces / REGION_IDLE_SHARE) {
+        struct region *region = LIST_ENTRY(regions->open.next, struct region, link);
+        ASSERT(region->idle != 0);
+        uint64_t page = 0;
+        for (uint64_t left = region->idle; page == 0 || (page & ~region->idle) != 0;
+             left &= ~page) {
+            if (left == 0) {
+                return; /* Invariant 4. */
+            }
+            page = page_of(regions, (size_t)__builtin_ctzll(left));
+        }
+        page_release(regions, region, page);
+        region_sort(regions, region);
+    }
+}
+
 void *regions_take(struct regions *regions, struct region **taken_from) {
     struct region *region = list_is_empty(&regions->open)
                                 ? region_new(regions)
@@ -112,6 +138,8 @@ void *regions_take(struct regions *regions, struct region **taken_from) {
             region->is_huge = true;
             memory_map_huge(region->bytes, REGION_BYTES, true);
         }
+    } else if (region->idle == 0 && regions->idle_pieces != 0) {
+        region_sort(regions, region);
     }
     regions->taken_pieces++;
     count_taken(regions, 1);
@@ -122,22 +150,17 @@ void *regions_take(struct regions *regions, struct region **taken_from) {
 void regions_give(struct regions *regions, struct region *region, void *piece) {
     size_t index = (size_t)((char *)piece - region->bytes) / REGION_PIECE_BYTES;
     uint64_t bit = UINT64_C(1) << index;
-    uint64_t page = page_of(regions, index);
     ASSERT((region->free & bit) == 0);
-    if (region->free == 0) {
-        list_push_back(&regions->open, &region->link);
-    }
     region->free |= bit;
     region->idle |= bit;
     regions->idle_pieces++;
     regions->taken_pieces--;
     count_taken(regions, -1);
+    region_sort(regions, region);
     if (region->free == ALL_PIECES && regions->open.next != regions->open.previous) {
         region_free(regions, region);
-    } else if (regions->idle_pieces > REGION_PIECES + regions->taken_pieces / REGION_IDLE_SHARE &&
-               (page & ~region->idle) == 0) {
-        page_release(regions, region, page);
     }
+    release_excess(regions);
 }
 
 size_t regions_taken_bytes(void) {

@@ -9,11 +9,12 @@
  *   +---------+---------+---------+-----       idle: of those, the ones whose memory is present
  *
  * Invariants
- *  1. A region stands in the list of open ones exactly while it has a free piece.
+ *  1. A region stands in the list of open ones exactly while it has a free piece. Regions with
+ *     idle pieces come first, so those pieces are reused before new memory is requested.
  *  2. A region without a taken piece goes back to the system, unless no other is open.
- *  3. At most REGION_PIECES and an eighth of the taken pieces are idle: what is given back beyond
- *     that loses its memory at once. The system is asked not to make a huge page of its region
- *     again before all its pieces are taken.
+ *  3. At most spare_pieces, plus one for every REGION_IDLE_SHARE taken pieces, are idle. A piece
+ *     beyond that loses its memory at once. The system is asked not to make a huge page of its
+ *     region again before all its pieces are taken.
  *  4. Pieces that share a page of the kernel get and lose their memory together. With pages of
  *     64 KiB, a free piece therefore stays idle while its neighbour is taken, also beyond rule 3.
  *
@@ -31,7 +32,7 @@
 #define REGION_BYTES ((size_t)2 * 1024 * 1024)
 #define REGION_PIECES 64
 #define REGION_PIECE_BYTES (REGION_BYTES / REGION_PIECES)
-#define REGION_IDLE_SHARE 8
+#define REGION_IDLE_SHARE 256
 
 struct region {
     struct list link;
@@ -46,8 +47,9 @@ struct regions {
     size_t count;
     size_t taken_pieces;
     size_t idle_pieces;
-    size_t page_pieces; /* how many pieces share a page of the kernel; at least 1 */
-    bool is_apart;      /* made by a thread that allocates apart: memory.h */
+    size_t spare_pieces; /* REGION_PIECES, unless the owner lowers it */
+    size_t page_pieces;  /* how many pieces share a page of the kernel; at least 1 */
+    bool is_apart;       /* made by a thread that allocates apart: memory.h */
 };
 
 void regions_init(struct regions *regions);

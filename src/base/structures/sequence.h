@@ -89,6 +89,19 @@ bool sequence_free(struct sequence *sequence, struct sequence_context *context, 
 /* The same elements under one more reference, for sequence_free(). */
 struct sequence sequence_hold(const struct sequence *sequence);
 
+/* Describes elements of a fixed size that point to objects. */
+struct sequence_pointers {
+    uint16_t element_bytes;
+    /* Relocates the object, and updates the element. Returns false if it was suspended. */
+    bool (*relocate)(char *element, struct relocation *relocation, void *context);
+    void *context;
+};
+
+/* Relocates the nodes, and the blocks of long elements (base/relocation.h). `pointers` may be NULL
+ * unless the sequence's kind has `hold`. */
+bool sequence_relocate(struct sequence *sequence, const struct sequence_pointers *pointers,
+                       struct relocation *relocation);
+
 /* ---- reading ---- */
 
 /* The elements of one leaf, to go through them in either direction. */

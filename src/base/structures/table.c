@@ -1,6 +1,7 @@
 #include "base/structures/table.h"
 
 #include "base/memory.h"
+#include "base/relocation.h"
 #include "base/structures/table_order.h"
 #include "base/units.h"
 
@@ -583,6 +584,70 @@ void *table_random(const struct table *table, struct random *random) {
         }
         index = index + 1 == table->bucket_count ? 0 : index + 1;
     }
+}
+
+/* ---- relocating ---- */
+
+/* Relocates the elements and the overflow buckets of a chain. */
+static bool chain_relocate(struct table_bucket *bucket, struct relocation *relocation,
+                           table_element_relocate *element_relocate, void *context) {
+    const uint64_t first = relocation_resume(relocation);
+    for (uint64_t place = 0; bucket != NULL; bucket = table_child(bucket)) {
+        for (unsigned i = 0; i < table_bucket_elements(bucket); i++, place++) {
+            if (place >= first && (relocation_is_spent(relocation) ||
+                                   !element_relocate(&bucket->cells[i], relocation, context))) {
+                return relocation_suspend(relocation, place);
+            }
+        }
+        struct table_bucket *child = table_child(bucket);
+        if (child != NULL && place > first) {
+            table_cell_move(&bucket->cells[TABLE_CHILD_CELL],
+                            relocate(relocation, child, child_bytes(used_cells(child))));
+        }
+    }
+    relocation_spend(relocation, 1);
+    return true;
+}
+
+/* Relocates the segment that ends with this bucket, and the group and directory if they end too. */
+static void segment_relocate(struct table *table, uint32_t index, struct relocation *relocation) {
+    const size_t size_bytes = last_segment_bytes(index + 1);
+    if (table->bucket_count <= TABLE_FLAT_BUCKETS) {
+        table->root = relocate(relocation, table->root, size_bytes);
+        return;
+    }
+    const bool is_last = index + 1 == table->bucket_count;
+    const uint32_t segment = (index >> TABLE_SEGMENT_BITS) & (GROUP_SEGMENTS - 1);
+    struct directory *directory = table->root;
+    struct group **group = &directory->groups[index >> (TABLE_SEGMENT_BITS + TABLE_GROUP_BITS)];
+    (*group)->segments[segment] = relocate(relocation, (*group)->segments[segment], size_bytes);
+    if (is_last || segment == GROUP_SEGMENTS - 1) {
+        *group = relocate(relocation, *group, sizeof(**group));
+    }
+    if (is_last) {
+        table->root = relocate(relocation, directory, directory_bytes(directory->groups_capacity));
+    }
+}
+
+bool table_relocate(struct table *table, struct relocation *relocation,
+                    table_element_relocate *element_relocate, void *context) {
+    const uint32_t first = (uint32_t)relocation_resume(relocation);
+    if (first < table->bucket_count) {
+        table_prefetch_bucket(table, first, 1);
+    }
+    for (uint32_t i = first; i < table->bucket_count; i++) {
+        if (i + 1 < table->bucket_count) {
+            table_prefetch_bucket(table, i + 1, 1);
+        }
+        if (relocation_is_spent(relocation) ||
+            !chain_relocate(table_bucket(table, i), relocation, element_relocate, context)) {
+            return relocation_suspend(relocation, i);
+        }
+        if ((i + 1) % SEGMENT_BUCKETS == 0 || i + 1 == table->bucket_count) {
+            segment_relocate(table, i, relocation);
+        }
+    }
+    return true;
 }
 
 /* ---- the end ---- */

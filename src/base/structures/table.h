@@ -236,6 +236,13 @@ void table_prefetch_bucket(const struct table *table, uint32_t index, size_t ele
 /* Any element with about equal chance, or NULL in an empty table. */
 void *table_random(const struct table *table, struct random *random);
 
+/* Relocates the element of a cell, and updates the cell. Returns false if it was suspended. */
+typedef bool table_element_relocate(struct table_cell *cell, struct relocation *relocation,
+                                    void *context);
+/* Relocates the elements and the buckets (base/relocation.h). Their order stays the same. */
+bool table_relocate(struct table *table, struct relocation *relocation,
+                    table_element_relocate *element_relocate, void *context);
+
 /* Frees the buckets, not the elements: what comes after is TABLE_EMPTY. */
 void table_free(struct table *table, struct heap *heap);
 /* Removes up to count elements, giving each to `drop`, and the buckets they stood in with them: the

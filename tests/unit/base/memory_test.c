@@ -194,6 +194,25 @@ START_TEST(memory_of_threads_that_allocate_apart_is_counted_apart) {
 }
 END_TEST
 
+START_TEST(unpadded_blocks_take_only_their_size_and_keep_their_content) {
+    enum { COUNT = 2000, SIZE = 16 * 1024 };
+    static char *blocks[COUNT];
+    static char content[SIZE];
+    const size_t resident = memory_resident_bytes();
+    for (int i = 0; i < COUNT; i++) {
+        blocks[i] = memory_unpad(memset(memory_alloc(SIZE), 1 + i % 100, SIZE), SIZE, SIZE);
+    }
+    memory_purge();
+    if (strcmp(memory_allocator_name(), "libc") != 0) {
+        ck_assert_uint_lt(memory_resident_bytes(), resident + (size_t)COUNT * SIZE * 11 / 10);
+    }
+    for (int i = 0; i < COUNT; i++) {
+        ck_assert(memcmp(blocks[i], memset(content, 1 + i % 100, SIZE), SIZE) == 0);
+        memory_free(blocks[i]);
+    }
+}
+END_TEST
+
 START_TEST(memory_purge_gives_freed_pages_back) {
     if (!require_jemalloc()) {
         return;
@@ -234,6 +253,7 @@ int main(void) {
         memory_totals_grow_with_what_is_held,
         memory_of_threads_that_allocate_apart_is_counted_apart,
         memory_purge_gives_freed_pages_back,
+        unpadded_blocks_take_only_their_size_and_keep_their_content,
         memory_report_names_figures_of_the_allocator,
     };
     Suite *suite = unit_suite("memory", tests, UNIT_COUNT(tests));

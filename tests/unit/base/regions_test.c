@@ -89,7 +89,7 @@ START_TEST(regions_keep_few_pieces_that_nobody_uses_and_say_what_is_there) {
     size_t kept = regions.taken_pieces;
     ck_assert_uint_eq(kept, 40);
     ck_assert_uint_eq(regions.count, 40);
-    size_t idle_max = REGION_PIECES + PIECES / REGION_IDLE_SHARE;
+    size_t idle_max = REGION_PIECES + kept / REGION_IDLE_SHARE;
     ck_assert_uint_le(regions.idle_pieces, idle_max);
     ck_assert_uint_eq(regions_taken_bytes() - taken, kept * REGION_PIECE_BYTES);
     ck_assert_uint_eq(regions_present_bytes() - present,
