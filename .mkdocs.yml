@@ -33,6 +33,7 @@ nav:
       - Automatic formation and repair: peers.md
       - Cluster: cluster.md
       - Slot migration: moves.md
+      - Memory: memory.md
       - Eviction: eviction.md
       - Buffers and tables: buffers.md
       - Tiered storage: cold.md

@@ -233,7 +233,7 @@ nobase_dist_doc_DATA = \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
 	docs/architecture.md docs/guarantees.md \
 	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
-	docs/images/misses.svg \
+	docs/memory.md docs/images/misses.svg \
 	docs/images/performance-cpu.svg docs/images/performance-memory.svg docs/images/performance-throughput.svg \
 	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md \
 	tests/integration/README.md tests/README.md docs/compatibility.md \
@@ -248,6 +248,7 @@ nobase_dist_doc_DATA = \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
+	src/core/store/compaction/README.md \
 	src/core/store/adaptive/README.md src/core/store/cold/README.md src/core/store/json/README.md \
 	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \
 	src/node/moves/migrate/README.md src/node/replication/README.md src/node/scripts/README.md \

@@ -23,8 +23,8 @@ class Run:
 
 
 def plain(row: Row) -> Run:
-    """The run without a sanitizer. Fuzzers keep theirs, because they find little without it."""
-    return Run(row, "test" if row.build in SANITIZERS and row.stage != "fuzz" else row.build, row.stage)
+    """The run without a sanitizer. Two stages keep theirs, because they find little without it."""
+    return Run(row, "test" if row.build in SANITIZERS and row.stage not in ("fuzz", "moving") else row.build, row.stage)
 
 
 def of_tier(rows: list[Row], tier: str) -> list[Run]:

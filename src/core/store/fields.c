@@ -1,5 +1,6 @@
 #include "core/store/fields.h"
 
+#include "base/relocation.h"
 #include "core/store/image/cut.h"
 
 /* How far a walk looks ahead, and so many bytes of each field. */
@@ -59,7 +60,7 @@ static inline char *head_write(char *place, const struct head *head) {
     return place + head->length;
 }
 
-static size_t bytes_of(const void *element) {
+size_t field_bytes(const void *element) {
     struct field field = field_read(element);
     return (size_t)(field.value.bytes - (const char *)element) + field.value.length;
 }
@@ -97,7 +98,7 @@ static void *field_new_marked(struct heap *heap, const struct field *field, stru
 }
 
 static void field_free(void *element, void *store) {
-    heap_packed_free(&((struct store *)store)->heap, element, bytes_of(element));
+    heap_packed_free(&((struct store *)store)->heap, element, field_bytes(element));
 }
 
 /* Gives the cell's field a new value. The allocation stays if the name can stay where it is, and
@@ -105,7 +106,7 @@ static void field_free(void *element, void *store) {
 static void field_set(struct heap *heap, struct table_cell *cell, struct span value) {
     char *element = table_cell_element(*cell);
     struct field field = field_read(element);
-    size_t old_bytes = bytes_of(element);
+    size_t old_bytes = field_bytes(element);
     field.value = value;
     struct head head;
     head_for(&head, &field);
@@ -251,7 +252,7 @@ struct sample {
 static void sample_visit(void *element, void *context) {
     struct sample *sample = context;
     sample->fields++;
-    sample->size_bytes += heap_packed_bytes(bytes_of(element));
+    sample->size_bytes += heap_packed_bytes(field_bytes(element));
 }
 
 size_t fields_memory_bytes(const struct table *table, size_t samples) {
@@ -266,4 +267,21 @@ size_t fields_memory_bytes(const struct table *table, size_t samples) {
                          (double)table->element_count);
     }
     return size;
+}
+
+/* ---- compaction ---- */
+
+static bool field_relocate(struct table_cell *cell, struct relocation *relocation, void *context) {
+    (void)context;
+    void *element = table_cell_element(*cell);
+    table_cell_move(cell, relocate(relocation, element, field_bytes(element)));
+    return true;
+}
+
+bool fields_relocate(struct table *table, struct relocation *relocation) {
+    return table_relocate(table, relocation, field_relocate, NULL);
+}
+
+uint32_t fields_references(const struct store *store, const struct table *table) {
+    return store->open_cut != NULL && cut_is_walking(store->open_cut, table) ? 2 : 1;
 }

@@ -115,6 +115,15 @@ bool fields_put(struct store *store, struct table *table, const struct field *fi
  * is left. */
 bool fields_drain(struct store *store, struct table *table, size_t *fields);
 
+/* ---- compaction: base/relocation.h ---- */
+
+/* Returns the size of a field's allocation. */
+size_t field_bytes(const void *element);
+/* Relocates a table whose fields are referenced only by its cells. */
+bool fields_relocate(struct table *table, struct relocation *relocation);
+/* Returns the number of references to the table and its collection, including that of a cut. */
+uint32_t fields_references(const struct store *store, const struct table *table);
+
 /* ---- reading ---- */
 
 void fields_visit_bucket(const struct table *table, uint32_t index, element_visit *visit,

@@ -46,6 +46,8 @@ struct store *store_new(const struct store_plan *plan) {
     struct store *store = memory_alloc_aligned((size_t)2 * CACHE_LINE_BYTES, sizeof(*store));
     memset(store, 0, sizeof(*store));
     heap_init(&store->heap);
+    /* The stores of a node share one allowance of idle slabs. */
+    store->heap.regions.spare_pieces = (REGION_PIECES * plan->slot_count + SLOTS - 1) / SLOTS;
     store->options = plan->options;
     store->secret = plan->secret;
     store->shapes = (struct shapes){.secret = plan->secret, .room_bytes = SHAPES_BYTES_MAX};

@@ -10,8 +10,8 @@
  *  3. A slot's earliest is never later than the earliest expiry in it, of a key or of an element of
  *     one (it may be too early). A group's is never later than those of its slots, a database's
  *     than those of its groups, the store's than those of its databases.
- *  4. change_count grows with every insertion and removal: what was found before is to be found
- *     anew.
+ *  4. change_count grows with every insertion, removal and step of compaction. Cells that were
+ *     found before must then be looked up again.
  *
  * Data is changed only by effects (core/commands/effect.h), which call the functions below.
  * Memory that a change sets free is freed at once when that is little, else it goes to the
@@ -98,7 +98,17 @@ struct database {
     struct expiry_walk walks[EXPIRY_WALKS];
 };
 
+/* The active_defrag fields of INFO. */
+struct compaction_statistics {
+    uint64_t hits;     /* objects that were moved */
+    uint64_t misses;   /* objects that were visited and left in place */
+    uint64_t key_hits; /* likewise for keys */
+    uint64_t key_misses;
+    uint64_t time_ms; /* the duration of the completed runs */
+};
+
 struct store_statistics {
+    struct compaction_statistics compaction;
     uint64_t expired_keys;
     uint64_t expired_fields;
     uint64_t evicted_keys;

@@ -113,6 +113,15 @@ static const struct option rows[] = {
                 "For test builds only.",
     },
     {
+        .name = "activedefrag",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct store_options, activedefrag),
+        .default_text = "yes",
+        .help = "Compacts memory in the background, which keeps resident memory close to maxmemory "
+                "when value sizes change or keys are deleted. With no, only MEMORY PURGE compacts, "
+                "and the server logs a warning. The active-defrag-* options are ignored.",
+    },
+    {
         .name = "lfu-log-factor",
         .type = OPTION_INTEGER,
         .offset = offsetof(struct store_options, lfu_log_factor),

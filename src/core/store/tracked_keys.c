@@ -1,6 +1,7 @@
 #include "core/store/tracked_keys.h"
 
 #include "base/memory.h"
+#include "base/relocation.h"
 #include "core/store/place.h"
 #include "core/store/slot_set.h"
 
@@ -249,4 +250,28 @@ bool tracked_keys_free_step(struct store *store, size_t count) {
     }
     tracked->heap_bytes -= bytes_before - store->heap.used_bytes;
     return list_is_empty(&tracked->dropped);
+}
+
+/* ---- compaction ---- */
+
+static bool key_relocate(struct table_cell *cell, struct relocation *relocation, void *context) {
+    (void)context;
+    struct tracked_key *key = table_cell_element(*cell);
+    table_cell_move(cell,
+                    relocate(relocation, key, key_bytes(key->readers_count, key->name_length)));
+    return true;
+}
+
+bool tracked_keys_relocate(struct store *store, struct relocation *relocation) {
+    if (store->tracked.slots == NULL) {
+        return true;
+    }
+    const struct slot_set *filled = &store->tracked.slots->filled;
+    for (uint32_t slot = slot_set_next(filled, (uint32_t)relocation_resume(relocation));
+         slot < SLOTS; slot = slot_set_next(filled, slot + 1)) {
+        if (!table_relocate(table_of(store, slot), relocation, key_relocate, NULL)) {
+            return relocation_suspend(relocation, slot);
+        }
+    }
+    return true;
 }

@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 struct place;
+struct relocation;
 struct slot_set;
 struct store;
 
@@ -64,5 +65,8 @@ void tracked_key_free(struct store *store, struct tracked_key *key);
 void tracked_keys_drop_all(struct store *store);
 /* Frees up to `count` dropped keys. True when none is left. */
 bool tracked_keys_free_step(struct store *store, size_t count);
+
+/* Relocates the keys and their tables (base/relocation.h). */
+bool tracked_keys_relocate(struct store *store, struct relocation *relocation);
 
 #endif

@@ -125,6 +125,9 @@ struct type {
     size_t (*memory_bytes)(const struct store *store, const struct entry *entry, size_t samples);
     /* Frees about so many elements, which it counts down to 0. True: all has gone. */
     bool (*free)(struct store *store, void *large, size_t *elements);
+    /* Relocates the parts of *large, and finally *large itself (base/relocation.h). Positions of
+     * walks stay valid. Returns false if it was suspended. */
+    bool (*relocate)(struct store *store, void **large, struct relocation *relocation);
     /* The hash table that has the elements, or NULL. With a table, a position is the number of a
      * bucket, and a piece is one bucket. Then the type must tell cuts before it changes elements
      * (core/store/image/cut.h). */

@@ -1,6 +1,7 @@
 #include "core/store/watch.h"
 
 #include "base/hash/hash.h"
+#include "base/relocation.h"
 
 struct sought {
     uint32_t database;
@@ -45,7 +46,19 @@ void watch_table_init(struct watch_table *watches, uint64_t secret) {
     list_init(&watches->ready);
 }
 
-/* One more watcher. NULL: no memory. */
+static bool leave_in_place(struct table_cell *cell, struct relocation *relocation, void *context) {
+    (void)cell;
+    (void)context;
+    relocation_spend(relocation, 1);
+    return true;
+}
+
+bool watch_table_relocate(struct watch_table *watches, struct relocation *relocation) {
+    return table_relocate(&watches->table, relocation, leave_in_place, NULL);
+}
+
+/* Adds a watcher, or returns NULL if there is no memory. Waiting clients point to the watch, so it
+ * cannot move. It is allocated outside the heap's slabs, which it would keep from being freed. */
 static struct watch *hold(struct watch_table *watches, struct heap *heap, uint32_t database,
                           struct span key) {
     struct table_cell *cell = find(watches, database, key);
@@ -56,10 +69,11 @@ static struct watch *hold(struct watch_table *watches, struct heap *heap, uint32
     }
     size_t bytes_before = heap->used_bytes;
     struct watch *watch =
-        key.length > UINT32_MAX ? NULL : heap_try_alloc(heap, sizeof(*watch) + key.length);
+        key.length > UINT32_MAX ? NULL : memory_try_alloc(sizeof(*watch) + key.length);
     if (watch == NULL) {
         return NULL;
     }
+    heap_account(heap, memory_block_bytes(watch));
     *watch = (struct watch){
         .version = ++watches->last_version,
         .watchers = 1,
@@ -94,7 +108,8 @@ void watch_release(struct watch_table *watches, struct heap *heap, struct watch 
     struct sought sought = {.database = watch->database, .key = key_of(watch)};
     table_remove(&watches->table, heap, hash, table_find(&watches->table, hash, equal, &sought));
     list_remove(&watch->ready);
-    heap_free(heap, watch, sizeof(*watch) + watch->key_length);
+    heap_unaccount(heap, memory_block_bytes(watch));
+    memory_free(watch);
     take_steps(watches, heap);
     watches->heap_bytes += heap->used_bytes - bytes_before;
 }

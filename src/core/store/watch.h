@@ -89,6 +89,9 @@ void watch_touch_database(struct watch_table *watches, uint32_t database,
                           bool (*is_touched)(uint32_t database, struct span key, void *context),
                           void *context);
 
+/* Relocates the table's buckets (base/relocation.h). */
+bool watch_table_relocate(struct watch_table *watches, struct relocation *relocation);
+
 /* ---- queues ---- */
 
 struct watch_place {

@@ -85,8 +85,6 @@ static const struct option rows[] = {
     BOOL("lazyfree-lazy-user-flush", NULL, OPTION_NO_MEANING, "no",
          "In Redis, frees deleted values in the background. Tarn always frees large values "
          "incrementally or in the background."),
-    BOOL("activedefrag", NULL, OPTION_NO_MEANING, "no",
-         "In Redis, enables active memory defragmentation."),
     MEMORY("active-defrag-ignore-bytes", NULL, OPTION_NO_MEANING, "100mb", 1, INT64_MAX,
            "In Redis, tunes active defragmentation."),
     INTEGER("active-defrag-threshold-lower", NULL, OPTION_NO_MEANING, "10", 0, 1000,

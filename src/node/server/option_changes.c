@@ -13,6 +13,7 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/slots/compacting.h"
 #include "node/worker/worker.h"
 
 #include <errno.h>
@@ -253,6 +254,13 @@ static bool change_maxmemory(void *context, struct buffer *error) {
     return change_cold(context, error) && change_workers(context, error);
 }
 
+static bool change_activedefrag(void *context, struct buffer *error) {
+    (void)error;
+    const struct server *server = context;
+    compacting_warn_if_off(&server->options->store);
+    return true;
+}
+
 /* Passes the options that govern a shutdown to its watchdog. */
 static bool change_shutdown(void *context, struct buffer *error) {
     (void)error;
@@ -307,6 +315,7 @@ void option_changes_register(struct server *server) {
         {"replica-announce-port", change_identity},
         {"notify-keyspace-events", change_workers},
         {"maxmemory", change_maxmemory},
+        {"activedefrag", change_activedefrag},
         {"cold-size-max", change_cold},
         {"cold-dir", change_cold},
         {"save", change_save},

@@ -46,6 +46,7 @@
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/slots/compacting.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/memory_warning.h"
 #include "node/worker/worker.h"
@@ -153,6 +154,7 @@ static void node_init(struct server *server) {
     slow_log_init(&node->slow_log);
     node->info_history = info_history_new();
     node->hot_keys = hot_keys_new(node->worker_count);
+    node->compacting = compacting_new(node->keyspace);
     features_init(&node->features);
     node->scripts = scripts_new();
 }
@@ -231,6 +233,7 @@ void server_free(struct server *server) {
     info_history_free(server->node.info_history);
     hot_tracking_free(&server->node);
     hot_keys_free(server->node.hot_keys);
+    compacting_free(server->node.compacting);
     denial_log_free(&server->node.denials);
     users_free(&node_state_writable(&server->node)->users);
     users_free(&server->hidden_users);
@@ -641,6 +644,7 @@ int server_start(struct server *server) {
     memory_limit_init(server->memory_limit, server);
     process_title_set(server->title, server->options, config_file(server->config));
     memory_give_back();
+    compacting_warn_if_off(node->store_options);
     node->background = background_new();
     if (node->background == NULL) {
         log_warning("Cannot start the background thread: %s", strerror(errno));

@@ -17,6 +17,7 @@
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/script_needs.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/slots/compacting.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/slot_load.h"
@@ -148,6 +149,9 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
     }
     if (TARN_CHECKS && node_cold(worker->node) != NULL) {
         spilling_drill(worker);
+    }
+    if (TARN_CHECKS) {
+        compacting_drill(worker->node, worker->locks.usable);
     }
     return duration_us;
 }
@@ -398,6 +402,7 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
     if (UNLIKELY(node_cold(worker->node) != NULL)) {
         intake_bound_group(worker);
     }
+    compacting_keep_up(worker->node, worker->locks.usable);
     if ((queued->command->command->rules & RULE_FLUSHES_ALL) != 0) {
         save_after_flush(connection);
     }

@@ -13,6 +13,7 @@
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/serving.h"
+#include "node/worker/slots/compacting.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/digesting.h"
 #include "node/worker/slots/loading.h"
@@ -147,6 +148,12 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
         if (UNLIKELY(worker->drop_due_ms != 0)) {
             moved_slots_step(worker);
         }
+    }
+    if (UNLIKELY(is_urgent || compacting_is_owed(worker))) {
+        compacting_step(worker);
+    }
+    if (TARN_CHECKS) {
+        compacting_drill(worker->node, worker_bit(worker));
     }
     shapes_fit(&worker_store(worker)->shapes, worker_store(worker)->heap.used_bytes);
     tracking_step(worker, worker_store(worker));

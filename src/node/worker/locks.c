@@ -75,9 +75,10 @@ static void enter(struct worker *worker, struct worker *owner) {
 
 /* Unlocks the owner's store, and wakes the owner if it waits for the store or has work in it. */
 static void leave(struct worker *worker, struct worker *owner) {
-    const struct store *store = worker_store(owner);
+    struct store *store = worker_store(owner);
     bool has_chores = !list_is_empty(&store->graveyard) || !list_is_empty(&store->watches.ready);
     tick_work_leave(&worker->work, store);
+    worker->grown_bytes += heap_take_growth(&store->heap);
     removal_note_keys(owner);
     owner->locks.changed = worker->appended;
     unsigned state =

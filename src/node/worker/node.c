@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "core/store/cold/cold_space.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/slots/compacting.h"
 #include "node/worker/worker.h"
 
 #include <errno.h>
@@ -44,6 +45,14 @@ uint64_t node_heap_bytes(const struct node *node) {
         bytes += atomic_load_explicit(&node->workers[i]->heap_bytes, memory_order_relaxed);
     }
     return bytes;
+}
+
+uint64_t node_heap_held_bytes(const struct node *node) {
+    uint64_t held = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        held += atomic_load_explicit(&node->workers[i]->heap_held_bytes, memory_order_relaxed);
+    }
+    return held;
 }
 
 uint64_t node_used_memory(const struct node *node) {
@@ -123,10 +132,7 @@ static void measure_memory(struct node *node) {
     ASSERT_HELD(&node->memory_mutex);
     int64_t begin_us = clock_monotonic_us();
     int64_t thread = thread_bytes(node);
-    uint64_t held = 0;
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        held += atomic_load_explicit(&node->workers[i]->heap_held_bytes, memory_order_relaxed);
-    }
+    uint64_t held = node_heap_held_bytes(node);
     uint64_t transit_before = transit_bound(node);
     uint64_t own_before = own_bytes_of_workers(node);
     struct memory_totals totals;
@@ -138,6 +144,7 @@ static void measure_memory(struct node *node) {
     atomic_store_explicit(&node->counters.memory_counted_bytes,
                           without_transit(node, other > own ? other - own : 0, transit_before),
                           memory_order_relaxed);
+    compacting_note_totals(node, &totals);
     /* Last, since these two make others believe the figures. */
     atomic_store_explicit(&node->counters.memory_measured_thread, thread, memory_order_release);
     atomic_store_explicit(&node->counters.memory_measured_us, begin_us, memory_order_release);

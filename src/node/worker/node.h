@@ -222,14 +222,15 @@ struct node {
     struct background *background;
     uint32_t worker_count;
     struct worker *workers[KEYSPACE_STORES_MAX];
-    struct server *server;        /* for the server layer's session commands */
-    struct scripts *scripts;      /* for node/scripts/ */
-    struct cluster *cluster;      /* NULL: the node is in none: cluster.h */
-    struct hot_keys *hot_keys;    /* NULL: keys are not sampled */
-    struct key_holds *key_holds;  /* keys whose writes wait; NULL: none ever do */
-    struct slot_load *slot_loads; /* what clients cost in each slot; NULL: not counted */
-    uint64_t client_id_base;      /* this process's client IDs count up from here: client_ids.h */
-    struct client_links links;    /* without read: there are none */
+    struct server *server;         /* for the server layer's session commands */
+    struct scripts *scripts;       /* for node/scripts/ */
+    struct cluster *cluster;       /* NULL: the node is in none: cluster.h */
+    struct hot_keys *hot_keys;     /* NULL: keys are not sampled */
+    struct compacting *compacting; /* NULL: memory is not compacted */
+    struct key_holds *key_holds;   /* keys whose writes wait; NULL: none ever do */
+    struct slot_load *slot_loads;  /* what clients cost in each slot; NULL: not counted */
+    uint64_t client_id_base;       /* this process's client IDs count up from here: client_ids.h */
+    struct client_links links;     /* without read: there are none */
 
     /* The server layer's functions. Any worker may call them, unless the comment names one. */
     /* With a cluster: asks for all that the queue's commands with RULE_CHANGES_MAP want, and
@@ -395,6 +396,8 @@ int node_disk_error(const struct node *node);
 
 /* Bytes that the data takes, as the workers published them last. Any thread. */
 uint64_t node_heap_bytes(const struct node *node);
+/* The same, including the free space of the heaps' slabs. */
+uint64_t node_heap_held_bytes(const struct node *node);
 /* Bytes in use: what INFO calls used_memory. */
 uint64_t node_used_memory(const struct node *node);
 /* Bytes in use for data and clients: what maxmemory limits. What the server needs for itself is not

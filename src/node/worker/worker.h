@@ -223,8 +223,10 @@ struct worker {
     struct loop_timer slow_timer; /* wakes it for writes that are slowed: slot_holds.h */
     uint64_t slow_window_ms;      /* boot_ms at which those last ran */
     uint64_t drop_due_ms; /* when to look for keys of moved slots; 0: never. moved_slots.h */
-    struct loop_timer removal_timer;  /* wakes the worker for the next piece: removal.h */
-    struct loop_timer cold_timer;     /* likewise: cold/spilling.h */
+    struct loop_timer removal_timer;    /* wakes the worker for the next piece: removal.h */
+    struct loop_timer cold_timer;       /* likewise: cold/spilling.h */
+    struct loop_timer compaction_timer; /* likewise: slots/compacting.h */
+    size_t grown_bytes; /* allocated in stores that it has released, and not paid for yet */
     struct loop_timer deadline_timer; /* wakes it when something is due: deadlines.h */
     int64_t deadline_us;
     bool deadline_is_over;

@@ -173,6 +173,7 @@ void worker_free(struct worker *worker) {
     loop_timer_stop(worker->loop, &worker->cron);
     loop_timer_stop(worker->loop, &worker->removal_timer);
     loop_timer_stop(worker->loop, &worker->cold_timer);
+    loop_timer_stop(worker->loop, &worker->compaction_timer);
     loop_timer_stop(worker->loop, &worker->slow_timer);
     loop_timer_stop(worker->loop, &worker->deadline_timer);
     pubsub_free(worker->pubsub);

@@ -144,6 +144,7 @@ const struct type bloom_type = {
     .features = FEATURES_DOCUMENTS,
     .memory_bytes = bloom_memory_bytes,
     .free = bloom_free,
+    .relocate = bloom_relocate,
     .table = table,
     .hold = bloom_hold,
 };

@@ -2,6 +2,7 @@
 
 #include "base/hash/murmur.h"
 #include "base/hash/siphash.h"
+#include "base/relocation.h"
 #include "core/store/entry_pack.h"
 
 #define REDIS_SEED_64 UINT64_C(0xc6a4a7935bd1e995)
@@ -219,4 +220,18 @@ void bloom_add(struct store *store, struct bloom *bloom, struct bloom_hash hash)
         *byte |= (unsigned char)(1U << bit % 8);
     }
     layer->layout.items++;
+}
+
+/* ---- compaction ---- */
+
+bool bloom_relocate(struct store *store, void **large, struct relocation *relocation) {
+    (void)store;
+    struct bloom *bloom = *large;
+    for (uint64_t i = relocation_resume(relocation); i < bloom->layers_count; i++) {
+        if (!pages_relocate(&bloom->layers[i].pages.root, relocation)) {
+            return relocation_suspend(relocation, i);
+        }
+    }
+    *large = relocate(relocation, bloom, struct_bytes(bloom->layers_count));
+    return true;
 }

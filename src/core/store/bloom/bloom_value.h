@@ -49,9 +49,10 @@ bool bloom_takes_layer(const struct bloom *bloom, const struct bloom_layout *lay
 void bloom_add_layer(struct store *store, struct table_cell *cell,
                      const struct bloom_layout *layout);
 
-/* `hold`, `free` and `memory_bytes` of struct type. */
+/* `hold`, `free`, `relocate` and `memory_bytes` of struct type. */
 void *bloom_hold(struct store *store, const struct entry *entry);
 bool bloom_free(struct store *store, void *large, size_t *elements);
+bool bloom_relocate(struct store *store, void **large, struct relocation *relocation);
 size_t bloom_memory_bytes(const struct store *store, const struct entry *entry, size_t samples);
 
 /* ---- figures ---- */

@@ -1,5 +1,6 @@
 #include "core/store/bloom/pages.h"
 
+#include "base/relocation.h"
 #include "core/store/image/cut.h"
 
 static uint64_t least(uint64_t one, uint64_t other) {
@@ -137,4 +138,24 @@ void pages_write(struct store *store, struct pages *pages, uint64_t offset, stru
         }
         done += part.length;
     }
+}
+
+/* ---- compaction ---- */
+
+/* NOLINTNEXTLINE(misc-no-recursion): the height of the tree bounds the recursion. */
+bool pages_relocate(struct pages_node **link, struct relocation *relocation) {
+    struct pages_node *node = *link;
+    if (node == NULL) {
+        return true;
+    }
+    if (relocation_is_spent(relocation)) {
+        return false;
+    }
+    for (uint64_t i = relocation_resume(relocation); i < node->children_count; i++) {
+        if (!pages_relocate(&node->children[i], relocation)) {
+            return relocation_suspend(relocation, i);
+        }
+    }
+    *link = relocate_counted(relocation, node, node->size_bytes, node->references);
+    return true;
 }

@@ -67,4 +67,7 @@ struct span pages_content(const struct pages *pages, uint64_t number);
 void pages_read(const struct pages *pages, uint64_t offset, char *target, size_t length);
 void pages_write(struct store *store, struct pages *pages, uint64_t offset, struct span bytes);
 
+/* Relocates the node at *link, if there is one, and all nodes below it (base/relocation.h). */
+bool pages_relocate(struct pages_node **link, struct relocation *relocation);
+
 #endif

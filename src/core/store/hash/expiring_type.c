@@ -73,6 +73,7 @@ const struct type expiring_type = {
     .earliest = expiring_value_earliest,
     .memory_bytes = expiring_value_memory_bytes,
     .free = expiring_value_free,
+    .relocate = expiring_value_relocate,
     .table = expiring_value_table,
     .leave_table = expiring_value_leave_table,
 };

@@ -1,6 +1,7 @@
 #include "core/store/hash/expiring_value.h"
 
 #include "base/bytes.h"
+#include "base/relocation.h"
 #include "base/structures/sequence.h"
 #include "core/store/entry_pack.h"
 #include "core/store/fields.h"
@@ -676,5 +677,42 @@ bool expiring_value_free(struct store *store, void *pointer, size_t *fields) {
         return false;
     }
     heap_free(&store->heap, large, sizeof(*large));
+    return true;
+}
+
+/* ---- compaction ---- */
+
+/* Relocates a field. Fields that expire together are ordered by address, so an expiring field is
+ * inserted into the order again. */
+static bool field_relocate(struct table_cell *cell, struct relocation *relocation, void *context) {
+    const struct conversion *owner = context;
+    void *field = table_cell_element(*cell);
+    if (!relocation_visit(relocation, field, field_bytes(field))) {
+        return true;
+    }
+    const int64_t expiry_ms = allocation_read(field).expiry_ms;
+    order_remove(owner->store, owner->large, field);
+    field = relocation_move(relocation, field, field_bytes(field));
+    table_cell_move(cell, field);
+    if (expiry_ms != ENTRY_NO_EXPIRY) {
+        order_add(owner->store, owner->large, field, expiry_ms);
+        relocation_spend(relocation, (size_t)2 * RELOCATION_SEARCH_WORK);
+    }
+    return true;
+}
+
+bool expiring_value_relocate(struct store *store, void **large, struct relocation *relocation) {
+    struct large_expiring *hash = *large;
+    struct conversion owner = {.store = store, .large = hash};
+    if (relocation_resume(relocation) == 0 &&
+        !table_relocate(hash->fields, relocation, field_relocate, &owner)) {
+        return relocation_suspend(relocation, 0);
+    }
+    if (!sequence_relocate(&hash->order, NULL, relocation)) {
+        return relocation_suspend(relocation, 1);
+    }
+    const uint32_t references = fields_references(store, hash->fields);
+    hash->fields = relocate_counted(relocation, hash->fields, sizeof(struct table), references);
+    *large = relocate_counted(relocation, hash, sizeof(*hash), references);
     return true;
 }

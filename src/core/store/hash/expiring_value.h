@@ -102,6 +102,7 @@ bool expiring_value_is_pack(struct span bytes);
 size_t expiring_value_memory_bytes(const struct store *store, const struct entry *entry,
                                    size_t samples);
 bool expiring_value_free(struct store *store, void *large, size_t *fields);
+bool expiring_value_relocate(struct store *store, void **large, struct relocation *relocation);
 struct table *expiring_value_table(const struct entry *entry);
 void expiring_value_leave_table(const struct entry *entry);
 

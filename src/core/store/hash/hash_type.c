@@ -51,5 +51,6 @@ const struct type hash_type = {
     .image_kind = 5,
     .memory_bytes = hash_value_memory_bytes,
     .free = hash_fields_free,
+    .relocate = hash_fields_relocate,
     .table = hash_value_table,
 };

@@ -1,5 +1,6 @@
 #include "core/store/hash/hash_value.h"
 
+#include "base/relocation.h"
 #include "base/structures/listpack.h"
 #include "core/store/access.h"
 #include "core/store/entry_pack.h"
@@ -282,4 +283,15 @@ size_t hash_value_memory_bytes(const struct store *store, const struct entry *en
     return entry_kind(entry) == ENTRY_HASH_PACK ? 0
                                                 : heap_class_bytes(sizeof(struct table)) +
                                                       fields_memory_bytes(table_of(entry), samples);
+}
+
+/* ---- compaction ---- */
+
+bool hash_fields_relocate(struct store *store, void **large, struct relocation *relocation) {
+    struct table *table = *large;
+    if (!fields_relocate(table, relocation)) {
+        return false;
+    }
+    *large = relocate_counted(relocation, table, sizeof(*table), fields_references(store, table));
+    return true;
 }

@@ -55,6 +55,8 @@ bool hash_fields_add(struct store *store, struct table *table, struct span field
                      struct span value);
 /* Frees a table of fields: struct type's `free`. */
 bool hash_fields_free(struct store *store, void *table, size_t *fields);
+/* `relocate` of struct type. */
+bool hash_fields_relocate(struct store *store, void **large, struct relocation *relocation);
 
 /* Bytes beyond the entry itself, for MEMORY USAGE. */
 size_t hash_value_memory_bytes(const struct store *store, const struct entry *entry,

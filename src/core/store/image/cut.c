@@ -719,6 +719,10 @@ static struct cut_value *value_of(const struct cut *cut, const struct table *fie
     return NULL;
 }
 
+bool cut_is_walking(const struct cut *cut, const struct table *fields) {
+    return value_of(cut, fields) != NULL;
+}
+
 void cut_table_step(struct cut *cut, const struct table *table) {
     uint32_t indexes[2];
     table_step_buckets(table, indexes);

@@ -115,6 +115,9 @@ size_t cut_held_bytes(const struct cut *cut);
 /* What a change of this key may add to them: a large string's bytes, if the key has one, in any
  * database. */
 size_t cut_change_bytes(const struct cut *cut, uint16_t slot, uint64_t hash);
+/* Whether the cut is walking this table of a collection. It then keeps the addresses of the table
+ * and of the collection, but not of buckets or elements. */
+bool cut_is_walking(const struct cut *cut, const struct table *fields);
 /* Buckets that were serialised before their turn, so far. */
 uint64_t cut_early_buckets(const struct cut *cut);
 

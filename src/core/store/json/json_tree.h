@@ -88,5 +88,7 @@ struct json_tree *json_tree_share(struct store *store, const struct json_tree *t
 void json_tree_release(struct store *store, struct json_tree *tree);
 /* Frees up to *nodes nodes, and counts them down. Returns true once the whole tree is freed. */
 bool json_tree_free(struct store *store, void *tree, size_t *nodes);
+/* `relocate` of struct type. */
+bool json_tree_relocate(struct store *store, void **large, struct relocation *relocation);
 
 #endif

@@ -149,6 +149,7 @@ const struct type json_type = {
     .features = FEATURES_DOCUMENTS,
     .memory_bytes = memory_bytes,
     .free = json_tree_free,
+    .relocate = json_tree_relocate,
     .table = no_table,
     .hold = hold,
 };

@@ -61,6 +61,7 @@ const struct type list_type = {
     .image_kind = 7,
     .memory_bytes = list_value_memory_bytes,
     .free = list_value_free,
+    .relocate = list_value_relocate,
     .table = table,
     .hold = list_value_hold,
 };

@@ -1,6 +1,7 @@
 #include "core/store/list/list_value.h"
 
 #include "base/memory.h"
+#include "base/relocation.h"
 #include "base/varint.h"
 #include "core/store/entry_pack.h"
 #include "core/store/image/cut.h"
@@ -349,4 +350,15 @@ void *list_value_hold(struct store *store, const struct entry *entry) {
     struct sequence *held = heap_alloc(&store->heap, sizeof(*held));
     *held = sequence_hold(sequence_of(entry));
     return held;
+}
+
+/* ---- compaction ---- */
+
+bool list_value_relocate(struct store *store, void **large, struct relocation *relocation) {
+    (void)store;
+    if (!sequence_relocate(*large, NULL, relocation)) {
+        return false;
+    }
+    *large = relocate(relocation, *large, sizeof(struct sequence));
+    return true;
 }

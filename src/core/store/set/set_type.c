@@ -65,6 +65,7 @@ const struct type set_type = {
     .image_kind = 9,
     .memory_bytes = set_value_memory_bytes,
     .free = set_value_free,
+    .relocate = set_value_relocate,
     .table = set_value_table,
     .hold = set_value_hold,
 };

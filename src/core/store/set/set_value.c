@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/numbers.h"
+#include "base/relocation.h"
 #include "base/structures/intset.h"
 #include "base/structures/sequence.h"
 #include "core/store/entry_pack.h"
@@ -459,4 +460,19 @@ void *set_value_hold(struct store *store, const struct entry *entry) {
     struct large_set *held = heap_alloc(&store->heap, sizeof(*held));
     *held = (struct large_set){.others = TABLE_EMPTY, .integers = sequence_hold(&large->integers)};
     return held;
+}
+
+/* ---- compaction ---- */
+
+bool set_value_relocate(struct store *store, void **large, struct relocation *relocation) {
+    struct large_set *set = *large;
+    if (relocation_resume(relocation) == 0 && !fields_relocate(&set->others, relocation)) {
+        return relocation_suspend(relocation, 0);
+    }
+    if (!sequence_relocate(&set->integers, NULL, relocation)) {
+        return relocation_suspend(relocation, 1);
+    }
+    *large =
+        relocate_counted(relocation, set, sizeof(*set), fields_references(store, &set->others));
+    return true;
 }

@@ -34,6 +34,7 @@ void set_value_unpack(struct store *store, struct table_cell *cell);
 bool set_value_is_pack(struct span bytes);
 size_t set_value_memory_bytes(const struct store *store, const struct entry *entry, size_t samples);
 bool set_value_free(struct store *store, void *large, size_t *members);
+bool set_value_relocate(struct store *store, void **large, struct relocation *relocation);
 struct table *set_value_table(const struct entry *entry);
 void *set_value_hold(struct store *store, const struct entry *entry);
 

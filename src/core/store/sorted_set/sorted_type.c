@@ -74,5 +74,6 @@ const struct type sorted_type = {
     .image_kind = 11,
     .memory_bytes = sorted_value_memory_bytes,
     .free = sorted_value_free,
+    .relocate = sorted_value_relocate,
     .table = sorted_value_table,
 };

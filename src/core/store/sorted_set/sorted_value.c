@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/numbers.h"
+#include "base/relocation.h"
 #include "core/store/entry_pack.h"
 #include "core/store/fields.h"
 
@@ -546,4 +547,40 @@ bool sorted_value_free(struct store *store, void *large, size_t *members) {
 
 struct table *sorted_value_table(const struct entry *entry) {
     return is_pack(entry) ? NULL : &large_of(entry)->members;
+}
+
+/* ---- compaction ---- */
+
+struct member_owner {
+    struct store *store;
+    struct large_sorted *large;
+};
+
+/* Relocates a member, and updates its address in the order of scores. */
+static bool member_relocate(struct table_cell *cell, struct relocation *relocation, void *context) {
+    const struct member_owner *owner = context;
+    void *member = table_cell_element(*cell);
+    if (relocation_visit(relocation, member, field_bytes(member))) {
+        const uint64_t rank = find_rank(owner->large, member);
+        member = relocation_move(relocation, member, field_bytes(member));
+        table_cell_move(cell, member);
+        order_replace(owner->store, owner->large, member, rank);
+        relocation_spend(relocation, RELOCATION_SEARCH_WORK);
+    }
+    return true;
+}
+
+bool sorted_value_relocate(struct store *store, void **large, struct relocation *relocation) {
+    struct large_sorted *sorted = *large;
+    struct member_owner owner = {.store = store, .large = sorted};
+    if (relocation_resume(relocation) == 0 &&
+        !table_relocate(&sorted->members, relocation, member_relocate, &owner)) {
+        return relocation_suspend(relocation, 0);
+    }
+    if (!sequence_relocate(&sorted->order, NULL, relocation)) {
+        return relocation_suspend(relocation, 1);
+    }
+    *large = relocate_counted(relocation, sorted, sizeof(*sorted),
+                              fields_references(store, &sorted->members));
+    return true;
 }

@@ -86,6 +86,7 @@ bool sorted_value_is_pack(struct span bytes);
 size_t sorted_value_memory_bytes(const struct store *store, const struct entry *entry,
                                  size_t samples);
 bool sorted_value_free(struct store *store, void *large, size_t *members);
+bool sorted_value_relocate(struct store *store, void **large, struct relocation *relocation);
 struct table *sorted_value_table(const struct entry *entry);
 
 #endif

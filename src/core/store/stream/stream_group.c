@@ -107,6 +107,15 @@ struct stream_consumer *group_numbered(const struct stream_group *group, uint32_
     return consumer;
 }
 
+uint64_t group_numbered_position(const struct stream_group *group,
+                                 const struct stream_consumer *consumer) {
+    uint64_t position;
+    const void *found =
+        stream_index_find(&group->numbered, compare_number, &consumer->number, &position);
+    ASSERT(found == consumer);
+    return position;
+}
+
 /* Returns the lowest unused number. Low numbers keep the records of pending entries narrow. */
 static uint32_t free_number(const struct stream_group *group) {
     uint32_t low = 1;
@@ -164,8 +173,8 @@ void group_remove(struct stream_group *group, struct sequence_context *context,
     uint64_t position;
     forget_ids(group, context, consumer);
     pending_free(&consumer->pending, context->heap, &(size_t){SIZE_MAX});
-    stream_index_find(&group->numbered, compare_number, &consumer->number, &position);
-    sequence_remove(&group->numbered, &by_number, position, 1, NULL);
+    sequence_remove(&group->numbered, &by_number, group_numbered_position(group, consumer), 1,
+                    NULL);
     stream_index_find(&group->consumers, compare_name, &name, &position);
     sequence_remove(&group->consumers, &by_name, position, 1, NULL);
     context->copied_bytes += by_name.copied_bytes + by_number.copied_bytes;

@@ -64,6 +64,9 @@ static inline struct stream_consumer *group_consumer_at(const struct stream_grou
 
 /* Returns the consumer with this number, which must exist. */
 struct stream_consumer *group_numbered(const struct stream_group *group, uint32_t number);
+/* Returns the consumer's position in group->numbered. */
+uint64_t group_numbered_position(const struct stream_group *group,
+                                 const struct stream_consumer *consumer);
 
 /* Of the consumer that has a pending id of the group; empty if the id was released. */
 static inline struct span group_owner_name(const struct stream_group *group,

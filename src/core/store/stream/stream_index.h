@@ -35,6 +35,11 @@ static inline void *stream_index_object(struct span element) {
     return object;
 }
 
+/* Overwrites the pointer in an element, because compaction has moved the object. */
+static inline void stream_index_store(char *element, const void *object) {
+    memcpy(element, (const void *)&object, sizeof(object));
+}
+
 /* Returns the object at a position below the count. */
 void *stream_index_at(const struct sequence *index, uint64_t position);
 

@@ -1,6 +1,7 @@
 #include "core/store/stream/stream_producers.h"
 
 #include "base/hash/hash.h"
+#include "base/relocation.h"
 #include "core/store/image/cut.h"
 
 bool producers_numbers_are_valid(const struct producers_numbers *numbers) {
@@ -220,4 +221,58 @@ static size_t producer_bytes(const void *object, size_t samples) {
 size_t producers_memory_bytes(const struct producers *producers, size_t samples) {
     return heap_class_bytes(sizeof(*producers)) +
            stream_index_memory_bytes(&producers->items, samples, producer_bytes);
+}
+
+/* ---- compaction ---- */
+
+struct message_owner {
+    const struct store *store;
+    struct producer *producer;
+};
+
+/* Relocates the message that *link points to, if any, and updates all pointers to it. */
+static void link_relocate(const struct message_owner *owner, struct producer_message **link,
+                          struct relocation *relocation) {
+    struct producer_message *message = *link;
+    const size_t size_bytes = message == NULL ? 0 : sizeof(*message) + message->name_length;
+    if (message != NULL && relocation_visit(relocation, message, size_bytes)) {
+        struct table_cell *cell =
+            find_cell(owner->store, owner->producer, producer_message_name(message));
+        *link = relocation_move(relocation, message, size_bytes);
+        table_cell_move(cell, *link);
+        if ((*link)->next == NULL) {
+            owner->producer->newest = *link;
+        }
+    }
+}
+
+/* Messages are singly linked, so each one relocates its successor. */
+static bool successor_relocate(struct table_cell *cell, struct relocation *relocation,
+                               void *owner) {
+    struct producer_message *message = table_cell_element(*cell);
+    link_relocate(owner, &message->next, relocation);
+    return true;
+}
+
+static bool producer_relocate(char *element, struct relocation *relocation, void *store) {
+    struct producer *producer = stream_index_object(span_of(element, sizeof(void *)));
+    struct message_owner owner = {.store = store, .producer = producer};
+    if (!table_relocate(&producer->messages, relocation, successor_relocate, &owner)) {
+        return false;
+    }
+    link_relocate(&owner, &producer->oldest, relocation);
+    stream_index_store(element, relocate_counted(relocation, producer,
+                                                 sizeof(*producer) + producer->name_length,
+                                                 producer->references));
+    return true;
+}
+
+bool producers_relocate(struct store *store, struct producers **producers,
+                        struct relocation *relocation) {
+    const struct sequence_pointers items = {sizeof(void *), producer_relocate, store};
+    if (!sequence_relocate(&(*producers)->items, &items, relocation)) {
+        return false;
+    }
+    *producers = relocate(relocation, *producers, sizeof(**producers));
+    return true;
 }

@@ -111,4 +111,8 @@ void producers_forget(struct store *store, struct producers *producers, struct s
 
 size_t producers_memory_bytes(const struct producers *producers, size_t samples);
 
+/* Relocates *producers and all their messages (base/relocation.h). */
+bool producers_relocate(struct store *store, struct producers **producers,
+                        struct relocation *relocation);
+
 #endif

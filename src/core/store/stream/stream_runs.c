@@ -1,6 +1,7 @@
 #include "core/store/stream/stream_runs.h"
 
 #include "base/assertion.h"
+#include "base/relocation.h"
 
 /* How a reference stands in the sequence: base, address of the run (48 bits), count (16 bits). */
 #define REFERENCE_BYTES 24
@@ -266,4 +267,30 @@ bool runs_free(struct runs *runs, struct sequence_context *context, size_t *left
         --*left;
     }
     return runs->last.run == NULL && sequence_free(&runs->full, context, left);
+}
+
+/* ---- compaction ---- */
+
+static struct run *run_relocate(struct run *run, struct relocation *relocation) {
+    return relocate_counted(relocation, run, sizeof(*run) + run->capacity, run->references);
+}
+
+static bool reference_relocate(char *element, struct relocation *relocation, void *context) {
+    (void)context;
+    struct run_reference reference;
+    read_reference(element, &reference);
+    reference.run = run_relocate(reference.run, relocation);
+    write_reference(element, &reference);
+    return true;
+}
+
+bool runs_relocate(struct runs *runs, struct relocation *relocation) {
+    const struct sequence_pointers references = {REFERENCE_BYTES, reference_relocate, NULL};
+    if (!sequence_relocate(&runs->full, &references, relocation)) {
+        return false;
+    }
+    if (runs->last.run != NULL) {
+        runs->last.run = run_relocate(runs->last.run, relocation);
+    }
+    return true;
 }

@@ -97,4 +97,7 @@ struct runs runs_hold(const struct runs *runs);
 /* Frees about so many runs, which it counts down. True: nothing is left. */
 bool runs_free(struct runs *runs, struct sequence_context *context, size_t *left);
 
+/* Relocates the runs and their sequence (base/relocation.h). */
+bool runs_relocate(struct runs *runs, struct relocation *relocation);
+
 #endif

@@ -433,6 +433,7 @@ const struct type stream_type = {
     .image_kind = 13,
     .memory_bytes = stream_value_memory_bytes,
     .free = stream_value_free,
+    .relocate = stream_value_relocate,
     .table = table,
     .hold = stream_value_hold,
 };

@@ -112,6 +112,7 @@ void stream_value_unpack(struct store *store, struct table_cell *cell);
 size_t stream_value_memory_bytes(const struct store *store, const struct entry *entry,
                                  size_t samples);
 bool stream_value_free(struct store *store, void *large, size_t *elements);
+bool stream_value_relocate(struct store *store, void **large, struct relocation *relocation);
 void *stream_value_hold(struct store *store, const struct entry *entry);
 
 #endif

@@ -2,7 +2,9 @@
 #include "base/memory.h"
 #include "node/server/info/info.h"
 #include "node/server/info/memory_figures.h"
+#include "node/worker/blocking.h"
 #include "node/worker/cold/cold_status.h"
+#include "node/worker/slots/compacting.h"
 
 #include <stdio.h>
 
@@ -152,8 +154,10 @@ static void doctor_command(struct session *session) {
                    "may still hold some of that memory. MEMORY PURGE releases it.\n");
     }
     if (is_waste(allocator->active, allocator->allocated)) {
-        buffer_append_string(&text, " * Fragmentation: the allocator's pages are only partly used. "
-                                    "This is expected when value sizes change often.\n");
+        buffer_format(&text, " * Fragmentation: the allocator's pages are only partly used. %s\n",
+                      session_node(session)->store_options->activedefrag
+                          ? "They are compacted in the background, or at once by MEMORY PURGE."
+                          : "Set activedefrag to yes, or run MEMORY PURGE.");
     }
     if (is_waste(allocator->resident, allocator->active)) {
         buffer_append_string(
@@ -194,9 +198,31 @@ static void malloc_stats_command(struct session *session) {
     memory_free(report);
 }
 
-static void purge_command(struct session *session) {
+/* ---- PURGE ---- */
+
+static bool purge_is_there(const struct connection *connection, const struct blocked *blocked) {
+    return compacting_has_completed(connection->home->node, blocked->number);
+}
+
+static void purge_answer(struct connection *connection, const struct blocked *blocked) {
+    (void)blocked;
     memory_purge();
-    reply_ok(session->reply);
+    reply_ok(&connection->reply);
+}
+
+static const struct blocking_kind purge_kind = {
+    .is_there = purge_is_there, .answer = purge_answer, .release = blocking_free};
+
+/* MEMORY PURGE waits for a compaction, during which other clients are served. A transaction or a
+ * script cannot wait, so there the command only starts the compaction. */
+static void purge_command(struct session *session) {
+    const uint64_t request = compacting_request(session_node(session));
+    if (blocking_is_possible(session)) {
+        session->blocked = blocking_new(&purge_kind, request);
+    } else {
+        memory_purge();
+        reply_ok(session->reply);
+    }
 }
 
 static const char *const figure_tips[] = {
@@ -239,11 +265,12 @@ static const struct command memory_subcommands[] = {
     {
         .name = "purge",
         .arity = 2,
+        .flags = COMMAND_WAITS,
         .session = purge_command,
         .group = "server",
         .since = "4.0.0",
         .complexity = "Depends on how much memory is in use; may be slow.",
-        .summary = "Releases unused memory to the operating system.",
+        .summary = "Compacts memory, and releases unused memory to the operating system.",
         .syntax = "",
         .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:all_succeeded"),
     },

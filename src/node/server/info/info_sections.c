@@ -18,6 +18,7 @@
 #include "node/snapshot/replication.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/script_evidence.h"
+#include "node/worker/slots/compacting.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -199,7 +200,7 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "mem_aof_buffer", memory.log);
     info_text(info, "mem_allocator", memory_allocator_name());
     info_text(info, "mem_overhead_db_hashtable_rehashing", "0");
-    info_text(info, "active_defrag_running", "0");
+    info_unsigned(info, "active_defrag_running", compacting_running_ms(node) >= 0);
     info_unsigned(info, "lazyfree_pending_objects",
                   background_pending(node->background) + sums.lazyfree_pending);
     info_unsigned(info, "lazyfreed_objects", sums.lazyfreed);
@@ -208,6 +209,19 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "tarn_hash_shapes_bytes", sums.shapes_bytes);
     info_unsigned(info, "tarn_eviction_history_bytes", sums.eviction_history_bytes);
     memory_limit_append_info(server->memory_limit, info);
+}
+
+/* Appends the fields that Redis has for active defragmentation. */
+static void append_compaction(struct buffer *info, const struct node *node,
+                              const struct compaction_statistics *statistics) {
+    const int64_t running_ms = compacting_running_ms(node);
+    const uint64_t current_ms = running_ms < 0 ? 0 : (uint64_t)running_ms;
+    info_unsigned(info, "active_defrag_hits", statistics->hits);
+    info_unsigned(info, "active_defrag_misses", statistics->misses);
+    info_unsigned(info, "active_defrag_key_hits", statistics->key_hits);
+    info_unsigned(info, "active_defrag_key_misses", statistics->key_misses);
+    info_unsigned(info, "total_active_defrag_time", statistics->time_ms + current_ms);
+    info_unsigned(info, "current_active_defrag_time", current_ms);
 }
 
 /* How long memory has been over maxmemory by now. */
@@ -277,12 +291,7 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     info_text(info, "total_forks", "0");
     info_unsigned(info, "migrate_cached_sockets", atomic_load(&server->migrate->targets.count));
     info_text(info, "slave_expires_tracked_keys", "0");
-    info_text(info, "active_defrag_hits", "0");
-    info_text(info, "active_defrag_misses", "0");
-    info_text(info, "active_defrag_key_hits", "0");
-    info_text(info, "active_defrag_key_misses", "0");
-    info_text(info, "total_active_defrag_time", "0");
-    info_text(info, "current_active_defrag_time", "0");
+    append_compaction(info, node, &sums.compaction);
     const struct tracking_figures tracking = tally->tracking;
     info_unsigned(info, "tracking_total_keys", tracking.keys);
     info_unsigned(info, "tracking_total_items", tracking.items);

@@ -57,6 +57,9 @@ void memory_figures_of(struct server *server, const struct tally *tally,
         .system = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE),
     };
     memory_totals_read(&figures->allocator);
+    /* The free space of the heaps' slabs is fragmentation, although the slabs are allocated. */
+    const uint64_t slab_waste = node_heap_held_bytes(node) - node_heap_bytes(node);
+    figures->allocator.allocated -= slab_waste < figures->allocator.allocated ? slab_waste : 0;
     read_replication(server, figures);
     figures->overhead = figures->startup + figures->clients + figures->replication +
                         figures->tables + figures->scripts.script_bytes +

@@ -114,6 +114,11 @@ static void add_store(struct tally *tally, const struct store *store) {
     sums->evicted_keys += statistics->evicted_keys;
     sums->avoidable_misses += statistics->avoidable_misses;
     sums->eviction_history_bytes += eviction_history_bytes(store);
+    sums->compaction.hits += statistics->compaction.hits;
+    sums->compaction.misses += statistics->compaction.misses;
+    sums->compaction.key_hits += statistics->compaction.key_hits;
+    sums->compaction.key_misses += statistics->compaction.key_misses;
+    sums->compaction.time_ms += statistics->compaction.time_ms;
     sums->lazyfreed += statistics->lazyfreed_objects;
     sums->lazyfree_pending += store->graveyard_count;
     sums->shaped_hashes += store->shapes.hashes;

@@ -77,6 +77,7 @@ struct tally_sums {
     uint64_t evicted_keys;
     uint64_t avoidable_misses;
     uint64_t eviction_history_bytes;
+    struct compaction_statistics compaction;
 };
 
 struct tally_database {

@@ -4,6 +4,7 @@
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/cold/cold_visits.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/slots/compacting.h"
 
 #include <time.h>
 
@@ -133,4 +134,5 @@ void intake_bound_group(const struct worker *worker) {
 
 void intake_bound_import(void *context) {
     intake_bound(context, node_all_workers(context), IMPORT_SLACK_BYTES);
+    compacting_keep_up(context, node_all_workers(context));
 }

@@ -29,7 +29,7 @@ void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes);
 /* intake_bound() after a command of a script or of EXEC, on a node with a cold space. One script
  * may use more values than memory holds. */
 void intake_bound_group(const struct worker *worker);
-/* intake_bound() for struct import_room, under a stop. The context is the node. */
+/* intake_bound() and compaction for struct import_room, under a stop. The context is the node. */
 void intake_bound_import(void *context);
 
 #endif

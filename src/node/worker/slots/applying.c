@@ -13,6 +13,7 @@
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/slots/compacting.h"
 #include "node/worker/slots/digesting.h"
 #include "node/worker/tracking/tracking.h"
 
@@ -120,6 +121,7 @@ static void effect_applied(void *context, const struct effect_record *record) {
     }
     node_slot_writable(node, record->slot)->changed = lane->end;
     lane->taker->executor.changes++;
+    compacting_keep_up(node, worker_bit(worker) | lane->taker->locks.usable);
     struct call_environment *environment = &lane->taker->executor.environment;
     /* The WAL is closed only during a rewind, which must not repeat old events. */
     if (UNLIKELY(environment->observer.event_classes != 0) && node_state(node)->log != NULL &&

@@ -8,6 +8,7 @@
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/replay_fetch.h"
 #include "node/worker/notes.h"
+#include "node/worker/slots/compacting.h"
 
 /* Frames of the log that one step applies: so many bytes, and the frame that passes them. */
 #define LOADING_STEP_BYTES ((size_t)256 * 1024)
@@ -36,10 +37,13 @@ void loading_announce(struct node *node) {
     }
 }
 
-static void effect_loaded(void *node, const struct effect_record *record) {
-    if (UNLIKELY(record->effect.kind == EFFECT_MESSAGE)) {
-        notes_learn(node, &record->effect);
+/* Follows each log record of the worker's store. Worker 0 also reads the notes for the node. */
+static void effect_loaded(void *context, const struct effect_record *record) {
+    const struct worker *worker = context;
+    if (UNLIKELY(record->effect.kind == EFFECT_MESSAGE) && worker->index == 0) {
+        notes_learn(worker->node, &record->effect);
     }
+    compacting_keep_up(worker->node, worker_bit(worker));
 }
 
 static void fetch_done(struct worker *worker, void *context) {
@@ -63,8 +67,8 @@ struct loading *loading_begin(const struct loading_plan *plan) {
         loader->load = (struct snapshot_load){.reader = plan->snapshot,
                                               .store = worker_store(node->workers[i]),
                                               .replaces = plan->replaces,
-                                              .applied = i == 0 ? effect_loaded : NULL,
-                                              .applied_context = node,
+                                              .applied = effect_loaded,
+                                              .applied_context = node->workers[i],
                                               .content = BUFFER_EMPTY};
         loader->fetch = (struct replay_fetch){
             .node = node, .stores = worker_bit(node->workers[i]), .done = fetch_done};

@@ -1,5 +1,6 @@
 #include "tests/unit/core/store/roll.h"
 
+#include "base/relocation.h"
 #include "core/store/entry_pack.h"
 #include "core/store/image/cut.h"
 #include "core/store/image/debug_digest.h"
@@ -169,6 +170,20 @@ static bool roll_free(struct store *store, void *large, size_t *elements) {
     return true;
 }
 
+static bool roll_relocate(struct store *store, void **large, struct relocation *relocation) {
+    (void)store;
+    struct roll *roll = *large;
+    for (uint64_t i = relocation_resume(relocation); i < roll->leaves_count; i++) {
+        if (relocation_is_spent(relocation)) {
+            return relocation_suspend(relocation, i);
+        }
+        struct roll_leaf *leaf = roll->leaves[i];
+        roll->leaves[i] = relocate_counted(relocation, leaf, sizeof(*leaf), leaf->references);
+    }
+    *large = relocate(relocation, roll, sizeof(*roll));
+    return true;
+}
+
 static struct table *roll_table(const struct entry *entry) {
     (void)entry;
     return NULL;
@@ -210,6 +225,7 @@ const struct type roll_type = {
     .features = FEATURES_ROLL,
     .memory_bytes = roll_memory_bytes,
     .free = roll_free,
+    .relocate = roll_relocate,
     .table = roll_table,
     .hold = roll_hold,
 };

@@ -318,6 +318,7 @@ START_TEST(every_type_has_a_whole_row_and_an_effect_that_loads_it) {
         ck_assert(type->name && type->encoding && type->count && type->walk && type->encode);
         ck_assert(type->debug_digest && type->add && type->unpack && type->fits_pack);
         ck_assert(type->is_pack && type->memory_bytes && type->free && type->table);
+        ck_assert(type->relocate);
         const struct effect_kind_row *loading =
             effect_kind_find(effect_kind_loading((enum value_type)number));
         ck_assert((loading->types >> number & 1) != 0);

@@ -1,0 +1,186 @@
+/* The bound on resident memory while sizes change, and the commands that show compaction. */
+#include "tests/integration/process.h"
+#include "tests/integration/replicas.h"
+
+#define MIB (1024LL * 1024)
+#define DATA_BYTES (80 * MIB)
+#define PIPELINE_BYTES (64 * 1024)
+#define NO_FILES "--appendonly no", "--save \"\""
+/* The WAL's and the replication link's buffers, which are outside the bound. */
+#define BUFFER_BYTES (16 * MIB)
+
+static long long status_bytes(const struct server *server, const char *field) {
+    char directory[32];
+    char text[4096];
+    snprintf(directory, sizeof(directory), "/proc/%d", (int)server->pid);
+    file_read(directory, "status", text, sizeof(text));
+    return 1024 * strtoll(strstr(text, field) + strlen(field), NULL, 10);
+}
+
+static long long resident_bytes(const struct server *server) {
+    return status_bytes(server, "RssAnon:");
+}
+
+static long long peak_bytes(const struct server *server) {
+    return status_bytes(server, "VmHWM:") - status_bytes(server, "RssFile:");
+}
+
+/* Returns the bound for the server's current data. */
+static long long bound_bytes(redisContext *client) {
+    redisReply *reply = info_read(client);
+    const long long bytes =
+        info_field(reply, "used_memory") - info_field(reply, "mem_not_counted_for_evict");
+    freeReplyObject(reply);
+    return bytes * 115 / 100 + 32 * MIB;
+}
+
+/* Runs a Lua statement for `count` values of i, in random order unless it is the first fill. The
+ * variable v is a string of size_bytes. Except in the first fill, one i in ten is skipped. */
+struct load {
+    const char *statement;
+    long long count;
+    long long size_bytes;
+    bool is_first;
+    bool is_one_script;
+};
+
+static void load_run(redisContext *client, struct load load) {
+    char script[512];
+    snprintf(script, sizeof(script),
+             "local v = string.rep('v', %lld) for j = ARGV[1], math.min(ARGV[2], %lld) - 1 do "
+             "local i = j * %d %% %lld if %s then %s end end",
+             load.size_bytes, load.count, load.is_first ? 1 : 1000003, load.count,
+             load.is_first ? "true" : "i % 10 ~= 0", load.statement);
+    const long long batch = load.is_one_script ? load.count : 1 + PIPELINE_BYTES / load.size_bytes;
+    for (long long first = 0; first < load.count; first += batch) {
+        redisReply *reply =
+            redisCommand(client, "EVAL %s 0 %lld %lld", script, first, first + batch);
+        ck_assert_msg(reply != NULL && reply->type == REDIS_REPLY_NIL, "%s",
+                      reply == NULL ? client->errstr : reply->str);
+        freeReplyObject(reply);
+    }
+}
+
+#define SET "redis.call('SET', 'key:' .. i, v)"
+#define DEL "redis.call('DEL', 'key:' .. i)"
+
+static long long fill(redisContext *client, const char *statement, long long size_bytes) {
+    const long long count = DATA_BYTES / size_bytes;
+    load_run(client, (struct load){statement, count, size_bytes, .is_first = true});
+    return count;
+}
+
+static const struct {
+    const char *workers;
+    const char *first;
+    long long first_bytes;
+    const char *second;
+    long long second_bytes;
+} drifts[] = {
+    {"--workers 1", SET, 900, SET, 964},
+    {"--workers 3", SET, 2400, SET, 2600},
+    /* From the allocator's pages to slabs. */
+    {"--workers 1", SET, 20000, DEL " for k = 1, 20 do redis.call('SET', i .. ':' .. k, v) end",
+     950},
+    /* The waste is in one store, and memory grows in all of them. */
+    {"--workers 3", "redis.call('HSET', 'hash', i, v)", 900, "redis.call('HDEL', 'hash', i) " SET,
+     964},
+    {"--workers 1", "redis.call('RPUSH', 'list', v)", 600, "redis.call('LSET', 'list', i, v)", 700},
+};
+
+START_TEST(resident_memory_stays_within_the_bound_while_sizes_change) {
+    struct server server = server_start(drifts[_i].workers, NO_FILES, NULL);
+    redisContext *client = server_connect(&server);
+    const long long count = fill(client, drifts[_i].first, drifts[_i].first_bytes);
+    ck_assert_int_lt(info(client, "active_defrag_misses"), count / 2); /* Nothing is wasted yet. */
+    load_run(client, (struct load){drifts[_i].second, count, drifts[_i].second_bytes,
+                                   .is_one_script = _i == 0});
+    ck_assert_int_le(peak_bytes(&server), bound_bytes(client));
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(replicas_and_replay_stay_within_the_bound) {
+    struct server server = server_start("--save \"\"", "--auto-aof-rewrite-percentage 0", NULL);
+    struct server other = server_start("--workers 3", NO_FILES, NULL);
+    redisContext *client = server_connect(&server);
+    redisContext *replica = server_connect(&other);
+    follow(replica, server.port);
+    wait_for_link(replica, true);
+    /* Both commands have short log records, so little memory is in buffers. */
+    const long long count = fill(client, "redis.call('SETRANGE', 'key:' .. i, #v, 'v')", 900);
+    load_run(client,
+             (struct load){"redis.call('APPEND', 'key:' .. i, v)", count, .size_bytes = 64});
+    EXPECT(client, ":1", "WAIT 1 0");
+    eventually_int(info(replica, "slave_repl_offset"), >=, info(client, "master_repl_offset"));
+    ck_assert_int_le(peak_bytes(&other), bound_bytes(replica) + BUFFER_BYTES);
+    redisFree(replica);
+    server_stop(&other);
+
+    redisFree(client);
+    server_kill(&server);
+    server_restart(&server, "--save \"\"", "--auto-aof-rewrite-percentage 0", NULL);
+    client = server_connect(&server);
+    ck_assert_int_gt(info(client, "active_defrag_hits"), 0);
+    ck_assert_int_le(peak_bytes(&server), bound_bytes(client));
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(memory_returns_after_mass_expiry) {
+    struct server server =
+        server_start("--workers 3", NO_FILES, _i == 0 ? NULL : "--maxmemory 1gb", NULL);
+    redisContext *client = server_connect(&server);
+    const long long count = fill(client, SET, 1500);
+    load_run(client,
+             (struct load){"redis.call('PEXPIRE', 'key:' .. i, 1)", count, .size_bytes = 64});
+    eventually_int(resident_bytes(&server), <, DATA_BYTES / 3);
+    expect_info(client, "active_defrag_running", 0);
+    ck_assert_int_gt(info(client, "active_defrag_key_hits"), 0);
+    EXPECT(client, "+OK", "CONFIG RESETSTAT");
+    ck_assert_int_eq(info(client, "active_defrag_hits"), 0);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(without_activedefrag_only_memory_purge_compacts) {
+    struct server server =
+        server_start(server_worker_options[_i], NO_FILES, "--activedefrag no", NULL);
+    redisContext *client = server_connect(&server);
+    server_expect_log(&server, "activedefrag is set to no");
+    load_run(client,
+             (struct load){DEL, fill(client, SET, _i == 0 ? 1500 : 2400), .size_bytes = 64});
+    ck_assert_int_gt(info(client, "allocator_frag_bytes"), DATA_BYTES / 2);
+    ck_assert_int_eq(info(client, "active_defrag_hits"), 0);
+    EXPECT_PART(client, "Set activedefrag to yes", "MEMORY DOCTOR");
+    EXPECT(client, "+OK", "WATCH key:0");
+    EXPECT(client, "+OK", "MEMORY PURGE");
+    ck_assert_int_lt(resident_bytes(&server), DATA_BYTES / 3);
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "MEMORY PURGE");
+    EXPECT(client, "[+OK]", "EXEC");
+    EXPECT(client, "+OK", "EVAL return(redis.call('MEMORY','PURGE')) 0");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("resident_memory");
+    TCase *tcase = tcase_create("resident_memory");
+    tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+    if (server_is_sanitized()) {
+        unit_skip("a sanitized server has another allocator");
+    } else {
+        tcase_add_loop_test(tcase, resident_memory_stays_within_the_bound_while_sizes_change, 0,
+                            UNIT_COUNT(drifts));
+        tcase_add_test(tcase, replicas_and_replay_stay_within_the_bound);
+        tcase_add_loop_test(tcase, memory_returns_after_mass_expiry, 0, 2);
+        tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);
+    }
+    suite_add_tcase(suite, tcase);
+    return unit_run(suite);
+}
