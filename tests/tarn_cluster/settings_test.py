@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import signal
+import unittest
 import urllib.request
 from pathlib import Path
 from typing import List
@@ -16,7 +17,7 @@ from compat.server import REDIS_SERVER, Server, port_pick
 from tarn_cluster.atomic_move import AtomicMover
 from tarn_cluster.link import Access, Address, Link
 from tarn_cluster.node import own_row
-from tarn_cluster.settings import VITAL_OPTIONS
+from tarn_cluster.settings import VITAL_OPTIONS, read_node_settings
 
 IN_CLUSTER = "cluster-enabled yes\ncluster-node-timeout 3000\n"
 SECRET = "cluster-secret sesame-of-nodes\n"
@@ -34,6 +35,15 @@ class FileNode(undo_test.Node):
 
     def option(self, name: str) -> str:
         return self.ask("CONFIG", "GET", name)[1].decode()
+
+
+class Reading(unittest.TestCase):
+    def test_activedefrag_is_not_read_from_versions_that_ignore_it(self) -> None:
+        for version, options in (b"0.3.0", {}), (b"0.4.0", {"activedefrag": "no"}):
+            node, link = mock.Mock(), mock.Mock()
+            link.ask_each.return_value = [None, [b"activedefrag", b"no"], b"", b"tarn_version:%b\r\n" % version]
+            read_node_settings(node, link)
+            self.assertEqual(node.options, options)
 
 
 class Settings(undo_test.Tools):

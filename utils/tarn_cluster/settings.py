@@ -95,7 +95,8 @@ def rule_text(rule: str) -> str:
 
 def read_node_settings(node: Node, link: Link) -> None:
     """Fills in the node's users and options, as far as our user may read them."""
-    users, options, memory = link.ask_each([("ACL", "LIST"), ("CONFIG", "GET", "*"), ("INFO", "memory")])
+    users, options, memory, server = link.ask_each([("ACL", "LIST"), ("CONFIG", "GET", "*"), ("INFO", "memory"),
+                                                    ("INFO", "server")])
     if isinstance(users, list):
         node.users = {name: rules for _, name, rules in (os.fsdecode(line).split(" ", 2) for line in users)}
     if isinstance(options, list):
@@ -104,6 +105,9 @@ def read_node_settings(node: Node, link: Link) -> None:
         percent = parse_info(memory.decode() if isinstance(memory, bytes) else "").get("tarn_maxmemory_percent", "0")
         if percent != "0":
             node.options["maxmemory"] = f"{percent}%"
+        # These versions ignore the option and report "no". Copying that would disable compaction on a newer node.
+        if isinstance(server, bytes) and re.search(rb"^tarn_version:0\.[123]\.", server, re.MULTILINE):
+            node.options.pop("activedefrag", None)
 
 
 def read_settings(cluster: Cluster) -> Cluster:
