@@ -67,11 +67,11 @@ def take_count(server: Server) -> int:
     return max(counts)
 
 
-def instructions(bench: Bench) -> dict[str, Figures]:
+def instructions(bench: Bench, programs: list[Program]) -> dict[str, Figures]:
     """Each command's instructions. There is one connection, so that each tick has the same number of requests."""
     figures: dict[str, Figures] = {command: {} for command in COMMANDS}
     keys = bench.keys or COUNTED_KEYS
-    for program in programs_of(bench):
+    for program in programs:
         line = f"{CALLGRIND} {program.command}"
         with replace(program, command=line).start(SERVER_CORE) as server:
             server.wait_until_loaded()
@@ -102,6 +102,6 @@ def run(bench: Bench) -> None:
         report(bench, "overhead", "us of CPU", times(bench))
     if bench.wants_row("counted"):
         if shutil.which("valgrind"):
-            report(bench, "counted", "instructions", instructions(bench))
+            report(bench, "counted", "instructions", instructions(bench, programs_of(bench)))
         else:
             print("counted   skipped: valgrind is not installed")

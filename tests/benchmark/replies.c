@@ -14,6 +14,11 @@ static size_t body_size(struct replies *replies, const char *line, size_t size) 
         replies->nulls++;
         return 0;
     }
+    if (replies->accepts_oom && size >= strlen("-OOM") &&
+        memcmp(line, "-OOM", strlen("-OOM")) == 0) {
+        replies->oom_errors++;
+        return 0;
+    }
     if (size < 2 || (line[0] != '$' && line[0] != '*')) {
         program_fail("unexpected reply: %.*s", (int)size, line);
     }

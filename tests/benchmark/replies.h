@@ -5,6 +5,7 @@
 #ifndef BENCHMARK_REPLIES_H
 #define BENCHMARK_REPLIES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -16,7 +17,9 @@ struct replies {
     size_t skip;                 /* bytes of the current reply's body still to come */
     char line[REPLIES_LINE_MAX]; /* the beginning of a first line that a read has cut */
     size_t line_size;
-    uint64_t nulls; /* seen so far */
+    uint64_t nulls;   /* seen so far */
+    bool accepts_oom; /* OOM errors are counted instead of ending the program */
+    uint64_t oom_errors;
 };
 
 /* Returns how many replies end in these bytes. */

@@ -1,0 +1,184 @@
+/* The client of `utils/benchmark aging`: aging_load SOCKET_FD PID TURN_BYTES drifting|steady
+ *
+ * For each line of input, it writes TURN_BYTES of new keys. It then prints the requests and OOM
+ * errors so far, and the peak anonymous resident memory of process PID, which it reads after each
+ * pipeline.
+ *
+ * A key's size, type and TTL depend on a phase. In a drifting load the phase advances with time. In
+ * a steady load the phase is drawn at random, so both loads send the same mix of requests. Some
+ * keys are popular: they are read for several turns, and keep their slabs in use.
+ */
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "program.h"
+#include "replies.h"
+
+enum {
+    CYCLE_TURNS = 10, /* the sizes rise and fall once in this many turns */
+    SIZE_MIN_BYTES = 200,
+    SIZE_DOUBLINGS = 6,
+    ELEMENTS = 4,
+    PIPELINE = 16,
+    POPULAR_ONE_IN = 12,
+    TURN_BYTES_PER_POPULAR_KEY = 8192,
+    BUFFER_BYTES = 256 * 1024,
+};
+
+enum type { STRING, HASH, LIST, SET, SORTED_SET, STREAM, TYPES };
+
+static const struct {
+    const char *write;
+    const char *read;
+    bool has_names; /* each element follows a field name or a score */
+} commands[TYPES] = {
+    [STRING] = {"SET", "GET", false},       [HASH] = {"HSET", "HLEN", true},
+    [LIST] = {"RPUSH", "LLEN", false},      [SET] = {"SADD", "SCARD", false},
+    [SORTED_SET] = {"ZADD", "ZCARD", true}, [STREAM] = {"XADD", "XLEN", true},
+};
+
+struct key {
+    uint32_t number;
+    enum type type;
+};
+
+struct load {
+    FILE *output;
+    int statm_fd;
+    uint32_t key_count;
+    struct key *popular;
+    size_t popular_count;
+    size_t popular_max;
+    size_t unanswered;
+    uint64_t requests;
+    uint64_t peak_bytes;
+    struct replies replies;
+    char value[BUFFER_BYTES];
+    char output_buffer[BUFFER_BYTES];
+    char input[BUFFER_BYTES];
+};
+
+/* Sends the pipeline, reads its replies, and measures the server's memory. */
+static void exchange(struct load *load) {
+    fflush(load->output);
+    while (load->unanswered > 0) {
+        const ssize_t length = read(fileno(load->output), load->input, sizeof(load->input));
+        if (length <= 0) {
+            program_fail("the server closed the connection");
+        }
+        load->unanswered -= replies_count(&load->replies, load->input, (size_t)length);
+    }
+    char text[128] = "";
+    if (pread(load->statm_fd, text, sizeof(text) - 1, 0) <= 0) {
+        program_fail("cannot read the server's memory: %s", strerror(errno));
+    }
+    char *field = strchr(text, ' ');
+    const uint64_t resident = strtoull(field, &field, 10);
+    const uint64_t bytes = (resident - strtoull(field, NULL, 10)) * (uint64_t)getpagesize();
+    load->peak_bytes = bytes > load->peak_bytes ? bytes : load->peak_bytes;
+}
+
+/* Starts a command that has this many arguments after its key. */
+static void begin(struct load *load, const char *name, struct key key, int arguments) {
+    if (load->unanswered == PIPELINE) {
+        exchange(load);
+    }
+    load->unanswered++;
+    load->requests++;
+    fprintf(load->output, "*%d\r\n$%zu\r\n%s\r\n$12\r\nkey:%08" PRIx32 "\r\n", arguments + 2,
+            strlen(name), name, key.number);
+}
+
+static void write_key(struct load *load, struct key key, size_t size_bytes) {
+    const int count = key.type == STRING ? 1 : ELEMENTS;
+    const bool has_names = commands[key.type].has_names;
+    begin(load, commands[key.type].write, key, count * (has_names ? 2 : 1) + (key.type == STREAM));
+    fputs(key.type == STREAM ? "$1\r\n*\r\n" : "", load->output);
+    for (int i = 0; i < count; i++) {
+        if (has_names) {
+            fprintf(load->output, "$1\r\n%d\r\n", i);
+        }
+        fprintf(load->output, "$%zu\r\n", size_bytes / (size_t)count);
+        fwrite(load->value + i, 1, size_bytes / (size_t)count, load->output);
+        fputs("\r\n", load->output);
+    }
+}
+
+static size_t draw(size_t count) {
+    return (size_t)(drand48() * (double)count);
+}
+
+/* Writes a new key of a phase from 0 to 1, and reads a popular one. Returns the value's size. */
+static size_t visit(struct load *load, double phase) {
+    const double height = SIZE_DOUBLINGS * 2 * (phase < 0.5 ? phase : 1 - phase);
+    const double mean = (SIZE_MIN_BYTES << (int)height) * (1 + height - (int)height);
+    const size_t size_bytes = (size_t)(mean * (0.6 + 0.8 * drand48()));
+    const int collection = HASH + (int)(phase * 3 * (TYPES - HASH)) % (TYPES - HASH);
+    const struct key key = {++load->key_count, draw(3) == 0 ? (enum type)collection : STRING};
+    write_key(load, key, size_bytes);
+    if (drand48() < phase) {
+        begin(load, "EXPIRE", key, 1);
+        fprintf(load->output, "$2\r\n%zu\r\n", 10 + draw(90));
+    }
+    if (draw(POPULAR_ONE_IN) == 0 || load->popular_count == 0) {
+        const bool is_full = load->popular_count == load->popular_max;
+        load->popular[is_full ? draw(load->popular_max) : load->popular_count++] = key;
+        begin(load, commands[key.type].read, key, 0);
+    }
+    const struct key popular = load->popular[draw(load->popular_count)];
+    begin(load, commands[popular.type].read, popular, 0);
+    return size_bytes;
+}
+
+/* Writes one turn. Phases are drawn for equal amounts of bytes, as in a drifting load. */
+static void turn_run(struct load *load, unsigned turn, size_t turn_bytes, bool drifts) {
+    const size_t stretch_bytes = (size_t)64 * 1024;
+    size_t written = 0;
+    for (size_t end = stretch_bytes; end <= turn_bytes; end += stretch_bytes) {
+        const double time = turn % CYCLE_TURNS + (double)written / (double)turn_bytes;
+        const double phase = drifts ? time / CYCLE_TURNS : drand48();
+        while (written < end) {
+            written += visit(load, phase);
+        }
+    }
+    exchange(load);
+}
+
+int main(int count, char **arguments) {
+    if (count != 5) {
+        program_fail("usage: aging_load SOCKET_FD PID TURN_BYTES drifting|steady");
+    }
+    signal(SIGPIPE, SIG_IGN);
+    const size_t turn_bytes = strtoull(arguments[3], NULL, 10);
+    char path[64];
+    snprintf(path, sizeof(path), "/proc/%s/statm", arguments[2]);
+    struct load *load = program_allocate(sizeof(*load));
+    load->statm_fd = open(path, O_RDONLY | O_CLOEXEC);
+    load->output = fdopen((int)strtol(arguments[1], NULL, 10), "w");
+    if (load->output == NULL ||
+        setvbuf(load->output, load->output_buffer, _IOFBF, BUFFER_BYTES) != 0) {
+        program_fail("cannot use the socket: %s", strerror(errno));
+    }
+    load->replies.accepts_oom = true;
+    load->popular_max = turn_bytes / TURN_BYTES_PER_POPULAR_KEY + 1;
+    load->popular = program_allocate(load->popular_max * sizeof(struct key));
+    for (size_t i = 0; i < sizeof(load->value); i++) {
+        load->value[i] = (char)('a' + i % 26);
+    }
+    for (unsigned turn = 0; getchar() == '\n'; turn++) {
+        load->peak_bytes = 0;
+        turn_run(load, turn, turn_bytes, strcmp(arguments[4], "drifting") == 0);
+        printf("%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", load->requests, load->replies.oom_errors,
+               load->peak_bytes);
+        fflush(stdout);
+    }
+    return 0;
+}
