@@ -11,6 +11,16 @@
 #define USUAL_VICTIMS 32
 /* A victim with eight times the cost justifies a change of the store. */
 #define FAR_BETTER_SCORE (3 * ADAPTIVE_SCORE_DOUBLING)
+/* So does an idle time or a TTL that differs by more than one part in this many. */
+#define FAR_BETTER_TIME_PARTS 8
+/* A turn covers one of this many parts of a store's keys. Each turn samples all stores, so its
+ * maximum length grows with their number. */
+#define TURN_PARTS 64
+#define TURN_EVICTIONS_PER_STORE 16
+/* Additional steps of the walk before a protected key is evicted. */
+#define EXTRA_WALK_STEPS 4
+/* volatile-ttl distinguishes milliseconds up to this time, which is after the year 6000. */
+#define EXACT_EXPIRY_MS_MAX (EVICTION_SCORE_MAX / 2)
 
 /* ---- which keys ---- */
 
@@ -32,6 +42,15 @@ static uint64_t evictable_keys(const struct store *store, uint32_t database) {
     return maxmemory_policy_is_volatile(policy_of(store))
                ? store_visible_volatile_keys(store, database)
                : store_visible_keys(store, database);
+}
+
+/* The same for all databases. */
+static uint64_t all_evictable_keys(const struct store *store) {
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < store->database_count; i++) {
+        keys += evictable_keys(store, i);
+    }
+    return keys;
 }
 
 /* The first slot at or behind `slot` that is not spared and has keys for the policy, or SLOTS. The
@@ -68,6 +87,13 @@ size_t eviction_size_bytes(const struct store *store, const struct entry *entry)
            (entry_is_cold(entry) ? entry_locator(entry).length : 0);
 }
 
+/* Returns the score of an expiry time under volatile-ttl. */
+static uint64_t expiry_score(int64_t expiry_ms) {
+    const uint64_t ms = (uint64_t)expiry_ms;
+    return ms <= EXACT_EXPIRY_MS_MAX ? EVICTION_SCORE_MAX - ms
+                                     : ~ms >> (EVICTION_OFFER_KEYS_BITS + 1);
+}
+
 uint64_t eviction_score(const struct store *store, const struct eviction_traits *traits) {
     enum maxmemory_policy policy = policy_of(store);
     if (store->adaptive != NULL) {
@@ -79,7 +105,7 @@ uint64_t eviction_score(const struct store *store, const struct eviction_traits 
     if (maxmemory_policy_is_lfu(policy)) {
         return UINT8_MAX - (uint64_t)access_frequency(store, traits->access);
     }
-    return policy == MAXMEMORY_VOLATILE_TTL ? UINT64_MAX - (uint64_t)traits->expiry_ms : 0;
+    return policy == MAXMEMORY_VOLATILE_TTL ? expiry_score(traits->expiry_ms) : 0;
 }
 
 /* Returns an entry's score. Only the adaptive policies need its size. */
@@ -187,22 +213,29 @@ static struct entry *sample(struct store *store, uint32_t database, uint16_t *sl
 
 /* ---- the pool ---- */
 
-/* The candidate is new, and the pool has room or a worse one. So most samples are turned away
- * before their keys are hashed. */
-static bool pool_wants(const struct eviction_pool *pool,
-                       const struct eviction_candidate *candidate) {
+static void pool_remove(struct eviction_pool *pool, uint32_t index) {
+    pool->count--;
+    memmove(&pool->candidates[index], &pool->candidates[index + 1],
+            (pool->count - index) * sizeof(pool->candidates[0]));
+}
+
+/* Returns false if the pool is full of better candidates, so most samples are rejected before their
+ * keys are hashed. Otherwise removes an earlier sample of the entry, whose score may be
+ * outdated. */
+static bool pool_admit(struct eviction_pool *pool, const struct eviction_candidate *candidate) {
     if (pool->count == EVICTION_POOL_SIZE && pool->candidates[0].score >= candidate->score) {
         return false;
     }
     for (uint32_t i = 0; i < pool->count; i++) {
         if (pool->candidates[i].entry == candidate->entry) {
-            return false;
+            pool_remove(pool, i);
+            break;
         }
     }
     return true;
 }
 
-/* Takes in a candidate that the pool wants, in place of the worst one when the pool is full. */
+/* Takes in a candidate that was admitted, in place of the worst one when the pool is full. */
 static void pool_offer(struct eviction_pool *pool, const struct eviction_candidate *candidate) {
     struct eviction_candidate *candidates = pool->candidates;
     uint32_t place = 0;
@@ -249,7 +282,7 @@ static void take_bucket(struct store *store, struct samples *samples) {
     store->eviction_pool->buckets++;
 }
 
-/* False: none of the samples may be evicted. */
+/* Moves the best samples to the pool. Returns false if none of them may be evicted. */
 static bool offer_samples(struct store *store, struct samples *samples) {
     bool is_any = false;
     for (uint32_t i = 0; i < samples->count; i++) {
@@ -259,7 +292,7 @@ static bool offer_samples(struct store *store, struct samples *samples) {
         }
         is_any = true;
         candidate->score = score_of(store, candidate->entry);
-        if (pool_wants(store->eviction_pool, candidate)) {
+        if (pool_admit(store->eviction_pool, candidate)) {
             candidate->hash = store_hash(store, entry_key(candidate->entry));
             pool_offer(store->eviction_pool, candidate);
         }
@@ -328,10 +361,9 @@ static bool pool_take(struct store *store, struct eviction_victim *victim) {
  * a use of the key, and outdated candidates would keep better ones out of the pool. */
 static void pool_refresh(struct store *store) {
     struct eviction_pool *pool = store->eviction_pool;
-    /* The scores of protected keys rise with each tick, so such keys must be sampled again. */
+    /* The scores of the newest keys rise with each tick, so such keys must be sampled again. */
     while (pool->count > 0 && pool->candidates[0].score < ADAPTIVE_PROTECTED_TICKS) {
-        memmove(&pool->candidates[0], &pool->candidates[1],
-                --pool->count * sizeof(pool->candidates[0]));
+        pool_remove(pool, 0);
     }
     while (pool->count > 0) {
         struct eviction_candidate best = pool->candidates[pool->count - 1];
@@ -356,14 +388,11 @@ static bool walk_visit(void *context, const struct cold_walk *walk, struct table
     return samples->count < EVICTION_WALK_SAMPLES;
 }
 
-/* Offers the next keys of the walk. Returns false if the best candidate is clearly worse than
- * usual: the walk may be in a database or hash tag with only hot keys, so random samples are
- * needed. */
-static bool fill_from_walk(struct store *store) {
+/* Offers the next keys of the walk to the pool. */
+static void walk_step(struct store *store) {
     struct eviction_pool *pool = store->eviction_pool;
     struct samples samples;
     samples.count = 0;
-    pool_refresh(store);
     cold_walk_step(&pool->walk, store,
                    &(struct cold_walk_plan){
                        .slot_min = (uint16_t)store->slot_first,
@@ -377,7 +406,25 @@ static bool fill_from_walk(struct store *store) {
         pool->walk = (struct cold_walk){0};
     }
     offer_samples(store, &samples);
-    return pool->count > 0 &&
+}
+
+/* Whether the pool has candidates, and all of them are protected. */
+static bool pool_is_protected(const struct eviction_pool *pool) {
+    return pool->count > 0 && adaptive_score_is_protected(pool->candidates[pool->count - 1].score);
+}
+
+/* Fills the pool from the walk. Returns false if the best candidate is protected, or clearly worse
+ * than usual: the walk may be in a database or hash tag with only hot keys, so random samples are
+ * needed. */
+static bool fill_from_walk(struct store *store) {
+    struct eviction_pool *pool = store->eviction_pool;
+    /* A longer search is futile if the recent victims were all protected, too. */
+    int extra_steps = adaptive_score_is_protected(pool->usual_score) ? 0 : EXTRA_WALK_STEPS;
+    pool_refresh(store);
+    do {
+        walk_step(store);
+    } while (pool_is_protected(pool) && extra_steps-- > 0);
+    return pool->count > 0 && !pool_is_protected(pool) &&
            pool->candidates[pool->count - 1].score + ADAPTIVE_SCORE_DOUBLING / 2 >
                pool->usual_score;
 }
@@ -407,6 +454,7 @@ static struct eviction_pool *pool_of(struct store *store) {
     if (store->eviction_pool->policy != policy_of(store)) {
         store->eviction_pool->policy = policy_of(store);
         store->eviction_pool->count = 0;
+        store->eviction_pool->turn_left = 0;
         store->eviction_pool->usual_score = UINT32_MAX; /* above all adaptive scores */
     }
     return store->eviction_pool;
@@ -431,32 +479,52 @@ bool eviction_pick(struct store *store, struct eviction_victim *victim) {
                                                         : pool_take(store, victim);
 }
 
-uint64_t eviction_best(const struct store *store) {
-    if (pins_any(store->pins) && !eviction_is_possible(store)) {
-        return 0;
+/* ---- several stores ---- */
+
+uint64_t eviction_best(struct store *store) {
+    const uint64_t keys = all_evictable_keys(store);
+    if (keys == 0 || (pins_any(store->pins) && !eviction_is_possible(store))) {
+        return EVICTION_OFFER_NONE;
     }
-    uint64_t keys = 0;
-    for (uint32_t i = 0; i < store->database_count; i++) {
-        keys += evictable_keys(store, i);
+    if (maxmemory_policy_is_random(policy_of(store))) {
+        return eviction_offer(0, keys);
     }
-    if (keys == 0 || maxmemory_policy_is_random(policy_of(store))) {
-        return keys;
+    const struct eviction_pool *pool = pool_of(store);
+    if (pool->count == 0) {
+        eviction_look(store);
     }
-    const struct eviction_pool *pool = store->eviction_pool;
-    if (pool == NULL || pool->count == 0) {
-        return 1;
+    return eviction_offer(pool->count == 0 ? 0 : pool->candidates[pool->count - 1].score, keys);
+}
+
+/* Returns how far another store's score must exceed this one to justify taking that store's
+ * lock. */
+static uint64_t score_margin(const struct store *store, uint64_t score) {
+    if (store->adaptive != NULL && !adaptive_score_is_protected(score)) {
+        return FAR_BETTER_SCORE;
     }
-    uint64_t score = pool->candidates[pool->count - 1].score;
-    return score < UINT64_MAX ? score + 1 : score;
+    if (policy_of(store) == MAXMEMORY_VOLATILE_TTL) {
+        const uint64_t expired = expiry_score(store->now_ms);
+        return score < expired ? (expired - score) / FAR_BETTER_TIME_PARTS : 0;
+    }
+    return maxmemory_policy_is_lfu(policy_of(store)) ? 0 : score / FAR_BETTER_TIME_PARTS;
 }
 
 bool eviction_defers(const struct store *store, const struct eviction_victim *victim,
-                     uint64_t other_best) {
-    if (other_best == 0) {
+                     uint64_t other_offer) {
+    const uint64_t score = score_of(store, victim->entry);
+    return eviction_offer_score(other_offer) > score + score_margin(store, score);
+}
+
+bool eviction_ends_turn(struct store *store, uint32_t store_count) {
+    struct eviction_pool *pool = pool_of(store);
+    if (pool->turn_left > 0) {
+        pool->turn_left--;
         return false;
     }
-    const uint64_t score = score_of(store, victim->entry);
-    return other_best - 1 > score + (score < ADAPTIVE_PROTECTED_TICKS ? 0 : FAR_BETTER_SCORE);
+    const uint64_t share = all_evictable_keys(store) / TURN_PARTS + 1;
+    const uint32_t most = TURN_EVICTIONS_PER_STORE * store_count;
+    pool->turn_left = share < most ? (uint32_t)share : most;
+    return true;
 }
 
 size_t eviction_history_bytes(const struct store *store) {

@@ -27,6 +27,7 @@
 #define TARN_STORE_EVICTION_H
 
 #include "core/store/cold/cold_walk.h"
+#include "core/store/eviction_offer.h"
 #include "core/store/store.h"
 
 #define EVICTION_POOL_SIZE 16
@@ -50,6 +51,7 @@ struct eviction_pool {
     uint32_t database;            /* where the last random victim was */
     uint64_t position;            /* of the search for volatile entries: table_scan()'s */
     uint64_t buckets;             /* searched so far: work, counted */
+    uint32_t turn_left;           /* evictions until the stores are compared again */
     /* For the adaptive policies. */
     struct cold_walk walk;
     uint64_t usual_score; /* a moving average of the victims' scores */
@@ -68,7 +70,8 @@ struct eviction_traits {
     int64_t expiry_ms;
 };
 
-/* Returns a key's score under the store's policy. The highest score is evicted first. */
+/* Returns a key's score under the store's policy. The highest score is evicted first. Scores
+ * do not exceed EVICTION_SCORE_MAX. */
 uint64_t eviction_score(const struct store *store, const struct eviction_traits *traits);
 /* Estimates the bytes that evicting the entry would free, in memory and in tiered storage. */
 size_t eviction_size_bytes(const struct store *store, const struct entry *entry);
@@ -76,17 +79,18 @@ size_t eviction_size_bytes(const struct store *store, const struct entry *entry)
 /* False: none was found. Changes no data. */
 bool eviction_pick(struct store *store, struct eviction_victim *victim);
 
-/* Looks at some entries without picking one, for eviction_best(). */
+/* Samples some entries without picking one, for eviction_best(). */
 void eviction_look(struct store *store);
-/* How much the next victim deserves it by what was seen so far, to be compared with other stores
- * under the same policy; 0: nothing may be evicted. Random victims are the better, the more keys
- * there are. */
-uint64_t eviction_best(const struct store *store);
+/* Returns the store's offer (eviction_offer.h), based on the samples so far. */
+uint64_t eviction_best(struct store *store);
 
-/* Whether the victim should stay, because another store has a far better one. `other_best` is that
- * store's eviction_best(). Requires an adaptive policy. */
+/* Whether the victim should stay, because another store has a clearly better one. `other_offer` is
+ * that store's eviction_best(). */
 bool eviction_defers(const struct store *store, const struct eviction_victim *victim,
-                     uint64_t other_best);
+                     uint64_t other_offer);
+/* Counts an eviction from one of `store_count` stores. Returns true if the store's turn is over, so
+ * that all offers must be renewed and compared first. A turn covers a small share of the keys. */
+bool eviction_ends_turn(struct store *store, uint32_t store_count);
 
 /* There are keys that the policy allows to evict, though a pick may not have found them yet. */
 bool eviction_is_possible(const struct store *store);

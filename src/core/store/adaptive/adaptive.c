@@ -12,10 +12,14 @@
 /* However few keys have a TTL, the clock runs at most this many times faster. */
 #define EVICTABLE_PARTS_MAX 128
 /* A hit in a burst raises a counter of 0 with a chance of one in this many. The chance halves with
- * each increment. This separates hot keys from others while the clock stands still. */
+ * each increment. This separates hot keys from others while the clock stands still. The
+ * first hit only sets the read flag, or a scan that reads its keys would leave some behind. */
 #define BURST_ODDS 8U
 /* A key is large if it has this many times the mean size. */
 #define LARGE_FACTOR 16
+/* The lowest scores of the two classes of keys that are protected during a scan: README.md. */
+#define STEADY_SCORE_MIN USAGE_TURNOVER_TICKS
+#define SCANNED_SCORE_MIN (2 * USAGE_AGE_MAX)
 
 void adaptive_attach(struct store *store, struct adaptive_clock *clock) {
     atomic_fetch_add(&store->sample_bytes, memory_class_bytes(sizeof(*store->adaptive)));
@@ -114,10 +118,11 @@ void adaptive_note_hit(const struct place *place, struct entry *entry) {
     const uint32_t before = rebase_access(place->store, entry);
     const uint32_t now = adaptive_now(place->store->adaptive);
     const struct usage usage = usage_unpack(before, now);
-    const bool counts =
-        usage.age >= USAGE_BURST_TICKS ||
-        (random_next(&place->store->random) & ((BURST_ODDS << usage.counter) - 1)) == 0;
-    const uint32_t access = usage_pack((struct usage){.counter = usage.counter + counts}, now);
+    const bool counts = usage.age >= USAGE_BURST_TICKS ||
+                        (usage.was_read && (random_next(&place->store->random) &
+                                            ((BURST_ODDS << usage.counter) - 1)) == 0);
+    const uint32_t access =
+        usage_pack((struct usage){.counter = usage.counter + counts, .was_read = true}, now);
     if (access != entry_access(entry)) {
         entry_set_access(entry, access);
         observe_use(place, access, true);
@@ -194,6 +199,7 @@ void adaptive_after_change(const struct place *place, const struct adaptive_chan
     struct usage usage = {0};
     if (change->existed) {
         usage.counter = change->access_before % USAGE_COUNTERS;
+        usage.was_read = (change->access_before & USAGE_READ_FLAG) != 0;
     } else if (ghosts_take(&adaptive->ghosts, key_identity(place->database, place->hash),
                            &usage.counter)) {
         usage.counter++;
@@ -209,8 +215,15 @@ void adaptive_after_change(const struct place *place, const struct adaptive_chan
 
 /* Whether the key is in steady use. The tolerated pause grows with the counter. */
 static bool is_steady(struct usage usage) {
-    return usage.age < USAGE_TURNOVER_TICKS &&
-           usage.age < (ADAPTIVE_PROTECTED_TICKS << 2 * usage.counter);
+    return usage.age < (ADAPTIVE_PROTECTED_TICKS << 2 * usage.counter);
+}
+
+/* Whether a scan is running that must not displace the key. A key that has returned after its
+ * eviction and has yet to be read qualifies only up to the mean size. */
+static bool resists_scan(const struct adaptive *adaptive, struct usage usage, size_t size_bytes) {
+    return (hit_model_sees_scan(&adaptive->model, false) ||
+            hit_model_sees_scan(&adaptive->model, true)) &&
+           is_steady(usage) && (usage.was_read || size_bytes <= adaptive->mean_bytes);
 }
 
 /* Returns about log2(value) * ADAPTIVE_SCORE_DOUBLING, from the bits of an IEEE 754 number. */
@@ -221,14 +234,41 @@ static uint32_t logarithm(float value) {
     return bits - 127 * ADAPTIVE_SCORE_DOUBLING;
 }
 
+/* Scores a key by its size and its time per expected hit, unless it has only just been used. */
+static inline uint32_t cost_score(const struct adaptive *adaptive, struct usage usage,
+                                  size_t size_bytes) {
+    if (usage.age < ADAPTIVE_PROTECTED_TICKS) {
+        return usage.age;
+    }
+    /* By hits per byte alone, a large value would lose to small ones however often it is read. */
+    if (UNLIKELY(size_bytes > LARGE_FACTOR * adaptive->mean_bytes) &&
+        usage.age < USAGE_TURNOVER_TICKS && is_steady(usage)) {
+        size_bytes = adaptive->mean_bytes / 2;
+    }
+    return logarithm(hit_model_cost(&adaptive->model, usage) * (float)size_bytes);
+}
+
+uint32_t adaptive_cost_score(const struct adaptive *adaptive, uint32_t access, size_t size_bytes) {
+    return cost_score(adaptive, usage_unpack(access, adaptive_now(adaptive)), size_bytes);
+}
+
 uint32_t adaptive_score(const struct adaptive *adaptive, uint32_t access, size_t size_bytes) {
     const struct usage usage = usage_unpack(access, adaptive_now(adaptive));
     if (usage.age < ADAPTIVE_PROTECTED_TICKS) {
         return usage.age;
     }
-    /* By hits per byte alone, a large value would lose to small ones however often it is read. */
-    if (UNLIKELY(size_bytes > LARGE_FACTOR * adaptive->mean_bytes) && is_steady(usage)) {
-        size_bytes = adaptive->mean_bytes / 2;
+    if (usage.age < ADAPTIVE_RECENT_TICKS) {
+        /* During a scan, the model would evict all new keys first, including the few that are about
+         * to be read. */
+        if (usage.counter == 0 && hit_model_sees_scan(&adaptive->model, usage.was_read)) {
+            return SCANNED_SCORE_MIN + usage.age;
+        }
+        if (usage.was_read) {
+            return usage.age;
+        }
     }
-    return logarithm(hit_model_cost(&adaptive->model, usage) * (float)size_bytes);
+    if (resists_scan(adaptive, usage, size_bytes)) {
+        return STEADY_SCORE_MIN + usage.age;
+    }
+    return cost_score(adaptive, usage, size_bytes);
 }

@@ -19,6 +19,8 @@
 
 /* A key that was used less than this many ticks ago is evicted only if no other key is found. */
 #define ADAPTIVE_PROTECTED_TICKS 32U
+/* The same limit for a key that has been read, and for any new key during a scan. */
+#define ADAPTIVE_RECENT_TICKS (USAGE_TURNOVER_TICKS / 6)
 /* Scores are logarithmic: twice the cost adds this much. */
 #define ADAPTIVE_SCORE_DOUBLING (UINT32_C(1) << 23)
 
@@ -76,5 +78,13 @@ void adaptive_after_change(const struct place *place, const struct adaptive_chan
 /* Returns the score of a key with these access bits and this size, below 64 doublings. The key with
  * the highest score is evicted first. */
 uint32_t adaptive_score(const struct adaptive *adaptive, uint32_t access, size_t size_bytes);
+/* Like adaptive_score(), but protects keys only for ADAPTIVE_PROTECTED_TICKS. Tiered storage ranks
+ * by this score, because spilling a value does not lose it. */
+uint32_t adaptive_cost_score(const struct adaptive *adaptive, uint32_t access, size_t size_bytes);
+
+/* Whether the score is that of a protected key. Such scores are linear in the key's age. */
+static inline bool adaptive_score_is_protected(uint64_t score) {
+    return score < ADAPTIVE_SCORE_DOUBLING;
+}
 
 #endif

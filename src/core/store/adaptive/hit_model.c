@@ -21,7 +21,8 @@
 
 void hit_model_init(struct hit_model *model, uint32_t now) {
     memset(model, 0, sizeof(*model));
-    model->scan_factor = 1;
+    model->scans[false].factor = 1;
+    model->scans[true].factor = 1;
     hit_model_update(model, now, 0);
 }
 
@@ -34,7 +35,7 @@ static void count_stay(struct hit_model *model, struct usage usage, uint32_t now
     const uint32_t from = usage.age > elapsed ? usage.age - elapsed : 0;
     const uint32_t first = usage_age_group(from);
     const uint32_t last = usage_age_group(usage.age);
-    struct hit_cell *cells = model->cells[usage.counter];
+    struct hit_cell *cells = model->cells[hit_class(usage)];
     cells[first].open_stays++;
     cells[first].ticks -= (float)(from - usage_group_age(first));
     cells[last].open_stays--;
@@ -43,11 +44,11 @@ static void count_stay(struct hit_model *model, struct usage usage, uint32_t now
 
 /* Tracks whether new keys have stopped being reused. The cells alone cannot reveal a scan: while
  * nothing else runs, hot keys get no hits either. */
-static void change_scan_level(struct hit_model *model, int change) {
-    const int level = model->scan_level + change;
-    model->scan_level = level < 0 ? 0 : level > SCAN_LEVEL_MAX ? SCAN_LEVEL_MAX : level;
-    const int doublings = (model->scan_level - SCAN_LEVEL_MIN) / SCAN_LEVEL_PER_DOUBLING;
-    model->scan_factor = doublings > 0 ? (float)(1 << doublings) : 1;
+static void change_scan_level(struct scan_detector *scan, int change) {
+    const int level = scan->level + change;
+    scan->level = level < 0 ? 0 : level > SCAN_LEVEL_MAX ? SCAN_LEVEL_MAX : level;
+    const int doublings = (scan->level - SCAN_LEVEL_MIN) / SCAN_LEVEL_PER_DOUBLING;
+    scan->factor = doublings > 0 ? (float)(1 << doublings) : 1;
 }
 
 static void remove_record(struct hit_model *model, uint32_t index) {
@@ -59,9 +60,11 @@ void hit_model_end(struct hit_model *model, uint64_t identity, uint32_t now, boo
     const uint32_t index = key_sample_find(&model->sample, identity);
     if (index != KEY_SAMPLE_NONE) {
         const struct usage usage = usage_unpack(model->accesses[index], now);
-        model->cells[usage.counter][usage_age_group(usage.age)].hits += (float)is_hit;
+        model->cells[hit_class(usage)][usage_age_group(usage.age)].hits += (float)is_hit;
         if (is_hit && usage.counter == 0 && usage.age >= USAGE_BURST_TICKS) {
-            change_scan_level(model, -SCAN_LEVEL_PER_HIT);
+            change_scan_level(&model->scans[false], -SCAN_LEVEL_PER_HIT);
+            /* Reuse of other keys counts a little, so that a past scan is forgotten. */
+            change_scan_level(&model->scans[true], usage.was_read ? -SCAN_LEVEL_PER_HIT : -1);
         }
         count_stay(model, usage, now);
         remove_record(model, index);
@@ -73,14 +76,14 @@ void hit_model_begin(struct hit_model *model, uint64_t identity, uint32_t access
     if (model->sample.count == KEY_SAMPLE_RECORDS_MAX) {
         /* A random choice leaves some records for long enough to reveal large loops. */
         const uint32_t index = (uint32_t)random_below(random, KEY_SAMPLE_RECORDS_MAX);
-        const uint32_t now = access / USAGE_COUNTERS;
+        const uint32_t now = access >> USAGE_TIME_SHIFT;
         count_stay(model, usage_unpack(model->accesses[index], now), now);
         remove_record(model, index);
     }
     model->accesses[key_sample_add(&model->sample, identity)] = access;
     model->uses++;
     if (access % USAGE_COUNTERS == 0) {
-        change_scan_level(model, 1);
+        change_scan_level(&model->scans[(access & USAGE_READ_FLAG) != 0], 1);
     }
 }
 
@@ -113,7 +116,7 @@ static void close_stays(struct hit_cell *cells) {
     }
 }
 
-/* Estimates the prospects of one counter. A cell with few observations relies on the assumed rate.
+/* Estimates the prospects of one class. A cell with few observations relies on the assumed rate.
  * That rate is optimistic, so the policy tries ages that it knows little about. */
 static void estimate(const struct hit_cell *cells, uint32_t counter, struct prospect *prospects) {
     for (uint32_t group = 0; group < USAGE_AGE_GROUPS; group++) {
@@ -143,15 +146,15 @@ static float lowest_cost(const struct prospect *prospects, uint32_t first) {
     return cost;
 }
 
-/* Computes the costs of one counter, and then lets its observations decay. */
-static void update_counter(struct hit_model *model, uint32_t counter) {
+/* Computes the costs of one class, and then lets its observations decay. */
+static void update_class(struct hit_model *model, uint32_t key_class) {
     const float decay = exp2f(-(float)model->uses / HALF_LIFE_USES);
-    struct hit_cell *cells = model->cells[counter];
+    struct hit_cell *cells = model->cells[key_class];
     struct prospect prospects[USAGE_AGE_GROUPS];
     close_stays(cells);
-    estimate(cells, counter, prospects);
+    estimate(cells, key_class == HIT_CLASS_READ_EARLY ? 0 : key_class, prospects);
     for (uint32_t group = 0; group < USAGE_AGE_GROUPS; group++) {
-        model->costs[counter][group] = lowest_cost(prospects, group);
+        model->costs[key_class][group] = lowest_cost(prospects, group);
         const float factor = decay * CELL_HITS_MAX / fmaxf(cells[group].hits, CELL_HITS_MAX);
         cells[group].hits *= factor;
         cells[group].ticks *= factor;
@@ -175,8 +178,8 @@ void hit_model_update(struct hit_model *model, uint32_t now, uint64_t keys) {
             remove_record(model, index);
         }
     }
-    for (uint32_t counter = 0; counter < USAGE_COUNTERS; counter++) {
-        update_counter(model, counter);
+    for (uint32_t key_class = 0; key_class < HIT_CLASSES; key_class++) {
+        update_class(model, key_class);
     }
     model->updated = now;
     model->uses = 0;

@@ -24,7 +24,7 @@ uint32_t rebase_export(const struct store *store, uint32_t access) {
     access = rebase_apply(store, access);
     const struct usage usage = usage_unpack(access, adaptive_now(store->adaptive));
     return PORTABLE_FIRST + (USAGE_AGE_GROUPS - 1 - usage_age_group(usage.age)) * USAGE_COUNTERS +
-           usage.counter;
+           (usage.counter == 0 && usage.was_read ? 1 : usage.counter);
 }
 
 /* Converts LRU or LFU bits, roughly in their order. Images do not name the policy that wrote
@@ -35,10 +35,13 @@ static struct usage usage_of_foreign(const struct store *store, uint32_t access)
     const bool is_lfu = lfu_seconds < lru_seconds;
     const uint32_t frequency = is_lfu ? access_frequency(store, access) : 0;
     const uint32_t rank = usage_age_group(4 * (is_lfu ? lfu_seconds : lru_seconds));
-    return (struct usage){
+    struct usage usage = {
         .counter = frequency > ACCESS_FREQUENCY_NEW ? frequency - ACCESS_FREQUENCY_NEW : 0,
         .age = ADAPTIVE_PROTECTED_TICKS + rank * (USAGE_TURNOVER_TICKS / USAGE_AGE_GROUPS),
     };
+    /* LRU bits do not distinguish reads from writes, so any recent use may have been a read. */
+    usage.was_read = is_lfu ? usage.counter > 0 : usage.age < ADAPTIVE_RECENT_TICKS;
+    return usage;
 }
 
 /* Converts any bits that do not refer to this node's clock. */
@@ -47,7 +50,8 @@ static struct usage usage_of_imported(const struct store *store, uint32_t access
         return usage_of_foreign(store, access);
     }
     return (struct usage){.counter = access % USAGE_COUNTERS,
-                          .age = usage_group_age((ENTRY_ACCESS_MAX - access) / USAGE_COUNTERS)};
+                          .age = usage_group_age((ENTRY_ACCESS_MAX - access) / USAGE_COUNTERS),
+                          .was_read = access % USAGE_COUNTERS > 0};
 }
 
 uint32_t rebase_import(const struct store *store, uint32_t access) {
@@ -58,7 +62,8 @@ uint32_t rebase_import(const struct store *store, uint32_t access) {
 
 /* Corrects the usage of a key that was not written for a part of a replay. The hottest keys look
  * the oldest then, because they never had to be written again. But the longer a key has survived
- * the evictions in the log, the more often it must have been read. */
+ * the evictions in the log, the more often it must have been read. A key that was written shortly
+ * before the end may have been read since, and is protected as if it had been. */
 static struct usage usage_after_replay(const struct store *store, struct usage usage,
                                        uint32_t now) {
     const struct rebase *rebase = store->rebase;
@@ -66,6 +71,7 @@ static struct usage usage_after_replay(const struct store *store, struct usage u
     const uint32_t duration = rebase->replay_ended - rebase->replay_began;
     const uint32_t age_at_end = usage.age > since ? usage.age - since : 0;
     const uint32_t unseen = age_at_end < duration ? age_at_end : duration;
+    usage.was_read |= usage.age >= since && age_at_end < ADAPTIVE_RECENT_TICKS;
     if (age_at_end > REPLAY_AGE_MAX) {
         usage.age = since + REPLAY_AGE_MAX;
     }
@@ -165,7 +171,8 @@ static void start_clock(struct keyspace *keyspace, enum maxmemory_policy previou
                                 ? store_access_frequency(store, UINT8_MAX)
                                 : store_access_idle(store, 0);
     atomic_store(&keyspace->adaptive_clock.steps,
-                 (uint64_t)(newest / USAGE_COUNTERS + 2 * FOREIGN_AGE_MIN) * ADAPTIVE_TICK_STEPS);
+                 (uint64_t)((newest >> USAGE_TIME_SHIFT) + 2 * FOREIGN_AGE_MIN) *
+                     ADAPTIVE_TICK_STEPS);
 }
 
 void rebase_follow_policy(struct keyspace *keyspace) {

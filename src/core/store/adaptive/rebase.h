@@ -11,6 +11,7 @@
  *
  * Portable bits are permanent: 15 bits of ones, the inverted age group (6 bits) and the counter
  * (3 bits). LRU, also in earlier versions, reads them as arbitrary idle times in the right order.
+ * They have no read flag: a key that has been read is exported with a counter of at least 1.
  *
  * A sweep takes bounded steps. The caller has the store's lock.
  */

@@ -1,7 +1,8 @@
 /* Usage: what the adaptive policies store in the 24 access bits of an entry.
  *
  *   BITS   MEANING
- *   3-23   the logical time of the last use, in ticks (clock.h); it wraps
+ *   4-23   the logical time of the last use, in ticks (clock.h); it wraps
+ *   3      set if the key has been read since it was created
  *   0-2    a counter of uses
  */
 #ifndef TARN_STORE_USAGE_H
@@ -10,7 +11,9 @@
 #include "core/store/entry.h"
 
 #define USAGE_COUNTERS 8U
-#define USAGE_TIME_MASK (ENTRY_ACCESS_MAX / USAGE_COUNTERS)
+#define USAGE_READ_FLAG 8U
+#define USAGE_TIME_SHIFT 4
+#define USAGE_TIME_MASK (ENTRY_ACCESS_MAX >> USAGE_TIME_SHIFT)
 /* The ticks that pass while as much data is written as the node could evict. */
 #define USAGE_TURNOVER_TICKS 1024U
 /* Hits that follow each other this closely are a burst, which says little about later use. */
@@ -23,16 +26,20 @@
 struct usage {
     uint32_t counter;
     uint32_t age; /* ticks since the last use */
+    bool was_read;
 };
 
+/* Decodes access bits at the time `now`. */
 static inline struct usage usage_unpack(uint32_t access, uint32_t now) {
     return (struct usage){.counter = access % USAGE_COUNTERS,
-                          .age = (now - access / USAGE_COUNTERS) & USAGE_TIME_MASK};
+                          .age = (now - (access >> USAGE_TIME_SHIFT)) & USAGE_TIME_MASK,
+                          .was_read = (access & USAGE_READ_FLAG) != 0};
 }
 
 /* Returns the access bits. The counter saturates. */
 static inline uint32_t usage_pack(struct usage usage, uint32_t now) {
-    return ((now - usage.age) & USAGE_TIME_MASK) * USAGE_COUNTERS +
+    return (((now - usage.age) & USAGE_TIME_MASK) << USAGE_TIME_SHIFT) +
+           (usage.was_read ? USAGE_READ_FLAG : 0) +
            (usage.counter < USAGE_COUNTERS ? usage.counter : USAGE_COUNTERS - 1);
 }
 

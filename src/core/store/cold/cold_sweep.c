@@ -48,8 +48,8 @@ static bool has_idle_times(const struct store *store) {
 /* Returns a score below COLD_SCORES. Values with higher scores are spilled first. */
 static unsigned score_of(const struct store *store, const struct entry *entry) {
     if (store->adaptive != NULL) {
-        return adaptive_score(store->adaptive, rebase_access(store, entry),
-                              eviction_size_bytes(store, entry)) /
+        return adaptive_cost_score(store->adaptive, rebase_access(store, entry),
+                                   eviction_size_bytes(store, entry)) /
                (ADAPTIVE_SCORE_DOUBLING / SCORE_STEPS);
     }
     return has_idle_times(store) ? score_of_idle(store_idle_seconds(store, entry))

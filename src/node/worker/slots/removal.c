@@ -12,6 +12,7 @@
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/memory_warning.h"
 #include "node/worker/slots/replica_expiry.h"
+#include "node/worker/slots/victim_store.h"
 
 #define REFRESHES_PER_CLOCK_TICK 4
 #define TENACITY_MAX 100
@@ -218,59 +219,38 @@ static uint32_t evictions_max(const struct store_options *options) {
     return (uint32_t)max;
 }
 
-/* How good the keys of this worker's store are to evict. Deleted data that is not freed yet is
+/* Returns the offer of this worker's store. Deleted data that is not freed yet is
  * better than any key: freeing it costs nobody anything, even with the policy noeviction. */
 static uint64_t best_of(const struct worker *worker) {
     return list_is_empty(&worker_store(worker)->graveyard) ? eviction_best(worker_store(worker))
-                                                           : UINT64_MAX;
+                                                           : EVICTION_OFFER_GARBAGE;
 }
 
-/* Renews the published scores of all stores as the adaptive clock advances. Otherwise a store
- * that once found no good victim would be passed over, while the others lose useful keys. */
-static void refresh_owners(struct worker *worker) {
-    const struct node *node = worker->node;
-    if (node->worker_count == 1 ||
-        !maxmemory_policy_is_adaptive(node->store_options->maxmemory_policy) ||
-        !adaptive_clock_claim(&node->keyspace->adaptive_clock,
-                              (node->worker_count - 1) / REFRESHES_PER_CLOCK_TICK + 1)) {
-        return;
-    }
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        locks_visit(worker, node->workers[i], removal_publish);
-    }
-}
-
-/* Returns the best published score of the other stores, or 0. */
-static uint64_t best_elsewhere(const struct node *node, const struct store *store) {
-    uint64_t best = 0;
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (node->keyspace->stores[i] != store) {
-            const uint64_t told =
-                atomic_load_explicit(&node->workers[i]->eviction_best, memory_order_relaxed);
-            best = told > best ? told : best;
-        }
-    }
-    return best;
-}
-
-/* The worker whose store has the best keys to evict, or NULL if no store has any. Among equals, one
- * whose store is usable. */
-static struct worker *best_owner(const struct worker *worker) {
-    struct worker *found = NULL;
-    uint64_t best = 0;
+/* Renews the offers of all stores that are not busy. Otherwise a store that once found no good
+ * victim would be passed over, while the others lose useful keys. */
+static void renew_offers(struct worker *worker) {
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
-        struct worker *owner = worker->node->workers[i];
-        bool is_usable = (worker->locks.usable & worker_bit(owner)) != 0;
-        if (is_usable) {
-            removal_note_keys(owner);
-        }
-        uint64_t told = atomic_load_explicit(&owner->eviction_best, memory_order_acquire);
-        if (told > best || (told == best && told != 0 && is_usable)) {
-            best = told;
-            found = owner;
-        }
+        locks_visit(worker, worker->node->workers[i], removal_publish);
     }
-    return found;
+}
+
+/* Renews the offers as the adaptive clock advances, because each tick changes the scores. */
+static void follow_adaptive_clock(struct worker *worker) {
+    const struct node *node = worker->node;
+    if (node->worker_count > 1 &&
+        maxmemory_policy_is_adaptive(node->store_options->maxmemory_policy) &&
+        adaptive_clock_claim(&node->keyspace->adaptive_clock,
+                             (node->worker_count - 1) / REFRESHES_PER_CLOCK_TICK + 1)) {
+        renew_offers(worker);
+    }
+}
+
+/* Returns the worker whose store has the best keys to evict, or NULL if no store has any. */
+static struct worker *best_owner(struct worker *worker) {
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        removal_note_keys(worker->node->workers[locks_first(left)]);
+    }
+    return victim_store_choose(worker);
 }
 
 /* Locks the owner's store for evictions. If it is busy, the owner is asked to evict. */
@@ -310,52 +290,86 @@ static bool spares_keys(const struct node *node) {
            (spilling_is_possible(node) || spilling_tolerates_excess(node));
 }
 
-/* Evicts from the store until memory is short by no more than so many bytes. False: it still is,
- * and the store has nothing left to evict. Stops early if another store has far better victims. */
-static bool evict_some(struct worker *worker, struct store *store, uint32_t steps_max,
-                       int64_t bytes) {
-    uint64_t tick_max = tick_evictions_max(store->options);
-    for (uint32_t i = 0; removal_is_short_by(worker, bytes) && !spares_keys(worker->node); i++) {
+/* The goal and the budget of a series of evictions. */
+struct eviction_run {
+    int64_t excess_bytes; /* memory may exceed the limit by this much; it can be negative */
+    uint32_t steps_left;
+};
+
+enum run_outcome {
+    RUN_DONE,      /* the goal is reached, or the budget is spent */
+    RUN_TURN_OVER, /* the store must be chosen again */
+    RUN_NO_KEYS,   /* there is nothing left to evict */
+    RUN_BUSY,      /* the chosen store is busy, and its worker has been asked to evict */
+};
+
+/* Evicts from the owner's store, which is usable, until the run or the store's turn is over. */
+static enum run_outcome evict_some(struct worker *worker, struct worker *owner,
+                                   struct eviction_run *run) {
+    struct store *store = worker_store(owner);
+    const uint32_t stores = worker->node->worker_count;
+    const uint64_t tick_max = tick_evictions_max(store->options);
+    while (removal_is_short_by(worker, run->excess_bytes) && !spares_keys(worker->node)) {
         if (worker->work.evictions >= tick_max) {
             worker->evicts_on = true;
-            return true;
+            return RUN_DONE;
         }
-        if (i >= steps_max) {
-            return true;
+        if (run->steps_left == 0) {
+            return RUN_DONE;
         }
+        const bool buries = !list_is_empty(&store->graveyard);
+        if (stores > 1 && !buries && eviction_ends_turn(store, stores)) {
+            renew_offers(worker);
+            return RUN_TURN_OVER;
+        }
+        run->steps_left--;
         worker->work.evictions++;
         struct eviction_victim victim;
-        if (!list_is_empty(&store->graveyard)) {
+        if (buries) {
             /* What is on its way out goes before what is not. */
             store_bury_step(store, REMOVAL_BURIED_ELEMENTS);
         } else if (!eviction_pick(store, &victim)) {
             if (!eviction_is_possible(store)) {
-                return false;
+                return RUN_NO_KEYS;
             }
-        } else if (store->adaptive != NULL &&
-                   eviction_defers(store, &victim, best_elsewhere(worker->node, store))) {
-            worker->evicts_on = true;
-            return true;
+        } else if (stores > 1 && eviction_defers(store, &victim, victim_store_best_other(owner))) {
+            return RUN_TURN_OVER;
         } else {
             evict_one(worker, store, victim);
         }
     }
-    return true;
+    return RUN_DONE;
 }
 
-/* The same for the owner's store, which is usable. Publishes how good its next victim is. */
-static bool evict(struct worker *worker, struct worker *owner, uint32_t steps_max, int64_t bytes) {
-    int64_t began_us = worker->executor.clock_us();
-    bool is_done = evict_some(worker, worker_store(owner), steps_max, bytes);
-    end_cycle(worker, "eviction-cycle", began_us);
+/* Like evict_some(), and then publishes the store's memory and its next offer. */
+static enum run_outcome evict_from(struct worker *worker, struct worker *owner,
+                                   struct eviction_run *run) {
+    const enum run_outcome outcome = evict_some(worker, owner, run);
     if (worker_store(owner)->cold != NULL) {
         /* Otherwise the evictions would hide that new, spillable values have come. */
         cold_sweep_review(worker_store(owner), false);
     }
     worker_publish_heap(owner);
-    atomic_store_explicit(&owner->eviction_best, is_done ? best_of(owner) : 0,
+    atomic_store_explicit(&owner->eviction_best,
+                          outcome == RUN_NO_KEYS ? EVICTION_OFFER_NONE : best_of(owner),
                           memory_order_release);
-    return is_done;
+    return outcome;
+}
+
+/* Evicts from the best stores, one turn after another. Never returns RUN_TURN_OVER. */
+static enum run_outcome evict(struct worker *worker, struct eviction_run run) {
+    follow_adaptive_clock(worker);
+    struct worker *owner = best_owner(worker);
+    if (owner == NULL) {
+        return RUN_NO_KEYS;
+    }
+    const int64_t began_us = worker->executor.clock_us();
+    enum run_outcome outcome;
+    do {
+        outcome = lock_or_ask(worker, owner) ? evict_from(worker, owner, &run) : RUN_BUSY;
+    } while (outcome != RUN_DONE && outcome != RUN_BUSY && (owner = best_owner(worker)) != NULL);
+    end_cycle(worker, "eviction-cycle", began_us);
+    return owner == NULL ? RUN_NO_KEYS : outcome;
 }
 
 /* Evictions go on, here or elsewhere: what memory holds now, and a little more, is the most that it
@@ -400,18 +414,17 @@ enum removal_room removal_make_room(struct worker *worker) {
     /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
      * its evictions would make room for later writes, which would overtake it. */
     bool is_held = node_counted_memory(worker->node) > worker->memory_ceiling;
-    refresh_owners(worker);
-    for (struct worker *owner; (owner = best_owner(worker)) != NULL;) {
-        if (!lock_or_ask(worker, owner)) {
-            return removal_is_short_by(worker, slack_of(options)) ? room_meanwhile(worker)
-                                                                  : REMOVAL_ROOM;
-        }
-        if (evict(worker, owner, is_held ? UINT32_MAX : evictions_max(options), 0)) {
-            enum removal_room room =
-                removal_is_short_by(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
-            worker->evicts_on |= room == REMOVAL_ROOM_COMES;
-            return room;
-        }
+    const uint32_t steps = is_held ? UINT32_MAX : evictions_max(options);
+    const enum run_outcome outcome = evict(worker, (struct eviction_run){.steps_left = steps});
+    if (outcome == RUN_BUSY) {
+        return removal_is_short_by(worker, slack_of(options)) ? room_meanwhile(worker)
+                                                              : REMOVAL_ROOM;
+    }
+    if (outcome == RUN_DONE) {
+        enum removal_room room =
+            removal_is_short_by(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
+        worker->evicts_on |= room == REMOVAL_ROOM_COMES;
+        return room;
     }
     /* Looks once more: another worker may have freed memory in the meantime. */
     return removal_is_short_by(worker, slack_for_pins(worker)) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
@@ -434,8 +447,8 @@ void removal_note_keys(struct worker *worker) {
     }
     uint64_t told = atomic_load_explicit(&worker->eviction_best, memory_order_relaxed);
     bool buries = !list_is_empty(&worker_store(worker)->graveyard);
-    if (buries != (told == UINT64_MAX) ||
-        (buries || eviction_is_possible(worker_store(worker))) != (told != 0)) {
+    if (buries != (told == EVICTION_OFFER_GARBAGE) ||
+        (buries || eviction_is_possible(worker_store(worker))) != (told != EVICTION_OFFER_NONE)) {
         atomic_store_explicit(&worker->eviction_best, best_of(worker), memory_order_release);
     }
 }
@@ -449,11 +462,7 @@ void removal_evict_step(struct worker *worker) {
     bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
     if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes)) {
-        refresh_owners(worker);
-        struct worker *owner = best_owner(worker);
-        if (owner != NULL && lock_or_ask(worker, owner)) {
-            evict(worker, owner, UINT32_MAX, bytes);
-        }
+        evict(worker, (struct eviction_run){.excess_bytes = bytes, .steps_left = UINT32_MAX});
     } else {
         worker->memory_ceiling = UINT64_MAX;
     }
@@ -475,7 +484,7 @@ void removal_publish(struct worker *worker) {
         removal_rebase_step(worker); /* An idle worker may have missed a promotion. */
         adaptive_review(worker_store(worker));
     }
-    uint64_t best = 1;
+    uint64_t best = EVICTION_OFFER_UNKNOWN;
     if (worker->node->store_options->maxmemory != 0) {
         eviction_look(worker_store(worker));
         best = best_of(worker);

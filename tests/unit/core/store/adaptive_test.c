@@ -105,6 +105,92 @@ START_TEST(a_large_value_stays_exactly_while_it_is_in_steady_use) {
 }
 END_TEST
 
+#define SESSIONS 40
+#define SESSION (2 * OTHER) /* the first one */
+
+/* Writes `count` keys from `first` on, and optionally reads each one at once. */
+static void create(struct cache *cache, unsigned first, unsigned count, bool reads) {
+    for (unsigned key = first; key < first + count; key++) {
+        cache_write(cache, key);
+        ck_assert(!reads || cache_read(cache, key));
+    }
+}
+
+/* Fills the cache with pages that are read once, starts a crawler, and creates larger sessions. */
+static void log_in_during_a_crawl(struct cache *cache, bool crawler_reads) {
+    cache->expiry_ms = 2 * FIXTURE_NOW_MS;
+    for (unsigned key = 100; key < KEYS * 5 / 4; key++) {
+        cache_write(cache, key);
+        cache_read(cache, key - 100);
+    }
+    create(cache, OTHER - KEYS, KEYS / 2, crawler_reads);
+    cache->value_bytes *= 2;
+    create(cache, SESSION, SESSIONS, true);
+    cache->value_bytes /= 2;
+}
+
+START_TEST(sessions_that_were_just_read_outlive_dead_pages) {
+    for (int variant = 0; variant < 4; variant++) {
+        const bool crawler_reads = variant % 2 == 1;
+        struct cache cache;
+        cache_open(&cache, variant < 2 ? MAXMEMORY_ALLKEYS_ADAPTIVE : MAXMEMORY_VOLATILE_ADAPTIVE,
+                   KEYS);
+        log_in_during_a_crawl(&cache, crawler_reads);
+        create(&cache, SESSION, SESSIONS / 2, false); /* An update keeps the protection. */
+        create(&cache, OTHER, KEYS / 8, crawler_reads);
+        ck_assert_uint_eq(cache_count(&cache, SESSION, SESSION + SESSIONS), SESSIONS);
+        /* Afterwards, the sessions do not count as part of a scan that only writes. */
+        create(&cache, OTHER + KEYS, KEYS, false);
+        ck_assert(crawler_reads || cache_count(&cache, SESSION, SESSION + SESSIONS) > SESSIONS / 2);
+        cache_close(&cache);
+    }
+}
+END_TEST
+
+START_TEST(new_keys_wait_for_their_first_read_during_a_scan) {
+    struct cache cache;
+    cache_open(&cache, MAXMEMORY_ALLKEYS_ADAPTIVE, KEYS);
+    log_in_during_a_crawl(&cache, false);
+    create(&cache, OTHER + KEYS, KEYS, false);
+    cache.value_bytes *= 4;
+    create(&cache, OTHER, KEYS / 32, false);
+    ck_assert_uint_eq(cache_count(&cache, OTHER, OTHER + KEYS / 32), KEYS / 32);
+    cache_close(&cache);
+}
+END_TEST
+
+START_TEST(sessions_stay_protected_on_a_promoted_replica) {
+    struct cache cache;
+    cache_open(&cache, MAXMEMORY_ALLKEYS_ADAPTIVE, KEYS);
+    struct cache replica;
+    cache_open(&replica, MAXMEMORY_ALLKEYS_ADAPTIVE, KEYS);
+    cache.replica = &replica;
+    log_in_during_a_crawl(&cache, false);
+    cache_settle(&replica);
+    create(&replica, OTHER, KEYS / 8, false);
+    ck_assert_uint_eq(cache_count(&replica, SESSION, SESSION + SESSIONS), SESSIONS);
+    cache_close(&replica);
+    cache_close(&cache);
+}
+END_TEST
+
+START_TEST(a_scan_does_not_displace_keys_in_steady_use) {
+    for (int reads = 0; reads < 2; reads++) {
+        struct cache cache;
+        cache_open(&cache, MAXMEMORY_ALLKEYS_ADAPTIVE, KEYS);
+        const unsigned count = KEYS * 9 / 10;
+        cache_scan(&cache, 0, KEYS);
+        cache.limit_bytes = cache.store->heap.used_bytes;
+        for (unsigned i = 0; i < 6 * KEYS; i++) {
+            create(&cache, OTHER + i, 1, reads);
+            cache_scan(&cache, 2 * i % count, 2 * i % count + 2);
+        }
+        ck_assert_uint_gt(cache_count(&cache, 0, count), count * 97 / 100);
+        cache_close(&cache);
+    }
+}
+END_TEST
+
 START_TEST(a_database_of_hot_keys_does_not_pay_for_another_one) {
     struct cache cache;
     cache_open(&cache, MAXMEMORY_ALLKEYS_ADAPTIVE, KEYS);
@@ -290,6 +376,10 @@ int main(void) {
         a_new_working_set_replaces_one_that_was_hot,
         the_latest_writes_stay_although_new_keys_are_never_read,
         a_large_value_stays_exactly_while_it_is_in_steady_use,
+        sessions_that_were_just_read_outlive_dead_pages,
+        new_keys_wait_for_their_first_read_during_a_scan,
+        sessions_stay_protected_on_a_promoted_replica,
+        a_scan_does_not_displace_keys_in_steady_use,
         a_database_of_hot_keys_does_not_pay_for_another_one,
         the_volatile_policy_evicts_neither_persistent_nor_new_keys,
         the_volatile_policy_resists_a_scan_when_few_keys_have_a_ttl,

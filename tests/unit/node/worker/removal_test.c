@@ -1,7 +1,10 @@
 #include "node/worker/slots/removal.h"
 
+#include "core/store/access.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/expiry.h"
 #include "core/store/value.h"
+#include "tests/unit/core/store/store_fixture.h"
 #include "tests/unit/node/worker/workers.h"
 
 #define KEY_BYTES_MAX 512
@@ -459,6 +462,94 @@ START_TEST(the_worker_of_a_busy_store_with_the_best_keys_makes_room_for_others) 
 }
 END_TEST
 
+#define HOUR_MS INT64_C(3600000)
+
+/* Fills the store of worker 0 or 1 with keys that every policy ranks as hot, or as cold. */
+static void put_ranked(struct workers *workers, uint32_t index, unsigned count, bool is_hot) {
+    struct store *store = workers->node.keyspace->stores[index];
+    const int64_t expiry_ms = workers_at(workers, 0)->now_ms + (is_hot ? 9 : 1) * HOUR_MS;
+    const uint32_t access = maxmemory_policy_is_lfu(store->options->maxmemory_policy)
+                                ? store_access_frequency(store, is_hot ? 100 : 0)
+                                : store_access_idle(store, is_hot ? 0 : 1000);
+    const char *format = index == 0 ? "k{b}%u" : "k{8}%u";
+    for (unsigned i = 0; i < count; i++) {
+        char key[KEY_BYTES_MAX];
+        snprintf(key, sizeof(key), format, (unsigned)store_keys(store, 0));
+        struct store_fixture fixture = {.store = store};
+        store_fixture_put(&fixture, 0, key, expiry_ms);
+        entry_set_access(store_fixture_entry(&fixture, 0, key), rebase_import(store, access));
+    }
+}
+
+/* Two empty workers with this policy, and a limit that is not reached. */
+static struct workers *workers_with_policy(enum maxmemory_policy policy) {
+    struct workers *workers = workers_full(2, policy, 0);
+    workers->store_options.maxmemory = INT32_MAX;
+    workers_settle(workers);
+    random_seed(&workers_at(workers, 0)->random, 1);
+    rebase_follow_policy(workers->node.keyspace);
+    return workers;
+}
+
+/* Lowers the limit in steps, and lets worker 0 evict, until at most `keys` keys are left. */
+static void shrink_to(struct workers *workers, uint64_t keys, int64_t step_bytes) {
+    struct worker *worker = workers_at(workers, 0);
+    worker_publish_heap(worker);
+    worker_publish_heap(workers_at(workers, 1));
+    while (keys_of(workers) > keys) {
+        workers->store_options.maxmemory =
+            (int64_t)node_counted_memory(&workers->node) - step_bytes;
+        worker->work.evictions = 0;
+        ck_assert_uint_eq(locks_take(worker, worker_bit(worker)), 0);
+        ck_assert_int_ne(worker_make_room(worker), REMOVAL_NO_ROOM);
+        locks_release(worker);
+    }
+}
+
+static const enum maxmemory_policy ranking_policies[] = {
+    MAXMEMORY_ALLKEYS_LRU,  MAXMEMORY_VOLATILE_LRU,     MAXMEMORY_ALLKEYS_LFU,
+    MAXMEMORY_VOLATILE_LFU, MAXMEMORY_ALLKEYS_LRM,      MAXMEMORY_VOLATILE_LRM,
+    MAXMEMORY_VOLATILE_TTL, MAXMEMORY_ALLKEYS_ADAPTIVE, MAXMEMORY_VOLATILE_ADAPTIVE,
+};
+
+START_TEST(a_store_keeps_its_hot_keys_while_another_has_cold_ones) {
+    for (size_t i = 0; i < 2 * UNIT_COUNT(ranking_policies); i++) {
+        struct workers *workers = workers_with_policy(ranking_policies[i / 2]);
+        /* Both offers become outdated: the first is too high, and the second too low. */
+        put_ranked(workers, 0, 1, false);
+        put_ranked(workers, 1, 1, true);
+        removal_publish(workers_at(workers, 0));
+        removal_publish(workers_at(workers, 1));
+        put_ranked(workers, 0, 500, true);
+        put_ranked(workers, 1, 1000, false);
+        shrink_to(workers, 1000, i % 2 == 0 ? 1 : 10000);
+        ck_assert_uint_ge(store_keys(workers->node.keyspace->stores[0], 0), 500);
+        workers_free(workers);
+    }
+}
+END_TEST
+
+START_TEST(stores_with_equally_good_keys_lose_equal_shares) {
+    static const enum maxmemory_policy policies[] = {
+        MAXMEMORY_ALLKEYS_LRU,    MAXMEMORY_ALLKEYS_LFU,     MAXMEMORY_VOLATILE_TTL,
+        MAXMEMORY_ALLKEYS_RANDOM, MAXMEMORY_VOLATILE_RANDOM,
+    };
+    for (size_t i = 0; i < UNIT_COUNT(policies); i++) {
+        struct workers *workers = workers_with_policy(policies[i]);
+        workers_at(workers, 0)->now_ms = workers_at(workers, 1)->now_ms;
+        store_tick(workers->node.keyspace->stores[0], workers_at(workers, 0)->now_ms);
+        put_ranked(workers, 0, 1000, false);
+        put_ranked(workers, 1, 3000, false);
+        removal_publish(workers_at(workers, 0));
+        removal_publish(workers_at(workers, 1));
+        shrink_to(workers, 2000, 1);
+        ck_assert_uint_gt(store_keys(workers->node.keyspace->stores[0], 0), 400);
+        ck_assert_uint_lt(store_keys(workers->node.keyspace->stores[0], 0), 600);
+        workers_free(workers);
+    }
+}
+END_TEST
+
 /* Each look at the clock is 3 ms after the one before. */
 static int64_t slow_clock_us(void) {
     static int64_t now_us = 0;
@@ -530,6 +621,8 @@ int main(void) {
         a_worker_asks_those_of_busy_stores_for_room_and_refuses_when_they_have_none,
         a_worker_evicts_from_the_store_with_the_best_keys_if_that_is_free,
         the_worker_of_a_busy_store_with_the_best_keys_makes_room_for_others,
+        a_store_keeps_its_hot_keys_while_another_has_cold_ones,
+        stores_with_equally_good_keys_lose_equal_shares,
         slow_cycles_and_deletions_of_expiry_and_eviction_are_told_to_latency,
     };
     return unit_run(unit_suite("removal", tests, UNIT_COUNT(tests)));
