@@ -18,12 +18,10 @@ enum usage { USAGE_MAPPED, USAGE_RESIDENT, USAGE_FILES, USAGE_FIELDS };
 
 static atomic_uint_least64_t resident_limit;
 static atomic_uint_least64_t address_limit;
-static atomic_uint_least64_t request_limit;
 
 void headroom_set_limits(const struct headroom_limits *limits) {
     atomic_store(&resident_limit, limits->resident_bytes);
     atomic_store(&address_limit, limits->address_bytes);
-    atomic_store(&request_limit, limits->request_bytes);
 }
 
 /* Reads the memory usage of the process in bytes. Without /proc or a free file descriptor, the
@@ -98,11 +96,6 @@ bool headroom_fits(size_t bytes) {
 
 bool headroom_has_pages(size_t bytes) {
     return fits(bytes, 0);
-}
-
-bool headroom_allows_request(size_t bytes) {
-    const uint64_t limit = atomic_load(&request_limit);
-    return (limit == 0 || bytes <= limit) && headroom_fits(bytes);
 }
 
 bool headroom_fits_append(const struct buffer *buffer, size_t bytes) {

@@ -18,9 +18,8 @@
 
 /* In each field, 0 means no limit. */
 struct headroom_limits {
-    uint64_t resident_bytes; /* the cgroup limit, or the machine's memory */
+    uint64_t resident_bytes; /* the cgroup limit, or the machine's memory, plus free swap space */
     uint64_t address_bytes;  /* RLIMIT_AS or RLIMIT_DATA */
-    uint64_t request_bytes;  /* for the reply or result of one request */
 };
 
 void headroom_set_limits(const struct headroom_limits *limits);
@@ -29,8 +28,6 @@ void headroom_set_limits(const struct headroom_limits *limits);
 bool headroom_fits(size_t bytes);
 /* Like headroom_fits(), but ignores the address space. For an allocation that may fail. */
 bool headroom_has_pages(size_t bytes);
-/* Like headroom_fits(), but also applies the limit for one request. */
-bool headroom_allows_request(size_t bytes);
 /* Whether this many bytes can be appended to the buffer. A buffer that grows may be copied. */
 bool headroom_fits_append(const struct buffer *buffer, size_t bytes);
 

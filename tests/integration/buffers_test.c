@@ -58,8 +58,8 @@ static void expect_no_reply(redisContext *client, const char *command) {
     redisFree(client);
 }
 
-/* Sends requests that would each need about 500 MB. */
-static void check_amplifiers(const struct server *server) {
+/* Sends requests whose arguments ask for about 500 MB. */
+static void check_refusals(redisContext *client) {
     static const char *const refused[] = {
         "SRANDMEMBER s -5000",
         "ZRANDMEMBER z -5000 WITHSCORES",
@@ -69,11 +69,16 @@ static void check_amplifiers(const struct server *server) {
         "SETBIT new 4000000000 1",
         "SORT l BY nosort GET *->f STORE new",
     };
-    redisContext *client = server_connect(server);
     fill(client);
     for (size_t i = 0; i < UNIT_COUNT(refused); i++) {
         EXPECT_PART(client, "-OOM", refused[i]);
     }
+}
+
+/* Sends those requests, and others that only the available memory limits. */
+static void check_amplifiers(const struct server *server) {
+    redisContext *client = server_connect(server);
+    check_refusals(client);
     EXPECT_PART(client, "Insufficient memory", "LCS text text");
     expect_script(client, "OOM", "return redis.call('sort', 'l', 'by', 'nosort', 'get', '*->f')");
     EXPECT(client, ":0", "EXISTS new");
@@ -88,11 +93,147 @@ static void check_amplifiers(const struct server *server) {
     redisFree(client);
 }
 
-START_TEST(maxmemory_bounds_the_memory_of_a_request) {
+/* Expects an array of this length. */
+static void expect_elements(redisContext *client, size_t count, const char *command) {
+    redisReply *reply = redisCommand(client, command, NULL);
+    ck_assert_msg(reply != NULL && reply->elements == count, "%s", command);
+    freeReplyObject(reply);
+}
+
+START_TEST(maxmemory_bounds_new_values_and_repetitions_but_no_other_reply) {
     struct server server = server_start("--workers 3", NO_WAL, "--maxmemory 32mb", NULL);
-    check_amplifiers(&server);
+    redisContext *client = server_connect(&server);
+    check_refusals(client);
     expect_peak(&server, 300 * MIB);
+    expect_elements(client, 800, "SORT l BY nosort LIMIT 0 800 GET *->f");
+    redisFree(client);
     server_stop(&server);
+}
+END_TEST
+
+/* Leaves a server with mock cgroups no available memory, except for swap space. */
+static void exhaust_memory(redisContext *client, const char *root) {
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/memory.max", "1048576\n"});
+    eventually_int(client_ask(client, "SETRANGE probe 5000000 x").bytes[0] == '-' ||
+                       client_ask(client, "DEL probe").bytes[0] != ':',
+                   ==, true);
+}
+
+START_TEST(a_lack_of_memory_refuses_large_requests_and_loses_no_element) {
+    static const char *const refused[] = {
+        "LPOP l 600",
+        "LMPOP 1 l LEFT COUNT 600",
+        "SPOP s 600",
+        "SPOP s 599",
+        "ZPOPMIN z 600",
+        "SORT l ALPHA LIMIT 0 1",
+        "SORT digits LIMIT 0 1",
+        "SUNIONSTORE new s",
+        "SUNION s s s s s s s s s s s",
+        "SUNIONCARD 11 s s s s s s s s s s s",
+        "ZUNION 2 z s",
+        "ZINTERSTORE new 2 z s",
+        "ZDIFF 1 z",
+        "ZRANGESTORE new z 0 -1",
+        "GEORADIUS z 1 1 1 km COUNT 1",
+        "LMOVEM digits new LEFT LEFT COUNT 120000 OBO",
+        "DUMP l",
+        "COPY l new",
+        "JSON.GET j $..*",
+        "JSON.SET numbers $[*] \"0123456789012345678901234567890123456789\"",
+        "SETRANGE new 1000000 x",
+    };
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    struct server server = server_start("--workers 1", NO_WAL, "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    expect_script(
+        client, "OK",
+        "local c = redis.call c('json.set', 'j', '$', '[]') for i = 1, 600 do "
+        "local v = ('x'):rep(1e4) .. i c('rpush', 'l', v) c('sadd', 's', v) c('hset', 'h', i, v) "
+        "c('geoadd', 'z', 1, 1, v) c('xadd', 'x', i, 'f', v) c('append', 'text', v) "
+        "c('json.arrappend', 'j', '$', cjson.encode(v)) c('rpush', 'digits', v:byte(1, 200)) end "
+        "c('json.set', 'numbers', '$', '[' .. ('1,'):rep(12e4) .. '1]') "
+        "return c('xgroup', 'create', 'x', 'g', 0)");
+    exhaust_memory(client, root);
+    const long long changes = info(client, "rdb_changes_since_last_save");
+    for (size_t i = 0; i < UNIT_COUNT(refused); i++) {
+        EXPECT_PART(client, "-OOM", refused[i]);
+    }
+    ck_assert_int_eq(info(client, "rdb_changes_since_last_save"), changes);
+    EXPECT(client, ":1", "COPY text shared");
+    expect_script(
+        client, "600",
+        "local n = 0 for i = 1, 2 do n = n + #redis.call('xreadgroup', 'group', 'g', 'c', "
+        "'noack', 'streams', 'x', '>')[1][2] end return tostring(n)");
+    expect_script(client, "600",
+                  "local f = {} for i = 1, 600 do f[i] = i end "
+                  "return tostring(#redis.call('hgetdel', 'h', 'fields', 600, unpack(f)))");
+
+    /* A request of many arguments grows the input buffer. */
+    redisContext *sender = server_connect(&server);
+    char argument[8192];
+    const int length = snprintf(argument, sizeof(argument), "$8000\r\n%08000d\r\n", 0);
+    (void)send(sender->fd, "*9999\r\n", 7, MSG_NOSIGNAL);
+    for (int i = 0; i < 2000; i++) {
+        (void)send(sender->fd, argument, (size_t)length, MSG_NOSIGNAL);
+    }
+    server_expect_log(&server, "no memory for a request");
+    redisFree(sender);
+
+    mock_groups_write(root, (struct mock_file){"/proc/meminfo", "SwapFree: 9000000 kB\n"});
+    eventually_int(client_ask(client, "COPY l new").bytes[0], ==, ':');
+    expect_elements(client, 600, "LPOP l 600");
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
+START_TEST(a_lack_of_memory_shortens_the_backlog_in_memory) {
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    struct server primary = server_start("--workers 1", NO_WAL, "--control-group-root", root, NULL);
+    struct server replica = server_start("--workers 1", NO_WAL, NULL);
+    redisContext *client = server_connect(&primary);
+    redisContext *follower = server_connect(&replica);
+    freeReplyObject(redisCommand(follower, "REPLICAOF 127.0.0.1 %d", primary.port));
+    exhaust_memory(client, root);
+    EXPECT(client, "+OK", "SET a 1");
+    EXPECT(client, ":1", "WAIT 1 0");
+    server_pause(&replica);
+    for (int i = 0; i < 80; i++) {
+        ck_assert_str_eq(client_ask_with(client, "SET a", MIB).bytes, "+OK");
+    }
+    eventually_int(info(client, "mem_total_replication_buffers"), <, 50 * MIB);
+    server_resume(&replica);
+    server_expect_log(&primary, "fallen behind the in-memory replication backlog");
+    redisFree(follower);
+    redisFree(client);
+    server_stop(&replica);
+    server_stop(&primary);
+    mock_groups_remove(root);
+}
+END_TEST
+
+START_TEST(a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory) {
+    static const char script[] = "for i = 1, 600 do redis.call('rpush', 'l', ('x'):rep(1e4)) end "
+                                 "redis.call('set', 'n', #redis.call('lrange', 'l', 0, -1))";
+    char root[UNIT_FOLDER_BYTES];
+    char *aof = NULL;
+    unit_folder_make(root);
+    ck_assert_int_gt(redisFormatCommand(&aof, "EVAL %s 0", script), 0);
+    mock_groups_write(root, (struct mock_file){"/appendonly.aof", aof});
+    redisFreeCommand(aof);
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/memory.max", "1048576\n"});
+    struct server server = server_start("--workers 1 --appendonly yes --dir", root,
+                                        "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    eventually_int(info(client, "loading"), ==, 0);
+    EXPECT(client, "600", "GET n");
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
 }
 END_TEST
 
@@ -145,9 +286,7 @@ START_TEST(maxmemory_clients_stops_a_reply_early) {
     ck_assert_int_eq(info(client, "evicted_clients"), 1);
     expect_peak(&server, before + 32 * MIB);
     EXPECT(client, "+OK", "CLIENT NO-EVICT ON");
-    redisReply *reply = redisCommand(client, "SRANDMEMBER s -50");
-    ck_assert_uint_eq(reply->elements, 50);
-    freeReplyObject(reply);
+    expect_elements(client, 50, "SRANDMEMBER s -50");
     redisFree(client);
     server_stop(&server);
 }
@@ -207,6 +346,17 @@ static void check_copy_limit(const struct server *nodes) {
     EXPECT(client, ":0", "EXISTS a b copy0");
     EXPECT(client, ":1", "SADD a x");
     EXPECT_PART(client, "-OOM", "SRANDMEMBER a -9223372036854775807");
+
+    /* Neither replies nor single elements count toward the limit. */
+    ck_assert_str_eq(client_ask_with(client, "SADD b", 900000).bytes, ":1");
+    ck_assert_str_eq(client_ask_with(client, "RPUSH {a}0", 10 * MIB).bytes, ":1");
+    EXPECT(client, ":1", "RPUSH {a}1 x");
+    EXPECT(client, "+OK", "MULTI");
+    ask_for_each(client, "SUNION a b none", 10, "none");
+    expect_elements(client, 10, "EXEC");
+    EXPECT(client, "+OK", "MULTI");
+    ask_for_each(client, "LMOVE {a}", 2, "{b}list LEFT LEFT");
+    expect_elements(client, 2, "EXEC");
     EXPECT(client, "+OK", "FLUSHALL SYNC");
     redisFree(client);
 }
@@ -263,7 +413,10 @@ END_TEST
 
 int main(void) {
     const TTest *const tests[] = {
-        maxmemory_bounds_the_memory_of_a_request,
+        maxmemory_bounds_new_values_and_repetitions_but_no_other_reply,
+        a_lack_of_memory_refuses_large_requests_and_loses_no_element,
+        a_lack_of_memory_shortens_the_backlog_in_memory,
+        a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,
         requests_and_unread_replies_stay_within_the_cgroup_limit,
         a_limited_address_space_does_not_end_the_server,
         maxmemory_clients_stops_a_reply_early,

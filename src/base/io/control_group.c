@@ -168,3 +168,37 @@ bool control_group_memory(const char *root, struct group_memory *memory) {
     walk_end(&walk);
     return !walk.has_failed;
 }
+
+/* Returns how much more the current group may swap. Version 1 limits memory and swap together. */
+static uint64_t read_free_swap(struct walk *walk) {
+    const char *text =
+        read_text(walk, walk->is_version_1 ? "memory.memsw.limit_in_bytes" : "memory.swap.max");
+    const uint64_t limit = number_of(text);
+    if ((limit == 0 && text[0] != '0') || limit >= UNLIMITED_BYTES_MIN) {
+        return UINT64_MAX;
+    }
+    uint64_t taken = number_of(
+        read_text(walk, walk->is_version_1 ? "memory.limit_in_bytes" : "memory.swap.current"));
+    if (walk->is_version_1) {
+        taken += statistic(span_of_string(read_text(walk, "memory.stat")), "total_swap");
+    }
+    return limit > taken ? limit - taken : 0;
+}
+
+uint64_t control_group_free_swap(const char *root) {
+    struct walk walk = {.folder = BUFFER_EMPTY, .text = BUFFER_EMPTY};
+    buffer_append_string(&walk.folder, root);
+    uint64_t lowest =
+        1024 * statistic(span_of_string(read_text(&walk, "proc/meminfo")), "SwapFree:");
+    walk_end(&walk);
+    if (lowest == 0) {
+        return 0;
+    }
+    walk = walk_begin(span_of_string(root), "memory");
+    do {
+        const uint64_t bytes = read_free_swap(&walk);
+        lowest = bytes < lowest ? bytes : lowest;
+    } while (walk_up(&walk));
+    walk_end(&walk);
+    return walk.has_failed ? 0 : lowest;
+}

@@ -26,4 +26,7 @@ struct group_memory {
  * reason, such as a lack of descriptors. `memory` is then not valid. */
 bool control_group_memory(const char *root, struct group_memory *memory);
 
+/* Returns the free swap space that the machine has and the cgroups allow this process. */
+uint64_t control_group_free_swap(const char *root);
+
 #endif

@@ -32,7 +32,7 @@ void reply_clear(struct reply *reply) {
 bool reply_has_memory_for(const struct reply *reply, size_t bytes) {
     size_t total;
     return !__builtin_add_overflow(reply_own_bytes(reply), bytes, &total) &&
-           (reply->memory_max == 0 || total <= reply->memory_max) && headroom_allows_request(total);
+           (reply->memory_max == 0 || total <= reply->memory_max) && headroom_fits(total);
 }
 
 void reply_refuse(struct reply *reply, struct reply_mark mark) {

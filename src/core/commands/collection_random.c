@@ -8,6 +8,8 @@
 /* The size of a reply is predicted from at least this many bytes and draws. */
 #define SAMPLE_BYTES ((size_t)64 * 1024)
 #define SAMPLE_DRAWS 16
+/* A reply with repetitions may be this large, however low maxmemory is. */
+#define REPEATED_TOLERATED_BYTES ((size_t)64 * 1024 * 1024)
 
 struct draw {
     const struct collection_reply *what;
@@ -130,13 +132,16 @@ static void reply_different(struct draw *draw, uint64_t count) {
 
 /* Whether there is memory for `count` more elements of this average size. The reply stops growing
  * at the client's output limit. */
-static bool has_memory_for(const struct reply *reply, uint64_t count, size_t element_bytes) {
+static bool has_memory_for(const struct call *call, uint64_t count, size_t element_bytes) {
+    const struct reply *reply = call->reply;
+    const size_t maxmemory = (size_t)call->environment->options->maxmemory;
     size_t bytes;
     if (__builtin_mul_overflow(count, element_bytes, &bytes)) {
         bytes = SIZE_MAX;
     }
-    return reply_has_memory_for(
-        reply, reply->bytes_max != 0 && reply->bytes_max < bytes ? reply->bytes_max : bytes);
+    bytes = reply->bytes_max != 0 && reply->bytes_max < bytes ? reply->bytes_max : bytes;
+    return (maxmemory == 0 || bytes <= maxmemory || bytes <= REPEATED_TOLERATED_BYTES) &&
+           reply_has_memory_for(reply, bytes);
 }
 
 /* Replies with `count` independent draws. The count is not bounded by the collection, so the first
@@ -154,7 +159,7 @@ static void reply_repeated(struct draw *draw, uint64_t count) {
         const size_t bytes = reply_own_bytes(reply) - before;
         if (!is_predicted && bytes >= SAMPLE_BYTES && done >= SAMPLE_DRAWS) {
             is_predicted = true;
-            if (!has_memory_for(reply, count - done, bytes / done)) {
+            if (!has_memory_for(draw->call, count - done, bytes / done)) {
                 reply_refuse(reply, mark);
                 return;
             }

@@ -5,19 +5,32 @@
 
 /* A new collection is built, serialized, and copied to the WAL. */
 #define COLLECTION_COPIES 3
+/* A string that grows by this much is checked like a large one: a transaction can repeat that. */
+#define STRING_CHECKED_BYTES ((size_t)256 * 1024)
+
+/* Returns `fits`, and writes the error if it is false. */
+static bool require_memory(struct call *call, bool fits) {
+    if (!fits) {
+        reply_error(call->reply, "OOM command not allowed: not enough memory for its result");
+    }
+    return fits;
+}
 
 bool result_size_check(struct call *call, size_t bytes, bool is_string) {
-    const size_t maxmemory = (size_t)call->environment->options->maxmemory;
-    const bool is_too_large = maxmemory != 0 && bytes > maxmemory && bytes > RESULT_TOLERATED_BYTES;
-    if (call->is_of_primary ||
-        (!is_too_large &&
-         (is_string ? headroom_has_pages(bytes) : headroom_fits(bytes * COLLECTION_COPIES)))) {
+    const struct store_options *options = call->environment->options;
+    if (call->is_of_primary) {
         return true;
     }
-    reply_error(call->reply, is_too_large
-                                 ? "OOM command would add more data than 'maxmemory' allows"
-                                 : "OOM command not allowed: not enough memory for its result");
-    return false;
+    if (bytes > RESULT_TOLERATED_BYTES && options->maxmemory != 0 &&
+        bytes > (size_t)options->maxmemory && options->cold_size_max == 0) {
+        reply_error(call->reply, "OOM command would add more data than 'maxmemory' allows");
+        return false;
+    }
+    if (!is_string) {
+        return working_memory_check(call, bytes * COLLECTION_COPIES);
+    }
+    return bytes < STRING_CHECKED_BYTES ||
+           require_memory(call, headroom_has_pages(bytes + HEADROOM_SMALL_BYTES));
 }
 
 bool result_size_add(struct result_size *size, struct call *call, struct span element,
@@ -32,4 +45,27 @@ bool result_size_add(struct result_size *size, struct call *call, struct span el
     }
     size->checked_bytes = headroom_next_check(size->bytes);
     return result_size_check(call, size->bytes, false);
+}
+
+bool working_memory_check(struct call *call, size_t bytes) {
+    return call->is_of_primary || require_memory(call, headroom_fits(bytes));
+}
+
+bool working_memory_add(struct working_memory *memory, size_t bytes) {
+    struct result_size *size = &memory->size;
+    size->bytes += bytes;
+    if (UNLIKELY(size->bytes > size->checked_bytes) && !memory->is_exhausted) {
+        size->checked_bytes = headroom_next_check(size->bytes);
+        memory->is_exhausted = !working_memory_check(memory->call, size->bytes);
+    }
+    return !memory->is_exhausted;
+}
+
+bool result_reply_check(struct call *call, struct reply_mark mark) {
+    if (LIKELY(!result_reply_lacks_memory(call))) {
+        return true;
+    }
+    reply_refuse(call->reply, mark);
+    /* A transaction whose reply was cut earlier runs in full: nobody would see the error. */
+    return call->reply->is_cut;
 }

@@ -68,6 +68,8 @@ void imported_script_call(struct script_run *run, const struct queued_command *c
         .is_in_script = true,
         .sees_all_databases = true,
     };
+    /* The script succeeded at its source. A refused reply would silently drop its later writes. */
+    call.reply->checked_bytes = SIZE_MAX / 2;
     row->run(&call);
     intake_bound_import(run->worker->node);
 }

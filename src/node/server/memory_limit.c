@@ -4,7 +4,6 @@
 #include "base/io/control_group.h"
 #include "base/logger.h"
 #include "base/protocol/info_fields.h"
-#include "node/worker/cold/spilling.h"
 #include "node/worker/worker.h"
 
 #include <inttypes.h>
@@ -16,8 +15,6 @@
 #define EARLY_PERCENT 75
 #define NEAR_PERCENT 90
 #define WARNING_STEP_PERCENT ((uint64_t)5)
-/* One request may always use this much memory, however low maxmemory is. */
-#define REQUEST_BYTES_MIN ((uint64_t)64 * 1024 * 1024)
 
 static uint64_t in_mib(uint64_t bytes) {
     return bytes >> 20;
@@ -76,25 +73,16 @@ static uint64_t address_limit(void) {
     return bytes == RLIM_INFINITY ? 0 : bytes;
 }
 
-/* Sets the limits of base/headroom.h. A request may need `needed_bytes` to read the data once. */
-static void set_headroom(const struct memory_limit *limit, uint64_t needed_bytes) {
-    const uint64_t maxmemory = atomic_load(&limit->maxmemory);
-    const uint64_t least = needed_bytes > REQUEST_BYTES_MIN ? needed_bytes : REQUEST_BYTES_MIN;
+/* Sets the limits of base/headroom.h. The kernel kills no process that can still swap. */
+static void set_headroom(const struct memory_limit *limit) {
+    const char *root = limit->server->options->server.control_group_root;
     headroom_set_limits(&(struct headroom_limits){
-        .resident_bytes = atomic_load(&limit->available_bytes),
+        .resident_bytes = atomic_load(&limit->available_bytes) + control_group_free_swap(root),
         .address_bytes = address_limit(),
-        .request_bytes = maxmemory == 0 || maxmemory > least ? maxmemory : least,
     });
 }
 
-/* Returns the memory for a reply with all data, which is less compact than the data itself. */
-static uint64_t full_reply_bytes(const struct node *node) {
-    return 2 * node_heap_bytes(node) +
-           (node_cold(node) == NULL ? 0 : (uint64_t)SPILLING_EXCESS_BYTES_MAX);
-}
-
-/* Derives the bytes of maxmemory from the option. */
-static void set_maxmemory(struct memory_limit *limit) {
+void memory_limit_apply(struct memory_limit *limit) {
     ASSERT(node_is_stopped(&limit->server->node));
     struct store_options *options = &limit->server->options->store;
     const uint64_t percent = percent_of(options);
@@ -106,12 +94,7 @@ static void set_maxmemory(struct memory_limit *limit) {
                    in_mib((uint64_t)options->maxmemory), percent, in_mib(available));
     }
     advise_on_maxmemory(limit, (uint64_t)options->maxmemory);
-    atomic_store(&limit->maxmemory, (uint64_t)options->maxmemory);
-}
-
-void memory_limit_apply(struct memory_limit *limit) {
-    set_maxmemory(limit);
-    set_headroom(limit, full_reply_bytes(&limit->server->node));
+    set_headroom(limit);
 }
 
 /* Lets maxmemory follow a changed limit. Under a stop. */
@@ -129,8 +112,7 @@ void memory_limit_init(struct memory_limit *limit, struct server *server) {
         .visit = {.run = follow_limit, .context = limit},
     };
     measure(limit);
-    set_maxmemory(limit);
-    set_headroom(limit, 0);
+    memory_limit_apply(limit);
 }
 
 /* Warns once at each level. A level warns again only after the use was two steps below it. */
@@ -157,7 +139,7 @@ void memory_limit_watch(struct memory_limit *limit) {
     if (measure(limit) && !atomic_exchange(&limit->is_visit_posted, true)) {
         stop_post(&limit->server->node, &limit->visit);
     }
-    set_headroom(limit, full_reply_bytes(&limit->server->node));
+    set_headroom(limit);
     warn_of_use(limit);
 }
 

@@ -5,7 +5,7 @@
  *  2. A percentage in maxmemory is a part of the limit, or of the machine's memory if that is less.
  *     When either changes, maxmemory follows at the next stop. The main thread does not wait for
  *     that stop.
- *  3. The limits of base/headroom.h follow both.
+ *  3. The limits of base/headroom.h follow the limit and the free swap space.
  *
  * Lifecycle: memory_limit_init() before the workers exist. There is nothing to free.
  */
@@ -21,17 +21,16 @@ struct memory_limit {
     atomic_uint_least64_t used_bytes;      /* by the group, without caches; 0 without a limit */
     atomic_uint_least64_t available_bytes; /* the limit, or else the machine's memory */
     atomic_bool is_unguarded;              /* maxmemory does not keep the server below the limit */
-    atomic_uint_least64_t maxmemory;       /* a copy of the option, for the main thread */
     struct visit visit;                    /* lets maxmemory follow */
     atomic_bool is_visit_posted;
     uint64_t warned_percent; /* the main thread's: the level of the last warning, or 0 */
 };
 
-/* Reads the limit, and sets the bytes of maxmemory. */
+/* Reads the limit, and calls memory_limit_apply(). */
 void memory_limit_init(struct memory_limit *limit, struct server *server);
 
 /* Sets the bytes of maxmemory from the option, and warns if they do not fit the limit. Under a
- * stop. The caller then configures the workers. */
+ * stop, or before the workers run. The caller then configures the workers. */
 void memory_limit_apply(struct memory_limit *limit);
 
 /* Reads the control group again. On the main thread, while the workers run. */

@@ -394,17 +394,18 @@ static uint64_t absent_needs(struct replication *replication, const struct reten
 /* While less memory than this is available, a WAL in memory keeps no more than this. */
 #define SCARCE_MEMORY_BYTES ((uint64_t)32 * 1024 * 1024)
 
-/* Returns how much of the WAL is kept at most for connected replicas. */
-static uint64_t bytes_kept(const struct replication *replication, bool is_memory) {
+/* Returns how much of the WAL is kept at most for connected replicas, which need `wanted`. */
+static uint64_t bytes_kept(const struct replication *replication, uint64_t wanted, bool is_memory) {
     const struct replication_settings *settings = &replication->settings;
     uint64_t backlog = replication->has_backlog ? settings->backlog_bytes : 0;
     if (!is_memory) {
         return UINT64_MAX;
     }
-    const uint64_t bytes =
-        settings->memory_bytes_max > SCARCE_MEMORY_BYTES && !headroom_fits(SCARCE_MEMORY_BYTES)
-            ? SCARCE_MEMORY_BYTES
-            : settings->memory_bytes_max;
+    const uint64_t bytes = wanted > SCARCE_MEMORY_BYTES &&
+                                   settings->memory_bytes_max > SCARCE_MEMORY_BYTES &&
+                                   !headroom_fits(SCARCE_MEMORY_BYTES)
+                               ? SCARCE_MEMORY_BYTES
+                               : settings->memory_bytes_max;
     return bytes > backlog ? bytes : backlog;
 }
 
@@ -437,7 +438,7 @@ uint64_t replication_trim(struct replication *replication, struct retention *ret
     retain_for_sites(replication, retention, is_memory);
     replication->is_short = retention->is_short;
     uint64_t position = retention_position(retention);
-    uint64_t held_max = bytes_kept(replication, is_memory);
+    uint64_t held_max = bytes_kept(replication, retention->end - position, is_memory);
     if (retention->end > held_max && position < retention->end - held_max) {
         position = retention->end - held_max;
     }

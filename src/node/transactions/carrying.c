@@ -12,8 +12,7 @@
     "same transaction. Give the keys a common hash tag, or use an unsharded database"
 #define HAS_TOTALS "CROSSSLOT MAXCOUNT and MAXSIZE need all streams on one shard"
 
-#define COPY_LIMIT_MAX ((uint64_t)1 << 56)
-/* Covers the headers of effects and replies when cluster-copy-limit is small. */
+/* Covers the headers of effects when cluster-copy-limit is small. */
 #define OUTPUT_MARGIN_BYTES ((size_t)2 * 1024 * 1024)
 /* A value that its items spell out takes at most this many times their size. */
 #define MEMORY_PER_ITEM_MAX 64
@@ -302,11 +301,9 @@ static bool needs_look(const struct carrying *carrying) {
     return false;
 }
 
-/* Returns cluster-copy-limit, capped so that small multiples of it cannot overflow. */
+/* Returns cluster-copy-limit. */
 static uint64_t copy_limit(const struct carrying *carrying) {
-    const uint64_t limit =
-        (uint64_t)carrying->plan->connection->home->node->options->cluster_copy_limit;
-    return limit < COPY_LIMIT_MAX ? limit : COPY_LIMIT_MAX;
+    return (uint64_t)carrying->plan->connection->home->node->options->cluster_copy_limit;
 }
 
 /* Whether the view counts toward cluster-copy-limit. The others have at most one element. */
@@ -598,9 +595,8 @@ static void run_in_scratch(struct carrying *carrying, struct scratch *scratch,
                                                     .database = planned->database,
                                                     .reply = &planned->fixed,
                                                     .result_bytes_max = bytes_max})) {
-        plan->error = headroom_allows_request(bytes_max) && !planned->fixed.is_cut
-                          ? CARRIAGE_TOO_LARGE
-                          : NO_MEMORY;
+        plan->error =
+            headroom_fits(bytes_max) && !planned->fixed.is_cut ? CARRIAGE_TOO_LARGE : NO_MEMORY;
     }
     flush_items(carrying);
     /* SETRANGE and SETBIT make a large value from a small item. */
@@ -608,7 +604,6 @@ static void run_in_scratch(struct carrying *carrying, struct scratch *scratch,
     if (growth / MEMORY_PER_ITEM_MAX > carrying->output_bytes - output_before) {
         carrying->output_bytes += growth;
     }
-    carrying->output_bytes += reply_own_bytes(&planned->fixed);
 }
 
 /* Makes the parts, with the views that are there. May set plan.error. Returns false if the views
@@ -618,6 +613,7 @@ static bool make_parts(struct carrying *carrying) {
     struct scratch *scratch = scratch_begin(
         plan->connection->home, &(struct scratch_listener){carrying, take_item, take_read});
     const size_t bytes_max = output_bytes_max(carrying);
+    size_t replies_bytes = 0;
     bool is_loaded = true;
     carrying->output_bytes = 0;
     plan_clear_parts(plan);
@@ -630,11 +626,12 @@ static bool make_parts(struct carrying *carrying) {
         const enum way way = carrying->ways[i];
         if (way == WAY_SCRATCH || way == WAY_FLUSH || way == WAY_INTERSECTION ||
             way == WAY_DIFFERENCE || way == WAY_IF_FREE) {
-            if (carrying->output_bytes > bytes_max) {
-                plan->error = CARRIAGE_TOO_LARGE;
+            if (carrying->output_bytes > bytes_max || !headroom_fits(replies_bytes)) {
+                plan->error = carrying->output_bytes > bytes_max ? CARRIAGE_TOO_LARGE : NO_MEMORY;
                 break;
             }
             run_in_scratch(carrying, scratch, planned, bytes_max);
+            replies_bytes += reply_own_bytes(&planned->fixed);
         }
         if (way == WAY_FIRST_KEY) {
             add_on_first_key(carrying, i);

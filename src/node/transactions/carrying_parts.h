@@ -61,7 +61,7 @@ struct carrying {
     struct buffer items_key;
     uint32_t items_database;
     bool items_write;
-    size_t output_bytes; /* of all items and replies that the scratch has made */
+    size_t output_bytes; /* of all items that the scratch has made */
 };
 
 /* Returns the number of fetches. */

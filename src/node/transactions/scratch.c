@@ -151,6 +151,7 @@ static bool lacks_memory(struct span reply) {
 bool scratch_run(struct scratch *scratch, const struct scratch_run *run) {
     scratch->options = *scratch->worker->node->store_options;
     scratch->options.maxmemory = (int64_t)run->result_bytes_max;
+    scratch->options.cold_size_max = 0;
     struct call call = {
         .environment = &scratch->environment,
         .command = run->command->command->command,

@@ -298,18 +298,22 @@ static bool check_options(struct search *search) {
 
 /* ---- searching ---- */
 
-static void add(struct search *search, const struct sorted_member *member, double distance_m) {
+/* Adds a match. Returns false, with an error reply, if memory runs out. */
+static bool add(struct search *search, const struct sorted_member *member, double distance_m) {
     size_t i = search->found.count;
-    sorted_result_add(&search->found, member->name, member->score);
+    if (!sorted_result_add(&search->found, member->name, member->score)) {
+        return false;
+    }
     if (i == search->distances_capacity) {
         search->distances_capacity = search->found.capacity;
         search->distances_m = memory_realloc(search->distances_m, search->distances_capacity *
                                                                       sizeof(*search->distances_m));
     }
     search->distances_m[i] = distance_m;
+    return true;
 }
 
-/* False: there are enough. */
+/* Adds the matches in a cell. Returns false if the search must end. */
 static bool search_cell(struct search *search, const struct geo_cell *cell) {
     struct sorted_reader reader;
     struct sorted_member member;
@@ -321,8 +325,8 @@ static bool search_cell(struct search *search, const struct geo_cell *cell) {
         if (!geo_area_has(&search->area, member.score, &distance_m)) {
             continue;
         }
-        add(search, &member, distance_m);
-        if (search->takes_any && search->found.count == (size_t)search->count) {
+        if (!add(search, &member, distance_m) ||
+            (search->takes_any && search->found.count == (size_t)search->count)) {
             return false;
         }
     }
@@ -386,14 +390,14 @@ static void answer_place(const struct search *search, size_t i) {
 static void answer(const struct search *search, const struct sort_item *items) {
     size_t count = wanted_count(search);
     reply_array(search->call->reply, count);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count && !reply_is_full(search->call->reply); i++) {
         answer_place(search, items == NULL ? i : (size_t)items[i].place);
     }
 }
 
 static void store(const struct search *search, const struct sort_item *items) {
     struct call *call = search->call;
-    struct sorted_result result = SORTED_RESULT_EMPTY;
+    struct sorted_result result = SORTED_RESULT_EMPTY(call);
     size_t count = wanted_count(search);
     for (size_t i = 0; i < count; i++) {
         size_t place = items == NULL ? i : (size_t)items[i].place;
@@ -404,18 +408,24 @@ static void store(const struct search *search, const struct sort_item *items) {
                               : member->score);
     }
     sorted_result_order(&result);
+    const uint64_t changes = call->changes;
     sorted_result_store(&result, call, call->args[search->target], search->form->event);
     sorted_result_free(&result);
-    call->changes += count == 0 ? 0 : count - 1; /* As Redis counts them. */
+    call->changes +=
+        count == 0 || call->changes == changes ? 0 : count - 1; /* As Redis counts them. */
 }
 
 /* ---- the commands ---- */
 
+/* Finds the matches, and replies with them or stores them. */
 static void run(struct search *search) {
     bool needs_order = search->order != ORDER_NONE || (search->count != 0 && !search->takes_any);
     struct sort_items items = {.count = 0};
     if (search->entry != NULL) {
         find_places(search);
+    }
+    if (search->found.memory.is_exhausted) {
+        return;
     }
     if (needs_order && search->found.count != 0) {
         put_in_order(search, &items);
@@ -426,17 +436,18 @@ static void run(struct search *search) {
         answer(search, items.items);
     }
     memory_free(items.items);
-    memory_free(search->distances_m);
-    sorted_result_free(&search->found);
 }
 
 static void search_by(struct call *call, const struct form *form) {
     bool is_wrong;
-    struct search search = {.call = call, .form = form, .target = form->target};
+    struct search search = {
+        .call = call, .form = form, .target = form->target, .found = SORTED_RESULT_EMPTY(call)};
     search.entry = call_read_typed(call, call->args[form->source], VALUE_SORTED_SET, &is_wrong);
     if (!is_wrong && read_fixed_area(&search) && read_options(&search) && check_options(&search)) {
         run(&search);
     }
+    memory_free(search.distances_m);
+    sorted_result_free(&search.found);
     memory_free(search.polygon);
 }
 

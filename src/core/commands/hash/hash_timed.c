@@ -2,6 +2,7 @@
 
 #include "core/commands/arguments.h"
 #include "core/commands/hash/hash_arguments.h"
+#include "core/commands/result_size.h"
 #include "core/store/features.h"
 
 /* Answers whether the field is there. */
@@ -71,6 +72,7 @@ static void hgetdel(struct call *call) {
         if (reply_found(call, &place, call->args[i], &found)) {
             hash_expire(&changes, call->args[i], 0); /* A time that is past deletes. */
         }
+        result_reply_keep(call->reply);
     }
     hash_changes_end(&changes);
 }

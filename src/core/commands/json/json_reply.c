@@ -18,7 +18,7 @@ bool json_reply_grant(struct json_request *request, const struct json_value *val
         return json_request_fail(request, "ERR JSON reply is larger than the limit of 1 GiB");
     }
     return request->text_bytes / HEADROOM_SMALL_BYTES == steps_before ||
-           headroom_allows_request(request->text_bytes) ||
+           request->call->is_of_primary || headroom_fits(request->text_bytes) ||
            json_request_fail(request, "OOM JSON reply is too large for the available memory");
 }
 

@@ -23,10 +23,6 @@
 #define PROBE_MEMBERS_MAX 256
 #define PROBE_BYTES_MAX 4096
 
-/* A view is refused once the earlier views in the same reply exceed its limit by this much. An
- * entry node of version 0.3.0 or earlier grants the full limit to every key. */
-#define EARLIER_VIEWS_BYTES_MAX ((size_t)8 * 1024 * 1024)
-
 #define AWAIT_FIRST_KEY 3
 
 /* ---- views ---- */
@@ -247,10 +243,6 @@ static bool write_view(struct call *call, struct place *place, enum carriage_vie
     uint64_t limit = 0;
     uint64_t count = 0;
     number_parse_unsigned(call->args[4], &limit);
-    if (view != CARRIAGE_STUB && view != CARRIAGE_MEMBER &&
-        reply_bytes(call->reply) > limit + EARLIER_VIEWS_BYTES_MAX) {
-        return false;
-    }
     if (view == CARRIAGE_PREVIEW) {
         /* The margin is for an error message. The coordinator applies the exact limit. */
         return preview_run(call, place, call->args[3], limit + PROBE_BYTES_MAX, out) &&

@@ -20,7 +20,8 @@ static void append_dump(const struct entry *entry, struct buffer *bytes) {
 
 /* A large one is made in a block, which goes to the client without a copy. */
 static void reply_large_dump(struct call *call, const struct entry *entry, size_t bytes_max) {
-    struct block *block = headroom_has_pages(bytes_max) ? block_try_new(bytes_max) : NULL;
+    struct block *block =
+        call->is_of_primary || headroom_has_pages(bytes_max) ? block_try_new(bytes_max) : NULL;
     if (block == NULL) {
         string_reply_no_memory(call);
         return;

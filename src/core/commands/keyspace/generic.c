@@ -279,11 +279,12 @@ static void reply_same_object(struct call *call) {
     reply_error(call->reply, "ERR source and destination objects are the same");
 }
 
-/* Whether there is memory for a copy of the value. If not, the reply says so. */
+/* Whether there is memory for a copy of the value. If not, the reply says so. A large string
+ * is shared instead. All elements are measured, because a sample can be far off either way. */
 static bool may_copy(struct call *call, const struct entry *source) {
     const struct store *store = call_store(call, slot_of_key(call->args[1]));
-    return result_size_check(call, value_memory_bytes(store, source, SAMPLED_ELEMENTS),
-                             value_type_of(source) == VALUE_STRING);
+    return value_type_of(source) == VALUE_STRING ||
+           result_size_check(call, value_memory_bytes(store, source, 0), false);
 }
 
 /* Copies the key if the options allow it, and replies. */

@@ -1,6 +1,7 @@
 #include "core/commands/list/list.h"
 
 #include "base/memory.h"
+#include "core/commands/result_size.h"
 #include "core/commands/wait.h"
 
 /* Pushes before it pops, so that the key of a list of one element that is turned stays. */
@@ -202,7 +203,8 @@ static bool move_many(struct call *call, struct batch *batch) {
         return false;
     }
     batch->count = length < batch->count ? length : batch->count;
-    if (call_write_typed(call, call->args[2], VALUE_LIST, &target)) {
+    if (call_write_typed(call, call->args[2], VALUE_LIST, &target) &&
+        working_memory_check(call, 2 * batch->count * sizeof(struct sequence_element))) {
         move_batch(call, &source, &target, batch);
     }
     return true;

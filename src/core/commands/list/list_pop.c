@@ -1,5 +1,6 @@
 #include "core/commands/list/list.h"
 
+#include "core/commands/result_size.h"
 #include "core/commands/wait.h"
 
 /* ---- LPOP, RPOP ---- */
@@ -14,13 +15,16 @@ static void pop_one(struct call *call, struct place *place, enum list_end end) {
     list_pop(call, place, end, 1);
 }
 
-/* Answers an array of so many elements, or of all, which go. */
-static void pop_some(struct call *call, struct place *place, enum list_end end, uint64_t count) {
+/* Replies with up to `count` elements, and removes them. The command's reply began at `mark`. */
+static void pop_some(struct call *call, struct place *place, enum list_end end, uint64_t count,
+                     struct reply_mark mark) {
     const struct entry *entry = place_entry(place);
     uint64_t length = list_value_length(entry);
     count = count < length ? count : length;
     list_reply_elements(call->reply, entry, list_end_index(entry, end), count, end == LIST_RIGHT);
-    list_pop(call, place, end, count);
+    if (result_reply_check(call, mark)) {
+        list_pop(call, place, end, count);
+    }
 }
 
 static void pop_command(struct call *call, enum list_end end) {
@@ -51,7 +55,7 @@ static void pop_command(struct call *call, enum list_end end) {
     } else if (count == 0) {
         reply_array(call->reply, 0);
     } else if (has_count) {
-        pop_some(call, &place, end, (uint64_t)count);
+        pop_some(call, &place, end, (uint64_t)count, reply_mark_here(call->reply));
     } else {
         pop_one(call, &place, end);
     }
@@ -87,12 +91,13 @@ static bool pop_first_key(struct call *call, const struct pop *pop) {
         if (place.cell == NULL) {
             continue;
         }
+        const struct reply_mark mark = reply_mark_here(call->reply);
         reply_array(call->reply, 2);
         reply_bulk(call->reply, call->args[i]);
         if (pop->count == 0) {
             pop_one(call, &place, pop->end);
         } else {
-            pop_some(call, &place, pop->end, pop->count);
+            pop_some(call, &place, pop->end, pop->count, mark);
         }
         return true;
     }

@@ -1,10 +1,13 @@
 #include "core/commands/set/set.h"
 
+#include "base/headroom.h"
 #include "base/memory.h"
 #include "core/commands/arguments.h"
 #include "core/commands/collection.h"
 #include "core/commands/keyspace/keys.h"
+#include "core/commands/result_size.h"
 #include "core/store/features.h"
+#include "core/store/value.h"
 
 bool set_read(struct call *call, uint32_t i, struct set_view *set) {
     bool is_wrong;
@@ -117,6 +120,7 @@ static void smove(struct call *call) {
 /* ---- SPOP ---- */
 
 #define MEMBER_BYTES_USUAL 128
+#define SAMPLED_MEMBERS 16
 
 /* Removes a member by chance, which the reply has then. */
 static void pop(struct call *call, struct place *place, enum event event) {
@@ -129,6 +133,7 @@ static void pop(struct call *call, struct place *place, enum event event) {
     memcpy(copy, drawn.name.bytes, length);
     struct span member = span_of(copy, length);
     reply_bulk(call->reply, member);
+    result_reply_keep(call->reply);
     change_member(call, place, &(struct change){EFFECT_SET_REMOVE, event}, member);
     if (copy != usual) {
         memory_free(copy);
@@ -146,12 +151,29 @@ static void reply_members(struct call *call, const struct entry *entry) {
 static void pop_all(struct call *call, struct place *place) {
     const struct entry *entry = place_entry(place);
     size_t count = set_value_count(entry);
+    const struct reply_mark mark = reply_mark_here(call->reply);
     reply_members(call, entry);
+    if (!result_reply_check(call, mark)) {
+        return;
+    }
     call_notify(call, EVENT_SPOP_ID, place->key);
     call_emit(call, place, &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_DEL_ID});
     call->changes = count;
 }
 
+/* Whether this many members of average size fit in the reply and the WAL. If not, the reply says
+ * so. Only a refusal is worth measuring all members. */
+static bool may_pop(struct call *call, struct place *place, size_t wanted) {
+    const struct entry *entry = place_entry(place);
+    const size_t count = set_value_count(entry);
+    return wanted < SAMPLED_MEMBERS ||
+           headroom_fits(value_memory_bytes(place->store, entry, SAMPLED_MEMBERS) / count * wanted *
+                         2) ||
+           working_memory_check(call,
+                                value_memory_bytes(place->store, entry, 0) / count * wanted * 2);
+}
+
+/* SPOP key count */
 static void pop_some(struct call *call) {
     int64_t wanted;
     struct place place;
@@ -168,6 +190,9 @@ static void pop_some(struct call *call) {
     }
     if ((uint64_t)wanted >= set_value_count(place_entry(&place))) {
         pop_all(call, &place);
+        return;
+    }
+    if (!may_pop(call, &place, (size_t)wanted)) {
         return;
     }
     reply_set(call->reply, (size_t)wanted);

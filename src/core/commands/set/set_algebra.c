@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "core/commands/collection.h"
 #include "core/commands/hyperloglog/cardinality.h"
+#include "core/commands/result_size.h"
 #include "core/commands/set/set.h"
 #include "core/commands/value_needs.h"
 #include "core/store/features.h"
@@ -16,6 +17,8 @@
 
 /* A member is added to a set in the time in which so many are sought. */
 #define SOUGHT_PER_ADDED 4
+/* The approximate memory of a member beside its text. */
+#define MEMBER_BYTES 16
 
 struct algebra {
     struct call *call;
@@ -28,6 +31,8 @@ struct algebra {
     struct reply *reply;
     uint64_t found;
     uint64_t limit;
+    struct working_memory memory; /* of the builder */
+    bool is_stored;
 };
 
 struct operation {
@@ -44,6 +49,7 @@ struct operation {
 /* False: a key has another type, and the reply says so. */
 static bool open_sets(struct algebra *algebra, uint32_t first_key, uint32_t keys_count) {
     algebra->limit = UINT64_MAX;
+    algebra->memory.call = algebra->call;
     algebra->sets = memory_alloc(keys_count * sizeof(*algebra->sets));
     for (uint32_t i = 0; i < keys_count; i++) {
         struct set_view set;
@@ -95,7 +101,7 @@ static bool any_has(const struct set_view *sets, size_t count, struct span membe
 /* Visits the members of a set, and stops soon after the result has reached its limit. */
 static void walk(const struct algebra *algebra, size_t index, element_visit *visit, void *context) {
     uint64_t position = 0;
-    while (algebra->found < algebra->limit &&
+    while (algebra->found < algebra->limit && !algebra->memory.is_exhausted &&
            (position = set_value_walk(algebra->sets[index].entry, position, visit, context)) != 0) {
     }
 }
@@ -103,7 +109,13 @@ static void walk(const struct algebra *algebra, size_t index, element_visit *vis
 /* Adds a member to the result. Only the builder may be given one twice. */
 static void take(struct algebra *algebra, struct span member) {
     if (algebra->builder != NULL) {
-        algebra->found += builder_add(algebra->builder, member, span_of(NULL, 0)) == VALUE_DECODED;
+        if (!algebra->memory.is_exhausted &&
+            builder_add(algebra->builder, member, span_of(NULL, 0)) == VALUE_DECODED) {
+            algebra->found++;
+            /* A stored set has yet to be serialized and copied to the WAL. */
+            working_memory_add(&algebra->memory,
+                               MEMBER_BYTES + (algebra->is_stored ? 2 : 1) * member.length);
+        }
     } else if (algebra->found < algebra->limit) {
         algebra->found++;
         if (algebra->reply != NULL && !reply_is_full(algebra->reply)) {
@@ -275,8 +287,10 @@ static void answer_built(struct algebra *algebra) {
     algebra->builder = &builder;
     algebra->operation->run(algebra);
     const struct entry *built = table_cell_element(builder.cell);
-    reply_set(call->reply, set_value_count(built));
-    value_each(built, collection_of_set.name, call->reply);
+    if (!algebra->memory.is_exhausted) {
+        reply_set(call->reply, set_value_count(built));
+        value_each(built, collection_of_set.name, call->reply);
+    }
     collection_drop(&builder);
 }
 
@@ -313,7 +327,7 @@ static void sdiff(struct call *call) {
 /* ---- SINTERSTORE, SUNIONSTORE, SDIFFSTORE ---- */
 
 static void store(struct call *call, const struct operation *operation) {
-    struct algebra algebra = {.call = call, .operation = operation};
+    struct algebra algebra = {.call = call, .operation = operation, .is_stored = true};
     if (!open_sets(&algebra, 2, call->args_count - 2)) {
         return;
     }
@@ -324,6 +338,10 @@ static void store(struct call *call, const struct operation *operation) {
         operation->run(&algebra);
     }
     memory_free(algebra.sets);
+    if (algebra.memory.is_exhausted) {
+        collection_drop(&builder);
+        return;
+    }
     size_t count = collection_put(call, call->args[1], &builder, operation->event);
     reply_integer(call->reply, (int64_t)count);
 }
@@ -396,7 +414,9 @@ static void answer_count(struct call *call, const struct operation *operation) {
     algebra.limit = limit == 0 ? UINT64_MAX : (uint64_t)limit;
     uint64_t count = algebra.is_empty ? 0 : count_result(&algebra);
     memory_free(algebra.sets);
-    reply_integer(call->reply, (int64_t)(count < algebra.limit ? count : algebra.limit));
+    if (!algebra.memory.is_exhausted) {
+        reply_integer(call->reply, (int64_t)(count < algebra.limit ? count : algebra.limit));
+    }
 }
 
 static void sintercard(struct call *call) {

@@ -204,21 +204,28 @@ static struct sort_range limited(const struct options *options, uint64_t count) 
     return range;
 }
 
-/* Only what is wanted is loaded. */
-static void keep_order(struct sort *sort, const struct entry *entry) {
+/* Loads only the wanted elements. Returns false after an error reply. */
+static bool keep_order(struct sort *sort, const struct entry *entry) {
     struct sort_range wanted = limited(&sort->options, value_elements(entry));
     wanted.goes_back = sort->options.is_descending;
-    sort_items_load(&sort->items, entry, &wanted);
-    sort->result = (struct sort_range){.count = sort->items.count};
+    sort->result = (struct sort_range){.count = wanted.count};
+    return sort_items_load(&sort->items, sort->call, entry, &wanted);
 }
 
-/* False: a weight is no number. */
+/* Loads and sorts all elements. Returns false after an error reply. */
 static bool put_in_order(struct sort *sort, const struct entry *entry) {
     const struct options *options = &sort->options;
     struct sort_items *items = &sort->items;
     struct sort_range all = {.count = value_elements(entry)};
-    sort_items_load(items, entry, &all);
+    /* qsort() allocates two pointers for each item. */
+    const size_t extra_bytes =
+        2 * sizeof(void *) + (options->is_text && options->has_by ? ELEMENT_SCRATCH_BYTES : 0);
+    if (!sort_items_load(items, sort->call, entry, &all) ||
+        !working_memory_check(sort->call, all.count * extra_bytes)) {
+        return false;
+    }
     if (!weigh_all(sort)) {
+        reply_error(sort->call->reply, "ERR One or more scores can't be converted into double");
         return false;
     }
     sort->result = limited(options, items->count);
@@ -339,10 +346,8 @@ static void run(struct sort *sort) {
     if (entry != NULL) {
         give_set_an_order(sort->call, entry, options);
     }
-    if (entry != NULL && options->is_unsorted) {
-        keep_order(sort, entry);
-    } else if (entry != NULL && !put_in_order(sort, entry)) {
-        reply_error(sort->call->reply, "ERR One or more scores can't be converted into double");
+    if (entry != NULL &&
+        !(options->is_unsorted ? keep_order(sort, entry) : put_in_order(sort, entry))) {
         return;
     }
     if (options->target != 0) {

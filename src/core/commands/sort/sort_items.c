@@ -1,6 +1,7 @@
 #include "core/commands/sort/sort_items.h"
 
 #include "base/memory.h"
+#include "core/commands/result_size.h"
 #include "core/store/list/list_value.h"
 #include "core/store/sorted_set/sorted_value.h"
 #include "core/store/value.h"
@@ -13,60 +14,73 @@ struct load {
     struct sort_items *items;
     const struct sort_range *range;
     uint64_t seen;
+    struct working_memory memory;
 };
 
-/* The buffer may move yet: the item gets its length only. */
-static void add(struct sort_items *items, struct span element) {
+/* Whether the range has more elements, and there is memory for them. */
+static bool wants_more(const struct load *load) {
+    return load->items->count < load->range->count && !load->memory.is_exhausted;
+}
+
+/* Copies an element. The buffer may still move, so the item gets only its length. */
+static void add(struct load *load, struct span element) {
+    struct sort_items *items = load->items;
+    if (!working_memory_add(&load->memory, element.length)) {
+        return;
+    }
     items->items[items->count] =
         (struct sort_item){.element.length = element.length, .place = items->count};
     items->count++;
     buffer_append_span(&items->elements, element);
 }
 
-static void load_list(struct sort_items *items, const struct entry *entry,
-                      const struct sort_range *range) {
+static void load_list(struct load *load, const struct entry *entry) {
+    const struct sort_range *range = load->range;
     struct list_reader reader;
     struct sequence_element element;
     uint64_t first = range->goes_back ? list_value_length(entry) - 1 - range->first : range->first;
     list_reader_open(&reader, entry, first, range->goes_back);
-    while (items->count < range->count && list_reader_next(&reader, &element)) {
-        add(items, element.bytes);
+    while (wants_more(load) && list_reader_next(&reader, &element)) {
+        add(load, element.bytes);
     }
 }
 
-static void load_sorted_set(struct sort_items *items, const struct entry *entry,
-                            const struct sort_range *range) {
+static void load_sorted_set(struct load *load, const struct entry *entry) {
+    const struct sort_range *range = load->range;
     struct sorted_reader reader;
     struct sorted_member member;
     uint64_t first = range->goes_back ? sorted_value_count(entry) - 1 - range->first : range->first;
     sorted_reader_open(&reader, entry, first, range->goes_back);
-    while (items->count < range->count && sorted_reader_next(&reader, &member)) {
-        add(items, member.name);
+    while (wants_more(load) && sorted_reader_next(&reader, &member)) {
+        add(load, member.name);
     }
 }
 
 static void set_visit(struct span member, struct span value, void *context) {
     struct load *load = context;
     (void)value;
-    if (load->seen++ >= load->range->first && load->items->count < load->range->count) {
-        add(load->items, member);
+    if (load->seen++ >= load->range->first && wants_more(load)) {
+        add(load, member);
     }
 }
 
-void sort_items_load(struct sort_items *items, const struct entry *entry,
+bool sort_items_load(struct sort_items *items, struct call *call, const struct entry *entry,
                      const struct sort_range *range) {
-    struct load load = {.items = items, .range = range};
+    struct load load = {.items = items, .range = range, .memory.call = call};
     *items = (struct sort_items){.elements = BUFFER_EMPTY};
     if (range->count == 0) {
-        return;
+        return true;
+    }
+    if (!working_memory_check(call, range->count * sizeof(*items->items))) {
+        return false;
     }
     items->items = memory_alloc(range->count * sizeof(*items->items));
     switch (value_type_of(entry)) {
     case VALUE_LIST:
-        load_list(items, entry, range);
+        load_list(&load, entry);
         break;
     case VALUE_SORTED_SET:
-        load_sorted_set(items, entry, range);
+        load_sorted_set(&load, entry);
         break;
     default:
         value_each(entry, set_visit, &load);
@@ -76,6 +90,7 @@ void sort_items_load(struct sort_items *items, const struct entry *entry,
         items->items[i].element.bytes = bytes;
         bytes += items->items[i].element.length;
     }
+    return !load.memory.is_exhausted;
 }
 
 void sort_items_free(struct sort_items *items) {

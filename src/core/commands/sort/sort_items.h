@@ -1,7 +1,7 @@
 /* Sort items: the elements that SORT puts in order, each with its weight. They are copies: what
  * they came from may change.
  *
- *     sort_items_load(&items, entry, &range)
+ *     sort_items_load(&items, call, entry, &range)
  *     each item's weight is set
  *     sort_items_order(&items, by, first, count, random)
  *     sort_items_free(&items)
@@ -11,6 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/random.h"
+#include "core/commands/call.h"
 #include "core/store/type.h"
 
 struct sort_item {
@@ -35,8 +36,9 @@ struct sort_range {
     bool goes_back; /* first counts from the end */
 };
 
-/* Weights are unset, and places those in the range. */
-void sort_items_load(struct sort_items *items, const struct entry *entry,
+/* Weights are unset, and places those in the range. Returns false, with an error reply, if the
+ * items do not fit in memory. They must be freed in either case. */
+bool sort_items_load(struct sort_items *items, struct call *call, const struct entry *entry,
                      const struct sort_range *range);
 void sort_items_free(struct sort_items *items);
 

@@ -157,7 +157,7 @@ static void answer(struct call *call, const struct request *request) {
         reply_integer(call->reply, (int64_t)count);
         return;
     }
-    struct sorted_result result = SORTED_RESULT_EMPTY;
+    struct sorted_result result = SORTED_RESULT_EMPTY(call);
     merge(request, &result);
     if (request->is_stored) {
         sorted_result_store(&result, call, call->args[1], events[request->operation]);

@@ -93,11 +93,13 @@ struct index {
 };
 
 #define HALF_BITS 32
+/* A larger index grows with the result, whose memory is checked. */
+#define INITIAL_CELLS_MAX ((uint64_t)512 * 1024)
 
 static void index_open(struct index *index, struct sorted_result *result, const struct store *store,
                        uint64_t members) {
     *index = (struct index){.result = result, .store = store, .cells_count = 2};
-    while (index->cells_count < 2 * members) {
+    while (index->cells_count < 2 * members && index->cells_count < INITIAL_CELLS_MAX) {
         index->cells_count *= 2;
     }
     index->cells = memory_alloc_zeroed(index->cells_count * sizeof(*index->cells));
@@ -136,7 +138,9 @@ static void index_grow(struct index *index) {
 static void index_add(struct index *index, uint64_t *cell, uint64_t half,
                       const struct sorted_member *member) {
     ASSERT(index->result->count < UINT32_MAX);
-    sorted_result_add(index->result, member->name, member->score);
+    if (!sorted_result_add(index->result, member->name, member->score)) {
+        return;
+    }
     *cell = half << HALF_BITS | index->result->count;
     if (2 * index->result->count > index->cells_count) {
         index_grow(index);

@@ -1,5 +1,6 @@
 #include "core/commands/sorted_set/sorted.h"
 
+#include "core/commands/result_size.h"
 #include "core/commands/wait.h"
 #include "core/store/features.h"
 
@@ -12,9 +13,10 @@ struct pop {
     uint64_t count; /* at most */
 };
 
-/* The sorted set is there. */
+/* Replies with members of an existing sorted set, and removes them. */
 static void pop_from(struct call *call, struct place *place, const struct pop *pop) {
     struct reply *reply = call->reply;
+    const struct reply_mark mark = reply_mark_here(reply);
     const struct entry *entry = place_entry(place);
     uint64_t length = sorted_value_count(entry);
     struct sorted_run run = {.count = pop->count < length ? pop->count : length};
@@ -30,8 +32,12 @@ static void pop_from(struct call *call, struct place *place, const struct pop *p
         reply_array(reply, elements);
     }
     sorted_reader_open(&reader, entry, pop->is_of_highest ? length - 1 : 0, pop->is_of_highest);
-    for (uint64_t left = run.count; left != 0 && sorted_reader_next(&reader, &member); left--) {
+    for (uint64_t left = run.count;
+         left != 0 && !reply_is_full(reply) && sorted_reader_next(&reader, &member); left--) {
         sorted_reply_pair(reply, &member, pop->is_nested);
+    }
+    if (!result_reply_check(call, mark)) {
+        return;
     }
     sorted_run_remove(call, place, &run, pop->is_of_highest ? EVENT_ZPOPMAX_ID : EVENT_ZPOPMIN_ID);
 }

@@ -2,12 +2,13 @@
 
 #include "base/memory.h"
 #include "core/commands/collection.h"
-#include "core/commands/result_size.h"
 #include "core/commands/sorted_set/sorted.h"
 
 #include <stdlib.h>
 
 #define MEMBERS_MIN 64
+/* A member's record, and its share of what callers need to index and sort the members. */
+#define MEMBER_BYTES (2 * sizeof(struct sorted_member))
 /* The first piece of names, and the largest, unless one name is longer. */
 #define NAMES_BYTES_MIN ((size_t)1024)
 #define NAMES_BYTES_MAX ((size_t)64 * 1024)
@@ -36,7 +37,10 @@ static struct span copy_name(struct sorted_result *result, struct span name) {
     return span_of(place, name.length);
 }
 
-void sorted_result_add(struct sorted_result *result, struct span name, double score) {
+bool sorted_result_add(struct sorted_result *result, struct span name, double score) {
+    if (!working_memory_add(&result->memory, MEMBER_BYTES + name.length)) {
+        return false;
+    }
     if (result->count == result->capacity) {
         result->capacity = result->capacity == 0 ? MEMBERS_MIN : 2 * result->capacity;
         result->members =
@@ -44,6 +48,7 @@ void sorted_result_add(struct sorted_result *result, struct span name, double sc
     }
     result->members[result->count++] =
         (struct sorted_member){.name = copy_name(result, name), .score = score};
+    return true;
 }
 
 void sorted_result_free(struct sorted_result *result) {
@@ -53,7 +58,7 @@ void sorted_result_free(struct sorted_result *result) {
         result->names = before;
     }
     memory_free(result->members);
-    *result = SORTED_RESULT_EMPTY;
+    *result = SORTED_RESULT_EMPTY(NULL);
 }
 
 static int compare(const void *one, const void *other) {
@@ -66,13 +71,16 @@ static int compare(const void *one, const void *other) {
 }
 
 void sorted_result_order(struct sorted_result *result) {
-    if (result->count > 1) {
+    if (result->count > 1 && !result->memory.is_exhausted) {
         qsort(result->members, result->count, sizeof(*result->members), compare);
     }
 }
 
 /* Pairs are nested in RESP3 and flat in RESP2. */
 void sorted_result_reply(const struct sorted_result *result, struct reply *reply, bool has_scores) {
+    if (result->memory.is_exhausted) {
+        return;
+    }
     bool is_nested = reply->protocol != 2;
     reply_array(reply, has_scores && !is_nested ? 2 * result->count : result->count);
     for (size_t i = 0; i < result->count && !reply_is_full(reply); i++) {
@@ -112,6 +120,9 @@ static void build(const struct sorted_result *result, struct builder *builder) {
 
 void sorted_result_store(const struct sorted_result *result, struct call *call, struct span key,
                          enum event event) {
+    if (result->memory.is_exhausted) {
+        return;
+    }
     struct result_size size = {0};
     for (size_t i = 0; i < result->count; i++) {
         if (!result_size_add(&size, call, result->members[i].name, sizeof(double))) {

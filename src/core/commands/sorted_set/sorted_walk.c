@@ -175,18 +175,18 @@ static void zrangestore(struct call *call) {
     if (is_wrong) {
         return;
     }
-    struct sorted_result result = SORTED_RESULT_EMPTY;
+    struct sorted_result result = SORTED_RESULT_EMPTY(call);
     struct result_size size = {0};
     if (entry != NULL) {
         struct sorted_reader reader;
         struct sorted_member member;
         uint64_t count = open_reader(entry, &request, &reader);
         for (; count != 0 && sorted_reader_next(&reader, &member); count--) {
-            if (!result_size_add(&size, call, member.name, sizeof(member.score))) {
+            if (!result_size_add(&size, call, member.name, sizeof(member.score)) ||
+                !sorted_result_add(&result, member.name, member.score)) {
                 sorted_result_free(&result);
                 return;
             }
-            sorted_result_add(&result, member.name, member.score);
         }
         sorted_result_order(&result); /* They may have come backwards. */
     }

@@ -1,3 +1,4 @@
+#include "core/commands/result_size.h"
 #include "core/commands/stream/stream.h"
 #include "core/commands/wait.h"
 #include "core/store/access.h"
@@ -519,7 +520,8 @@ static void read_one_more(const struct stream_value *stream, struct stream_id id
     progress->last_id = id;
 }
 
-/* Answers how many new entries were replied, behind so many claimed ones. */
+/* Replies with new entries after the claimed ones, and returns their number. Entries for which the
+ * reply has no memory stay undelivered. */
 static uint64_t answer_new(struct call *call, struct group_read *group, uint64_t claimed,
                            struct buffer *delivered, struct progress *progress) {
     struct entries_reader entry;
@@ -530,13 +532,22 @@ static uint64_t answer_new(struct call *call, struct group_read *group, uint64_t
     }
     entries_open(&entry, &group->stream->entries, first, STREAM_ID_MAX, false);
     for (; answer_takes(call, group->answer, claimed + count) && entries_next(&entry); count++) {
-        group->answer->entries++;
+        const struct reply_mark mark = reply_mark_here(call->reply);
+        const bool may_stop = claimed + count != 0 && !call->reply->is_cut;
         if (group->read->claims) {
             reply_long_entry(call->reply, &entry);
             reply_delivery(call->reply, 0, 0);
         } else {
             stream_reply_entry(call->reply, &entry);
         }
+        if (may_stop && UNLIKELY(result_reply_lacks_memory(call))) {
+            reply_rewind(call->reply, mark);
+            break;
+        }
+        if (claimed + count == 0) {
+            result_reply_keep(call->reply);
+        }
+        group->answer->entries++;
         read_one_more(group->stream, entry.id, progress);
         if (!group->read->has_no_acknowledge) {
             collect(delivered,

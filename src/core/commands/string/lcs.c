@@ -33,7 +33,7 @@ bool lcs_init(struct lcs *lcs, struct span a, struct span b) {
     ASSERT(a.length <= LCS_BYTES_MAX && b.length <= LCS_BYTES_MAX);
     *lcs = (struct lcs){.a = a, .b = b};
     const size_t bytes = lcs_table_bytes(a, b);
-    lcs->lengths = headroom_allows_request(bytes) ? memory_try_alloc(bytes) : NULL;
+    lcs->lengths = headroom_has_pages(bytes) ? memory_try_alloc(bytes) : NULL;
     if (lcs->lengths == NULL) {
         return false;
     }

@@ -89,10 +89,37 @@ START_TEST(a_lack_of_descriptors_is_not_taken_for_no_limit) {
 }
 END_TEST
 
+START_TEST(free_swap_is_the_least_that_the_machine_and_the_groups_allow) {
+    static const struct {
+        struct mock_file file;
+        uint64_t bytes;
+    } steps[] = {
+        {{MOCK_SELF, "0::/pod\n"}, 0},
+        {{"/proc/meminfo", "SwapTotal:   9 kB\nSwapFree:    2 kB\n"}, 2048},
+        {{MOCK_V2 "/pod/memory.swap.max", "max\n"}, 2048},
+        {{MOCK_V2 "/memory.swap.max", "1000\n"}, 1000},
+        {{MOCK_V2 "/memory.swap.current", "300\n"}, 700},
+        {{MOCK_V2 "/pod/memory.swap.max", "0\n"}, 0},
+        {{MOCK_SELF, "4:memory:/\n"}, 2048},
+        {{MOCK_V1 "/memory.limit_in_bytes", "500\n"}, 2048},
+        {{MOCK_V1 "/memory.memsw.limit_in_bytes", "900\n"}, 400},
+        {{MOCK_V1 "/memory.stat", "total_swap 100\n"}, 300},
+    };
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    for (size_t i = 0; i < UNIT_COUNT(steps); i++) {
+        mock_groups_write(root, steps[i].file);
+        ck_assert_uint_eq(control_group_free_swap(root), steps[i].bytes);
+    }
+    mock_groups_remove(root);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_group_with_the_lowest_limit_gives_limit_and_use,
         a_lack_of_descriptors_is_not_taken_for_no_limit,
+        free_swap_is_the_least_that_the_machine_and_the_groups_allow,
     };
     return unit_run(unit_suite("control_group", tests, UNIT_COUNT(tests)));
 }
