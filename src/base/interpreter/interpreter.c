@@ -206,7 +206,9 @@ int interpreter_run(struct interpreter *interpreter, int entry, void *argument) 
     begin_run(interpreter);
     int status = lua_pcall(lua, 1, 0, 1);
     end_run(interpreter);
-    interpreter->live_bytes = live_bytes; /* A collection in the run counts its variables, too. */
+    /* A collection in the run counts its variables, too, so a run can only lower the estimate. */
+    interpreter->live_bytes =
+        live_bytes < interpreter->used_bytes ? live_bytes : interpreter->used_bytes;
     if (UNLIKELY(interpreter->output.capacity > OUTPUT_KEPT_BYTES)) {
         buffer_free(&interpreter->output);
     }

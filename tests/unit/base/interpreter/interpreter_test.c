@@ -73,12 +73,25 @@ START_TEST(interpreter_that_is_watched_looks_up_in_coroutines) {
 }
 END_TEST
 
+START_TEST(memory_that_was_once_live_does_not_excuse_later_garbage) {
+    lua_newuserdata(interpreter->lua, (size_t)16 * 1024 * 1024);
+    interpreter_collect(interpreter);
+    lua_settop(interpreter->lua, 0);
+    lua_gc(interpreter->lua, LUA_GCCOLLECT, 0); /* as Lua's own collector does in time */
+    expect_lua(interpreter, "return 1", "1");
+    lua_newuserdata(interpreter->lua, (size_t)8 * 1024 * 1024);
+    lua_settop(interpreter->lua, 0);
+    ck_assert(interpreter_wants_collection(interpreter));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         interpreter_looks_up_again_and_again,
         interpreter_that_is_watched_looks_up_if_a_run_takes_long,
         interpreter_that_is_watched_looks_up_if_a_run_takes_much_memory,
         interpreter_that_is_watched_looks_up_in_coroutines,
+        memory_that_was_once_live_does_not_excuse_later_garbage,
     };
     Suite *suite = suite_create("interpreter");
     TCase *cases = tcase_create("interpreter");
