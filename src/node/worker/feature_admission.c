@@ -68,9 +68,6 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
         .args = request_args(connection, request),
         .args_count = request->args_count,
     };
-    if (long_restore_has_begun(connection, request)) {
-        return ADMISSION_GRANTED; /* Its first run was admitted, which may scan the payload. */
-    }
     if (feature_admission_refuse_databases(worker, connection, &command)) {
         return ADMISSION_REFUSED;
     }
@@ -78,6 +75,9 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
         return held_for_cluster(worker);
     }
     unsigned level = request->is_step ? FEATURES_ONE_SERVER : level_of(connection, &command);
+    if (long_restore_has_begun(connection, request)) {
+        level = long_restore_level(connection->requests->restore);
+    }
     if (level <= atomic_load_explicit(&features->allowed, memory_order_relaxed)) {
         return ADMISSION_GRANTED;
     }

@@ -3,13 +3,16 @@
 #include "base/headroom.h"
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/restoring.h"
+#include "core/commands/stream/stream_limits.h"
 #include "core/commands/string/string.h"
 #include "core/commands/value_needs.h"
 #include "core/store/access.h"
+#include "core/store/features.h"
 #include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
+#include "core/store/stream/stream_value.h"
 
 /* ---- DUMP ---- */
 
@@ -193,6 +196,22 @@ static bool decode(struct call *call, const struct place *place, struct restorin
     }
 }
 
+/* Returns whether all nodes can read the decoded value. If not, replies with an error or leaves the
+ * restoring unfinished, so that the admission of the next run waits for the feature level. */
+static bool has_level(struct call *call, struct restoring *restored) {
+    const struct value_content *content = &restored->content;
+    if (content->kind != ENTRY_STREAM_LARGE ||
+        !stream_is_extended((const struct stream_value *)(uintptr_t)content->fixed)) { // NOLINT
+        return true;
+    }
+    if (call->restoring != NULL && restored->awaited_level == 0) {
+        restored->awaited_level = FEATURES_AGING;
+        restored->is_unfinished = true;
+        return false;
+    }
+    return stream_limit_admit_extended(call);
+}
+
 /* The entry's access data, from whichever option fits the policy. Adaptive policies use both. */
 static int64_t access_of(const struct call *call, const struct store *store,
                          const struct restore_options *options) {
@@ -269,7 +288,7 @@ static void restore_run(struct call *call, struct restoring *restoring) {
     }
     int64_t expiry_ms;
     if (parse_expiry(call, restoring, options.is_absolute, &expiry_ms) &&
-        decode(call, &place, restoring)) {
+        decode(call, &place, restoring) && has_level(call, restoring)) {
         put_restored(call, &place, restoring, &options, expiry_ms);
         reply_ok(call->reply);
     }
@@ -291,9 +310,10 @@ static void restore(struct call *call) {
 
 static const char *const tips_of_dump[] = {"nondeterministic_output", NULL};
 
+/* Returns the level of the payload's type. has_level() checks what only decoding can tell. */
 static unsigned restore_features(const struct span *args, uint32_t args_count) {
     (void)args_count;
-    return value_payload_features(args[DUMPED]);
+    return value_payload_type_features(args[DUMPED]);
 }
 
 #define RESTORE_ROW                                                                                \

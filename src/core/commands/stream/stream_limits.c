@@ -32,6 +32,14 @@ bool stream_limit_admit(struct call *call, const struct stream_limit *limit, uin
         environment->request_level(environment->level_context, FEATURES_AGING, NULL);
         return true;
     }
+    return stream_limit_admit_extended(call);
+}
+
+bool stream_limit_admit_extended(struct call *call) {
+    const struct call_environment *environment = call->environment;
+    if (environment->request_level == NULL || call->is_of_primary) {
+        return true;
+    }
     struct buffer error = BUFFER_EMPTY;
     const bool is_granted =
         environment->request_level(environment->level_context, FEATURES_AGING, &error);

@@ -1,6 +1,7 @@
 /* Streams with more groups, consumers or producers than versions before 0.4.0 allow. */
 #include "core/commands/families.h"
 #include "core/store/image/image.h"
+#include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/stream/stream_type.h"
 
@@ -107,7 +108,6 @@ struct crossing {
 /* Crosses a legacy limit, before and after the upgrade of the other nodes. */
 static void cross(struct scene *scene, struct crossing commands) {
     struct buffer payload = BUFFER_EMPTY;
-    struct value_content content;
     ck_assert_int_ne(call_harness_line(&scene->harness, commands.last)[0], '-');
     ck_assert(scene->is_announced);
     ck_assert_str_eq(call_harness_line(&scene->harness, commands.beyond), "-ERR upgrade\r\n");
@@ -116,8 +116,13 @@ static void cross(struct scene *scene, struct crossing commands) {
     ck_assert_int_ne(call_harness_line(&scene->harness, commands.beyond)[0], '-');
     expect_extended(scene, true, &payload);
     call_harness_line(&scene->harness, "FLUSHALL SYNC");
-    ck_assert_int_eq(value_decode(scene->store, buffer_span(&payload), &content), VALUE_DECODED);
-    value_content_free(scene->store, &content);
+    /* RESTORE decodes the payload before it asks for the level. */
+    dump_footer_append(&payload, value_payload_version(buffer_span(&payload)));
+    const struct span restore[] = {span_of_string("RESTORE"), span_of_string("s"),
+                                   span_of_string("0"), buffer_span(&payload)};
+    scene->is_upgraded = false;
+    ck_assert_str_eq(call_harness_run(&scene->harness, restore, UNIT_COUNT(restore)),
+                     "-ERR upgrade\r\n");
     buffer_free(&payload);
 }
 
