@@ -2,6 +2,7 @@
 
 /* ---- XPENDING ---- */
 
+/* Replies with the number and range of pending IDs, and the consumers that have any. */
 static void reply_summary(struct reply *reply, const struct stream_group *group) {
     struct pending_reader reader;
     struct pending first;
@@ -17,18 +18,17 @@ static void reply_summary(struct reply *reply, const struct stream_group *group)
     pending_next(&reader, &first);
     stream_reply_id(reply, first.id);
     stream_reply_id(reply, pending_last(&group->pending));
-    struct reply_mark mark = reply_mark_here(reply);
-    size_t count = 0;
-    for (uint32_t i = 0; i < group_consumer_count(group); i++) {
-        const struct stream_consumer *consumer = group_consumer_at(group, i);
-        if (pending_count(&consumer->pending) != 0) {
-            count++;
-            reply_array(reply, 2);
-            reply_bulk(reply, consumer_name(consumer));
-            reply_bulk_integer(reply, (int64_t)pending_count(&consumer->pending));
-        }
+    struct buffer owners = BUFFER_EMPTY;
+    group_list_owners(group, &owners);
+    reply_array(reply, owners.length / sizeof(void *));
+    for (size_t at = 0; at < owners.length; at += sizeof(void *)) {
+        const struct stream_consumer *owner =
+            stream_index_object(span_of(owners.bytes + at, sizeof(void *)));
+        reply_array(reply, 2);
+        reply_bulk(reply, consumer_name(owner));
+        reply_bulk_integer(reply, (int64_t)pending_count(&owner->pending));
     }
-    reply_array_at(reply, mark, count);
+    buffer_free(&owners);
 }
 
 /* [IDLE min-idle-time] start end count [consumer] */

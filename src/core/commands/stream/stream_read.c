@@ -441,7 +441,8 @@ static void answer_history(struct call *call, struct group_read *group,
 
 /* ---- CLAIM: entries that are pending for long come first ---- */
 
-/* The most pending entries of a stream that one command claims. A list can have millions. */
+/* The most pending entries of a stream that one command claims, and the most IDs of deleted
+ * entries that it removes. A list can have millions. */
 #define CLAIMED_MAX 65536
 
 static bool is_idle(const struct call *call, const struct read *read,
@@ -475,13 +476,16 @@ static uint64_t answer_idle(struct call *call, struct group_read *group, struct 
     struct idle_reader reader;
     struct pending pending;
     uint64_t count = 0;
+    uint64_t deleted = 0;
     idle_open(&reader, &group->group->pending);
     while (count < CLAIMED_MAX && answer_takes(call, group->answer, count) &&
            idle_next(&reader, &pending) && is_idle(call, group->read, &pending)) {
         struct entries_reader entry;
         entries_open(&entry, &group->stream->entries, pending.id, pending.id, false);
         if (!entries_next(&entry)) {
-            stream_effect_ids_add(gone, pending.id);
+            if (deleted++ < CLAIMED_MAX) {
+                stream_effect_ids_add(gone, pending.id);
+            }
             continue;
         }
         reply_long_entry(call->reply, &entry);
@@ -494,6 +498,23 @@ static uint64_t answer_idle(struct call *call, struct group_read *group, struct 
     }
     idle_close(&reader);
     return count;
+}
+
+/* Removes the idle IDs of deleted entries after a CLAIM that found nothing, as one that finds
+ * entries does. Otherwise every later call would pass them again. */
+static void forget_deleted(struct call *call, struct group_read *group) {
+    struct stream_effect_ids gone = {.bytes = BUFFER_EMPTY};
+    struct idle_reader reader;
+    struct pending pending;
+    uint64_t deleted = 0;
+    idle_open(&reader, &group->group->pending);
+    while (deleted++ < CLAIMED_MAX && idle_next(&reader, &pending) &&
+           is_idle(call, group->read, &pending) &&
+           !entries_has(&group->stream->entries, pending.id)) {
+        stream_effect_ids_add(&gone, pending.id);
+    }
+    idle_close(&reader);
+    stream_emit_acknowledge(call, &group->place, group->group_name, &gone);
 }
 
 /* ---- new entries ---- */
@@ -642,6 +663,8 @@ static bool read_group(struct call *call, const struct read *read, uint32_t key,
         answer_group(call, &group, consumer);
     } else if (answers) {
         answer_history(call, &group, consumer);
+    } else if (read->claims && group.wants_new) {
+        forget_deleted(call, &group);
     }
     stream_consumer_asked(call, &group.place, group.group, consumer);
     return true;

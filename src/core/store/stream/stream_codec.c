@@ -523,12 +523,13 @@ static void read_next_owned(struct decoder *decoder) {
     struct pending pending;
     struct stream_id id = read_id(decoder);
     if (has_failed(decoder) || !pending_find(&decoder->group->pending, id, &pending) ||
-        pending.consumer != 0 || !pending_put(&decoder->consumer->pending, &context, &pending)) {
+        pending.consumer != 0) {
         damaged(decoder);
         return;
     }
     pending.consumer = decoder->consumer->number;
     pending_put(&decoder->group->pending, &context, &pending);
+    group_own(decoder->group, &context, &pending);
     decoder->unowned--;
 }
 

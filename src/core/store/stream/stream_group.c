@@ -2,6 +2,8 @@
 
 #include "base/assertion.h"
 
+#include <stdlib.h>
+
 static void hold_consumer(struct span element) {
     struct stream_consumer *consumer = stream_index_object(element);
     consumer->references++;
@@ -148,6 +150,35 @@ struct stream_consumer *group_add(struct stream_group *group, struct heap *heap,
     return consumer;
 }
 
+/* Removes a consumer from the list of owners. */
+static void unlink_owner(struct stream_group *group, const struct stream_consumer *owner) {
+    uint32_t *link = owner->previous_owner == 0
+                         ? &group->first_owner
+                         : &group_numbered(group, owner->previous_owner)->next_owner;
+    ASSERT(*link == owner->number);
+    *link = owner->next_owner;
+    if (owner->next_owner != 0) {
+        group_numbered(group, owner->next_owner)->previous_owner = owner->previous_owner;
+    }
+}
+
+/* Orders pointers to consumers by name, for qsort(). */
+static int compare_owners(const void *lhs, const void *rhs) {
+    return span_compare(consumer_name(*(const struct stream_consumer *const *)lhs),
+                        consumer_name(*(const struct stream_consumer *const *)rhs));
+}
+
+void group_list_owners(const struct stream_group *group, struct buffer *owners) {
+    for (uint32_t number = group->first_owner; number != 0;) {
+        const struct stream_consumer *owner = group_numbered(group, number);
+        buffer_append(owners, (const void *)&owner, sizeof(void *));
+        number = owner->next_owner;
+    }
+    if (owners->length != 0) {
+        qsort(owners->bytes, owners->length / sizeof(void *), sizeof(void *), compare_owners);
+    }
+}
+
 /* A consumer's ids are looked for one by one if the group has more than this many times as many. */
 #define FEW_PARTS 32
 
@@ -161,7 +192,7 @@ static void forget_ids(struct stream_group *group, struct sequence_context *cont
     }
     pending_open(&reader, &consumer->pending, STREAM_ID_MIN);
     while (pending_next(&reader, &pending)) {
-        pending_remove(&group->pending, context, pending.id);
+        pending_remove(&group->pending, context, pending.id, NULL);
     }
 }
 
@@ -171,7 +202,10 @@ void group_remove(struct stream_group *group, struct sequence_context *context,
     struct sequence_context by_number = {.kind = &stream_index_plain_kind, .heap = context->heap};
     const struct span name = consumer_name(consumer);
     uint64_t position;
-    forget_ids(group, context, consumer);
+    if (pending_count(&consumer->pending) != 0) {
+        forget_ids(group, context, consumer);
+        unlink_owner(group, consumer);
+    }
     pending_free(&consumer->pending, context->heap, &(size_t){SIZE_MAX});
     sequence_remove(&group->numbered, &by_number, group_numbered_position(group, consumer), 1,
                     NULL);
@@ -187,9 +221,27 @@ static void disown(struct stream_group *group, struct sequence_context *context,
                    const struct pending *pending) {
     if (pending_is_released(pending)) {
         group->released_count--;
-    } else {
-        pending_remove(&group_numbered(group, pending->consumer)->pending, context, pending->id);
+        return;
     }
+    struct stream_consumer *owner = group_numbered(group, pending->consumer);
+    pending_remove(&owner->pending, context, pending->id, NULL);
+    if (pending_count(&owner->pending) == 0) {
+        unlink_owner(group, owner);
+    }
+}
+
+void group_own(struct stream_group *group, struct sequence_context *context,
+               const struct pending *pending) {
+    struct stream_consumer *owner = group_numbered(group, pending->consumer);
+    if (pending_count(&owner->pending) == 0) {
+        owner->previous_owner = 0;
+        owner->next_owner = group->first_owner;
+        if (owner->next_owner != 0) {
+            group_numbered(group, owner->next_owner)->previous_owner = owner->number;
+        }
+        group->first_owner = owner->number;
+    }
+    pending_put(&owner->pending, context, pending);
 }
 
 void group_deliver(struct stream_group *group, struct sequence_context *context,
@@ -206,17 +258,16 @@ void group_deliver(struct stream_group *group, struct sequence_context *context,
         group->last_release =
             pending->time_ms > group->last_release ? pending->time_ms : group->last_release;
     } else if (changes_owner) {
-        pending_put(&group_numbered(group, pending->consumer)->pending, context, pending);
+        group_own(group, context, pending);
     }
 }
 
 bool group_acknowledge(struct stream_group *group, struct sequence_context *context,
                        struct stream_id id) {
     struct pending pending;
-    if (!pending_find(&group->pending, id, &pending)) {
+    if (!pending_remove(&group->pending, context, id, &pending)) {
         return false;
     }
-    pending_remove(&group->pending, context, id);
     disown(group, context, &pending);
     return true;
 }

@@ -7,6 +7,9 @@
  * round. Numbers are of this process: they become free when a consumer goes. 0 is nobody's: an id
  * with it was released (XNACK).
  *
+ * An owner is a consumer with pending entries. Owners are linked by number, in no order, so that
+ * XPENDING need not visit the consumers that have left.
+ *
  * A snapshot shares the consumers with the group, and never reads their pending lists. It may see
  * newer values of seen_ms and active_ms, which are not equal on all nodes anyway.
  *
@@ -15,6 +18,7 @@
 #ifndef TARN_STORE_STREAM_GROUP_H
 #define TARN_STORE_STREAM_GROUP_H
 
+#include "base/buffer.h"
 #include "core/store/stream/stream_index.h"
 #include "core/store/stream/stream_pending.h"
 
@@ -27,6 +31,8 @@ struct stream_consumer {
     int64_t active_ms;   /* when it last got something; -1: never */
     uint32_t references; /* by leaves of stream_group.consumers */
     uint32_t number;
+    uint32_t previous_owner; /* of an owner: the numbers of its neighbors, or 0 */
+    uint32_t next_owner;
     uint32_t name_length;
     char name[];
 };
@@ -39,6 +45,7 @@ struct stream_group {
     int64_t last_release;      /* the latest place in the order of releases */
     struct sequence consumers; /* an index by name, which owns them */
     struct sequence numbered;  /* a plain index of the same consumers by number */
+    uint32_t first_owner;      /* a number, or 0 */
     uint32_t freed_lists;      /* group_free() skips the pending lists of so many consumers */
     uint32_t name_length;
     char name[];
@@ -96,6 +103,12 @@ void group_deliver(struct stream_group *group, struct sequence_context *context,
 /* True: it was pending. */
 bool group_acknowledge(struct stream_group *group, struct sequence_context *context,
                        struct stream_id id);
+
+/* Fills an empty buffer with pointers to the owners, in the order of names. Not for snapshots. */
+void group_list_owners(const struct stream_group *group, struct buffer *owners);
+/* Adds the entry to its consumer's list only, which must lack it. For decoders. */
+void group_own(struct stream_group *group, struct sequence_context *context,
+               const struct pending *pending);
 
 size_t group_memory_bytes(const struct stream_group *group, size_t samples);
 

@@ -384,7 +384,7 @@ static void join_next(struct pending_list *list, struct sequence_context *contex
 }
 
 bool pending_remove(struct pending_list *list, struct sequence_context *context,
-                    struct stream_id id) {
+                    struct stream_id id, struct pending *removed) {
     struct run_reference reference;
     if (list->runs.count == 0) {
         return false;
@@ -394,6 +394,9 @@ bool pending_remove(struct pending_list *list, struct sequence_context *context,
     uint32_t index = search(&reference, id);
     if (index == reference.count || stream_id_compare(read_id(&reference, index), id) != 0) {
         return false;
+    }
+    if (removed != NULL) {
+        read_record(&reference, index, removed);
     }
     if (reference.count == 1) {
         remove_run(list, context, run);

@@ -59,9 +59,9 @@ bool pending_find(const struct pending_list *list, struct stream_id id, struct p
 /* Adds the id, or changes what is known of it. True: it is new. */
 bool pending_put(struct pending_list *list, struct sequence_context *context,
                  const struct pending *pending);
-/* True: it was there. */
+/* Returns whether the ID was there. If so, sets *removed, unless that is NULL. */
 bool pending_remove(struct pending_list *list, struct sequence_context *context,
-                    struct stream_id id);
+                    struct stream_id id, struct pending *removed);
 
 /* Removes all ids that this consumer has, in one pass: quicker than one by one if they are a good
  * part of the list. */

@@ -193,12 +193,31 @@ START_TEST(claim_finds_the_longest_idle_entries_at_the_end_of_a_large_backlog) {
 }
 END_TEST
 
+START_TEST(claim_removes_a_bounded_number_of_deleted_ids) {
+    const char *const claim = "XREADGROUP GROUP g new CLAIM 10 STREAMS s >";
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    for (int i = 0; i < 2 * 65536 + 5; i++) {
+        call_harness_line(&harness, "XADD s 1-* f v");
+    }
+    call_harness_line(&harness, "XGROUP CREATE s g 0");
+    call_harness_line(&harness, "XREADGROUP GROUP g crashed STREAMS s >");
+    call_harness_line(&harness, "XTRIM s MAXLEN 1");
+    harness.now_ms += 10;
+    ck_assert_ptr_nonnull(strstr(call_harness_line(&harness, claim), "1-131076"));
+    ck_assert_str_eq(call_harness_line(&harness, claim), "*-1\r\n");
+    ck_assert_uint_eq(pending_count(&stream_group_at(stream_in(&harness, "s"), 0)->pending), 5);
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         released_entries_are_claimed_first_also_in_a_copy,
         a_message_is_recognised_within_duration_and_size,
         producers_that_left_are_forgotten_by_later_entries,
         claim_finds_the_longest_idle_entries_at_the_end_of_a_large_backlog,
+        claim_removes_a_bounded_number_of_deleted_ids,
         idmpauto_has_the_digest_of_redis,
         a_cut_keeps_the_producers_of_its_moment,
         an_image_needs_the_later_level_only_while_it_has_such_state,

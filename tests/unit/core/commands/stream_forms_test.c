@@ -102,6 +102,11 @@ START_TEST(xreadgroup_claims_what_is_idle_first) {
          "*1 *2 $1 s *2 *4 $3 1-0 *2 $1 a $1 b :10 :1 *4 $3 4-0 *2 $1 a $1 b :0 :0 ", 0},
         {"XREADGROUP GROUP g two CLAIM 10 STREAMS s >", "*-1 ", 9},
         {"XPENDING s g", "*4 :3 $3 1-0 $3 3-0 *1 *2 $3 two $1 3 ", 0},
+        /* A call that finds nothing removes the IDs of deleted entries once they are idle. */
+        {"XCLAIM s g one 0 2 JUSTID", NULL, 0},
+        {"XTRIM s MAXLEN 0", ":4 ", 0},
+        {"XREADGROUP GROUP g two CLAIM 10 STREAMS s >", "*-1 ", 1},
+        {"XPENDING s g", "*4 :1 $3 2-0 $3 2-0 *1 *2 $3 one $1 1 ", 0},
         {"XREADGROUP GROUP g two CLAIM -1 STREAMS s >",
          "-ERR min-idle-time must be a positive integer ", 0},
         {"XREADGROUP GROUP g two CLAIM x STREAMS s >",

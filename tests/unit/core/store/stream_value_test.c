@@ -361,6 +361,22 @@ static void expect_old(struct model *model, unsigned group_number) {
     }
 }
 
+/* The list of owners has exactly the consumers with pending entries. */
+static void expect_owners(const struct stream_group *group) {
+    struct buffer wanted = BUFFER_EMPTY;
+    struct buffer owners = BUFFER_EMPTY;
+    for (uint32_t i = 0; i < group_consumer_count(group); i++) {
+        const struct stream_consumer *consumer = group_consumer_at(group, i);
+        if (pending_count(&consumer->pending) != 0) {
+            buffer_append(&wanted, (const void *)&consumer, sizeof(void *));
+        }
+    }
+    group_list_owners(group, &owners);
+    ck_assert(span_equal(buffer_span(&owners), buffer_span(&wanted)));
+    buffer_free(&owners);
+    buffer_free(&wanted);
+}
+
 /* The idle reader returns all pending entries in order, and opens at most one run for each. */
 static void expect_idle_order(const struct pending_list *list) {
     struct idle_reader reader;
@@ -394,6 +410,7 @@ static void expect_all(struct model *model) {
     for (unsigned i = 0; i < GROUPS; i++) {
         expect_pending(model, i);
         expect_old(model, i);
+        expect_owners(stream_group_at(stream, i));
         expect_idle_order(&stream_group_at(stream, i)->pending);
     }
 }
@@ -584,6 +601,10 @@ START_TEST(snapshot_shares_consumers_and_outlives_them) {
     }
     ck_assert_uint_eq(group_add(group, heap, span_of_string("a"))->number, 3);
     ck_assert_uint_eq(group_add(group, heap, span_of_string("b"))->number, 6);
+    for (uint32_t i = 5; i <= COUNT; i += 5) {
+        group_acknowledge(group, &context, (struct stream_id){.ms = i});
+    }
+    expect_owners(group);
     unsigned steps = 0;
     while (!group_free(group, heap, &(size_t){100})) {
         steps++;
