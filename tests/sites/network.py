@@ -40,6 +40,13 @@ def _configure(fd: int, request: int, value: bytes, device: bytes = DEVICE) -> N
     fcntl.ioctl(fd, request, struct.pack("16s24s", device, value))
 
 
+def try_private_loopback() -> None:
+    """Moves the calling thread to a new namespace in which all ports are free, if it has the privilege."""
+    if LIBC.unshare(CLONE_NEWNET) == 0:
+        with socket.socket() as control:
+            _configure(control.fileno(), SIOCSIFFLAGS, struct.pack("H", IFF_UP), b"lo")
+
+
 class Namespace:
     """A network namespace with a loopback device, and a TUN device that leads to `peer_host`."""
 

@@ -9,6 +9,7 @@ from typing import Any
 import redis
 from compat.cluster import wait_until
 from compat.server import BUS_OFFSET, take
+from network import try_private_loopback
 from peer_nodes import Peer, PeersCase
 from undo_test import TARN_SERVER
 
@@ -29,6 +30,7 @@ class ReleasedSites(PeersCase):
 
     def unpack(self) -> None:
         """Creates the peers. Each directory is named after the port that the stored topology has for its node."""
+        try_private_loopback()
         subprocess.run(["tar", "-xzf", FIXTURE, "-C", self.root], check=True)
         for config in sorted(Path(self.root).glob("*.conf")):
             peer = Peer(self.root)
