@@ -4,6 +4,7 @@
 
 #include "base/assertion.h"
 #include "base/build_commit.h"
+#include "base/file_heap.h"
 #include "base/logger.h"
 
 #include <fcntl.h>
@@ -262,7 +263,9 @@ static void end_as_signalled(const siginfo_t *info) {
 }
 
 static void crash_arrived(int number, siginfo_t *info, void *context) {
-    (void)number;
+    if (number == SIGBUS && info->si_code == BUS_ADRERR && file_heap_rescue(info->si_addr)) {
+        return;
+    }
     if (atomic_flag_test_and_set(&crash.is_reporting)) {
         for (;;) {
             pause();
