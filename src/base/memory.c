@@ -4,6 +4,7 @@
 #include "base/buffer.h"
 #include "base/logger.h"
 #include "base/numbers.h"
+#include "base/paging.h"
 #include "base/regions.h"
 
 #include <errno.h>
@@ -72,10 +73,16 @@ static size_t size_at_least_one(size_t size_bytes) {
 }
 
 void *memory_try_alloc(size_t size_bytes) {
+    if (UNLIKELY(paging_is_in_use())) {
+        return paging_alloc(size_at_least_one(size_bytes), 1);
+    }
     return malloc(size_at_least_one(size_bytes));
 }
 
 void *memory_try_realloc(void *block, size_t size_bytes) {
+    if (UNLIKELY(paging_is_in_use())) {
+        return paging_realloc(block, size_at_least_one(size_bytes));
+    }
     return realloc(block, size_at_least_one(size_bytes));
 }
 
@@ -88,7 +95,8 @@ void *memory_alloc(size_t size_bytes) {
 }
 
 void *memory_alloc_zeroed(size_t size_bytes) {
-    void *block = calloc(1, size_at_least_one(size_bytes));
+    void *block = UNLIKELY(paging_is_in_use()) ? paging_alloc_zeroed(size_at_least_one(size_bytes))
+                                               : calloc(1, size_at_least_one(size_bytes));
     if (UNLIKELY(block == NULL)) {
         memory_exhausted(size_bytes);
     }
@@ -98,9 +106,8 @@ void *memory_alloc_zeroed(size_t size_bytes) {
 void *memory_alloc_aligned(size_t alignment, size_t size_bytes) {
     ASSERT(alignment != 0);
     ASSERT((alignment & (alignment - 1)) == 0);
-    void *block = NULL;
-    size_t least = alignment < sizeof(void *) ? sizeof(void *) : alignment;
-    if (UNLIKELY(posix_memalign(&block, least, size_at_least_one(size_bytes)) != 0)) {
+    void *block = paging_alloc(size_at_least_one(size_bytes), alignment);
+    if (UNLIKELY(block == NULL)) {
         memory_exhausted(size_bytes);
     }
     return block;
@@ -127,6 +134,10 @@ char *memory_copy_string(const char *string) {
 }
 
 void memory_free(void *block) {
+    if (UNLIKELY(paging_is_in_use())) {
+        paging_free(block);
+        return;
+    }
     free(block);
 }
 
@@ -147,28 +158,35 @@ static char *map_bytes(size_t size_bytes) {
     return bytes;
 }
 
+static void unmap_bytes(void *bytes, size_t size_bytes) {
+    ASSERT(is_whole_pages(bytes, size_bytes));
+    if (UNLIKELY(munmap(bytes, size_bytes) != 0)) {
+        /* A hole needs a mapping more, and the system has a limit of them. */
+        memory_map_release(bytes, size_bytes);
+    }
+}
+
 void *memory_map(size_t size_bytes) {
-    char *bytes = map_bytes(size_bytes);
+    char *bytes = paging_map(size_bytes);
+    bytes = bytes != NULL ? bytes : map_bytes(size_bytes);
     if (((uintptr_t)bytes & (size_bytes - 1)) == 0) {
         return bytes;
     }
-    memory_unmap(bytes, size_bytes);
+    unmap_bytes(bytes, size_bytes);
     /* Twice as much holds an aligned piece. The last one is kept: the system maps downwards, so the
      * next piece comes to stand beside it. */
     bytes = map_bytes(2 * size_bytes);
     size_t before = size_bytes - ((uintptr_t)bytes & (size_bytes - 1));
-    memory_unmap(bytes, before);
+    unmap_bytes(bytes, before);
     if (before != size_bytes) {
-        memory_unmap(bytes + before + size_bytes, size_bytes - before);
+        unmap_bytes(bytes + before + size_bytes, size_bytes - before);
     }
     return bytes + before;
 }
 
 void memory_unmap(void *bytes, size_t size_bytes) {
-    ASSERT(is_whole_pages(bytes, size_bytes));
-    if (UNLIKELY(munmap(bytes, size_bytes) != 0)) {
-        /* A hole needs a mapping more, and the system has a limit of them. */
-        memory_map_release(bytes, size_bytes);
+    if (!paging_unmap(bytes, size_bytes)) {
+        unmap_bytes(bytes, size_bytes);
     }
 }
 
