@@ -26,13 +26,25 @@ void applier_observe(struct applier *applier,
 /* What the slots' images held is of no use any more: the log is another. */
 void applier_forget_images(struct applier *applier);
 /* Images of these slots are to come: what came of them so far goes; what the slots hold stays until
- * their image is whole. */
+ * their image is whole, or until applier_discard_outdated(). */
 void applier_await(struct applier *applier, const struct slot_set *slots);
 /* Whether the values of the next chunks go straight to disk: core/store/cold/cold_arrivals.h. */
 void applier_send_to_disk(struct applier *applier, bool goes_to_disk);
 /* Takes those records of a chunk that are of the store's slots. False: a sentence is appended to
  * the report. */
 bool applier_image(struct applier *applier, struct span chunk, struct buffer *report);
+
+struct applier_discard {
+    size_t bytes;                /* stops after freeing about this much */
+    bool is_over_memory;         /* any awaited slot may be emptied, and not only a large one */
+    const struct slot_set *kept; /* never emptied */
+    void (*discarded)(void *context, uint16_t slot);
+    void *context;
+};
+/* Frees memory during a full sync: first keys that are already deleted, then the old keys of
+ * awaited slots. Without this, a slot is in memory twice until its snapshot is complete. */
+void applier_discard_outdated(struct applier *applier, const struct applier_discard *discard);
+
 /* The slot's image is whole, and takes its place: it holds what the log does before the
  * position. */
 void applier_slot(struct applier *applier, uint16_t slot, uint64_t position);

@@ -20,6 +20,11 @@
 /* Before each frame of a part: position and length. */
 #define FRAME_HEAD_BYTES 16
 #define LANE_PARTS (APPLYING_PARTS_MAX + APPLYING_RESERVE_PARTS)
+/* A full sync discards outdated slots once memory exceeds maxmemory by this fraction. */
+#define OVER_MEMORY_SHARE 32
+/* For each byte of a slot snapshot, this many bytes of outdated keys are freed. Small elements take
+ * several times their serialized size. */
+#define DISCARD_FACTOR 8
 
 enum part_kind { PART_FRAMES, PART_IMAGE, PART_SLOTS, PART_AWAIT, PART_KEEP, PART_REPLACE };
 
@@ -63,6 +68,7 @@ struct applying {
     struct lane *lanes;
     struct visit visit; /* for joint parts */
     atomic_bool is_visiting;
+    atomic_bool is_over_memory; /* as of the last slot snapshot that a worker has loaded */
     _Atomic(const struct trackers *) trackers; /* the node's, or NULL */
     atomic_bool has_events;                    /* keyspace events are switched on */
     struct mutex handing_over;                 /* a part goes into all its lanes, or into none */
@@ -326,7 +332,10 @@ static uint64_t chunk_workers(const struct node *node, struct span chunk) {
 
 void applying_image(struct applying *applying, struct span chunk) {
     applying_flush(applying);
-    uint64_t workers = chunk_workers(applying->node, chunk);
+    /* The outdated keys that have to give way may be in any store. */
+    uint64_t workers = atomic_load(&applying->is_over_memory)
+                           ? node_all_workers(applying->node)
+                           : chunk_workers(applying->node, chunk);
     if (workers == 0) {
         return;
     }
@@ -561,8 +570,25 @@ static void take_frames(struct applying *applying, struct lane *lanes, uint32_t 
     }
 }
 
+static void slot_discarded(void *context, uint16_t slot) {
+    const struct lane *lane = context;
+    tracking_slot_replaced(lane->taker, slot);
+}
+
+/* Loads a chunk of a full sync, after freeing outdated keys to make up for it. */
 static void take_image(struct applying *applying, struct lane *lane, const struct part *part) {
     struct buffer report = BUFFER_EMPTY;
+    const struct node *node = applying->node;
+    const struct applier_discard discard = {
+        .bytes = part->bytes.length * DISCARD_FACTOR,
+        .is_over_memory = node_is_over_memory_by(
+            node, node->store_options->maxmemory / OVER_MEMORY_SHARE - (int64_t)part->bytes.length),
+        .kept = &lane->kept,
+        .discarded = slot_discarded,
+        .context = lane,
+    };
+    atomic_store(&applying->is_over_memory, discard.is_over_memory);
+    applier_discard_outdated(lane->applier, &discard);
     if (UNLIKELY(!applier_image(lane->applier, buffer_span(&part->bytes), &report))) {
         struct slot_set slots = {{0}};
         suspect_chunk(lane, buffer_span(&part->bytes), &slots);

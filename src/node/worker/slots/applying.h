@@ -75,7 +75,7 @@ void applying_begin(struct applying *applying, uint64_t position);
 void applying_forget_images(struct applying *applying);
 bool applying_has_room(const struct applying *applying);
 /* Images of these slots are to come: what came of them so far goes; what the slots hold stays until
- * their image is whole. */
+ * their image is whole, unless memory is short. */
 void applying_await(struct applying *applying, const struct slot_set *slots);
 void applying_image(struct applying *applying, struct span chunk);
 /* The slot's image is whole, and takes its place: it holds what the log does before the
