@@ -9,6 +9,7 @@
 #include "tools/tool_input.h"
 
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
 #include <sysexits.h>
@@ -92,11 +93,13 @@ static int convert(const struct arguments *arguments, const struct file_place *s
     struct store_options options;
     struct buffer report = BUFFER_EMPTY;
     store_options_init(&options);
+    char *target_path = memory_copy_string(arguments->target);
     const struct conversion_plan plan = {
         .source = &source->disk,
         .source_name = source->name,
         .target = &target->disk,
         .target_name = target->name,
+        .paging_directory = dirname(target_path),
         .options = &options,
         .databases = (uint32_t)arguments->databases,
         .now_ms = clock_wall_ms(),
@@ -110,6 +113,7 @@ static int convert(const struct arguments *arguments, const struct file_place *s
         fprintf(stderr, "tarn-snapshot: %.*s\n", (int)report.length, report.bytes);
     }
     buffer_free(&report);
+    memory_free(target_path);
     store_options_clear(&options);
     return exit_code(status);
 }

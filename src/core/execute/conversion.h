@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 
 #define CONVERSION_SCRATCH_SUFFIX ".part"
+#define CONVERSION_BUDGET_BYTES ((size_t)16 * 1024 * 1024)
 
 struct conversion_plan {
     const struct disk *source;
@@ -22,6 +23,10 @@ struct conversion_plan {
     /* Of an RDB file until it is whole; NULL: one by the process id. With CONVERSION_SCRATCH_SUFFIX
      * that of a file that is there only while it is made. */
     const char *temporary_name;
+    /* The path of a directory for memory beyond CONVERSION_BUDGET_BYTES, while an RDB file is
+     * written (base/paging.h). NULL: the largest key may be in memory. */
+    const char *paging_directory;
+    uint64_t paging_spare_bytes;         /* free disk space that paging leaves for the WAL */
     const struct store_options *options; /* what decides on encodings */
     uint32_t databases;
     int64_t now_ms;

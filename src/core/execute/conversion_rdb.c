@@ -6,6 +6,7 @@
 #include "core/snapshot/snapshot_sizes.h"
 
 #include "base/memory.h"
+#include "base/paging.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -241,7 +242,15 @@ enum import_status conversion_to_rdb(const struct conversion_plan *plan, uint64_
         return status;
     }
     *position = reader->end.end;
+    struct paging paging = {.directory = plan->paging_directory,
+                            .budget_bytes = CONVERSION_BUDGET_BYTES,
+                            .spare_bytes = plan->paging_spare_bytes,
+                            .trims = true};
+    if (paging.directory != NULL) {
+        paging_begin(&paging);
+    }
     status = write_rdb(plan, reader, keys, report);
+    paging_end(&paging);
     snapshot_reader_close(reader);
     return status;
 }

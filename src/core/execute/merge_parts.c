@@ -9,6 +9,8 @@
 
 /* Bits of a hash that parts are split by: then what does not fit is taken as it is. */
 #define HASH_BITS 60
+/* Loading checks for cancellation and for a full disk after this many bytes of items. */
+#define CHECK_BYTES ((uint64_t)1024 * 1024)
 
 /* The splits that a part comes from. */
 struct splits {
@@ -183,15 +185,21 @@ static bool load_effect(const struct load *load, const struct merge_item *item) 
     return replay_frame(&replay, item->position, bytes, load->parts->report);
 }
 
+/* Applies the part's items to the store, until they end, fail or exceed the store's limit. */
 static enum load_status load_part(const struct load *load, const struct merge_part *part) {
     struct merge_parts *parts = load->parts;
     struct scratch_reader reader = {.run = &part->items, .block = BUFFER_EMPTY};
     struct merge_item item;
     enum load_status status = LOAD_DONE;
+    uint64_t checked = 0;
     while (status == LOAD_DONE && next_item(parts, &reader, &item)) {
         bool is_record = item.kind == MERGE_RECORD || item.kind == MERGE_ELEMENTS_RECORD;
         bool is_loaded = is_record ? load_record(load, &item) : load_effect(load, &item);
         store_bury_step(load->store, SIZE_MAX);
+        if (is_loaded && reader.done - checked >= CHECK_BYTES) {
+            checked = reader.done;
+            is_loaded = rdb_output_goes_on(parts->output);
+        }
         if (!is_loaded) {
             status = LOAD_FAILED;
         } else if (!load->splits->is_last &&

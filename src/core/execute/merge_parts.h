@@ -13,8 +13,8 @@
  * then written in one form. Together the parts are the collection. Its expiry gets lost if each
  * part was without an element at some time behind it, though never all at once.
  *
- * Memory: MERGE_STORE_BYTES_MAX, a block for each part of a split, and the largest of these that
- * has changed: a string, a frame of the log, a list. On disk the changed keys
+ * Memory: MERGE_STORE_BYTES_MAX, and a block for each part of a split. A record batch, and a value
+ * that cannot be split, are loaded whole and paged (conversion.h). On disk the changed keys
  * take what they take in the log, once more for each split.
  */
 #ifndef TARN_EXECUTE_MERGE_PARTS_H
@@ -25,7 +25,7 @@
 #include "core/snapshot/rdb_elements.h"
 #include "core/snapshot/snapshot_reader.h"
 
-#define MERGE_STORE_BYTES_MAX ((size_t)32 * 1024 * 1024)
+#define MERGE_STORE_BYTES_MAX ((size_t)8 * 1024 * 1024)
 #define MERGE_SPLIT_BITS 5
 #define MERGE_SPLIT (1U << MERGE_SPLIT_BITS)
 

@@ -1,5 +1,7 @@
 #include "core/execute/rdb_output.h"
 
+#include "base/paging.h"
+
 #include <unistd.h>
 
 /* Its size is said once. */
@@ -27,7 +29,10 @@ static bool is_wanted(const struct rdb_output *output) {
 bool rdb_output_goes_on(struct rdb_output *output) {
     const struct conversion_plan *plan = output->plan;
     output->lacks_room = plan->has_room != NULL && !plan->has_room(plan->context);
-    return !output->lacks_room && is_wanted(output);
+    if (output->error == 0 && plan->paging_directory != NULL) {
+        output->error = paging_error();
+    }
+    return !output->lacks_room && output->error == 0 && is_wanted(output);
 }
 
 bool rdb_output_key(struct rdb_output *output, uint32_t database) {

@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/hash/hash.h"
 #include "base/memory.h"
+#include "base/paging.h"
 #include "core/oplog/segments.h"
 #include "core/oplog/tail.h"
 
@@ -70,7 +71,7 @@ static bool room_make(struct window *window, size_t length) {
     }
     memory_free(window->bytes);
     window->length = 0;
-    window->bytes = memory_try_alloc(wanted);
+    window->bytes = paging_try_realloc_buffer(NULL, wanted);
     window->capacity = window->bytes == NULL ? 0 : wanted;
     return window->bytes != NULL;
 }

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/hash/crc64.h"
 #include "base/memory.h"
+#include "base/paging.h"
 #include "core/snapshot/rdb_format.h"
 #include "core/snapshot/rdb_module.h"
 #include "core/store/payload/hash_template.h"
@@ -307,7 +308,10 @@ static enum rdb_read_status read_value(struct rdb_reader *reader) {
     char *start = reader->bytes + reader->at - 1;
     *start = (char)reader->type;
     reader->key.payload = span_of(start, reader->extent.length + 1);
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging_begin(&paging);
     enum rdb_read_status translated = translate(reader);
+    paging_end(&paging);
     if (translated != RDB_READ_DONE) {
         return translated;
     }
@@ -624,7 +628,7 @@ static bool make_room(struct rdb_reader *reader, size_t count) {
         return true;
     }
     size_t capacity = reader->length + count + reader->length / 2;
-    char *bytes = memory_try_realloc(reader->bytes, capacity);
+    char *bytes = paging_try_realloc_buffer(reader->bytes, capacity);
     if (bytes == NULL) {
         return false;
     }

@@ -4,6 +4,7 @@
 #include "base/hash/crc64.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "base/paging.h"
 #include "core/snapshot/rdb_format.h"
 #include "core/store/access.h"
 #include "core/store/payload/payload_translation.h"
@@ -71,6 +72,7 @@ static void flush_if_full(struct rdb_writer *writer) {
 
 /* A large run goes as it is, without a copy. */
 static void put(struct rdb_writer *writer, struct span bytes) {
+    paging_note_access(bytes.length);
     if (bytes.length < RDB_WRITER_PIECE_BYTES) {
         buffer_append_span(&writer->piece, bytes);
         flush_if_full(writer);

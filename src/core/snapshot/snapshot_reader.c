@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "base/paging.h"
 
 #include <errno.h>
 #include <lz4.h>
@@ -56,7 +57,7 @@ static bool make_room(struct buffer *buffer, uint64_t bytes) {
         return true;
     }
     buffer_free(buffer);
-    buffer->bytes = bytes > SIZE_MAX ? NULL : memory_try_alloc((size_t)bytes);
+    buffer->bytes = bytes > SIZE_MAX ? NULL : paging_try_realloc_buffer(NULL, (size_t)bytes);
     buffer->capacity = buffer->bytes == NULL ? 0 : (size_t)bytes;
     return buffer->bytes != NULL;
 }

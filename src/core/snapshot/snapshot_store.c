@@ -1,5 +1,6 @@
 #include "core/snapshot/snapshot_store.h"
 
+#include "base/paging.h"
 #include "core/oplog/reader.h"
 #include "core/snapshot/snapshot_section.h"
 
@@ -63,7 +64,10 @@ int snapshot_write_tail(struct snapshot_writer *writer, const struct snapshot_ta
         return -EIO;
     }
     struct buffer content = BUFFER_EMPTY;
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging_begin(&paging);
     int error = write_frames(writer, reader, &content);
+    paging_end(&paging);
     oplog_reader_close(reader);
     buffer_free(&content);
     return error;

@@ -245,6 +245,9 @@ struct table_cell *value_string_put(struct store *store, uint32_t database, uint
 static struct block *block_for_patch(struct store *store, struct entry *entry, size_t capacity) {
     if (entry_kind_bits(entry) == ENTRY_BLOCK) {
         struct block *block = entry_block(entry);
+        if (UNLIKELY(store->open_cut != NULL)) {
+            cut_unshare_string(store->open_cut, block);
+        }
         bool is_shared = block_is_shared(block);
         if (LIKELY(!is_shared && capacity <= block->capacity)) {
             return block;

@@ -1,5 +1,6 @@
 #include "core/undo/old_value.h"
 
+#include "base/paging.h"
 #include "core/store/slot_memory.h"
 
 /* A payload from this size on gets a block, which the log takes without a copy. */
@@ -13,8 +14,14 @@ static struct span payload_of(const struct old_value *value) {
     return value->block != NULL ? block_span(value->block) : buffer_span(&value->piece);
 }
 
+/* Allocates the block. A string's block becomes live data, but a payload is only for the WAL. */
 static void begin_copy(struct old_value *value, size_t size_bytes) {
-    value->block = block_try_new(size_bytes);
+    ASSERT(value->block == NULL);
+    if (is_string(value)) {
+        value->block = block_try_new(size_bytes);
+    } else {
+        paging_try_reserve_block(&value->block, size_bytes);
+    }
     value->stage = value->block == NULL ? OLD_VALUE_NO_MEMORY : OLD_VALUE_COPIES;
 }
 
@@ -32,9 +39,12 @@ void old_value_begin(struct old_value *value, const struct entry *past) {
 /* Makes value->piece the next bytes of the payload. True: they are the last ones. */
 static bool encode_piece(struct old_value *value) {
     buffer_clear(&value->piece);
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging_begin(&paging);
     do {
         value->position = value_encode_piece(value->past, value->position, false, &value->piece);
     } while (value->position != 0 && value->piece.length < PIECE_BYTES);
+    paging_end(&paging);
     return value->position == 0;
 }
 

@@ -15,7 +15,7 @@
  *
  * Memory: two parts, about two thirds of a part's limit for what is sorted aside, and a filter
  * (past_names.h). Two things are never split, whatever their size: one key, and those keys of one
- * slot whose names took part in a rename since the base.
+ * slot whose names took part in a rename since the base. A server pages them (base/paging.h).
  *
  * Disk: about the size of the chosen keys' effects. A run that is split takes as much again, and a
  * slot that is split also the size of its image. Without that room the work goes on more slowly:

@@ -4,6 +4,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/io/thread.h"
 #include "base/memory.h"
+#include "base/paging.h"
 #include "base/units.h"
 #include "node/moves/moves.h"
 #include "node/replication/failover.h"
@@ -184,9 +185,13 @@ static void close_links(struct replicator *replicator) {
     }
 }
 
+/* Runs all links. Record batches and slot snapshots are copied several times on their way, and can
+ * be as large as a key, so large buffers are paged. */
 static void thread_main(void *context) {
     struct replicator *replicator = context;
     bool has_more = true; /* Whom to follow may have been said before. */
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging_begin(&paging);
     while (!replicator->is_stopping) {
         loop_run(replicator->loop, has_more ? 0 : LOOP_WAIT_FOREVER);
         replicator->now_ms = clock_monotonic_us() / 1000;
@@ -209,6 +214,7 @@ static void thread_main(void *context) {
         }
     }
     close_links(replicator);
+    paging_end(&paging);
 }
 
 /* ---- lifecycle ---- */

@@ -87,6 +87,7 @@ static enum import_status convert(struct making *making, struct file *file, cons
         .target = &file->disk,
         .target_name = name,
         .temporary_name = name,
+        .paging_directory = ".",
         .options = &making->terms.options,
         .now_ms = clock_wall_ms(),
         .compresses = making->terms.compresses,

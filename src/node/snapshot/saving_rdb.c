@@ -46,6 +46,8 @@ static bool convert(struct saving *saving, int *error, struct buffer *report) {
         .target = &rdb->folder,
         .target_name = temporary,
         .temporary_name = temporary,
+        .paging_directory = rdb->dir,
+        .paging_spare_bytes = rdb->free_bytes_min,
         .options = &rdb->terms.options,
         .now_ms = clock_wall_ms(),
         .compresses = rdb->terms.compresses,

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/io/files.h"
+#include "base/paging.h"
 #include "core/commands/effect.h"
 #include "core/undo/past_export.h"
 #include "node/snapshot/saving.h"
@@ -19,6 +20,12 @@
  * disk the bound is half of the space that was free before. */
 #define DISK_SPARE_BYTES (2 * OPLOG_SEGMENT_BYTES)
 #define DISK_LOOK_US 5000
+/* Rebuilding may use this much memory, and a share of maxmemory or of the data. The rest is
+ * paged. */
+#define BUDGET_BYTES_MIN ((size_t)16 * 1024 * 1024)
+#define BUDGET_SHARE 16
+/* The budget holds two parts, the log records that are sorted aside, and buffers. */
+#define BUDGET_PARTS 4
 
 struct run {
     struct undo_job *job;
@@ -347,6 +354,15 @@ static bool export_parts(struct run *run, struct past *past, const struct past_p
     return past_export(past, plan, &wanted, keys) || fail(run);
 }
 
+/* Returns the memory that rebuilding may use before it is paged. */
+static size_t budget_bytes(const struct undo_job *job) {
+    const uint64_t size = job->options.maxmemory != 0 ? (uint64_t)job->options.maxmemory
+                                                      : node_counted_memory(&job->server->node);
+    const size_t budget = BUDGET_BYTES_MIN + size / BUDGET_SHARE;
+    return budget < BUDGET_PARTS * PAST_PART_BYTES_MAX ? budget
+                                                       : BUDGET_PARTS * PAST_PART_BYTES_MAX;
+}
+
 /* Rebuilds the chosen keys of the moment, and exports or compares them. */
 static void rebuild(struct run *run) {
     struct undo_job *job = run->job;
@@ -355,6 +371,8 @@ static void rebuild(struct run *run) {
     if (job->request.keeps_newer && !find_newer(run)) {
         return;
     }
+    struct paging paging = {
+        .directory = ".", .budget_bytes = budget_bytes(job), .spare_bytes = DISK_SPARE_BYTES};
     const struct past_plan plan = {.moment = &run->moment,
                                    .log = run->has_files ? run->files.files.log : NULL,
                                    .choice = &job->request.choice,
@@ -364,10 +382,13 @@ static void rebuild(struct run *run) {
                                    .scratch = &run->folder,
                                    .scratch_name = run->scratch_name,
                                    .scratch_bytes_max = file_system_free(".") / 2 + 1,
+                                   .part_bytes_max = paging.budget_bytes / BUDGET_PARTS,
                                    .pace = run->pace,
                                    .report = &run->report};
+    paging_begin(&paging);
     struct past *past = past_new(&plan);
     if (past == NULL) {
+        paging_end(&paging);
         fail(run);
         return;
     }
@@ -381,6 +402,7 @@ static void rebuild(struct run *run) {
     } else {
         compare_parts(run, past);
     }
+    paging_end(&paging);
     struct buffer open_parts = BUFFER_EMPTY;
     past_format_open_parts(past, &open_parts);
     mutex_lock(&job->mutex);

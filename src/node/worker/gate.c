@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"
+#include "base/paging.h"
 #include "core/commands/effect_codec.h"
 #include "core/forwarding/flight.h"
 #include "node/worker/blocking.h"
@@ -26,6 +27,22 @@ static void note_slot(struct worker *worker, uint16_t slot) {
     }
 }
 
+/* Adds a log record with a very large value to the batch. The value's copy is a paged block. */
+static void write_paged(struct oplog_batch *batch, struct effect_record entry) {
+    struct block *block = NULL;
+    if (paging_try_reserve_block(&block, entry.effect.value.length)) {
+        block->length = entry.effect.value.length;
+        memcpy(block->bytes, entry.effect.value.bytes, block->length);
+        entry.effect.block = block;
+        entry.effect.value = block_span(block);
+    }
+    if (effect_write(&batch->bytes, &entry)) {
+        oplog_batch_add_block(batch, block);
+    }
+    block_release(block);
+}
+
+/* Observes an effect on a primary: adds its log record to the worker's batch. */
 static void record(void *context, const struct call *call, const struct place *place,
                    const struct effect *effect) {
     struct worker *worker = context;
@@ -46,7 +63,9 @@ static void record(void *context, const struct call *call, const struct place *p
     } else {
         worker->has_changed_all = true;
     }
-    if (effect_write(&worker->batch.bytes, &entry)) {
+    if (UNLIKELY(effect->value.length >= PAGING_BUFFER_BYTES_MIN) && effect->block == NULL) {
+        write_paged(&worker->batch, entry);
+    } else if (effect_write(&worker->batch.bytes, &entry)) {
         oplog_batch_add_block(&worker->batch, effect->block);
     }
 }

@@ -1,5 +1,6 @@
 #include "core/commands/keyspace/generic.h"
 
+#include "base/paging.h"
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/note.h"
@@ -118,10 +119,13 @@ static void carry_collection(struct call *call, const struct carriage *carriage)
     const struct entry *entry = carriage->entry;
     struct buffer payload = BUFFER_EMPTY;
     if (carriage->source == NULL || call_is_observed(call)) {
+        struct paging paging = PAGING_OF_BUFFERS;
+        paging_begin(&paging);
         /* About what it takes where it is: a payload that grows is copied again and again. */
         buffer_reserve(&payload,
                        value_memory_bytes(carriage->target->store, entry, SAMPLED_ELEMENTS));
         value_encode(entry, false, &payload);
+        paging_end(&paging);
     }
     call_emit(call, carriage->target,
               &(struct effect){

@@ -1,6 +1,7 @@
 #include "core/store/image/cut.h"
 
 #include "base/memory.h"
+#include "base/paging.h"
 #include "core/store/image/cut_backlog.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
@@ -706,6 +707,23 @@ void cut_change(struct cut *cut, uint32_t database, uint16_t slot, uint64_t hash
     LIST_FOR_EACH(link, &cut->values) {
         struct cut_value *value = LIST_ENTRY(link, struct cut_value, link);
         value->is_changed |= value->hash == hash;
+    }
+}
+
+void cut_unshare_string(struct cut *cut, struct block *block) {
+    LIST_FOR_EACH(link, &cut->values) {
+        struct cut_value *value = LIST_ENTRY(link, struct cut_value, link);
+        struct block *copy = NULL;
+        if (is_string(value) && entry_block(value->entry) == block &&
+            block->length >= PAGING_BUFFER_BYTES_MIN &&
+            paging_try_reserve_block(&copy, block->length)) {
+            ASSERT(!value->is_owned);
+            memcpy(copy->bytes + value->position, block->bytes + value->position,
+                   block->length - value->position);
+            copy->length = block->length;
+            entry_set_fixed(value->entry, (uint64_t)(uintptr_t)copy);
+            block_release(block);
+        }
     }
 }
 

@@ -127,6 +127,9 @@ void cut_change(struct cut *cut, uint32_t database, uint16_t slot, uint64_t hash
 void cut_table_step(struct cut *cut, const struct table *table);
 void cut_fields_change(struct cut *cut, const struct table *fields, uint64_t hash);
 bool cut_take_large(struct cut *cut, const struct entry *entry);
+/* A string is about to change in place. If it is very large, the cut exchanges its reference for a
+ * paged copy of the unwritten part (base/paging.h), so that the writer needs no copy in memory. */
+void cut_unshare_string(struct cut *cut, struct block *block);
 void cut_copy(struct cut *cut, size_t bytes);
 uint64_t cut_take_database(struct cut *cut, const struct database *database);
 void cut_take_table(struct cut *cut, const struct table *place, struct table *content);

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "base/paging.h"
 #include "base/varint.h"
 #include "core/store/adaptive/rebase.h"
 #include "core/store/features.h"
@@ -41,7 +42,18 @@ void image_chunk_free(struct image_chunk *chunk) {
     memory_free(chunk);
 }
 
+/* An element is never split, so a very large one is copied to paged memory. */
+static void reserve_paged(struct buffer *bytes, size_t room_bytes) {
+    if (UNLIKELY(room_bytes >= PAGING_BUFFER_BYTES_MIN)) {
+        struct paging paging = PAGING_OF_BUFFERS;
+        paging_begin(&paging);
+        buffer_reserve(bytes, room_bytes);
+        paging_end(&paging);
+    }
+}
+
 void image_chunk_join(const struct image_chunk *chunk, struct buffer *content) {
+    reserve_paged(content, image_chunk_bytes(chunk));
     size_t at = 0;
     for (uint32_t i = 0; i < chunk->blocks_count; i++) {
         const struct image_block *part = &chunk->blocks[i];
@@ -153,10 +165,15 @@ static void hang_in(struct image_chunk *chunk, struct block *block, size_t offse
     chunk->blocks_bytes += length;
 }
 
+/* A reference from a queued chunk makes the next SETRANGE or APPEND copy the whole string, so the
+ * parts of longer strings are copied instead. */
+#define SHARED_STRING_BYTES_MAX ((size_t)8 * 1024 * 1024)
+
+/* Writes a part of a string, as a copy or as a reference. */
 static void write_block(struct image_chunk *chunk, struct block *block, size_t offset,
                         size_t length) {
     varint_append(&chunk->bytes, length);
-    if (length <= IMAGE_COPY_BYTES_MAX) {
+    if (length <= IMAGE_COPY_BYTES_MAX || block->length > SHARED_STRING_BYTES_MAX) {
         buffer_append(&chunk->bytes, block->bytes + offset, length);
     } else {
         hang_in(chunk, block, offset, length);
@@ -240,6 +257,7 @@ void image_write_element(struct image_chunk *chunk, struct span name, struct spa
     if (chunk->is_in_stream && stream_type_is_of_8_8(name)) {
         chunk->rdb_version = RDB_VERSION_8_8;
     }
+    reserve_paged(&chunk->bytes, name.length + value.length);
     image_append_element(&chunk->bytes, name, value);
 }
 

@@ -1,5 +1,6 @@
 #include "core/store/json/json_type.h"
 
+#include "base/paging.h"
 #include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/json/json_parser.h"
@@ -66,7 +67,10 @@ static enum value_decode_status decode_text(struct decoding *decoding) {
     if (reader.status != RDB_DONE) {
         return value_decode_failure(reader.status);
     }
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging_begin(&paging);
     const struct json_parsed parsed = json_parse(text, &decoding->joined);
+    paging_end(&paging);
     decoding->is_rounded = parsed.is_rounded;
     if (parsed.error != NULL) {
         return VALUE_DAMAGED;

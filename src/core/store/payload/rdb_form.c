@@ -4,6 +4,7 @@
 #include "base/lzf.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "base/paging.h"
 
 #define LENGTH_14 0x40
 #define LENGTH_32 0x80
@@ -284,7 +285,7 @@ static bool scratch_reserve(struct rdb_scratch *scratch, size_t size) {
     if (scratch->bytes != NULL && scratch->capacity >= size) {
         return true;
     }
-    char *bytes = memory_try_alloc(size == 0 ? 1 : size);
+    char *bytes = paging_try_realloc_buffer(NULL, size);
     if (bytes == NULL) {
         return false;
     }

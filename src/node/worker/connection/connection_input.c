@@ -2,6 +2,7 @@
 #include "base/headroom.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/paging.h"
 #include "base/protocol/http.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
@@ -247,6 +248,27 @@ static size_t read_input(struct connection *connection) {
     return result.bytes < room ? 0 : result.bytes;
 }
 
+/* Whether the request that is being read is RESTORE or RESTORE-ASKING. */
+static bool is_reading_restore(const struct connection *connection) {
+    const struct arguments *arguments = &connection->parser.arguments;
+    return arguments->count > 0 && (span_is(arguments->items[0], "restore") ||
+                                    span_is(arguments->items[0], "restore-asking"));
+}
+
+/* Creates or grows the block of a large argument. The payload of RESTORE is decoded into a second
+ * copy, and never becomes live data itself, so it is paged. Returns false if there is no memory. */
+static bool large_reserve(const struct connection *connection, struct block **block,
+                          size_t capacity) {
+    if (capacity >= PAGING_BUFFER_BYTES_MIN && is_reading_restore(connection)) {
+        return paging_try_reserve_block(block, capacity);
+    }
+    if (*block != NULL) {
+        return headroom_has_pages(capacity) && block_try_reserve(block, capacity);
+    }
+    *block = block_try_new(capacity);
+    return *block != NULL;
+}
+
 /* Room in the large value's block for what comes next. */
 static bool large_make_room(struct connection *connection) {
     struct block *block = connection->large;
@@ -257,7 +279,7 @@ static bool large_make_room(struct connection *connection) {
     if (capacity > connection->large_length) {
         capacity = connection->large_length;
     }
-    return headroom_has_pages(capacity) && block_try_reserve(&connection->large, capacity);
+    return large_reserve(connection, &connection->large, capacity);
 }
 
 static size_t read_large(struct connection *connection, size_t budget) {
@@ -351,8 +373,8 @@ static bool large_begin(struct connection *connection) {
     size_t length = connection->parser.large_length;
     size_t taken = there < length ? there : length;
     transit_declare(connection, length);
-    struct block *block = block_try_new(large_first_bytes(connection, length, taken));
-    if (block == NULL) {
+    struct block *block = NULL;
+    if (!large_reserve(connection, &block, large_first_bytes(connection, length, taken))) {
         return false;
     }
     memcpy(block->bytes, start, taken);
