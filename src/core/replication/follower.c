@@ -267,6 +267,7 @@ static bool complete_came(struct follower *follower) {
         return fail(follower, "the primary finished the sync, but %u slot snapshots are missing",
                     missing);
     }
+    buffer_free(&follower->chunk); /* It is as large as the largest element. */
     follower->stage = FOLLOWER_LOG;
     follower->must_report = true;
     struct buffer report = BUFFER_EMPTY;

@@ -6,6 +6,9 @@
 
 #include <inttypes.h>
 
+/* A buffer that a large command has grown beyond this size is not kept. It may be paged. */
+#define KEPT_BYTES_MAX ((size_t)8 * 1024 * 1024)
+
 #define FILE_PIECE_BYTES ((size_t)64 * 1024)
 
 struct redis_feed {
@@ -290,6 +293,9 @@ static bool stream_step(struct redis_feed *feed, struct buffer *out) {
     size_t skipped = feed->commands.length < feed->skips ? feed->commands.length : feed->skips;
     feed->skips -= skipped;
     buffer_append(out, feed->commands.bytes + skipped, feed->commands.length - skipped);
+    if (feed->commands.capacity > KEPT_BYTES_MAX) {
+        buffer_free(&feed->commands);
+    }
     note_place(feed);
     return true;
 }

@@ -9,6 +9,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+/* A buffer that a large command has grown beyond this size is not kept. It may be paged. */
+#define KEPT_BYTES_MAX ((size_t)8 * 1024 * 1024)
+
 #define SHOWN_BYTES_MAX 128
 
 /* Of a command of a batch. */
@@ -529,6 +532,9 @@ static bool take_input(struct redis_follower *follower) {
         }
     }
     buffer_consume(&follower->input, follower->input.length - rest.length);
+    if (follower->input.capacity > KEPT_BYTES_MAX && follower->input.length < KEPT_BYTES_MAX / 2) {
+        buffer_shrink(&follower->input);
+    }
     return follower->stage != REDIS_FOLLOWER_ENDED &&
            (follower->input.length <= REDIS_FOLLOWER_COMMAND_BYTES_MAX ||
             fail(follower, "the primary sent a command or transaction that is too long"));
