@@ -1,6 +1,6 @@
 /* Background work must not keep a second copy of a large key in anonymous memory. */
 #include "base/io/clock.h"
-#include "tests/integration/replicas.h"
+#include "tests/integration/proxy.h"
 #include "tests/integration/undo_jobs.h"
 
 #include <pthread.h>
@@ -67,6 +67,15 @@ static void finish(struct watched *watched) {
 static void fill(const struct watched *watched, const char *command) {
     for (int i = 0; i < KEY_MIB * 16; i++) {
         ck_assert(client_ask_with(watched->client, command, 65000).bytes[0] != '-');
+    }
+}
+
+/* Adds elements that cannot be compressed to the list "a". */
+static void push_random(redisContext *client, int mib) {
+    static uint64_t element[8000];
+    for (int i = 0; i < mib * 16; i++) {
+        ck_assert_int_eq(getrandom(element, sizeof(element), 0), sizeof(element));
+        freeReplyObject(redisCommand(client, "RPUSH a %b", element, sizeof(element)));
     }
 }
 
@@ -148,11 +157,7 @@ START_TEST(a_list_is_restored) {
     start(&node, NULL);
     struct server source = server_start("--appendonly no", NULL);
     redisContext *client = server_connect(&source);
-    static uint64_t element[8000];
-    ck_assert_int_eq(getrandom(element, sizeof(element), 0), sizeof(element));
-    for (int i = 0; i < KEY_MIB * 16; i++) {
-        freeReplyObject(redisCommand(client, "RPUSH a %b", element, sizeof(element)));
-    }
+    push_random(client, KEY_MIB);
     freeReplyObject(redisCommand(client, "MIGRATE 127.0.0.1 %d a 0 180000", node.server.port));
     EXPECT(node.client, ":1024", "LLEN a");
     redisFree(client);
@@ -165,7 +170,7 @@ START_TEST(a_full_sync_replaces_a_large_slot) {
     struct watched primary;
     struct watched replica;
     start(&primary, NULL);
-    start(&replica, NULL);
+    start(&replica, "--maxmemory 72mb");
     fill(&primary, "RPUSH a");
     fill(&replica, "XADD a * field");
     sync_from(&replica, &primary);
@@ -184,8 +189,47 @@ START_TEST(a_full_sync_discards_other_slots_at_maxmemory) {
     fill(&replica, "RPUSH c"); /* slot 7365 */
     sync_from(&replica, &primary);
     EXPECT(replica.client, ":1024", "LLEN b");
+    ck_assert_uint_eq(server_log_count(&replica.server, "deleting old keys"), 1);
+    expect_info(replica.client, "slave_priority", 100);
     finish(&replica);
     finish(&primary);
+}
+END_TEST
+
+/* Promotes a replica that has received 20 of the 24 MiB that replace its list. */
+static void promote_during_sync(const char *maxmemory, bool keeps_list) {
+    struct server primary = server_start("--appendonly no", NULL);
+    struct server replica = server_start("--appendonly no", maxmemory, NULL);
+    redisContext *writer = server_connect(&primary);
+    redisContext *client = server_connect(&replica);
+    push_random(writer, 24);
+    push_random(client, 16);
+    struct proxy proxy;
+    proxy_start(&proxy, primary.port);
+    atomic_store(&proxy.left, 20 << 20);
+    follow(client, proxy.port);
+    eventually_int(atomic_load(&proxy.left), <=, 0);
+    proxy_stop(&proxy);
+    expect_info(client, "slave_priority", keeps_list ? 100 : 0);
+    EXPECT(client, "+OK", "REPLICAOF NO ONE");
+    expect_soon(client, keeps_list ? ":256" : ":0", "LLEN a");
+    if (!keeps_list) {
+        server_expect_log(&replica, "Some slots may be empty");
+    }
+    redisFree(writer);
+    redisFree(client);
+    server_stop(&replica);
+    server_stop(&primary);
+}
+
+START_TEST(a_full_sync_keeps_old_keys_that_fit) {
+    promote_during_sync("--maxmemory 0", true);
+    promote_during_sync("--maxmemory 64mb", true);
+}
+END_TEST
+
+START_TEST(a_replica_that_deleted_old_keys_says_so) {
+    promote_during_sync("--maxmemory 22mb", false);
 }
 END_TEST
 
@@ -199,9 +243,9 @@ int main(void) {
         a_list_is_restored,
         a_full_sync_replaces_a_large_slot,
         a_full_sync_discards_other_slots_at_maxmemory,
+        a_full_sync_keeps_old_keys_that_fit,
+        a_replica_that_deleted_old_keys_says_so,
     };
-    /* Pages that the allocator keeps after a free are not the subject of these tests. */
-    setenv("MALLOC_CONF", "dirty_decay_ms:0", 1);
     /* A sanitizer needs many times the memory itself. */
     return unit_run(unit_suite("large_key", tests, server_is_sanitized() ? 0 : UNIT_COUNT(tests)));
 }

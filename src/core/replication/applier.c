@@ -8,9 +8,6 @@
 
 #include <string.h>
 
-/* A slot is large once its new keys exceed this size plus a share of the store. */
-#define LARGE_SLOT_BYTES ((size_t)8 * 1024 * 1024)
-#define LARGE_SLOT_SHARE 32
 #define BURY_ELEMENTS 1024
 
 struct applier {
@@ -19,8 +16,6 @@ struct applier {
     bool has_incoming;   /* images have come since the last frame */
     bool goes_to_disk;
     struct slot_set outdated; /* of the last applier_await(), and still with their old keys */
-    struct slot_set large;    /* of those, the slots that do not fit in memory twice */
-    size_t *incoming_bytes;   /* of memory, indexed like positions */
 };
 
 static uint64_t image_position(const void *context, uint16_t slot) {
@@ -31,7 +26,6 @@ static uint64_t image_position(const void *context, uint16_t slot) {
 struct applier *applier_new(struct store *store) {
     struct applier *applier = memory_alloc_zeroed(sizeof(*applier));
     applier->positions = memory_alloc_zeroed(store->slot_count * sizeof(applier->positions[0]));
-    applier->incoming_bytes = memory_alloc_zeroed(store->slot_count * sizeof(size_t));
     applier->replay = (struct replay){
         .store = store,
         .image_position = image_position,
@@ -43,7 +37,6 @@ struct applier *applier_new(struct store *store) {
 void applier_free(struct applier *applier) {
     if (applier != NULL) {
         memory_free(applier->positions);
-        memory_free(applier->incoming_bytes);
         memory_free(applier);
     }
 }
@@ -73,12 +66,10 @@ void applier_forget_images(struct applier *applier) {
 void applier_await(struct applier *applier, const struct slot_set *slots) {
     struct store *store = applier->replay.store;
     slot_set_clear(&applier->outdated);
-    slot_set_clear(&applier->large);
     for (uint32_t i = 0; i < store->slot_count; i++) {
         uint16_t slot = (uint16_t)(store->slot_first + i);
         if (slot_set_has(slots, slot)) {
             applier->positions[i] = 0;
-            applier->incoming_bytes[i] = 0;
             slot_set_add(&applier->outdated, slot);
             store_drop_incoming(store, slot);
         }
@@ -87,19 +78,6 @@ void applier_await(struct applier *applier, const struct slot_set *slots) {
 
 void applier_send_to_disk(struct applier *applier, bool goes_to_disk) {
     applier->goes_to_disk = goes_to_disk;
-}
-
-/* Loads a record beside the slot's old keys, and notes whether the slot has become large. */
-static enum image_status load_incoming(struct applier *applier, const struct image_record *record) {
-    struct store *store = applier->replay.store;
-    size_t *incoming = &applier->incoming_bytes[record->slot - store->slot_first];
-    const size_t before = store->heap.used_bytes;
-    const enum image_status status = image_load_incoming(store, record);
-    *incoming += store->heap.used_bytes > before ? store->heap.used_bytes - before : 0;
-    if (*incoming > LARGE_SLOT_BYTES + before / LARGE_SLOT_SHARE) {
-        slot_set_add(&applier->large, record->slot);
-    }
-    return status;
 }
 
 bool applier_image(struct applier *applier, struct span chunk, struct buffer *report) {
@@ -116,7 +94,7 @@ bool applier_image(struct applier *applier, struct span chunk, struct buffer *re
     const char *at = chunk.bytes;
     while ((status = image_read(&images, &record)) == IMAGE_DONE) {
         if (store_owns(store, record.slot)) {
-            status = load_incoming(applier, &record);
+            status = image_load_incoming(store, &record);
             if (status != IMAGE_DONE) {
                 break;
             }
@@ -141,36 +119,39 @@ static bool is_in_slot(uint32_t database, struct span key, void *slot) {
     return slot_of_key(key) == *(const uint16_t *)slot;
 }
 
-/* Deletes the slot's old keys. The node may be promoted before the new ones are complete. */
-static void empty_slot(struct store *store, uint16_t slot) {
+/* Deletes the slot's old keys, and returns whether it had any. The node may be promoted before the
+ * new ones are complete. */
+static bool empty_slot(struct store *store, uint16_t slot) {
+    bool had_keys = false;
     store_raise_version(store, slot);
     change_journal_add_all(store->journal);
     for (uint32_t i = 0; i < store->database_count; i++) {
         if (store_flush_slot(store, i, slot) > 0) {
             watch_touch_database(&store->watches, i, is_in_slot, &slot);
+            had_keys = true;
         }
     }
+    return had_keys;
 }
 
 void applier_discard_outdated(struct applier *applier, const struct applier_discard *discard) {
     struct store *store = applier->replay.store;
     struct slot_set slots = applier->outdated;
     slot_set_remove_all(&slots, discard->kept);
-    if (!discard->is_over_memory) {
-        slot_set_keep(&slots, &applier->large);
-    }
     const size_t before = store->heap.used_bytes;
     uint32_t slot = slot_set_next(&slots, 0);
     while (store->heap.used_bytes + discard->bytes > before) {
         if (!store_bury_step(store, BURY_ELEMENTS)) {
             continue;
         }
-        if (slot >= SLOTS) {
+        /* An open snapshot would keep the deleted keys in memory. */
+        if (slot >= SLOTS || store->open_cut != NULL) {
             break;
         }
         slot_set_remove(&applier->outdated, (uint16_t)slot);
-        empty_slot(store, (uint16_t)slot);
-        discard->discarded(discard->context, (uint16_t)slot);
+        if (empty_slot(store, (uint16_t)slot)) {
+            discard->discarded(discard->context, (uint16_t)slot);
+        }
         slot = slot_set_next(&slots, slot + 1);
     }
 }

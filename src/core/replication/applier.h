@@ -36,7 +36,6 @@ bool applier_image(struct applier *applier, struct span chunk, struct buffer *re
 
 struct applier_discard {
     size_t bytes;                /* stops after freeing about this much */
-    bool is_over_memory;         /* any awaited slot may be emptied, and not only a large one */
     const struct slot_set *kept; /* never emptied */
     void (*discarded)(void *context, uint16_t slot);
     void *context;

@@ -8,6 +8,7 @@
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/admission.h"
+#include "node/worker/slots/applying.h"
 
 #include <string.h>
 
@@ -84,7 +85,10 @@ static void append_link(struct buffer *info, const struct replica *replica, int6
                     (now_ms() - replica->down_since_ms) / 1000);
         info_text(info, "master_link_error", replica->reason);
     }
-    info_signed(info, "slave_priority", options->server.replica_priority);
+    /* Sentinel never promotes a replica with priority 0. */
+    const struct applying *applying = node_state(&replica->server->node)->applying;
+    const bool lacks_keys = applying != NULL && applying_has_discarded(applying);
+    info_signed(info, "slave_priority", lacks_keys ? 0 : options->server.replica_priority);
     info_bool(info, "slave_read_only", options->worker.replica_read_only);
     info_bool(info, "replica_announced", options->server.replica_announced);
     info_signed(info, "master_last_io_ms_ago", heard_ms);

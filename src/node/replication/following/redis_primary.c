@@ -301,6 +301,7 @@ static bool loaded(struct redis_primary *redis) {
     redis->replica->copy.is_complete = true;
     redis->replica->copy.was_changed = true;
     replica_mark_connected(redis->replica, redis->replicator->now_ms);
+    applying_forget_discarded(node_state(redis->node)->applying);
     node_set_flag(redis->node, NODE_IS_INCOMPLETE, false);
     redis->replica->full_syncs++;
     log_notice("MASTER <-> REPLICA sync: Finished with success");

@@ -382,6 +382,11 @@ static void promote(struct replica *replica) {
     replica->reason[0] = '\0';
     replication_set_role(server->replication, REPLICATION_PRIMARY);
     slot_set_clear(&replica->slots->missing);
+    if (next == REPLICA_COPY_PARTS && applying_has_discarded(state->applying)) {
+        log_warning("Promoted during a sync that had deleted old keys to free memory. Some slots "
+                    "may be empty. Restore them from another node or from a backup.");
+    }
+    applying_forget_discarded(state->applying);
     node_set_flag(node, NODE_IS_INCOMPLETE, false);
     node_set_flag(node, NODE_IS_CUT_OFF, false);
     replica->state = REPLICA_OFF;
@@ -580,6 +585,7 @@ void replica_settle(struct replica *replica, uint64_t applied, int64_t now_ms) {
         return;
     }
     if (node_has_flag(node, NODE_IS_INCOMPLETE)) {
+        applying_forget_discarded(node_state(node)->applying);
         node_set_flag(node, NODE_IS_INCOMPLETE, false);
         log_notice("MASTER <-> REPLICA sync: Finished with success");
         applied_further(replica->server);

@@ -36,6 +36,7 @@ static enum follower_change change_begin(struct replica *replica, const struct m
     replica->change.former = replica->former;
     replica->change.has_sites = atomic_load(&replica->has_sites);
     replica->change.is_remote = atomic_load(&replica->is_remote);
+    applying_set_remote(node_state(node_of(replica))->applying, atomic_load(&replica->is_remote));
     replica_copy_change(&replica->copy);
     saving_request_change(saving, &replica->change);
     return FOLLOWER_CHANGE_LATER;
@@ -73,6 +74,7 @@ static void target_await(void *context, const struct slot_set *slots) {
     node_set_flag(node_of(context), NODE_IS_INCOMPLETE, true);
     replica_links_close_all(replica->server->replicator->replica_links,
                             "this node is resyncing from its own primary");
+    applying_set_remote(node_state(node_of(replica))->applying, atomic_load(&replica->is_remote));
     applying_await(node_state(node_of(context))->applying, slots);
 }
 

@@ -1,7 +1,9 @@
 #include "node/worker/slots/applying.h"
 
 #include "base/bytes.h"
+#include "base/headroom.h"
 #include "base/io/mutex_ranks.h"
+#include "base/logger.h"
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/replay.h"
@@ -20,10 +22,13 @@
 /* Before each frame of a part: position and length. */
 #define FRAME_HEAD_BYTES 16
 #define LANE_PARTS (APPLYING_PARTS_MAX + APPLYING_RESERVE_PARTS)
-/* A full sync discards outdated slots once memory exceeds maxmemory by this fraction. */
+/* A full sync discards outdated slots once memory exceeds maxmemory by this fraction and size, or
+ * less than AVAILABLE_BYTES_MIN are available. */
 #define OVER_MEMORY_SHARE 32
-/* For each byte of a slot snapshot, this many bytes of outdated keys are freed. Small elements take
- * several times their serialized size. */
+#define OVER_MEMORY_BYTES ((uint64_t)8 * 1024 * 1024)
+#define AVAILABLE_BYTES_MIN ((size_t)16 * 1024 * 1024)
+/* For each byte of a slot snapshot, at most this many bytes of outdated keys are freed. Small
+ * elements take several times their serialized size. */
 #define DISCARD_FACTOR 8
 
 enum part_kind { PART_FRAMES, PART_IMAGE, PART_SLOTS, PART_AWAIT, PART_KEEP, PART_REPLACE };
@@ -69,6 +74,8 @@ struct applying {
     struct visit visit; /* for joint parts */
     atomic_bool is_visiting;
     atomic_bool is_over_memory; /* as of the last slot snapshot that a worker has loaded */
+    atomic_bool has_discarded;
+    atomic_bool is_remote;
     _Atomic(const struct trackers *) trackers; /* the node's, or NULL */
     atomic_bool has_events;                    /* keyspace events are switched on */
     struct mutex handing_over;                 /* a part goes into all its lanes, or into none */
@@ -333,7 +340,7 @@ static uint64_t chunk_workers(const struct node *node, struct span chunk) {
 void applying_image(struct applying *applying, struct span chunk) {
     applying_flush(applying);
     /* The outdated keys that have to give way may be in any store. */
-    uint64_t workers = atomic_load(&applying->is_over_memory)
+    uint64_t workers = atomic_load(&applying->is_over_memory) || chunk.length > OVER_MEMORY_BYTES
                            ? node_all_workers(applying->node)
                            : chunk_workers(applying->node, chunk);
     if (workers == 0) {
@@ -570,25 +577,57 @@ static void take_frames(struct applying *applying, struct lane *lanes, uint32_t 
     }
 }
 
+bool applying_has_discarded(const struct applying *applying) {
+    return atomic_load(&applying->has_discarded);
+}
+
+void applying_forget_discarded(struct applying *applying) {
+    atomic_store(&applying->has_discarded, false);
+}
+
+void applying_set_remote(struct applying *applying, bool is_remote) {
+    atomic_store(&applying->is_remote, is_remote);
+}
+
+/* Invalidates the slot in client-side caches, and warns once per sync. */
 static void slot_discarded(void *context, uint16_t slot) {
     const struct lane *lane = context;
     tracking_slot_replaced(lane->taker, slot);
+    if (!atomic_exchange(&node_state(lane->worker->node)->applying->has_discarded, true)) {
+        log_warning("Not enough memory for both the old and the new data: deleting old keys before "
+                    "their replacements arrive. Do not promote this replica until the sync ends.");
+    }
 }
 
-/* Loads a chunk of a full sync, after freeing outdated keys to make up for it. */
+/* Returns how much memory must be freed before a chunk of this size is loaded. */
+static size_t shortage_bytes(const struct applying *applying, size_t chunk_bytes) {
+    const size_t most = chunk_bytes * DISCARD_FACTOR;
+    if (!headroom_fits(AVAILABLE_BYTES_MIN + chunk_bytes)) {
+        return most;
+    }
+    const uint64_t maxmemory = (uint64_t)applying->node->store_options->maxmemory;
+    const uint64_t limit = maxmemory + maxmemory / OVER_MEMORY_SHARE + OVER_MEMORY_BYTES;
+    const uint64_t needed = node_counted_memory(applying->node) + chunk_bytes;
+    if (maxmemory == 0 || needed <= limit || atomic_load(&applying->is_remote)) {
+        return 0;
+    }
+    return needed - limit < most ? needed - limit : most;
+}
+
+/* Loads a chunk of a full sync. If memory is short, it first frees outdated keys. */
 static void take_image(struct applying *applying, struct lane *lane, const struct part *part) {
     struct buffer report = BUFFER_EMPTY;
-    const struct node *node = applying->node;
     const struct applier_discard discard = {
-        .bytes = part->bytes.length * DISCARD_FACTOR,
-        .is_over_memory = node_is_over_memory_by(
-            node, node->store_options->maxmemory / OVER_MEMORY_SHARE - (int64_t)part->bytes.length),
+        .bytes = shortage_bytes(applying, part->bytes.length),
         .kept = &lane->kept,
         .discarded = slot_discarded,
         .context = lane,
     };
-    atomic_store(&applying->is_over_memory, discard.is_over_memory);
-    applier_discard_outdated(lane->applier, &discard);
+    atomic_store(&applying->is_over_memory, discard.bytes > 0);
+    if (discard.bytes > 0) {
+        applier_discard_outdated(lane->applier, &discard);
+        worker_publish_heap(lane->worker);
+    }
     if (UNLIKELY(!applier_image(lane->applier, buffer_span(&part->bytes), &report))) {
         struct slot_set slots = {{0}};
         suspect_chunk(lane, buffer_span(&part->bytes), &slots);

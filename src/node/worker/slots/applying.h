@@ -66,6 +66,14 @@ struct applying_kept {
 void applying_on_kept(struct applying *applying,
                       void (*kept)(void *context, struct applying_kept *kept));
 
+/* Whether a sync has deleted old keys before their replacements were complete, since the last
+ * applying_forget_discarded(). Any thread. */
+bool applying_has_discarded(const struct applying *applying);
+void applying_forget_discarded(struct applying *applying);
+/* Whether the primary is at another site. The old keys may then be this site's only copy, so a sync
+ * keeps them beyond maxmemory, until the available memory runs out. Any thread. */
+void applying_set_remote(struct applying *applying, bool is_remote);
+
 /* ---- the link's thread ---- */
 
 /* The data is what the log holds before the position; nothing is under way, and the workers stand
