@@ -1,10 +1,7 @@
 #include "base/block.h"
 
 #include "base/assertion.h"
-#include "base/file_heap.h"
 #include "base/memory.h"
-
-#define MOVE_STEP_BYTES ((size_t)2 * 1024 * 1024)
 
 /* The size of the allocation for this capacity, rounded up to the allocator's class: what it would
  * leave unused is capacity too. 0 when no size_t can hold it. */
@@ -54,37 +51,13 @@ bool block_is_shared(const struct block *block) {
     return atomic_load_explicit(&block->references, memory_order_acquire) != 1;
 }
 
-/* Moves a large block to a new allocation, and releases the old pages as they are copied. With
- * realloc(), both copies would be resident at once. Returns NULL if there is no memory. */
-static struct block *move_in_steps(struct block *block, size_t size_bytes) {
-    char *target = memory_try_alloc(size_bytes);
-    if (target == NULL) {
-        return NULL;
-    }
-    char *source = (char *)block;
-    const size_t length = sizeof(*block) + block->length;
-    size_t done = -(uintptr_t)source % memory_page_bytes();
-    memcpy(target, source, done);
-    for (; length - done >= MOVE_STEP_BYTES; done += MOVE_STEP_BYTES) {
-        memcpy(target + done, source + done, MOVE_STEP_BYTES);
-        memory_map_release(source + done, MOVE_STEP_BYTES);
-    }
-    memcpy(target + done, source + done, length - done);
-    memory_free(block);
-    return (void *)target;
-}
-
 bool block_try_reserve(struct block **block, size_t capacity) {
     ASSERT(!block_is_shared(*block));
     if (capacity <= (*block)->capacity) {
         return true;
     }
     size_t size = allocation_bytes(capacity);
-    if (size == 0) {
-        return false;
-    }
-    const bool is_large = (*block)->length >= 2 * MOVE_STEP_BYTES && file_heap_find(*block) == NULL;
-    struct block *moved = is_large ? move_in_steps(*block, size) : memory_try_realloc(*block, size);
+    struct block *moved = size == 0 ? NULL : memory_try_realloc(*block, size);
     if (moved == NULL) {
         return false;
     }

@@ -5,24 +5,6 @@
 #include <stdio.h>
 
 #define BUFFER_CAPACITY_MIN ((size_t)64)
-/* A buffer of this size returns its old pages when it grows, in steps of MOVE_STEP_BYTES. */
-#define LARGE_BYTES ((size_t)8 * 1024 * 1024)
-#define MOVE_STEP_BYTES ((size_t)1024 * 1024)
-
-/* Reallocates a large buffer, and returns its new address. The allocator keeps freed pages for some
- * seconds, so with realloc() a fast-growing buffer would occupy five times its size. */
-static char *move_large(const struct buffer *buffer, size_t capacity) {
-    char *moved = memory_alloc(capacity);
-    size_t at = -(uintptr_t)buffer->bytes & (memory_page_bytes() - 1);
-    memcpy(moved, buffer->bytes, at);
-    for (; at + MOVE_STEP_BYTES <= buffer->capacity; at += MOVE_STEP_BYTES) {
-        memcpy(moved + at, buffer->bytes + at, MOVE_STEP_BYTES);
-        memory_map_release(buffer->bytes + at, MOVE_STEP_BYTES);
-    }
-    memcpy(moved + at, buffer->bytes + at, buffer->capacity - at);
-    memory_free(buffer->bytes);
-    return moved;
-}
 
 void buffer_grow(struct buffer *buffer, size_t room_bytes) {
     size_t needed = buffer->length + room_bytes;
@@ -32,8 +14,7 @@ void buffer_grow(struct buffer *buffer, size_t room_bytes) {
         capacity = BUFFER_CAPACITY_MIN;
     }
     capacity = memory_class_bytes(capacity);
-    buffer->bytes = buffer->length < LARGE_BYTES ? memory_realloc(buffer->bytes, capacity)
-                                                 : move_large(buffer, capacity);
+    buffer->bytes = memory_realloc(buffer->bytes, capacity);
     buffer->capacity = capacity;
 }
 

@@ -3,6 +3,7 @@
 #include "base/file_heap.h"
 
 #include "base/assertion.h"
+#include "base/headroom.h"
 #include "base/memory.h"
 
 #include <errno.h>
@@ -17,8 +18,13 @@
 
 /* Disk space is reserved in steps of this size. Freed objects of this size return their space. */
 #define STEP_BYTES ((size_t)1024 * 1024)
-/* A heap maps at least this multiple of the machine's memory, or this fraction of RLIMIT_AS. */
-#define ADDRESS_SHARE 8
+/* A heap maps up to this multiple of its only object, or else of the machine's memory. */
+#define ADDRESS_FACTOR 8
+#ifdef TARN_SANITIZED
+#define ORDER_MAX 32 /* ThreadSanitizer leaves a program few addresses. */
+#else
+#define ORDER_MAX 44
+#endif
 #define ORDER_MIN 24
 #define ORDER_MASK ((uintptr_t)63)
 /* Size classes for each doubling, as in jemalloc. */
@@ -94,15 +100,21 @@ static unsigned floor_log2(uint64_t number) {
     return 63 - (unsigned)__builtin_clzll(number | 1);
 }
 
-/* Maps all addresses that the heap may ever use, because objects cannot move. */
-static bool map_file(struct file_heap *heap) {
-    uint64_t wanted = (uint64_t)sysconf(_SC_PHYS_PAGES) * memory_page_bytes() * 2 * ADDRESS_SHARE;
+/* Maps all addresses that the heap may ever use, because objects cannot move. Under RLIMIT_AS, it
+ * leaves most of the free addresses to allocations that must not fail. */
+static bool map_file(struct file_heap *heap, size_t object_bytes) {
+    const uint64_t machine = (uint64_t)sysconf(_SC_PHYS_PAGES) * memory_page_bytes();
+    uint64_t wanted = (object_bytes != 0 ? object_bytes : machine) * ADDRESS_FACTOR;
     struct rlimit limit;
-    if (getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur / ADDRESS_SHARE < wanted) {
-        wanted = limit.rlim_cur / ADDRESS_SHARE;
+    const bool is_limited = getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
+    if (is_limited && limit.rlim_cur / ADDRESS_FACTOR < wanted) {
+        wanted = limit.rlim_cur / ADDRESS_FACTOR;
     }
     for (unsigned order = floor_log2(wanted); order >= ORDER_MIN; order--) {
         heap->mapped_bytes = (size_t)1 << order;
+        if (order > ORDER_MAX || (is_limited && !headroom_fits(heap->mapped_bytes / 2))) {
+            continue;
+        }
         heap->bytes =
             mmap(NULL, heap->mapped_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, heap->fd, 0);
         if (heap->bytes != MAP_FAILED) {
@@ -114,14 +126,14 @@ static bool map_file(struct file_heap *heap) {
     return false;
 }
 
-struct file_heap *file_heap_open(const char *directory, uint64_t spare_bytes, int *error) {
+struct file_heap *file_heap_open(const struct file_heap_plan *plan, int *error) {
     struct file_heap *heap = claim();
     if (heap == NULL) {
         *error = -EMFILE;
         return NULL;
     }
-    heap->fd = create_file(directory);
-    if (heap->fd < 0 || !map_file(heap)) {
+    heap->fd = create_file(plan->directory);
+    if (heap->fd < 0 || !map_file(heap, plan->object_bytes)) {
         *error = heap->fd < 0 ? -errno : -ENOMEM;
         destroy(heap);
         return NULL;
@@ -129,7 +141,7 @@ struct file_heap *file_heap_open(const char *directory, uint64_t spare_bytes, in
     for (size_t i = 0; i < CLASSES; i++) {
         heap->free[i] = NULL;
     }
-    heap->spare_bytes = spare_bytes;
+    heap->spare_bytes = plan->spare_bytes;
     heap->top = 0;
     heap->reserved = 0;
     atomic_store(&heap->is_private, false);

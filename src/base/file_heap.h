@@ -29,8 +29,12 @@ struct file_heap;
 /* One bit for each file heap of the process. */
 extern atomic_uint_least64_t file_heaps_in_use;
 
-/* Creates a heap in the directory. The heap never takes the last spare_bytes of the file system. */
-struct file_heap *file_heap_open(const char *directory, uint64_t spare_bytes, int *error);
+struct file_heap_plan {
+    const char *directory;
+    uint64_t spare_bytes; /* of the file system, which the heap never takes */
+    size_t object_bytes;  /* of the heap's only object, or 0 if it will have many */
+};
+struct file_heap *file_heap_open(const struct file_heap_plan *plan, int *error);
 /* Drops the owner's reference. Live objects stay valid. */
 void file_heap_close(struct file_heap *heap);
 

@@ -79,7 +79,34 @@ void *memory_try_alloc(size_t size_bytes) {
     return malloc(size_at_least_one(size_bytes));
 }
 
+/* A block of this size returns its old pages when it grows, in steps of MOVE_STEP_BYTES. */
+#define LARGE_BYTES ((size_t)8 * 1024 * 1024)
+#define MOVE_STEP_BYTES ((size_t)1024 * 1024)
+
+/* Moves a large block to a larger allocation, and releases the old pages as they are copied. With
+ * realloc(), both copies would be resident for some seconds. Returns NULL if there is no memory. */
+static void *grow_in_steps(char *block, size_t size_bytes) {
+    char *moved = memory_try_alloc(size_bytes);
+    if (moved == NULL) {
+        return NULL;
+    }
+    const size_t old_bytes = memory_block_bytes(block);
+    size_t at = -(uintptr_t)block & (memory_page_bytes() - 1);
+    memcpy(moved, block, at);
+    for (; at + MOVE_STEP_BYTES <= old_bytes; at += MOVE_STEP_BYTES) {
+        memcpy(moved + at, block + at, MOVE_STEP_BYTES);
+        memory_map_release(block + at, MOVE_STEP_BYTES);
+    }
+    memcpy(moved + at, block + at, old_bytes - at);
+    memory_free(block);
+    return moved;
+}
+
 void *memory_try_realloc(void *block, size_t size_bytes) {
+    if (UNLIKELY(size_bytes > LARGE_BYTES) && block != NULL && file_heap_find(block) == NULL &&
+        memory_block_bytes(block) >= LARGE_BYTES && memory_block_bytes(block) < size_bytes) {
+        return grow_in_steps(block, size_bytes);
+    }
     if (UNLIKELY(paging_is_in_use())) {
         return paging_realloc(block, size_at_least_one(size_bytes));
     }
@@ -268,7 +295,7 @@ static size_t padding_bytes(void) {
 void *memory_unpad(void *block, size_t size_bytes, size_t content_bytes) {
     const size_t page = padding_bytes();
     if (size_bytes <= page / 2 * SLAB_BLOCK_HALF_PAGES_MAX ||
-        size_bytes > page * UNPADDED_PAGES_MAX) {
+        size_bytes > page * UNPADDED_PAGES_MAX || file_heap_find(block) != NULL) {
         return block;
     }
     if (((uintptr_t)block & (page - 1)) != 0) {
@@ -428,6 +455,7 @@ struct utilization {
 };
 
 bool memory_should_move(const struct memory_mover *mover, const void *block) {
+    ASSERT_IN_TESTS(file_heap_find(block) == NULL);
     struct utilization found;
     if (mallctlbymib(mover->utilization_name, NAME_PARTS(mover->utilization_name), &found,
                      &(size_t){sizeof(found)}, (void *)&block, sizeof(block)) != 0) {
@@ -441,6 +469,7 @@ bool memory_should_move(const struct memory_mover *mover, const void *block) {
 /* The thread's cache would reuse the slab that is being emptied, and another arena would need new
  * slabs. */
 void *memory_move(const struct memory_mover *mover, void *block, size_t size_bytes) {
+    ASSERT(file_heap_find(block) == NULL);
     unsigned arena = 0;
     if (mallctlbymib(mover->arena_name, NAME_PARTS(mover->arena_name), &arena,
                      &(size_t){sizeof(arena)}, (void *)&block, sizeof(block)) != 0) {
@@ -537,6 +566,7 @@ bool memory_should_move(const struct memory_mover *mover, const void *block) {
 
 void *memory_move(const struct memory_mover *mover, void *block, size_t size_bytes) {
     (void)mover;
+    ASSERT(file_heap_find(block) == NULL);
     void *moved = memory_copy(block, size_bytes);
     memory_free(block);
     return moved;

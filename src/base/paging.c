@@ -1,5 +1,6 @@
 #include "base/paging.h"
 
+#include "base/headroom.h"
 #include "base/memory.h"
 
 #include <errno.h>
@@ -7,8 +8,30 @@
 #include <string.h>
 
 #define TRIM_BYTES ((size_t)2 * 1024 * 1024)
+/* A copy takes at most this fraction of the free memory. The value that is decoded from it can be
+ * several times as large. */
+#define FREE_SHARE 4
+/* The memory bound leaves this fraction of the allocated memory for copies, even at maxmemory. */
+#define SLACK_SHARE 16
 
 _Thread_local struct paging *paging_of_thread;
+static atomic_uint_least64_t maxmemory;
+
+void paging_set_maxmemory(uint64_t bytes) {
+    atomic_store(&maxmemory, bytes);
+}
+
+size_t paging_free_bytes(void) {
+    struct memory_totals totals;
+    memory_totals_read(&totals);
+    const uint64_t limit = atomic_load(&maxmemory);
+    size_t bytes =
+        (limit > totals.allocated ? limit - totals.allocated : 0) + totals.allocated / SLACK_SHARE;
+    while (!headroom_has_pages(bytes)) {
+        bytes /= 2;
+    }
+    return bytes / FREE_SHARE;
+}
 
 void paging_begin(struct paging *paging) {
     if (paging_of_thread == NULL) {
@@ -94,7 +117,7 @@ static void refund(size_t size_bytes) {
 /* Whether an allocation belongs in a file. */
 static bool is_paged(const struct paging *paging, size_t size_bytes) {
     if (paging->budget_bytes == 0) {
-        return size_bytes >= PAGING_BUFFER_BYTES_MIN;
+        return size_bytes >= PAGING_BUFFER_BYTES_MIN && size_bytes > paging_free_bytes();
     }
     return paging->error == 0 && paging->used_bytes + size_bytes > paging->budget_bytes;
 }
@@ -108,7 +131,10 @@ static void *alloc_in_file(size_t size_bytes, size_t alignment) {
         return NULL;
     }
     if (paging->heap == NULL) {
-        paging->heap = file_heap_open(paging->directory, paging->spare_bytes, &paging->error);
+        const struct file_heap_plan plan = {.directory = paging->directory,
+                                            .spare_bytes = paging->spare_bytes,
+                                            .object_bytes = has_budget() ? 0 : size_bytes};
+        paging->heap = file_heap_open(&plan, &paging->error);
     }
     void *object = paging->heap == NULL
                        ? NULL

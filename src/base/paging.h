@@ -5,7 +5,8 @@
  * covered.
  *
  *   with a budget      all allocations beyond the budget, in one file
- *   without a budget   only buffers of PAGING_BUFFER_BYTES_MIN or more, each in a file of its own
+ *   without a budget   only buffers of PAGING_BUFFER_BYTES_MIN or more, each in a file of its own,
+ *                      and only if they exceed paging_free_bytes()
  *
  * Any thread may use, resize and free such memory, also after paging_end(). An access may wait for
  * the disk, so the data of a live store must never be allocated while paging is on.
@@ -39,6 +40,12 @@ struct paging {
 
 /* Pages large buffers to the working directory, which is a server's data directory. */
 #define PAGING_OF_BUFFERS ((struct paging){.directory = ".", .spare_bytes = PAGING_SPARE_BYTES})
+
+/* Sets the server's maxmemory, or 0 for none. */
+void paging_set_maxmemory(uint64_t bytes);
+/* Returns how much ordinary memory one temporary copy may take within the server's memory bound.
+ * Takes tens of microseconds. */
+size_t paging_free_bytes(void);
 
 /* Calls may nest. The outermost one decides. */
 void paging_begin(struct paging *paging);

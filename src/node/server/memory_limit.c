@@ -3,6 +3,7 @@
 #include "base/headroom.h"
 #include "base/io/control_group.h"
 #include "base/logger.h"
+#include "base/paging.h"
 #include "base/protocol/info_fields.h"
 #include "node/worker/worker.h"
 
@@ -89,6 +90,7 @@ void memory_limit_apply(struct memory_limit *limit) {
     const uint64_t available = atomic_load(&limit->available_bytes);
     options->maxmemory =
         percent == 0 ? options->maxmemory_setting : (int64_t)(available * percent / 100);
+    paging_set_maxmemory((uint64_t)options->maxmemory);
     if (percent != 0) {
         log_notice("maxmemory is %" PRIu64 " MiB: %" PRIu64 "%% of %" PRIu64 " MiB.",
                    in_mib((uint64_t)options->maxmemory), percent, in_mib(available));

@@ -10,6 +10,8 @@
 
 #include <stdarg.h>
 
+#define ERROR_BYTES 1024
+
 static struct span copy_to(struct buffer *room, struct span text) {
     const struct span copy = span_of(room->bytes + room->length, text.length);
     buffer_append_span(room, text);
@@ -82,6 +84,8 @@ struct undo_job *undo_job_new(const struct session *session, const struct undo_r
     note_append_arguments(&job->note_arguments, session->args + 1, session->args_count - 1);
     job->note.command = span_of_string("UNDO");
     job->note.arguments = buffer_span(&job->note_arguments);
+    /* A message in paged memory would keep the whole temporary file until the job is freed. */
+    buffer_reserve(&job->error, ERROR_BYTES);
     return job;
 }
 

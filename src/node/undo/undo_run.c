@@ -359,8 +359,10 @@ static size_t budget_bytes(const struct undo_job *job) {
     const uint64_t size = job->options.maxmemory != 0 ? (uint64_t)job->options.maxmemory
                                                       : node_counted_memory(&job->server->node);
     const size_t budget = BUDGET_BYTES_MIN + size / BUDGET_SHARE;
-    return budget < BUDGET_PARTS * PAST_PART_BYTES_MAX ? budget
-                                                       : BUDGET_PARTS * PAST_PART_BYTES_MAX;
+    const size_t usual_max = BUDGET_PARTS * PAST_PART_BYTES_MAX;
+    const size_t usual = budget < usual_max ? budget : usual_max;
+    const size_t free_bytes = paging_free_bytes();
+    return usual > free_bytes ? usual : free_bytes;
 }
 
 /* Rebuilds the chosen keys of the moment, and exports or compares them. */
@@ -373,6 +375,7 @@ static void rebuild(struct run *run) {
     }
     struct paging paging = {
         .directory = ".", .budget_bytes = budget_bytes(job), .spare_bytes = DISK_SPARE_BYTES};
+    const size_t part_bytes = paging.budget_bytes / BUDGET_PARTS;
     const struct past_plan plan = {.moment = &run->moment,
                                    .log = run->has_files ? run->files.files.log : NULL,
                                    .choice = &job->request.choice,
@@ -382,7 +385,8 @@ static void rebuild(struct run *run) {
                                    .scratch = &run->folder,
                                    .scratch_name = run->scratch_name,
                                    .scratch_bytes_max = file_system_free(".") / 2 + 1,
-                                   .part_bytes_max = paging.budget_bytes / BUDGET_PARTS,
+                                   .part_bytes_max =
+                                       part_bytes < PAST_PART_BYTES_MAX ? part_bytes : 0,
                                    .pace = run->pace,
                                    .report = &run->report};
     paging_begin(&paging);

@@ -94,7 +94,11 @@ uint64_t node_log_memory_all(const struct node *node) {
 
 /* Memory that workers allocate and that is not data: for images, for the log, for reads of cold
  * values, and for the key samples of eviction. The server's other threads have an arena of their
- * own, which memory_totals_read() tells apart. */
+ * own, which memory_totals_read() tells apart.
+ *
+ * The sum includes paged blocks (base/paging.h), which the allocator does not count. Until such a
+ * block is written, too little of the clients' buffers counts toward maxmemory. Data always counts
+ * in full. */
 static uint64_t own_bytes_of_workers(const struct node *node) {
     uint64_t sample_bytes = 0;
     for (uint32_t i = 0; i < node->keyspace->store_count; i++) {

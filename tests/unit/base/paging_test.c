@@ -1,5 +1,6 @@
 #include "base/paging.h"
 
+#include "base/headroom.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "tests/unit/unit.h"
@@ -86,6 +87,37 @@ START_TEST(another_thread_can_grow_and_free_a_large_buffer) {
 }
 END_TEST
 
+static bool pages_a_buffer(void) {
+    void *buffer = paging_try_realloc_buffer(NULL, PAGING_BUFFER_BYTES_MIN);
+    const bool was_paged = is_paged(buffer);
+    memory_free(buffer);
+    return was_paged;
+}
+
+START_TEST(a_buffer_is_paged_only_if_memory_is_short) {
+    paging_set_maxmemory(64 * MIB);
+    ck_assert(pages_a_buffer());
+    paging_set_maxmemory(1024 * MIB);
+    ck_assert(!pages_a_buffer());
+    headroom_set_limits(&(struct headroom_limits){.resident_bytes = 64 * MIB});
+    ck_assert(pages_a_buffer());
+    headroom_set_limits(&(struct headroom_limits){0});
+    paging_set_maxmemory(0);
+}
+END_TEST
+
+START_TEST(a_paged_block_has_no_padding_to_release) {
+    struct paging paging = with_budget();
+    paging.budget_bytes = 1;
+    paging_begin(&paging);
+    struct block *block = block_try_new(BLOCK_BYTES_MIN);
+    ck_assert(block_try_reserve(&block, block->capacity + 1));
+    ck_assert(is_paged(block));
+    block_release(block);
+    paging_end(&paging);
+}
+END_TEST
+
 /* Expects that ordinary memory stands in for the file. */
 static void expect_fallback(struct paging paging, int error) {
     paging_begin(&paging);
@@ -128,6 +160,8 @@ int main(void) {
         only_memory_beyond_the_budget_is_paged,
         objects_keep_their_content_while_they_are_resized,
         another_thread_can_grow_and_free_a_large_buffer,
+        a_buffer_is_paged_only_if_memory_is_short,
+        a_paged_block_has_no_padding_to_release,
         a_full_disk_is_reported_and_an_unusable_directory_is_not,
         a_rescued_heap_keeps_its_content_and_fails_the_work,
     };

@@ -717,6 +717,10 @@ void cut_unshare_string(struct cut *cut, struct block *block) {
         if (is_string(value) && entry_block(value->entry) == block &&
             block->length >= PAGING_BUFFER_BYTES_MIN &&
             paging_try_reserve_block(&copy, block->length)) {
+            if (file_heap_find(copy) == NULL) {
+                block_release(copy); /* The writer makes the copy, and accounts for it. */
+                return;
+            }
             ASSERT(!value->is_owned);
             memcpy(copy->bytes + value->position, block->bytes + value->position,
                    block->length - value->position);

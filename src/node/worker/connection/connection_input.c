@@ -260,7 +260,9 @@ static bool is_reading_restore(const struct connection *connection) {
 static bool large_reserve(const struct connection *connection, struct block **block,
                           size_t capacity) {
     if (capacity >= PAGING_BUFFER_BYTES_MIN && is_reading_restore(connection)) {
-        return paging_try_reserve_block(block, capacity);
+        const bool is_new = *block == NULL;
+        return paging_try_reserve_block(block, capacity) &&
+               (is_new || file_heap_find(*block) != NULL || headroom_has_pages(capacity));
     }
     if (*block != NULL) {
         return headroom_has_pages(capacity) && block_try_reserve(block, capacity);
