@@ -42,9 +42,9 @@ void image_chunk_free(struct image_chunk *chunk) {
     memory_free(chunk);
 }
 
-/* An element is never split, so a very large one is copied to paged memory. */
+/* Elements and buckets are never split, so very large ones are copied to paged memory. */
 static void reserve_paged(struct buffer *bytes, size_t room_bytes) {
-    if (UNLIKELY(room_bytes >= PAGING_BUFFER_BYTES_MIN)) {
+    if (UNLIKELY(bytes->length + room_bytes >= PAGING_BUFFER_BYTES_MIN)) {
         struct paging paging = PAGING_OF_BUFFERS;
         paging_begin(&paging);
         buffer_reserve(bytes, room_bytes);

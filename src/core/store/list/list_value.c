@@ -314,15 +314,20 @@ static void visit_at(uint64_t index, struct span value, element_visit *visit, vo
     visit(span_of(name, (size_t)(varint_write(name, index) - name)), value, context);
 }
 
+/* A leaf can refer to over a hundred large elements, so a step also ends after this many bytes. */
+#define WALK_BYTES ((size_t)64 * 1024)
+
 uint64_t list_value_walk(const struct entry *entry, uint64_t position, element_visit *visit,
                          void *context) {
     struct list_reader reader;
     struct sequence_element element;
     list_reader_open(&reader, entry, position, false);
     uint64_t end = reader.length;
+    size_t bytes = 0;
     while (reader.index < end && list_reader_next(&reader, &element)) {
         if (!is_pack(entry)) {
-            end = reader.index + reader.rest.count;
+            bytes += element.bytes.length;
+            end = reader.index + (bytes < WALK_BYTES ? reader.rest.count : 0);
         }
         visit_at(reader.index - 1, element.bytes, visit, context);
     }
