@@ -414,12 +414,14 @@ void memory_forget_freed(void) {
 #define PURGE_RETRY_US 500
 #define PURGE_LEFT_BYTES_MAX ((size_t)4 * 1024 * 1024)
 
-/* jemalloc silently skips an arena that another thread is purging. The mutex excludes our threads,
+/* jemalloc silently skips an arena that another thread is purging. The flag excludes our threads,
  * and the retries outlast jemalloc's own. */
 void memory_purge(void) {
-    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    static atomic_flag is_purging = ATOMIC_FLAG_INIT;
     memory_forget_freed();
-    pthread_mutex_lock(&mutex);
+    while (atomic_flag_test_and_set(&is_purging)) {
+        usleep(PURGE_RETRY_US);
+    }
     for (int tries = 0; tries < PURGE_TRIES_MAX; tries++) {
         struct memory_totals totals;
         mallctl("arena." TEXT_OF_VALUE(MALLCTL_ARENAS_ALL) ".purge", NULL, NULL, NULL, 0);
@@ -429,7 +431,7 @@ void memory_purge(void) {
         }
         usleep(PURGE_RETRY_US);
     }
-    pthread_mutex_unlock(&mutex);
+    atomic_flag_clear(&is_purging);
 }
 
 #define NAME_PARTS(name) (sizeof(name) / sizeof((name)[0]))
