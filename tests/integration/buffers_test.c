@@ -65,9 +65,6 @@ static void check_refusals(redisContext *client) {
         "ZRANDMEMBER z -5000 WITHSCORES",
         "HRANDFIELD h -5000 WITHVALUES",
         "HRANDFIELD h -9223372036854775807",
-        "SETRANGE new 500000000 x",
-        "SETBIT new 4000000000 1",
-        "SORT l BY nosort GET *->f STORE new",
     };
     fill(client);
     for (size_t i = 0; i < UNIT_COUNT(refused); i++) {
@@ -79,6 +76,9 @@ static void check_refusals(redisContext *client) {
 static void check_amplifiers(const struct server *server) {
     redisContext *client = server_connect(server);
     check_refusals(client);
+    EXPECT_PART(client, "-OOM", "SETRANGE new 500000000 x");
+    EXPECT_PART(client, "-OOM", "SETBIT new 4000000000 1");
+    EXPECT_PART(client, "-OOM", "SORT l BY nosort GET *->f STORE new");
     EXPECT_PART(client, "Insufficient memory", "LCS text text");
     expect_script(client, "OOM", "return redis.call('sort', 'l', 'by', 'nosort', 'get', '*->f')");
     EXPECT(client, ":0", "EXISTS new");
@@ -100,12 +100,13 @@ static void expect_elements(redisContext *client, size_t count, const char *comm
     freeReplyObject(reply);
 }
 
-START_TEST(maxmemory_bounds_new_values_and_repetitions_but_no_other_reply) {
+START_TEST(maxmemory_bounds_repetitions_but_no_other_result) {
     struct server server = server_start("--workers 3", NO_WAL, "--maxmemory 32mb", NULL);
     redisContext *client = server_connect(&server);
     check_refusals(client);
     expect_peak(&server, 300 * MIB);
     expect_elements(client, 800, "SORT l BY nosort LIMIT 0 800 GET *->f");
+    EXPECT(client, ":40000001", "SETRANGE new 40000000 x");
     redisFree(client);
     server_stop(&server);
 }
@@ -413,7 +414,7 @@ END_TEST
 
 int main(void) {
     const TTest *const tests[] = {
-        maxmemory_bounds_new_values_and_repetitions_but_no_other_reply,
+        maxmemory_bounds_repetitions_but_no_other_result,
         a_lack_of_memory_refuses_large_requests_and_loses_no_element,
         a_lack_of_memory_shortens_the_backlog_in_memory,
         a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,

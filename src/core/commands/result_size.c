@@ -17,14 +17,8 @@ static bool require_memory(struct call *call, bool fits) {
 }
 
 bool result_size_check(struct call *call, size_t bytes, bool is_string) {
-    const struct store_options *options = call->environment->options;
     if (call->is_of_primary) {
         return true;
-    }
-    if (bytes > RESULT_TOLERATED_BYTES && options->maxmemory != 0 &&
-        bytes > (size_t)options->maxmemory && options->cold_size_max == 0) {
-        reply_error(call->reply, "OOM command would add more data than 'maxmemory' allows");
-        return false;
     }
     if (!is_string) {
         return working_memory_check(call, bytes * COLLECTION_COPIES);

@@ -1,8 +1,8 @@
 /* Checks the memory for what a command computes, before the command changes anything.
  *
  * Admission sees only the request, but SETRANGE, COPY or SORT can make a huge value from a few
- * bytes. Such a result must fit in the available memory (base/headroom.h), and must not by itself
- * exceed maxmemory, unless tiered storage is on. The result of a preview must also be within its
+ * bytes. Such a result must fit in the available memory (base/headroom.h). It may exceed
+ * maxmemory, like any other last write. The result of a preview must also be within its
  * copy limit. Commands from a Redis primary are never refused, because their writes would be lost.
  *
  * If a check returns false, it has written the error reply.
@@ -11,9 +11,6 @@
 #define TARN_COMMANDS_RESULT_SIZE_H
 
 #include "core/commands/call.h"
-
-/* A result of up to this size may exceed maxmemory, like any other last write. */
-#define RESULT_TOLERATED_BYTES ((size_t)32 * 1024 * 1024)
 
 /* Whether the command may add this many bytes to a string, or else to a collection. */
 bool result_size_check(struct call *call, size_t bytes, bool is_string);
