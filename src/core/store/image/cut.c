@@ -234,8 +234,27 @@ static struct elements_record record_begin(struct cut *cut, struct cut_value *va
         .cut = cut, .value = value, .chunk = chunk, .bytes_before = image_chunk_bytes(chunk)};
 }
 
+static void record_end(const struct elements_record *record) {
+    if (record->has_elements) {
+        image_write_elements_end(record->chunk);
+    }
+    struct cut_work *work = record->cut->work;
+    if (work != NULL) {
+        work->bytes += image_chunk_bytes(record->chunk) - record->bytes_before;
+        work->buckets += record->pieces;
+    }
+}
+
+/* Writes an element. A bucket of large elements is split over several chunks, because a receiver
+ * needs memory for a whole chunk. */
 static void record_visit(struct span name, struct span value, void *context) {
     struct elements_record *record = context;
+    if (UNLIKELY(record->value->fields.table != NULL &&
+                 image_chunk_bytes(record->chunk) - record->bytes_before >= IMAGE_CHUNK_BYTES)) {
+        record_end(record);
+        *record = record_begin(record->cut, record->value);
+        record->pieces = CUT_FIELD_BUCKETS; /* No further bucket follows. */
+    }
     if (!record->has_elements) {
         struct image_key key =
             image_key_of(record->value->entry, cut_access_owner(&record->cut->plan));
@@ -256,17 +275,6 @@ static uint64_t record_add(struct elements_record *record, uint64_t position) {
 static bool record_has_room(const struct elements_record *record) {
     return record->pieces < CUT_FIELD_BUCKETS &&
            image_chunk_bytes(record->chunk) - record->bytes_before < CUT_BYTES_AT_ONCE;
-}
-
-static void record_end(const struct elements_record *record) {
-    if (record->has_elements) {
-        image_write_elements_end(record->chunk);
-    }
-    struct cut_work *work = record->cut->work;
-    if (work != NULL) {
-        work->bytes += image_chunk_bytes(record->chunk) - record->bytes_before;
-        work->buckets += record->pieces;
-    }
 }
 
 /* The next buckets of a collection's table; true when they were the last. */

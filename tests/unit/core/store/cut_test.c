@@ -486,6 +486,26 @@ START_TEST(empty_bucket_of_a_large_hash_is_no_record) {
 }
 END_TEST
 
+START_TEST(bucket_of_large_fields_is_split_over_chunks) {
+    static const char value[IMAGE_CHUNK_BYTES];
+    struct fixture *fixture = fixture_open(1);
+    struct place place = place_of(fixture, span_of_string("{1}:long"));
+    for (char name = 0; name < TABLE_BUCKET_CELLS; name++) {
+        effect_apply(&place, &(struct effect){.kind = EFFECT_HASH_PUT,
+                                              .field = span_of(&name, 1),
+                                              .value = span_of(value, sizeof(value))});
+    }
+    struct cut *cut = cut_of(fixture);
+    while (!cut_step(cut, &(struct cut_work){0})) {
+    }
+    cut_free(cut);
+    ck_assert_uint_ge(fixture->chunks, TABLE_BUCKET_CELLS);
+    ck_assert_uint_eq(digest_slot(fixture->target, place.slot, SEED),
+                      fixture->begun_digests[place.slot]);
+    fixture_close(fixture);
+}
+END_TEST
+
 /* Its table goes to the cut, and the rest at once. */
 START_TEST(hash_whose_fields_expire_since_it_is_cut_leaves_no_memory_behind) {
     size_t used_bytes[2];
@@ -901,6 +921,7 @@ int main(void) {
         cut_step_ends_within_its_bounds,
         slot_without_keys_counts_a_bucket_for_each_database,
         empty_bucket_of_a_large_hash_is_no_record,
+        bucket_of_large_fields_is_split_over_chunks,
         hash_whose_fields_expire_since_it_is_cut_leaves_no_memory_behind,
         slot_whose_table_shrinks_meanwhile_is_whole,
         hash_that_goes_to_another_slot_is_in_the_image_of_its_first,
