@@ -73,6 +73,8 @@ struct applying {
     struct lane *lanes;
     struct visit visit; /* for joint parts */
     atomic_bool is_visiting;
+    atomic_uint_least64_t
+        bytes_before_sync;      /* the memory in use when snapshots were last requested */
     atomic_bool is_over_memory; /* as of the last slot snapshot that a worker has loaded */
     atomic_bool has_discarded;
     atomic_bool is_remote;
@@ -312,6 +314,7 @@ static void hand_over_slots(struct applying *applying, enum part_kind kind,
 }
 
 void applying_await(struct applying *applying, const struct slot_set *slots) {
+    atomic_store(&applying->bytes_before_sync, node_counted_memory(applying->node));
     hand_over_slots(applying, PART_AWAIT, slots);
 }
 
@@ -606,7 +609,9 @@ static size_t shortage_bytes(const struct applying *applying, size_t chunk_bytes
         return most;
     }
     const uint64_t maxmemory = (uint64_t)applying->node->store_options->maxmemory;
-    const uint64_t limit = maxmemory + maxmemory / OVER_MEMORY_SHARE + OVER_MEMORY_BYTES;
+    const uint64_t before = atomic_load(&applying->bytes_before_sync);
+    const uint64_t allowed = before > maxmemory ? before : maxmemory;
+    const uint64_t limit = allowed + allowed / OVER_MEMORY_SHARE + OVER_MEMORY_BYTES;
     const uint64_t needed = node_counted_memory(applying->node) + chunk_bytes;
     if (maxmemory == 0 || needed <= limit || atomic_load(&applying->is_remote)) {
         return 0;
