@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -48,6 +49,7 @@ struct file_heap {
     uint64_t spare_bytes;
     int fd;
     atomic_bool is_private;
+    atomic_uint faults;
     struct header *free[CLASSES];
     atomic_size_t references;
     size_t top;
@@ -145,6 +147,7 @@ struct file_heap *file_heap_open(const struct file_heap_plan *plan, int *error) 
     heap->top = 0;
     heap->reserved = 0;
     atomic_store(&heap->is_private, false);
+    atomic_store(&heap->faults, 0);
     atomic_store(&heap->references, 1);
     return heap;
 }
@@ -303,9 +306,19 @@ void file_heap_trim(struct file_heap *heap) {
     }
 }
 
+/* Other threads can fault while the first one replaces the mapping. They retry this often, once per
+ * millisecond. */
+#define FAULTS_MAX 1000
+
 bool file_heap_rescue(const void *address) {
     struct file_heap *heap = file_heap_find(address);
-    return heap != NULL && !atomic_exchange(&heap->is_private, true) &&
-           mmap(heap->bytes, heap->reserved, PROT_READ | PROT_WRITE,
+    if (heap == NULL) {
+        return false;
+    }
+    if (atomic_exchange(&heap->is_private, true)) {
+        (void)poll(NULL, 0, 1);
+        return atomic_fetch_add(&heap->faults, 1) < FAULTS_MAX;
+    }
+    return mmap(heap->bytes, heap->reserved, PROT_READ | PROT_WRITE,
                 MAP_PRIVATE | MAP_FIXED | MAP_NORESERVE, heap->fd, 0) != MAP_FAILED;
 }

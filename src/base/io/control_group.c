@@ -171,6 +171,9 @@ bool control_group_memory(const char *root, struct group_memory *memory) {
 
 /* Returns how much more the current group may swap. Version 1 limits memory and swap together. */
 static uint64_t read_free_swap(struct walk *walk) {
+    if (walk->is_version_1 && read_text(walk, "memory.swappiness")[0] == '0') {
+        return 0;
+    }
     const char *text =
         read_text(walk, walk->is_version_1 ? "memory.memsw.limit_in_bytes" : "memory.swap.max");
     const uint64_t limit = number_of(text);
@@ -190,8 +193,10 @@ uint64_t control_group_free_swap(const char *root) {
     buffer_append_string(&walk.folder, root);
     uint64_t lowest =
         1024 * statistic(span_of_string(read_text(&walk, "proc/meminfo")), "SwapFree:");
+    /* With this setting, the kernel kills a cgroup at its limit rather than swap. */
+    const bool avoids_swap = lowest != 0 && read_text(&walk, "proc/sys/vm/swappiness")[0] == '0';
     walk_end(&walk);
-    if (lowest == 0) {
+    if (lowest == 0 || avoids_swap) {
         return 0;
     }
     walk = walk_begin(span_of_string(root), "memory");

@@ -104,6 +104,9 @@ START_TEST(free_swap_is_the_least_that_the_machine_and_the_groups_allow) {
         {{MOCK_V1 "/memory.limit_in_bytes", "500\n"}, 2048},
         {{MOCK_V1 "/memory.memsw.limit_in_bytes", "900\n"}, 400},
         {{MOCK_V1 "/memory.stat", "total_swap 100\n"}, 300},
+        {{MOCK_V1 "/memory.swappiness", "0\n"}, 0},
+        {{MOCK_V1 "/memory.swappiness", "60\n"}, 300},
+        {{"/proc/sys/vm/swappiness", "0\n"}, 0},
     };
     char root[UNIT_FOLDER_BYTES];
     unit_folder_make(root);
