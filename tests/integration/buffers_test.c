@@ -140,13 +140,14 @@ START_TEST(a_lack_of_memory_refuses_large_requests_and_loses_no_element) {
         "LMOVEM digits new LEFT LEFT COUNT 120000 OBO",
         "DUMP l",
         "COPY l new",
+        "RENAME l b", /* to the other worker's store */
         "JSON.GET j $..*",
         "JSON.SET numbers $[*] \"0123456789012345678901234567890123456789\"",
         "SETRANGE new 1000000 x",
     };
     char root[UNIT_FOLDER_BYTES];
     unit_folder_make(root);
-    struct server server = server_start("--workers 1", NO_WAL, "--control-group-root", root, NULL);
+    struct server server = server_start("--workers 2", NO_WAL, "--control-group-root", root, NULL);
     redisContext *client = server_connect(&server);
     expect_script(
         client, "OK",
@@ -156,6 +157,7 @@ START_TEST(a_lack_of_memory_refuses_large_requests_and_loses_no_element) {
         "c('json.arrappend', 'j', '$', cjson.encode(v)) c('rpush', 'digits', v:byte(1, 200)) end "
         "c('json.set', 'numbers', '$', '[' .. ('1,'):rep(12e4) .. '1]') "
         "return c('xgroup', 'create', 'x', 'g', 0)");
+    redisReply *dump = redisCommand(client, "DUMP digits");
     exhaust_memory(client, root);
     const long long changes = info(client, "rdb_changes_since_last_save");
     for (size_t i = 0; i < UNIT_COUNT(refused); i++) {
@@ -163,6 +165,17 @@ START_TEST(a_lack_of_memory_refuses_large_requests_and_loses_no_element) {
     }
     ck_assert_int_eq(info(client, "rdb_changes_since_last_save"), changes);
     EXPECT(client, ":1", "COPY text shared");
+    EXPECT_PART(client, "-OOM", "SETBIT shared 0 1");
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "SMEMBERS s");
+    EXPECT(client, "+QUEUED", "LPOP digits");
+    EXPECT_PART(client, "at once 120]", "EXEC");
+    redisReply *restored = redisCommand(client, "RESTORE s 0 %b REPLACE", dump->str, dump->len);
+    ck_assert_msg(restored->type == REDIS_REPLY_ERROR && strstr(restored->str, "OOM") != NULL, "%s",
+                  restored->str);
+    EXPECT(client, ":600", "SCARD s");
+    freeReplyObject(restored);
+    freeReplyObject(dump);
     expect_script(
         client, "600",
         "local n = 0 for i = 1, 2 do n = n + #redis.call('xreadgroup', 'group', 'g', 'c', "

@@ -73,6 +73,8 @@ struct call_environment {
      * tells the cluster that the level will be needed soon. NULL: all levels can be written. */
     bool (*request_level)(void *context, unsigned level, struct buffer *error);
     void *level_context;
+    size_t result_bytes_max; /* of the data that one command may add; 0: no limit. result_size.h */
+    bool is_committed;       /* the commands are one shard's part of a committed transaction */
 };
 
 /* State of a command that asks worker by worker (COMMAND_GATHERS): it runs once on each, in the

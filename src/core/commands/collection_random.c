@@ -150,7 +150,7 @@ static void reply_repeated(struct draw *draw, uint64_t count) {
     struct reply *reply = draw->call->reply;
     const struct reply_mark mark = reply_mark_here(reply);
     const size_t before = reply_own_bytes(reply);
-    bool is_predicted = false;
+    bool is_predicted = draw->call->is_of_primary; /* A primary's script is never refused. */
     reply_count(draw, count);
     for (uint64_t done = 1; done <= count && !reply_is_full(reply); done++) {
         struct element element;

@@ -16,11 +16,14 @@ static bool require_memory(struct call *call, bool fits) {
     return fits;
 }
 
-bool result_size_check(struct call *call, size_t bytes, bool is_string) {
+bool result_size_check(struct call *call, size_t bytes, bool is_one_copy) {
     if (call->is_of_primary) {
         return true;
     }
-    if (!is_string) {
+    if (call->environment->result_bytes_max != 0 && bytes > call->environment->result_bytes_max) {
+        return require_memory(call, false);
+    }
+    if (!is_one_copy) {
         return working_memory_check(call, bytes * COLLECTION_COPIES);
     }
     return bytes < STRING_CHECKED_BYTES ||

@@ -12,8 +12,9 @@
 
 #include "core/commands/call.h"
 
-/* Whether the command may add this many bytes to a string, or else to a collection. */
-bool result_size_check(struct call *call, size_t bytes, bool is_string);
+/* Whether the command may add this many bytes to the data. Unless is_one_copy, they are a new
+ * collection, which needs temporary copies too. */
+bool result_size_check(struct call *call, size_t bytes, bool is_one_copy);
 
 /* The size of a collection so far. Starts zeroed. */
 struct result_size {

@@ -1,8 +1,10 @@
 #include "core/undo/old_value.h"
 
+#include "base/headroom.h"
 #include "base/paging.h"
 #include "core/store/slot_memory.h"
 
+#define SAMPLED_ELEMENTS 1024
 /* A payload from this size on gets a block, which the log takes without a copy. */
 #define PIECE_BYTES BLOCK_BYTES_MIN
 
@@ -18,7 +20,7 @@ static struct span payload_of(const struct old_value *value) {
 static void begin_copy(struct old_value *value, size_t size_bytes) {
     ASSERT(value->block == NULL);
     if (is_string(value)) {
-        value->block = block_try_new(size_bytes);
+        value->block = headroom_has_pages(size_bytes) ? block_try_new(size_bytes) : NULL;
     } else {
         paging_try_reserve_block(&value->block, size_bytes);
     }
@@ -54,8 +56,12 @@ static void end_decoding(struct old_value *value, enum value_decode_status statu
     value->stage = status == VALUE_DECODED ? OLD_VALUE_READY : OLD_VALUE_NO_MEMORY;
 }
 
+/* Starts to build the value in the live store, if it fits beside the key's current value. */
 static void begin_decoding(struct old_value *value, struct store *store) {
-    if (value_decode_begin(store, payload_of(value), &value->decoding)) {
+    if (value->block != NULL &&
+        !headroom_has_pages(value_memory_bytes(store, value->past, SAMPLED_ELEMENTS))) {
+        end_decoding(value, VALUE_NO_MEMORY);
+    } else if (value_decode_begin(store, payload_of(value), &value->decoding)) {
         value->stage = OLD_VALUE_DECODES;
     } else {
         end_decoding(value, value_decode(store, payload_of(value), &value->content));

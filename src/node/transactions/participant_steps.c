@@ -62,7 +62,9 @@ static void run_pinned(void *host) {
     const int64_t now_ms = worker->now_ms;
     worker->now_ms = stepping->participant->core.time_ms;
     stepping->participant->is_running = true;
+    worker->executor.environment.is_committed = participant_runs_commit(stepping->connection);
     run_queue(stepping);
+    worker->executor.environment.is_committed = false;
     stepping->participant->is_running = false;
     worker->now_ms = now_ms;
 }

@@ -2,6 +2,7 @@
 
 #include "core/commands/arguments.h"
 #include "core/commands/json/json_update.h"
+#include "core/commands/result_size.h"
 
 /* Changes the arrays among the matches of the path in argument i. */
 static void change_arrays(struct json_update *update, uint32_t i, struct json_changer changer) {
@@ -88,6 +89,10 @@ static bool pop_from_match(struct json_update *update, const struct json_match *
         return false;
     }
     json_reply_value(&update->request, &element);
+    if (UNLIKELY(result_reply_lacks_memory(update->request.call))) {
+        return json_request_fail(&update->request,
+                                 "OOM The reply is too large for the available memory");
+    }
     return plan_removal(update, match, (struct range){.start = index, .end = index});
 }
 

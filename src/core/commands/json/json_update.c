@@ -150,9 +150,11 @@ static bool check_limits(struct json_update *update, const struct json_intent *i
         return json_request_fail(&update->request,
                                  "OOM command would add more JSON than 'maxmemory' allows");
     }
-    /* The added text goes into both the document and the WAL. */
+    /* The added text goes into both the document and the WAL. One shard must not refuse its part
+     * of a committed JSON.MSET, which was checked before the commit. */
     if (update->growth_bytes / HEADROOM_SMALL_BYTES != steps_before &&
         update->growth_bytes <= JSON_TEXT_BYTES_MAX && !update->request.call->is_of_primary &&
+        !update->request.call->environment->is_committed &&
         !headroom_fits(2 * update->growth_bytes)) {
         return json_request_fail(&update->request,
                                  "OOM command would add more JSON than fits in memory");

@@ -166,10 +166,27 @@ static void rename_in_slot(struct call *call, struct place *source, struct place
               });
 }
 
-/* Puts the value under the new name, and deletes the old one. The value is copied if the store
- * counts memory per slot. Otherwise a collection's memory would still count for its old slot. */
+/* Whether a value can go to another slot of the target store without a copy. It is copied if the
+ * store counts memory per slot. Otherwise a collection's memory would still count for its old
+ * slot. */
+static bool can_hand_over(const struct place *source, const struct store *target) {
+    return source->store == target && target->slot_bytes == NULL;
+}
+
+/* Whether there is memory for the copy that a rename may make. If not, the reply says so. */
+static bool may_rename(struct call *call, struct place *source) {
+    const struct entry *entry = place_entry(source);
+    if (!entry_kind_is_large(entry_kind(entry))) {
+        return true;
+    }
+    const uint16_t slot = slot_of_key(call->args[2]);
+    return slot == source->slot || can_hand_over(source, call_store(call, slot)) ||
+           result_size_check(call, value_memory_bytes(source->store, entry, 0), true);
+}
+
+/* Puts the value under the new name, and deletes the old one. */
 static void rename_over_slots(struct call *call, struct place *source, struct place *target) {
-    bool hands_over = source->store == target->store && source->store->slot_bytes == NULL;
+    bool hands_over = can_hand_over(source, target->store);
     const struct entry *entry = place_entry(source);
     uint32_t access = entry_access(entry);
     carry(call, &(struct carriage){
@@ -201,7 +218,7 @@ static bool rename_key(struct call *call, struct place *source, bool must_be_new
     return true;
 }
 
-/* Answers whether the key has the new name now; the reply is written when there is no such key. */
+/* Sets whether the key has the new name now. Returns false after an error reply. */
 static bool rename_or_refuse(struct call *call, bool must_be_new, bool *is_renamed) {
     struct place source;
     if (keys_write(call, call->args[1], &source) == NULL) {
@@ -210,8 +227,10 @@ static bool rename_or_refuse(struct call *call, bool must_be_new, bool *is_renam
     }
     if (span_equal(call->args[1], call->args[2])) {
         *is_renamed = !must_be_new;
-    } else {
+    } else if (may_rename(call, &source)) {
         *is_renamed = rename_key(call, &source, must_be_new);
+    } else {
+        return false;
     }
     return true;
 }

@@ -1,6 +1,7 @@
 #include "core/commands/keyspace/restoring.h"
 
 #include "base/hash/crc64.h"
+#include "base/headroom.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/hash_template.h"
 
@@ -47,6 +48,9 @@ static enum value_decode_status begin(struct restoring *restoring, struct store 
     if (status != VALUE_DECODED) {
         return status;
     }
+    if (!restoring->is_of_primary && !headroom_has_pages(restoring->payload.length)) {
+        return VALUE_NO_MEMORY;
+    }
     restoring->is_decoding = value_decode_begin(store, restoring->payload, &restoring->decoding);
     return restoring->is_decoding ? VALUE_DECODED
                                   : value_decode(store, restoring->payload, &restoring->content);
@@ -73,6 +77,10 @@ enum restoring_status restoring_step(struct restoring *restoring, struct store *
     }
     if (restoring->is_decoding) {
         if (!decoding_step(&restoring->decoding)) {
+            /* A value can be many times as large as its payload. */
+            if (!restoring->is_of_primary && !headroom_has_pages(2 * HEADROOM_SMALL_BYTES)) {
+                restoring->decoding.status = VALUE_NO_MEMORY;
+            }
             return RESTORING_UNFINISHED;
         }
         restoring->is_decoding = false;

@@ -463,7 +463,8 @@ static void reply_long_entry(struct reply *reply, struct entries_reader *entry) 
     reply_array(reply, 4);
     stream_reply_id(reply, entry->id);
     reply_array(reply, 2 * entry->fields_count);
-    while (!reply_is_full(reply) && entries_field(entry, &name, &value)) {
+    const bool is_full = reply_is_full(reply);
+    while (!is_full && entries_field(entry, &name, &value)) {
         reply_bulk(reply, name);
         reply_bulk(reply, value);
     }
@@ -548,7 +549,7 @@ static uint64_t answer_new(struct call *call, struct group_read *group, uint64_t
     struct entries_reader entry;
     struct stream_id first = group->group->last_id;
     uint64_t count = 0;
-    if (!stream_id_increment(&first)) {
+    if (!stream_id_increment(&first) || (claimed != 0 && result_reply_lacks_memory(call))) {
         return 0;
     }
     entries_open(&entry, &group->stream->entries, first, STREAM_ID_MAX, false);

@@ -1,8 +1,10 @@
 #include "core/commands/string/string.h"
 
+#include "base/headroom.h"
 #include "core/commands/arguments.h"
 #include "core/commands/result_size.h"
 #include "core/commands/value_needs.h"
+#include "core/store/image/cut.h"
 
 /* ---- reading ---- */
 
@@ -48,13 +50,25 @@ static void string_length(struct call *call) {
     }
 }
 
+/* Returns the memory that a change of the string allocates. A block that another key or a reply
+ * shares is copied. */
+static size_t patch_bytes(const struct place *place, size_t length_bytes) {
+    const struct entry *entry = place->cell == NULL ? NULL : table_cell_element(*place->cell);
+    const size_t old_bytes = entry == NULL ? 0 : value_string_length(entry);
+    const size_t growth = length_bytes > old_bytes ? length_bytes - old_bytes : 0;
+    if (LIKELY(old_bytes < HEADROOM_SMALL_BYTES)) {
+        return growth;
+    }
+    if (place->store->open_cut != NULL) {
+        cut_unshare_string(place->store->open_cut, entry_block(entry));
+    }
+    return growth + (block_is_shared(entry_block(entry)) ? old_bytes : 0);
+}
+
 bool string_reserve(struct call *call, const struct place *place, size_t length_bytes) {
-    if (UNLIKELY(length_bytes >= BLOCK_BYTES_MIN)) {
-        const size_t old_bytes =
-            place->cell == NULL ? 0 : value_string_length(table_cell_element(*place->cell));
-        if (length_bytes > old_bytes && !result_size_check(call, length_bytes - old_bytes, true)) {
-            return false;
-        }
+    const size_t bytes = patch_bytes(place, length_bytes);
+    if (UNLIKELY(bytes >= BLOCK_BYTES_MIN) && !result_size_check(call, bytes, true)) {
+        return false;
     }
     if (value_string_reserve(place->store, place->cell, length_bytes)) {
         return true;

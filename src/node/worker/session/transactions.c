@@ -189,6 +189,16 @@ static void discard_command(struct session *session) {
     reply_ok(session->reply);
 }
 
+/* Turns the reply of a read that did not fit in memory into an error. Otherwise the client would be
+ * disconnected, and lose the replies of the transaction's writes. */
+static void refuse_cut_read(struct reply *reply, const struct queued_command *queued,
+                            struct reply_mark mark) {
+    if ((queued->command->command->flags & COMMAND_READONLY) != 0 &&
+        (reply->bytes_max == 0 || reply_bytes(reply) < reply->bytes_max)) {
+        reply_refuse(reply, mark);
+    }
+}
+
 /* As in Redis, CLIENT REPLY holds from the queued command that it is on: EXEC's header and the
  * replies before it have been given. Nor is there a reply behind that of a command that has killed
  * the connection, or has filled its output. */
@@ -218,6 +228,9 @@ static void run_queue(struct session *session, const struct transaction *transac
         } else if (transaction->is_part ||
                    admission_for_user(session->worker, connection, queued)) {
             dispatch_queued(session->worker, connection, queued);
+            if (UNLIKELY(session->reply->is_cut) && !transaction->is_part) {
+                refuse_cut_read(session->reply, queued, mark);
+            }
         }
         connection_check_reply(session->worker, connection);
     }
