@@ -181,12 +181,40 @@ START_TEST(memory_of_deleted_data_is_free_for_others_at_once) {
 }
 END_TEST
 
+/* Starts the server again, and returns while it is still loading. */
+static void spawn(struct server *server, const char *option, ...) {
+    va_list more;
+    va_start(more, option);
+    server_spawn(server, option, more);
+    va_end(more);
+}
+
+START_TEST(commands_during_loading_evict_nothing) {
+    struct server server = server_start(server_worker_options[_i], DEBUG, NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "DEBUG POPULATE 30000 key 1000");
+    redisFree(client);
+    server_kill(&server);
+    char follows[64];
+    snprintf(follows, sizeof(follows), "--replicaof 127.0.0.1 %d", server_free_port());
+    spawn(&server, server_worker_options[_i], follows, "--maxmemory 4mb",
+          "--maxmemory-policy allkeys-lru", NULL);
+    client = server_connect_soon(&server);
+    expect_info_with(PATIENCE_BUSY, client, "loading", 0);
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+    EXPECT(client, ":30000", "DBSIZE");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         neither_snapshots_nor_new_replicas_evict_keys,
         a_log_that_is_being_closed_does_not_count_as_data,
         memory_that_a_client_had_is_free_for_others_at_once,
         memory_of_deleted_data_is_free_for_others_at_once,
+        commands_during_loading_evict_nothing,
     };
     return unit_run(server_suite("memory", tests, UNIT_COUNT(tests)));
 }

@@ -382,9 +382,11 @@ static enum removal_room room_meanwhile(struct worker *worker) {
     return used <= worker->memory_ceiling ? REMOVAL_ROOM : REMOVAL_ROOM_COMES;
 }
 
-/* A replica's primary evicts for both. */
+/* Whether this node must not evict. A replica's primary evicts for both. While data is loading, an
+ * eviction would not be logged, and later log records may build on the key. */
 static bool leaves_eviction(const struct worker *worker) {
-    return node_is_led(worker->node) && worker->node->options->replica_ignore_maxmemory;
+    return node_has_flag(worker->node, NODE_IS_LOADING) ||
+           (node_is_led(worker->node) && worker->node->options->replica_ignore_maxmemory);
 }
 
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
