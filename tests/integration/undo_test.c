@@ -254,11 +254,28 @@ START_TEST(an_undo_is_done_when_its_quorum_has_it) {
 }
 END_TEST
 
+START_TEST(a_collection_that_nearly_fills_maxmemory_comes_back) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    for (int i = 0; i < 200; i++) {
+        ck_assert_int_eq(client_ask_with(client, "RPUSH list", 65000).bytes[0], ':');
+    }
+    const long long at_ms = mark(client);
+    EXPECT(client, "+OK", "FLUSHALL");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 24mb maxmemory-policy allkeys-lru");
+    expect_undo(client, at_ms, "", "state done");
+    EXPECT(client, ":200", "LLEN list");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         wrong_requests_get_an_error_that_names_the_cause,
         other_clients_see_an_undo_like_any_write,
         a_key_comes_back_only_if_it_evicts_no_other,
+        a_collection_that_nearly_fills_maxmemory_comes_back,
         a_supplied_past_counts_for_its_slots_alone_and_waits_for_a_pause,
         an_undo_is_done_when_its_quorum_has_it,
     };

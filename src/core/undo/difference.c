@@ -257,6 +257,7 @@ static void compare(struct difference *difference) {
     }
 }
 
+/* Returns the memory that must be free below maxmemory before the key is written. */
 static size_t growth_bytes(struct difference *difference) {
     if (difference->past == NULL || difference->plan.store->options->maxmemory == 0) {
         return 0;
@@ -268,7 +269,9 @@ static size_t growth_bytes(struct difference *difference) {
         value_memory_bytes(difference->plan.part->store, difference->past, MEMORY_SAMPLES);
     if (after >= LARGE_BYTES) {
         /* The live value stays until its successor is whole, and a collection has a payload. */
-        return value_type_of(difference->past) == VALUE_STRING ? after : 2 * after;
+        return value_type_of(difference->past) == VALUE_STRING
+                   ? after
+                   : after + old_value_payload_bytes_max(difference->plan.store, after);
     }
     return after > before ? after - before : 0;
 }

@@ -5,6 +5,7 @@
 #include "core/store/slot_memory.h"
 
 #define SAMPLED_ELEMENTS 1024
+#define UNPAGED_BYTES_MAX ((size_t)4 * 1024 * 1024)
 /* A payload from this size on gets a block, which the log takes without a copy. */
 #define PIECE_BYTES BLOCK_BYTES_MIN
 
@@ -16,15 +17,34 @@ static struct span payload_of(const struct old_value *value) {
     return value->block != NULL ? block_span(value->block) : buffer_span(&value->piece);
 }
 
-/* Allocates the block. A string's block becomes live data, but a payload is only for the WAL. */
-static void begin_copy(struct old_value *value, size_t size_bytes) {
-    ASSERT(value->block == NULL);
-    if (is_string(value)) {
-        value->block = headroom_has_pages(size_bytes) ? block_try_new(size_bytes) : NULL;
-    } else {
-        paging_try_reserve_block(&value->block, size_bytes);
+size_t old_value_payload_bytes_max(const struct store *store, size_t value_bytes) {
+    const bool is_short = store->options->maxmemory != 0 && value_bytes > UNPAGED_BYTES_MAX &&
+                          value_bytes > paging_free_bytes();
+    return is_short ? UNPAGED_BYTES_MAX : value_bytes;
+}
+
+/* Allocates the block for a collection's payload. Returns NULL if there is no memory or disk
+ * space. */
+static struct block *payload_block_new(const struct old_value *value, const struct store *store) {
+    const size_t value_bytes = value_memory_bytes(store, value->past, SAMPLED_ELEMENTS);
+    const size_t unpaged_bytes = old_value_payload_bytes_max(store, value_bytes);
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging.budget_bytes = unpaged_bytes < value_bytes ? unpaged_bytes : 0;
+    paging_begin(&paging);
+    struct block *block = block_try_new(value->size_bytes);
+    paging_end(&paging);
+    if (paging.error != 0) { /* Ordinary memory would exceed maxmemory, and evict keys. */
+        block_release(block);
+        return NULL;
     }
-    value->stage = value->block == NULL ? OLD_VALUE_NO_MEMORY : OLD_VALUE_COPIES;
+    return block;
+}
+
+/* Starts to fill the block, which is NULL if there was no memory for it. */
+static void begin_copy(struct old_value *value, struct block *block) {
+    ASSERT(value->block == NULL);
+    value->block = block;
+    value->stage = block == NULL ? OLD_VALUE_NO_MEMORY : OLD_VALUE_COPIES;
 }
 
 void old_value_begin(struct old_value *value, const struct entry *past) {
@@ -34,7 +54,8 @@ void old_value_begin(struct old_value *value, const struct entry *past) {
     value->content = VALUE_CONTENT_EMPTY;
     value->stage = is_string(value) ? OLD_VALUE_READY : OLD_VALUE_MEASURES;
     if (entry_kind(past) == ENTRY_BLOCK) {
-        begin_copy(value, entry_block(past)->length);
+        const size_t length = entry_block(past)->length;
+        begin_copy(value, headroom_has_pages(length) ? block_try_new(length) : NULL);
     }
 }
 
@@ -76,7 +97,7 @@ static size_t measure(struct old_value *value, struct store *store) {
     if (is_last && value->size_bytes == value->piece.length) {
         begin_decoding(value, store);
     } else if (is_last) {
-        begin_copy(value, value->size_bytes);
+        begin_copy(value, payload_block_new(value, store));
     }
     return 2 * value->piece.length;
 }

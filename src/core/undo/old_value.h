@@ -45,4 +45,8 @@ void old_value_end(struct old_value *value, const struct place *live);
 /* After the end of the last value. */
 void old_value_free(struct old_value *value);
 
+/* Returns the most memory that the payload of a collection takes, if the collection itself takes
+ * value_bytes in this store. Near maxmemory, a larger payload goes to a temporary file. */
+size_t old_value_payload_bytes_max(const struct store *store, size_t value_bytes);
+
 #endif
