@@ -382,11 +382,17 @@ static enum removal_room room_meanwhile(struct worker *worker) {
     return used <= worker->memory_ceiling ? REMOVAL_ROOM : REMOVAL_ROOM_COMES;
 }
 
-/* Whether this node must not evict. A replica's primary evicts for both. While data is loading, an
- * eviction would not be logged, and later log records may build on the key. */
+/* Whether this node must not evict. A replica's primary evicts for both. Evictions are not logged
+ * while data is loading or syncing, nor while a restarted cluster node waits for its role, and
+ * later log records may build on the key. */
 static bool leaves_eviction(const struct worker *worker) {
-    return node_has_flag(worker->node, NODE_IS_LOADING) ||
-           (node_is_led(worker->node) && worker->node->options->replica_ignore_maxmemory);
+    const struct node *node = worker->node;
+    if (node_has_flag(node, NODE_IS_LOADING)) {
+        return true;
+    }
+    return node_is_led(node) &&
+           (node->options->replica_ignore_maxmemory || node_has_flag(node, NODE_IS_INCOMPLETE) ||
+            (node->cluster != NULL && node_has_flag(node, NODE_IS_CUT_OFF)));
 }
 
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
