@@ -166,6 +166,7 @@ START_TEST(a_lack_of_memory_refuses_large_requests_and_loses_no_element) {
     ck_assert_int_eq(info(client, "rdb_changes_since_last_save"), changes);
     EXPECT(client, ":1", "COPY text shared");
     EXPECT_PART(client, "-OOM", "SETBIT shared 0 1");
+    EXPECT(client, ":0", "RENAMENX l s");
     EXPECT(client, "+OK", "MULTI");
     EXPECT(client, "+QUEUED", "SMEMBERS s");
     EXPECT(client, "+QUEUED", "LPOP digits");

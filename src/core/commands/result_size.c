@@ -16,18 +16,22 @@ static bool require_memory(struct call *call, bool fits) {
     return fits;
 }
 
+/* Checks a serialized size against the limit of the environment. */
+static bool check_limit(struct call *call, size_t bytes) {
+    const size_t limit = call->environment->result_bytes_max;
+    return require_memory(call, limit == 0 || bytes <= limit);
+}
+
 bool result_size_check(struct call *call, size_t bytes, bool is_one_copy) {
     if (call->is_of_primary) {
         return true;
-    }
-    if (call->environment->result_bytes_max != 0 && bytes > call->environment->result_bytes_max) {
-        return require_memory(call, false);
     }
     if (!is_one_copy) {
         return working_memory_check(call, bytes * COLLECTION_COPIES);
     }
     return bytes < STRING_CHECKED_BYTES ||
-           require_memory(call, headroom_has_pages(bytes + HEADROOM_SMALL_BYTES));
+           (check_limit(call, bytes) &&
+            require_memory(call, headroom_has_pages(bytes + HEADROOM_SMALL_BYTES)));
 }
 
 bool result_size_add(struct result_size *size, struct call *call, struct span element,
@@ -41,7 +45,7 @@ bool result_size_add(struct result_size *size, struct call *call, struct span el
         return true;
     }
     size->checked_bytes = headroom_next_check(size->bytes);
-    return result_size_check(call, size->bytes, false);
+    return check_limit(call, size->bytes) && result_size_check(call, size->bytes, false);
 }
 
 bool working_memory_check(struct call *call, size_t bytes) {

@@ -1,6 +1,7 @@
 #include "core/undo/old_value.h"
 
 #include "base/headroom.h"
+#include "base/memory.h"
 #include "base/paging.h"
 #include "core/store/slot_memory.h"
 
@@ -23,6 +24,13 @@ size_t old_value_payload_bytes_max(const struct store *store, size_t value_bytes
     return is_short ? UNPAGED_BYTES_MAX : value_bytes;
 }
 
+/* Whether this many more bytes would evict no key. */
+static bool fits_maxmemory(const struct store *store, size_t bytes) {
+    struct memory_totals totals;
+    memory_totals_read(&totals);
+    return totals.allocated + bytes <= (size_t)store->options->maxmemory + totals.own;
+}
+
 /* Allocates the block for a collection's payload. Returns NULL if there is no memory or disk
  * space. */
 static struct block *payload_block_new(const struct old_value *value, const struct store *store) {
@@ -33,7 +41,7 @@ static struct block *payload_block_new(const struct old_value *value, const stru
     paging_begin(&paging);
     struct block *block = block_try_new(value->size_bytes);
     paging_end(&paging);
-    if (paging.error != 0) { /* Ordinary memory would exceed maxmemory, and evict keys. */
+    if (paging.error != 0 && !fits_maxmemory(store, value_bytes)) {
         block_release(block);
         return NULL;
     }

@@ -142,9 +142,6 @@ const struct entry *scratch_find(const struct scratch *scratch, struct scratch_k
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 
-/* A command estimates its result in memory, which can be more than its serialized size. */
-#define ESTIMATE_SLACK_BYTES ((size_t)32 * 1024 * 1024)
-
 /* Whether a reply is an error for lack of memory. That of a Bloom filter has the code ERR. */
 static bool lacks_memory(struct span reply) {
     return span_starts_with(reply, span_of_string("-OOM ")) ||
@@ -154,8 +151,7 @@ static bool lacks_memory(struct span reply) {
 bool scratch_run(struct scratch *scratch, const struct scratch_run *run) {
     scratch->options = *scratch->worker->node->store_options;
     scratch->options.maxmemory = (int64_t)run->result_bytes_max;
-    scratch->environment.result_bytes_max =
-        run->result_bytes_max == 0 ? 0 : run->result_bytes_max + ESTIMATE_SLACK_BYTES;
+    scratch->environment.result_bytes_max = run->result_bytes_max;
     struct call call = {
         .environment = &scratch->environment,
         .command = run->command->command->command,

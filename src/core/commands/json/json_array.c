@@ -89,9 +89,9 @@ static bool pop_from_match(struct json_update *update, const struct json_match *
         return false;
     }
     json_reply_value(&update->request, &element);
-    if (UNLIKELY(result_reply_lacks_memory(update->request.call))) {
-        return json_request_fail(&update->request,
-                                 "OOM The reply is too large for the available memory");
+    if (!result_reply_check(update->request.call, update->request.start)) {
+        update->request.has_failed = true;
+        return false;
     }
     return plan_removal(update, match, (struct range){.start = index, .end = index});
 }

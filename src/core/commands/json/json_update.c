@@ -138,6 +138,13 @@ static bool outgrows_memory(const struct json_update *update) {
            (call->command->flags & COMMAND_DENY_OOM) != 0;
 }
 
+/* Whether a lack of memory may fail the command. One shard must not refuse its part of a committed
+ * JSON.MSET. */
+static bool may_refuse(const struct call *call) {
+    return !call->is_of_primary &&
+           !(call->environment->is_committed && strcmp(call->command->name, "json.mset") == 0);
+}
+
 /* Checks the depth and size that the document will have. */
 static bool check_limits(struct json_update *update, const struct json_intent *intent) {
     const struct json_value *root = &update->request.selection.root;
@@ -150,11 +157,9 @@ static bool check_limits(struct json_update *update, const struct json_intent *i
         return json_request_fail(&update->request,
                                  "OOM command would add more JSON than 'maxmemory' allows");
     }
-    /* The added text goes into both the document and the WAL. One shard must not refuse its part
-     * of a committed JSON.MSET, which was checked before the commit. */
+    /* The added text goes into both the document and the WAL. */
     if (update->growth_bytes / HEADROOM_SMALL_BYTES != steps_before &&
-        update->growth_bytes <= JSON_TEXT_BYTES_MAX && !update->request.call->is_of_primary &&
-        !update->request.call->environment->is_committed &&
+        update->growth_bytes <= JSON_TEXT_BYTES_MAX && may_refuse(update->request.call) &&
         !headroom_fits(2 * update->growth_bytes)) {
         return json_request_fail(&update->request,
                                  "OOM command would add more JSON than fits in memory");

@@ -174,13 +174,10 @@ static bool can_hand_over(const struct place *source, const struct store *target
 }
 
 /* Whether there is memory for the copy that a rename may make. If not, the reply says so. */
-static bool may_rename(struct call *call, struct place *source) {
+static bool may_rename(struct call *call, struct place *source, const struct place *target) {
     const struct entry *entry = place_entry(source);
-    if (!entry_kind_is_large(entry_kind(entry))) {
-        return true;
-    }
-    const uint16_t slot = slot_of_key(call->args[2]);
-    return slot == source->slot || can_hand_over(source, call_store(call, slot)) ||
+    return target->slot == source->slot || can_hand_over(source, target->store) ||
+           !entry_kind_is_large(entry_kind(entry)) ||
            result_size_check(call, value_memory_bytes(source->store, entry, 0), true);
 }
 
@@ -199,10 +196,16 @@ static void rename_over_slots(struct call *call, struct place *source, struct pl
               &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_RENAME_FROM_ID});
 }
 
-/* False: the new name is taken, and must not be. */
-static bool rename_key(struct call *call, struct place *source, bool must_be_new) {
+/* Renames the key, unless the new name is taken and must not be. Returns false after an error
+ * reply. */
+static bool rename_key(struct call *call, struct place *source, bool must_be_new,
+                       bool *is_renamed) {
     struct place target;
-    if (keys_write(call, call->args[2], &target) != NULL && must_be_new) {
+    *is_renamed = keys_write(call, call->args[2], &target) == NULL || !must_be_new;
+    if (!*is_renamed) {
+        return true;
+    }
+    if (!may_rename(call, source, &target)) {
         return false;
     }
     struct replacement types = {.before = arguments_type_at(&target),
@@ -227,12 +230,9 @@ static bool rename_or_refuse(struct call *call, bool must_be_new, bool *is_renam
     }
     if (span_equal(call->args[1], call->args[2])) {
         *is_renamed = !must_be_new;
-    } else if (may_rename(call, &source)) {
-        *is_renamed = rename_key(call, &source, must_be_new);
-    } else {
-        return false;
+        return true;
     }
-    return true;
+    return rename_key(call, &source, must_be_new, is_renamed);
 }
 
 static void rename_command(struct call *call) {

@@ -549,7 +549,8 @@ static uint64_t answer_new(struct call *call, struct group_read *group, uint64_t
     struct entries_reader entry;
     struct stream_id first = group->group->last_id;
     uint64_t count = 0;
-    if (!stream_id_increment(&first) || (claimed != 0 && result_reply_lacks_memory(call))) {
+    if (!stream_id_increment(&first) ||
+        (group->answer->entries != 0 && result_reply_lacks_memory(call))) {
         return 0;
     }
     entries_open(&entry, &group->stream->entries, first, STREAM_ID_MAX, false);

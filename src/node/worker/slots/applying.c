@@ -73,8 +73,7 @@ struct applying {
     struct lane *lanes;
     struct visit visit; /* for joint parts */
     atomic_bool is_visiting;
-    atomic_uint_least64_t
-        bytes_before_sync;      /* the memory in use when snapshots were last requested */
+    atomic_uint_least64_t bytes_before_sync; /* in use before the first attempt, or 0 */
     atomic_bool is_over_memory; /* as of the last slot snapshot that a worker has loaded */
     atomic_bool has_discarded;
     atomic_bool is_remote;
@@ -314,7 +313,9 @@ static void hand_over_slots(struct applying *applying, enum part_kind kind,
 }
 
 void applying_await(struct applying *applying, const struct slot_set *slots) {
-    atomic_store(&applying->bytes_before_sync, node_counted_memory(applying->node));
+    if (atomic_load(&applying->bytes_before_sync) == 0) {
+        atomic_store(&applying->bytes_before_sync, node_counted_memory(applying->node));
+    }
     hand_over_slots(applying, PART_AWAIT, slots);
 }
 
@@ -586,6 +587,7 @@ bool applying_has_discarded(const struct applying *applying) {
 
 void applying_forget_discarded(struct applying *applying) {
     atomic_store(&applying->has_discarded, false);
+    atomic_store(&applying->bytes_before_sync, 0);
 }
 
 void applying_set_remote(struct applying *applying, bool is_remote) {
