@@ -383,16 +383,16 @@ static enum removal_room room_meanwhile(struct worker *worker) {
 }
 
 /* Whether this node must not evict. A replica's primary evicts for both. Evictions are not logged
- * while data is loading or syncing, nor while a restarted cluster node waits for its role, and
+ * while data is loading, nor while a restarted cluster node waits for its role, and
  * later log records may build on the key. */
 static bool leaves_eviction(const struct worker *worker) {
     const struct node *node = worker->node;
     if (node_has_flag(node, NODE_IS_LOADING)) {
         return true;
     }
-    return node_is_led(node) &&
-           (node->options->replica_ignore_maxmemory || node_has_flag(node, NODE_IS_INCOMPLETE) ||
-            (node->cluster != NULL && node_has_flag(node, NODE_IS_CUT_OFF)));
+    const bool may_lead_again = node->cluster != NULL && node_has_flag(node, NODE_IS_CUT_OFF) &&
+                                !node_has_flag(node, NODE_IS_INCOMPLETE);
+    return node_is_led(node) && (node->options->replica_ignore_maxmemory || may_lead_again);
 }
 
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
