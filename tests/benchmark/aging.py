@@ -38,7 +38,7 @@ class Cache:
         server.wait_until_loaded()
         with socket.create_connection(("127.0.0.1", server.port)) as connection:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self.client = stack.enter_context(subprocess.Popen(
+            self.client = stack.enter_context(subprocess.Popen(  # pylint: disable=consider-using-with
                 [client[0], str(connection.fileno()), str(server.pid), *client[1:]], pass_fds=[connection.fileno()],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         os.sched_setaffinity(self.client.pid, LOAD_CORES)

@@ -543,7 +543,7 @@ static void read_one_more(const struct stream_value *stream, struct stream_id id
 }
 
 /* Replies with new entries after the claimed ones, and returns their number. Entries for which the
- * reply has no memory stay undelivered. */
+ * reply has no memory stay undelivered, also in a transaction. */
 static uint64_t answer_new(struct call *call, struct group_read *group, uint64_t claimed,
                            struct buffer *delivered, struct progress *progress) {
     struct entries_reader entry;

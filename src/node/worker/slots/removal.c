@@ -383,7 +383,7 @@ static enum removal_room room_meanwhile(struct worker *worker) {
 }
 
 /* Whether this node must not evict. A replica's primary evicts for both. Evictions are not logged
- * while data is loading, nor while a restarted cluster node waits for its role, and
+ * while data is loading, nor while a cluster node has no link to a primary and may become one, and
  * later log records may build on the key. */
 static bool leaves_eviction(const struct worker *worker) {
     const struct node *node = worker->node;
