@@ -96,6 +96,7 @@ for layout in "-Wl,-T,$srcdir/src/base/interpreter/lua.ld" ""; do
     lua_with_table="-Wl,--wrap=luaS_newlstr -Wl,-u,__wrap_luaS_newlstr $lua_archive"
     LIBS="$layout $lua_with_table $saved_LIBS -lm"
     AC_RUN_IFELSE([AC_LANG_SOURCE([[
+#define XXH_NO_INLINE_HINTS 1
 #include "base/hash/hash.c"
 #include "base/interpreter/string_table.c"
 #include <lauxlib.h>
