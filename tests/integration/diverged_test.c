@@ -370,6 +370,7 @@ START_TEST(writes_since_an_override_stay_and_those_of_the_old_cluster_can_be_rep
     ask_node(&nodes[1], "+OK", "CLUSTER REPLICATE %.40s", node_id(&nodes[0]).bytes);
     server_expect_log(&nodes[0], "In sync with this primary: 1 replicas.");
     ask_node(&nodes[0], "+OK", "SET before 1");
+    barrier_replicas(nodes, 2);
     node_expect_soon(&nodes[0], "tarn_cluster_is_voter:1", "INFO cluster");
     node_expect_soon(&nodes[1], "tarn_cluster_is_voter:0", "INFO cluster");
     server_kill(&nodes[0]);
