@@ -60,7 +60,8 @@ bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *
     buffer_append_span(&reading->key, pattern->before);
     buffer_append_span(&reading->key, element);
     buffer_append_span(&reading->key, pattern->behind);
-    struct span key = buffer_span(&reading->key);
+    /* An unused buffer has a null address, which memchr() does not accept. */
+    struct span key = reading->key.length == 0 ? span_of_string("") : buffer_span(&reading->key);
     const struct entry *entry = read_named_key(reading->call, key);
     if (entry == NULL) {
         return false;
