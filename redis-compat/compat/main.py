@@ -18,7 +18,7 @@ from .arrangements import ALONE, ARRANGEMENTS, REPLICA, SPREAD, UNSHARDED, WHOLE
 from .differences import Differences
 from .resp import Closed, Connection, FramingError, Timeout, outside_address
 from .runner import CaseRun, MISMATCHES_SHOWN, Variant, bytes_show, mismatch_show
-from .server import REDIS_SERVER, Pair, Server, StartError, reference_is, reference_version
+from .server import REDIS_SERVER, Pair, Server, StartError, has_jemalloc, reference_is, reference_version
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FAILURES_SHOWN_DEFAULT = 40
@@ -251,11 +251,13 @@ def reply_show(case, step, outcomes):
 
 
 def is_chosen(case, variant, options):
+    """Whether the case is selected, and can run with this variant and these servers."""
     other = "resp%d" % (5 - variant.protocol)
     return ((not options.case or options.case in case.title) and other not in case.options and
             not (options.self_test and "tarn-only" in case.options) and
             not (variant.arrangement != ALONE and "--cluster-enabled" in case.server_options) and
             all(reference_is(word) for word in case.options if script.REFERENCE_OPTION.fullmatch(word)) and
+            ("jemalloc" not in case.options or options.self_test or has_jemalloc(options.server)) and
             not ("outside" in case.options and outside_address() is None))
 
 

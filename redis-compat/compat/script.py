@@ -39,7 +39,7 @@ CONDITIONS = ("resp2", "resp3")
 ACTIONS = {
     "sleep": 1, "raw": 1, "read": 0, "quiet": 0, "closed": 0, "close": 0, "open": 0,
 }
-OPTIONS = ("fresh", "resp2", "resp3", "plain", "outside", "tarn-only", "at-owner")
+OPTIONS = ("fresh", "resp2", "resp3", "plain", "outside", "tarn-only", "at-owner", "jemalloc")
 # Begins an option that names a row of allowed-differences.txt. Where that holds, the case is left out.
 UNLESS_OPTION = "unless="
 # An option that names the oldest reference which has the case's commands.

@@ -87,6 +87,12 @@ def reference_is(wanted: str) -> bool:
 
 
 @functools.lru_cache()
+def has_jemalloc(program: str) -> bool:
+    """Whether the server uses jemalloc. A sanitized one does not, and counts only its data toward maxmemory."""
+    return b"malloc=jemalloc" in subprocess.run([program, "--version"], stdout=subprocess.PIPE, check=False).stdout
+
+
+@functools.lru_cache()
 def reference_version():
     """The version of the reference, as numbers. Raises StartError if REDIS_SERVER is no such program."""
     try:
