@@ -101,6 +101,19 @@ START_TEST(resident_memory_stays_within_the_bound_while_sizes_change) {
 }
 END_TEST
 
+START_TEST(deleted_values_do_not_pile_up_in_a_script) {
+    struct server server = server_start(server_worker_options[_i], NO_FILES, NULL);
+    redisContext *client = server_connect(&server);
+    load_run(client,
+             (struct load){"local key = math.floor(i / 5000) redis.call('HSET', key, i, v) "
+                           "redis.call('UNLINK', key - 1)",
+                           DATA_BYTES / 1000, 1000, .is_first = true, .is_one_script = true});
+    ck_assert_int_le(peak_bytes(&server), 32 * MIB);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(replicas_and_replay_stay_within_the_bound) {
     struct server server = server_start("--save \"\"", "--auto-aof-rewrite-percentage 0", NULL);
     struct server other = server_start("--workers 3", NO_FILES, NULL);
@@ -177,6 +190,7 @@ int main(void) {
     } else {
         tcase_add_loop_test(tcase, resident_memory_stays_within_the_bound_while_sizes_change, 0,
                             UNIT_COUNT(drifts));
+        tcase_add_loop_test(tcase, deleted_values_do_not_pile_up_in_a_script, 0, 2);
         tcase_add_test(tcase, replicas_and_replay_stay_within_the_bound);
         tcase_add_loop_test(tcase, memory_returns_after_mass_expiry, 0, 2);
         tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);

@@ -10,6 +10,8 @@
 
 /* The pages of freed buffers may be kept this long. The WAL frees its buffers once per second. */
 #define BUFFERS_REST_MS 2000
+/* The heaps may grow this much while deleted values wait, before writes must help to free them. */
+#define BURIAL_SLACK_BYTES ((uint64_t)1024 * 1024)
 
 /* The state for one store and its worker. */
 struct lane {
@@ -17,7 +19,7 @@ struct lane {
     struct compaction compaction;
     uint64_t paid_bytes;     /* compacting.grown_bytes at the last payment */
     uint64_t request;        /* the last one that was started */
-    bool had_deleted_values; /* at the last payment */
+    uint64_t burial_ceiling; /* see bury_if_behind(); 0 while there are no deleted values */
     /* Written with that lock, and read by any thread. */
     atomic_uint_least64_t completed_request;
     atomic_uint_least64_t overhead_bytes;
@@ -210,6 +212,23 @@ static void publish(struct worker *owner) {
     }
 }
 
+/* Frees `growth` bytes of the owner's deleted values if the bounded steps of its ticks have fallen
+ * behind, which means that the heaps have outgrown their smallest size since the deletion. */
+static void bury_if_behind(struct worker *owner, uint64_t growth) {
+    struct lane *lane = lane_of(owner);
+    struct store *store = worker_store(owner);
+    if (list_is_empty(&store->graveyard)) {
+        lane->burial_ceiling = 0;
+        return;
+    }
+    const uint64_t held = node_heap_held_bytes(owner->node);
+    if (lane->burial_ceiling == 0 || held + BURIAL_SLACK_BYTES < lane->burial_ceiling) {
+        lane->burial_ceiling = held + BURIAL_SLACK_BYTES;
+    } else if (held > lane->burial_ceiling) {
+        compaction_bury(store, growth);
+    }
+}
+
 /* Reviews the owner's store, and takes the steps that the node's growth since the last call
  * owes. */
 static void settle(struct worker *owner) {
@@ -217,8 +236,7 @@ static void settle(struct worker *owner) {
     struct lane *lane = lane_of(owner);
     const uint64_t growth = atomic_load(&compacting->grown_bytes) - lane->paid_bytes;
     lane->paid_bytes += growth;
-    compaction_bury(worker_store(owner), lane->had_deleted_values ? growth : 0);
-    lane->had_deleted_values = !list_is_empty(&worker_store(owner)->graveyard);
+    bury_if_behind(owner, growth);
     compaction_review(&lane->compaction, atomic_load(&compacting->allocator_waste), monotonic_ms());
     if (lane->compaction.is_running && growth > 0) {
         compaction_pay(&lane->compaction,
