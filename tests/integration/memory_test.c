@@ -1,4 +1,5 @@
 /* maxmemory: what counts against it, and when. */
+#include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
 
 #define DEBUG "--enable-debug-command local"
@@ -208,6 +209,35 @@ START_TEST(commands_during_loading_evict_nothing) {
 }
 END_TEST
 
+START_TEST(a_restarted_cluster_primary_logs_all_its_evictions) {
+    struct server nodes[2] = {node_start(DEBUG), node_start("--cluster-replica-no-failover yes")};
+    nodes_meet(nodes, 2);
+    redisContext *primary = server_connect(&nodes[0]);
+    redisContext *replica = server_connect(&nodes[1]);
+    char command[96];
+    snprintf(command, sizeof(command), "CLUSTER REPLICATE %.40s", node_id(&nodes[0]).bytes);
+    EXPECT(primary, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    EXPECT(replica, "+OK", command);
+    barrier_cluster(nodes, 2);
+    EXPECT(primary, "+OK", "DEBUG POPULATE 2000 key 10000");
+    barrier_replicas(nodes, 2);
+    redisFree(primary);
+    server_kill(&nodes[0]);
+    spawn(&nodes[0], server_worker_options[_i], "--cluster-enabled yes", NODE_TIMEOUT,
+          "--maxmemory 12mb --maxmemory-policy allkeys-lru --replica-ignore-maxmemory no", NULL);
+    primary = server_connect_soon(&nodes[0]);
+    node_expect_soon_with(PATIENCE_BUSY, &nodes[0], "+OK", "SET new 1");
+    ck_assert_int_gt(info(primary, "evicted_keys"), 0);
+    EXPECT(primary, "+OK", "CONFIG SET maxmemory 0");
+    barrier_replicas(nodes, 2);
+    const struct reply_text keys = client_ask(primary, "DBSIZE");
+    EXPECT(replica, keys.bytes, "DBSIZE");
+    redisFree(primary);
+    redisFree(replica);
+    nodes_stop(nodes, 2);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         neither_snapshots_nor_new_replicas_evict_keys,
@@ -215,6 +245,7 @@ int main(void) {
         memory_that_a_client_had_is_free_for_others_at_once,
         memory_of_deleted_data_is_free_for_others_at_once,
         commands_during_loading_evict_nothing,
+        a_restarted_cluster_primary_logs_all_its_evictions,
     };
     return unit_run(server_suite("memory", tests, UNIT_COUNT(tests)));
 }
