@@ -10,7 +10,7 @@
 
 /* The pages of freed buffers may be kept this long. The WAL frees its buffers once per second. */
 #define BUFFERS_REST_MS 2000
-/* The heaps may grow this much while deleted values wait, before writes must help to free them. */
+/* The data may grow this much while deleted values wait, before writes must help to free them. */
 #define BURIAL_SLACK_BYTES ((uint64_t)1024 * 1024)
 
 /* The state for one store and its worker. */
@@ -212,20 +212,22 @@ static void publish(struct worker *owner) {
     }
 }
 
-/* Frees `growth` bytes of the owner's deleted values if the bounded steps of its ticks have fallen
- * behind, which means that the heaps have outgrown their smallest size since the deletion. */
-static void bury_if_behind(struct worker *owner, uint64_t growth) {
+/* Frees the owner's deleted values if the bounded steps of its ticks have fallen behind the writes.
+ * The data of all stores then stays near its smallest size since the deletion. */
+static void bury_if_behind(struct worker *owner) {
     struct lane *lane = lane_of(owner);
     struct store *store = worker_store(owner);
+    if (!list_is_empty(&store->graveyard)) {
+        const uint64_t used =
+            node_heap_bytes(owner->node) - atomic_load(&owner->heap_bytes) + store->heap.used_bytes;
+        if (lane->burial_ceiling == 0 || used + BURIAL_SLACK_BYTES < lane->burial_ceiling) {
+            lane->burial_ceiling = used + BURIAL_SLACK_BYTES;
+        } else if (used > lane->burial_ceiling) {
+            compaction_bury(store, used - lane->burial_ceiling);
+        }
+    }
     if (list_is_empty(&store->graveyard)) {
         lane->burial_ceiling = 0;
-        return;
-    }
-    const uint64_t held = node_heap_held_bytes(owner->node);
-    if (lane->burial_ceiling == 0 || held + BURIAL_SLACK_BYTES < lane->burial_ceiling) {
-        lane->burial_ceiling = held + BURIAL_SLACK_BYTES;
-    } else if (held > lane->burial_ceiling) {
-        compaction_bury(store, growth);
     }
 }
 
@@ -236,7 +238,7 @@ static void settle(struct worker *owner) {
     struct lane *lane = lane_of(owner);
     const uint64_t growth = atomic_load(&compacting->grown_bytes) - lane->paid_bytes;
     lane->paid_bytes += growth;
-    bury_if_behind(owner, growth);
+    bury_if_behind(owner);
     compaction_review(&lane->compaction, atomic_load(&compacting->allocator_waste), monotonic_ms());
     if (lane->compaction.is_running && growth > 0) {
         compaction_pay(&lane->compaction,
