@@ -8,6 +8,8 @@
 _Static_assert(sizeof(struct heap_slab) <= CACHE_LINE_BYTES, "the slab header fits one cache line");
 
 #define SLAB_HEADER_BYTES ((size_t)CACHE_LINE_BYTES)
+/* Starting a trim walks a free list, which costs as much as choosing this many slabs. */
+#define TRIM_COUNT 4
 
 struct size_class {
     uint32_t number;
@@ -47,15 +49,167 @@ void heap_init(struct heap *heap) {
         list_init(&heap->draining[i]);
     }
     regions_init(&heap->regions);
+    heap->slack_bytes = HEAP_SLACK_BYTES_MAX;
 }
 
-/* Starts to drain a slab that is in no list. */
-static void drain_begin(struct heap *heap, struct heap_slab *slab) {
+static size_t objects_in(size_t slab_bytes, size_t object_bytes) {
+    return (uint32_t)(slab_bytes - SLAB_HEADER_BYTES) / (uint32_t)object_bytes;
+}
+
+/* Returns the end of the last object that fits into the first size_bytes of the slab. */
+static char *end_within(struct heap_slab *slab, size_t size_bytes) {
+    return (char *)slab + SLAB_HEADER_BYTES +
+           objects_in(size_bytes, slab->object_bytes) * slab->object_bytes;
+}
+
+static bool is_full(const struct heap_slab *slab) {
+    return slab->free == NULL && slab->fresh == slab->end;
+}
+
+static void push_object(void **list, void *object) {
+    memcpy(object, list, sizeof(*list));
+    *list = object;
+}
+
+static void *pop_object(void **list) {
+    void *object = *list;
+    memcpy(list, object, sizeof(*list));
+    return object;
+}
+
+/* Makes heap_is_draining() look at the slab. */
+static void filter_add(struct heap *heap, const struct heap_slab *slab) {
     if (heap->drain_filter == NULL) {
         heap->drain_filter = memory_map(HEAP_DRAIN_FILTER_BYTES);
     }
-    slab->is_draining = true;
     heap->drain_filter[heap_drain_index(slab)]++;
+}
+
+/* ---- short slabs ---- */
+
+static size_t slack_of(const struct heap *heap) {
+    return heap->slack_bytes + heap->held_bytes / HEAP_SLACK_SHARE;
+}
+
+/* Returns the unit in which slabs grow and shrink: a page, or else a whole slab. */
+static size_t grain_of(const struct heap *heap) {
+    return slack_of(heap) < HEAP_SLACK_BYTES_MAX && heap->regions.page_pieces == 1
+               ? memory_page_bytes()
+               : HEAP_SLAB_BYTES;
+}
+
+static size_t round_up(size_t bytes, size_t grain) {
+    return (bytes + grain - 1) & ~(grain - 1);
+}
+
+static size_t tail_bytes(const struct heap_tail *tail) {
+    return HEAP_SLAB_BYTES - tail->omitted_bytes;
+}
+
+/* Changes the size of a slab to whole pages. The pages that it loses must be unused. */
+static void slab_resize(struct heap *heap, struct heap_slab *slab, size_t size_bytes) {
+    struct heap_tail *tail = &heap->tails[slab->class];
+    const size_t old_bytes = tail_bytes(tail);
+    ASSERT(tail->slab == NULL || tail->slab == slab);
+    ASSERT(tail->used == 0);
+    if (size_bytes < old_bytes) {
+        regions_omit(&heap->regions, slab->region, (char *)slab + size_bytes,
+                     old_bytes - size_bytes);
+    } else {
+        regions_restore(&heap->regions, slab->region, size_bytes - old_bytes);
+    }
+    slab->end = end_within(slab, size_bytes);
+    ASSERT(slab->fresh <= slab->end);
+    heap->classes[slab->class].free_objects +=
+        objects_in(size_bytes, slab->object_bytes) - objects_in(old_bytes, slab->object_bytes);
+    heap->held_bytes += size_bytes - old_bytes;
+    *tail = (struct heap_tail){.slab = size_bytes < HEAP_SLAB_BYTES ? slab : NULL,
+                               .omitted_bytes = (uint32_t)(HEAP_SLAB_BYTES - size_bytes)};
+}
+
+/* Releases the pages of a trim after their last object has gone. */
+static void trim_finish(struct heap *heap, struct heap_slab *slab) {
+    heap->drain_filter[heap_drain_index(slab)]--;
+    slab_resize(heap, slab, round_up((size_t)(slab->end - (char *)slab), memory_page_bytes()));
+}
+
+/* Starts to trim a slab, which is in no list, to size_bytes. */
+static void trim_begin(struct heap *heap, struct heap_slab *slab, size_t size_bytes) {
+    struct heap_tail *tail = &heap->tails[slab->class];
+    ASSERT(tail->used == 0 && tail->free == NULL);
+    ASSERT(size_bytes < tail_bytes(tail));
+    filter_add(heap, slab);
+    tail->slab = slab;
+    tail->fresh = slab->fresh;
+    slab->end = end_within(slab, size_bytes);
+    slab->fresh = slab->fresh < slab->end ? slab->fresh : slab->end;
+    tail->used = (uint32_t)(tail->fresh - slab->fresh) / slab->object_bytes;
+    void *kept = NULL;
+    while (slab->free != NULL) {
+        char *object = pop_object(&slab->free);
+        push_object(object < slab->end ? &kept : &tail->free, object);
+        tail->used -= object >= slab->end;
+    }
+    slab->free = kept;
+    if (!is_full(slab)) {
+        list_push_back(&heap->classes[slab->class].open, &slab->link);
+    }
+    if (tail->used == 0) {
+        trim_finish(heap, slab);
+    }
+}
+
+/* Makes the whole slab available again if it is being trimmed. It must be in no list. */
+static void trim_cancel(struct heap *heap, struct heap_slab *slab) {
+    struct heap_tail *tail = &heap->tails[slab->class];
+    if (tail->slab != slab || tail->used == 0) {
+        return;
+    }
+    heap->drain_filter[heap_drain_index(slab)]--;
+    while (tail->free != NULL) {
+        push_object(&slab->free, pop_object(&tail->free));
+    }
+    slab->fresh = tail->fresh;
+    slab->end = end_within(slab, tail_bytes(tail));
+    tail->used = 0;
+    tail->slab = tail->omitted_bytes != 0 ? slab : NULL;
+}
+
+/* Frees an object in the pages of a trim. */
+static __attribute__((noinline)) void trim_free(struct heap *heap, struct heap_slab *slab,
+                                                void *object) {
+    struct heap_tail *tail = &heap->tails[slab->class];
+    ASSERT(tail->slab == slab && tail->used > 0);
+    push_object(&tail->free, object);
+    if (--tail->used == 0) {
+        trim_finish(heap, slab);
+    }
+}
+
+/* Makes room in the slab of a tail whose class has no open or draining slab. Returns NULL if that
+ * is not possible. */
+static struct heap_slab *tail_extend(struct heap *heap, const struct heap_tail *tail) {
+    struct heap_slab *slab = tail->slab;
+    if (slab == NULL) {
+        return NULL;
+    }
+    trim_cancel(heap, slab);
+    if (is_full(slab)) {
+        if (tail->omitted_bytes == 0) {
+            return NULL;
+        }
+        slab_resize(heap, slab, round_up(tail_bytes(tail) + 1, grain_of(heap)));
+    }
+    return slab;
+}
+
+/* ---- slabs ---- */
+
+/* Starts to drain a slab that is in no list. */
+static void drain_begin(struct heap *heap, struct heap_slab *slab) {
+    trim_cancel(heap, slab);
+    filter_add(heap, slab);
+    slab->is_draining = true;
     heap->classes[slab->class].draining_count++;
     list_push_front(&heap->draining[slab->class], &slab->link);
 }
@@ -69,10 +223,26 @@ static void drain_end(struct heap *heap, struct heap_slab *slab) {
     }
 }
 
+/* Stops draining the latest slabs of a class until one has a free object, and returns that one or
+ * NULL. Only a short slab can be drained while it is full. */
+static struct heap_slab *drain_cancel(struct heap *heap, size_t class) {
+    for (struct list *link; (link = list_pop_front(&heap->draining[class])) != NULL;) {
+        struct heap_slab *slab = LIST_ENTRY(link, struct heap_slab, link);
+        drain_end(heap, slab);
+        if (!is_full(slab)) {
+            return slab;
+        }
+    }
+    return NULL;
+}
+
 /* Returns an empty slab, which is in no list, to its region. */
 static void slab_free(struct heap *heap, struct heap_slab *slab) {
     struct heap_class *class = &heap->classes[slab->class];
     ASSERT(slab->used == 0);
+    if (heap->tails[slab->class].slab == slab) {
+        slab_resize(heap, slab, HEAP_SLAB_BYTES);
+    }
     ASSERT(class->free_objects >= class->slab_objects);
     class->free_objects -= class->slab_objects;
     drain_end(heap, slab);
@@ -109,7 +279,7 @@ size_t heap_packed_bytes(size_t size_bytes) {
 static struct heap_slab *slab_new(struct heap *heap, struct size_class class) {
     struct region *region;
     struct heap_slab *slab = regions_take(&heap->regions, &region);
-    size_t count = (HEAP_SLAB_BYTES - SLAB_HEADER_BYTES) / class.object_bytes;
+    size_t count = objects_in(HEAP_SLAB_BYTES, class.object_bytes);
     *slab = (struct heap_slab){
         .fresh = (char *)slab + SLAB_HEADER_BYTES,
         .end = (char *)slab + SLAB_HEADER_BYTES + count * class.object_bytes,
@@ -117,20 +287,25 @@ static struct heap_slab *slab_new(struct heap *heap, struct size_class class) {
         .object_bytes = (uint16_t) class.object_bytes,
         .region = region,
     };
-    heap->classes[class.number].slab_objects = (uint32_t)count;
+    heap->classes[class.number].slab_objects = (uint16_t)count;
+    heap->classes[class.number].object_bytes = (uint16_t) class.object_bytes;
     heap->classes[class.number].free_objects += count;
     heap->held_bytes += HEAP_SLAB_BYTES;
-    heap->grown_bytes += HEAP_SLAB_BYTES;
+    if (grain_of(heap) < HEAP_SLAB_BYTES) {
+        slab_resize(heap, slab, grain_of(heap));
+    }
     return slab;
 }
 
-/* Opens a slab for a class that has none: the one that started to drain last, or else a new one. */
+/* Opens a slab for a class that has none: the one that started to drain last, or the short one,
+ * or else a new one. */
 static __attribute__((noinline)) struct heap_slab *slab_open(struct heap *heap,
                                                              struct size_class class) {
-    struct list *link = list_pop_front(&heap->draining[class.number]);
-    struct heap_slab *slab =
-        link == NULL ? slab_new(heap, class) : LIST_ENTRY(link, struct heap_slab, link);
-    drain_end(heap, slab);
+    const size_t held_bytes = heap->held_bytes;
+    struct heap_slab *slab = drain_cancel(heap, class.number);
+    slab = slab != NULL ? slab : tail_extend(heap, &heap->tails[class.number]);
+    slab = slab != NULL ? slab : slab_new(heap, class);
+    heap->grown_bytes += heap->held_bytes - held_bytes;
     list_push_front(&heap->classes[class.number].open, &slab->link);
     return slab;
 }
@@ -151,7 +326,7 @@ static void *small_alloc(struct heap *heap, size_t size_bytes) {
     }
     slab->used++;
     heap->classes[class.number].free_objects--;
-    if (slab->free == NULL && slab->fresh == slab->end) {
+    if (is_full(slab)) {
         list_remove(&slab->link);
     }
     heap->used_bytes += size;
@@ -166,9 +341,12 @@ static void small_free(struct heap *heap, void *object, size_t size_bytes) {
     struct list *open = &heap->classes[slab->class].open;
     heap->classes[slab->class].free_objects++;
     heap->used_bytes -= slab->object_bytes;
-    memcpy(object, &slab->free, sizeof(slab->free));
-    slab->free = object;
     slab->used--;
+    if (UNLIKELY((char *)object >= slab->end)) {
+        trim_free(heap, slab, object);
+        return;
+    }
+    push_object(&slab->free, object);
     if (!list_is_linked(&slab->link)) {
         list_push_front(open, &slab->link);
     } else if (slab->used == 0 && (slab->is_draining || open->next != open->previous)) {
@@ -257,12 +435,52 @@ static size_t surplus_slabs(const struct heap_class *class) {
                : class->free_objects / class->slab_objects;
 }
 
-size_t heap_reclaimable_bytes(const struct heap *heap) {
+/* Returns the size of a slab for this many objects, or 0 for none. */
+static size_t slab_bytes_for(const struct heap_class *class, size_t objects, size_t grain) {
+    return objects == 0 ? 0 : round_up(SLAB_HEADER_BYTES + objects * class->object_bytes, grain);
+}
+
+/* Returns the size of the pages that a class would not need, apart from its surplus slabs. */
+static size_t surplus_page_bytes(const struct heap *heap, size_t number, size_t grain) {
+    const struct heap_class *class = &heap->classes[number];
+    if (class->free_objects == 0) {
+        return 0;
+    }
+    const size_t spare = class->free_objects - surplus_slabs(class) * class->slab_objects;
+    size_t bytes = tail_bytes(&heap->tails[number]);
+    size_t objects = objects_in(bytes, class->object_bytes);
+    if (spare > objects) {
+        bytes += HEAP_SLAB_BYTES;
+        objects += class->slab_objects;
+    }
+    return bytes - slab_bytes_for(class, objects - spare, grain);
+}
+
+static size_t surplus_slab_bytes(const struct heap *heap) {
     size_t slabs = 0;
     for (size_t i = 0; i < HEAP_CLASSES; i++) {
         slabs += surplus_slabs(&heap->classes[i]);
     }
     return slabs * HEAP_SLAB_BYTES;
+}
+
+/* Returns the free space beyond the heap's slack that only trimming can release. */
+static size_t excess_slack_bytes(const struct heap *heap) {
+    if (grain_of(heap) == HEAP_SLAB_BYTES) {
+        return 0;
+    }
+    const size_t bytes = heap->held_bytes - heap->used_bytes - surplus_slab_bytes(heap);
+    return bytes > slack_of(heap) ? bytes - slack_of(heap) : 0;
+}
+
+size_t heap_reclaimable_bytes(const struct heap *heap) {
+    const size_t excess = excess_slack_bytes(heap);
+    const size_t grain = grain_of(heap);
+    size_t in_pages = 0;
+    for (size_t i = 0; i < HEAP_CLASSES && in_pages < excess; i++) {
+        in_pages += surplus_page_bytes(heap, i, grain);
+    }
+    return surplus_slab_bytes(heap) + (in_pages < excess ? in_pages : excess);
 }
 
 /* Removes and returns the emptiest of the last open slabs. The fuller ones go to the front, where
@@ -280,17 +498,52 @@ static struct heap_slab *take_sparse_slab(struct list *open) {
     return emptiest;
 }
 
+/* Frees a slab that is in no list, or starts to drain it. */
+static void slab_retire(struct heap *heap, struct heap_slab *slab) {
+    if (slab->used == 0) {
+        slab_free(heap, slab);
+    } else {
+        drain_begin(heap, slab);
+    }
+}
+
+/* Starts to give up the pages of a class whose objects fit into the space that its draining slabs
+ * leave. Returns false if there are none. */
+static bool class_trim(struct heap *heap, size_t number, size_t grain) {
+    struct heap_class *class = &heap->classes[number];
+    const struct heap_tail *tail = &heap->tails[number];
+    const size_t promised = (size_t) class->draining_count * class->slab_objects;
+    if (class->free_objects <= promised || tail->used != 0) {
+        return false;
+    }
+    const size_t spare = class->free_objects - promised;
+    const size_t objects = objects_in(tail_bytes(tail), class->object_bytes);
+    const size_t bytes = slab_bytes_for(class, objects > spare ? objects - spare : 0, grain);
+    if (bytes == tail_bytes(tail) || (tail->slab != NULL && tail->slab->is_draining)) {
+        return false;
+    }
+    struct heap_slab *slab = tail->slab != NULL ? tail->slab : take_sparse_slab(&class->open);
+    list_remove(&slab->link);
+    if (bytes == 0) {
+        slab_retire(heap, slab);
+    } else {
+        trim_begin(heap, slab, bytes);
+    }
+    return true;
+}
+
 size_t heap_drain_slabs(struct heap *heap, size_t count_max) {
     size_t count = 0;
     for (size_t i = 0; i < HEAP_CLASSES; i++) {
         struct heap_class *class = &heap->classes[i];
         for (; count < count_max && surplus_slabs(class) > class->draining_count; count++) {
-            struct heap_slab *slab = take_sparse_slab(&class->open);
-            if (slab->used == 0) {
-                slab_free(heap, slab);
-            } else {
-                drain_begin(heap, slab);
-            }
+            slab_retire(heap, take_sparse_slab(&class->open));
+        }
+    }
+    if (excess_slack_bytes(heap) > 0) {
+        const size_t grain = grain_of(heap);
+        for (size_t i = 0; i < HEAP_CLASSES && count + TRIM_COUNT <= count_max; i++) {
+            count += class_trim(heap, i, grain) ? TRIM_COUNT : 0;
         }
     }
     return count;

@@ -27,6 +27,10 @@
  *     class: at most one empty slab of a class is kept.
  *  4. used_bytes is the sum of the class sizes of the live objects; held_bytes what slabs and large
  *     allocations take.
+ *  5. At most one slab of a class is short: it lacks its last pages. Only a heap that cannot afford
+ *     a partly empty slab for each class makes one (slack_bytes). It grows a page at a time, and
+ *     compaction trims it by moving the objects out of its last pages. A class cancels the trim
+ *     before it grows, so trimming never costs memory either.
  *
  * Freeing needs the size that was asked for: callers know it, and nothing is stored for it.
  * One thread at a time. In sanitizer builds every object is an allocation of its own.
@@ -58,11 +62,14 @@
     (HEAP_FINE_CLASS_MAX + (HEAP_SMALL_BYTES_MAX - HEAP_FINE_BYTES_MAX) / HEAP_COARSE_STEP_BYTES + \
      1)
 
+#define HEAP_SLACK_BYTES_MAX (HEAP_CLASSES * HEAP_SLAB_BYTES)
+#define HEAP_SLACK_SHARE 32
+
 struct heap_slab {
     struct list link; /* among the open or the draining slabs of its class */
     void *free;       /* first free object that was used before */
     char *fresh;      /* first object that was never used */
-    char *end;        /* where no object fits any more */
+    char *end;        /* new objects must lie before this address */
     uint32_t used;    /* live objects */
     uint16_t class;
     uint16_t object_bytes;
@@ -72,22 +79,38 @@ struct heap_slab {
 
 struct heap_class {
     struct list open;
-    size_t free_objects;   /* in open and draining slabs */
-    uint32_t slab_objects; /* the capacity of a slab; 0 until the class is first used */
+    size_t free_objects; /* in all its slabs */
+    /* Both are 0 until the class is first used. */
+    uint16_t slab_objects; /* the capacity of a whole slab */
+    uint16_t object_bytes;
     uint32_t draining_count;
+};
+
+/* The slab of a class that is short, or is being trimmed. */
+struct heap_tail {
+    struct heap_slab *slab; /* NULL if there is none */
+    uint32_t omitted_bytes;
+    /* During a trim, slab->end is already lowered, and these describe the objects after it. */
+    uint32_t used; /* 0 without a trim */
+    void *free;
+    char *fresh;
 };
 
 struct heap {
     struct heap_class classes[HEAP_CLASSES];
     struct list draining[HEAP_CLASSES];
-    /* The number of draining slabs for each heap_drain_index(), or NULL. Compaction looks here
-     * first, because reading a slab's header for every object would double its cache and TLB
-     * misses. */
+    struct heap_tail tails[HEAP_CLASSES];
+    /* The number of draining and trimmed slabs for each heap_drain_index(), or NULL. Compaction
+     * looks here first, because reading a slab's header for every object would double its cache and
+     * TLB misses. */
     uint8_t *drain_filter;
     struct regions regions;
     size_t used_bytes;
     size_t held_bytes;
     size_t grown_bytes; /* new slabs and large allocations since heap_take_growth() */
+    /* The free space that partly empty slabs may keep, plus held_bytes / HEAP_SLACK_SHARE.
+     * HEAP_SLACK_BYTES_MAX, unless the owner lowers it. */
+    size_t slack_bytes;
 };
 
 struct relocation;
@@ -158,10 +181,11 @@ static inline size_t heap_drain_index(const void *object) {
     return (uintptr_t)object / HEAP_SLAB_BYTES % HEAP_DRAIN_FILTER_BYTES;
 }
 
-/* Whether a small object is in a draining slab. */
+/* Whether a small object is in a draining slab, or in pages that are being trimmed. */
 static inline bool heap_is_draining(const struct heap *heap, const void *object) {
+    const struct heap_slab *slab = heap_slab_of(object);
     return heap->drain_filter != NULL && heap->drain_filter[heap_drain_index(object)] != 0 &&
-           heap_slab_of(object)->is_draining;
+           (slab->is_draining || (const char *)object >= slab->end);
 }
 
 /* Returns grown_bytes, and resets it. */
@@ -171,10 +195,11 @@ static inline size_t heap_take_growth(struct heap *heap) {
     return bytes;
 }
 
-/* Returns the size of the slabs that moving objects could free. */
+/* Returns the size of the slabs that moving objects could free, and of the pages that it should
+ * free because of slack_bytes. */
 size_t heap_reclaimable_bytes(const struct heap *heap);
 /* Starts to drain up to count_max slabs whose objects fit into the other slabs of their class.
- * Returns their number. */
+ * Returns their number. A trim counts as several slabs. */
 size_t heap_drain_slabs(struct heap *heap, size_t count_max);
 
 #endif

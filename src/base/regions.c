@@ -48,6 +48,7 @@ static struct region *region_new(struct regions *regions) {
 
 static void region_free(struct regions *regions, struct region *region) {
     ASSERT(region->free == ALL_PIECES);
+    ASSERT(region->omitted_bytes == 0);
     int idle = __builtin_popcountll(region->idle);
     regions->idle_pieces -= (size_t)idle;
     count(&present_bytes, -idle);
@@ -84,13 +85,18 @@ static void page_populate(struct regions *regions, struct region *region, uint64
     count(&present_bytes, (ptrdiff_t)regions->page_pieces);
 }
 
-/* Returns the memory of one page, whose pieces are all idle, to the system. */
-static void page_release(struct regions *regions, struct region *region, uint64_t page) {
+/* Returns pages to the system, which must not fill the gap to make a huge page. */
+static void release(struct region *region, void *pages, size_t size_bytes) {
     if (region->is_huge) {
         region->is_huge = false;
         memory_map_huge(region->bytes, REGION_BYTES, false);
     }
-    memory_map_release(first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
+    memory_map_release(pages, size_bytes);
+}
+
+/* Returns the memory of one page, whose pieces are all idle, to the system. */
+static void page_release(struct regions *regions, struct region *region, uint64_t page) {
+    release(region, first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
     region->idle &= ~page;
     regions->idle_pieces -= regions->page_pieces;
     count(&present_bytes, -(ptrdiff_t)regions->page_pieces);
@@ -121,6 +127,14 @@ static void release_excess(struct regions *regions) {
     }
 }
 
+/* Asks for a huge page if all of the region is in use. */
+static void offer_huge_page(struct region *region) {
+    if (!region->is_huge && region->free == 0 && region->omitted_bytes == 0) {
+        region->is_huge = true;
+        memory_map_huge(region->bytes, REGION_BYTES, true);
+    }
+}
+
 void *regions_take(struct regions *regions, struct region **taken_from) {
     struct region *region = list_is_empty(&regions->open)
                                 ? region_new(regions)
@@ -134,10 +148,7 @@ void *regions_take(struct regions *regions, struct region **taken_from) {
     region->free &= ~bit;
     if (region->free == 0) {
         list_remove(&region->link);
-        if (!region->is_huge) {
-            region->is_huge = true;
-            memory_map_huge(region->bytes, REGION_BYTES, true);
-        }
+        offer_huge_page(region);
     } else if (region->idle == 0 && regions->idle_pieces != 0) {
         region_sort(regions, region);
     }
@@ -161,6 +172,28 @@ void regions_give(struct regions *regions, struct region *region, void *piece) {
         region_free(regions, region);
     }
     release_excess(regions);
+}
+
+/* Adds a part of a piece to the counts of taken and present memory. */
+static void count_part(const struct regions *regions, ptrdiff_t bytes) {
+    atomic_fetch_add_explicit(&taken_bytes, (size_t)bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&present_bytes, (size_t)bytes, memory_order_relaxed);
+    if (regions->is_apart) {
+        atomic_fetch_add_explicit(&apart_bytes, (size_t)bytes, memory_order_relaxed);
+    }
+}
+
+void regions_omit(struct regions *regions, struct region *region, void *pages, size_t size_bytes) {
+    release(region, pages, size_bytes);
+    region->omitted_bytes += size_bytes;
+    count_part(regions, -(ptrdiff_t)size_bytes);
+}
+
+void regions_restore(struct regions *regions, struct region *region, size_t size_bytes) {
+    ASSERT(region->omitted_bytes >= size_bytes);
+    region->omitted_bytes -= size_bytes;
+    count_part(regions, (ptrdiff_t)size_bytes);
+    offer_huge_page(region);
 }
 
 size_t regions_taken_bytes(void) {

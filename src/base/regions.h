@@ -17,6 +17,7 @@
  *     region again before all its pieces are taken.
  *  4. Pieces that share a page of the kernel get and lose their memory together. With pages of
  *     64 KiB, a free piece therefore stays idle while its neighbour is taken, also beyond rule 3.
+ *  5. The owner of a piece may do without its last pages. Such a region is no huge page.
  *
  * The first region is no huge page: an empty server stays small. One thread at a time.
  */
@@ -39,7 +40,8 @@ struct region {
     char *bytes;
     uint64_t free;
     uint64_t idle;
-    bool is_huge; /* asked for as a huge page */
+    size_t omitted_bytes; /* at the ends of taken pieces */
+    bool is_huge;         /* asked for as a huge page */
 };
 
 struct regions {
@@ -60,6 +62,11 @@ void regions_free_all(struct regions *regions);
  * regions_give() needs. Never NULL. */
 void *regions_take(struct regions *regions, struct region **region);
 void regions_give(struct regions *regions, struct region *region, void *piece);
+
+/* Releases these pages at the end of a taken piece, which then no longer count as taken. */
+void regions_omit(struct regions *regions, struct region *region, void *pages, size_t size_bytes);
+/* Counts omitted pages as taken again. A piece must be whole before it is given back. */
+void regions_restore(struct regions *regions, struct region *region, size_t size_bytes);
 
 /* Of all regions of the process, in bytes: pieces that are taken, and pieces that are present. Any
  * thread. */

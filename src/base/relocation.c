@@ -67,14 +67,14 @@ void *relocation_move(struct relocation *relocation, void *object, size_t size_b
         return move_allocation(relocation, object, size_bytes);
     }
     count_move(relocation, size_bytes);
-    const struct heap_slab *slab = heap_slab_of(object);
-    if (slab->used == 1) {
-        relocation_spend(relocation, SLAB_RELEASE_WORK);
-    }
+    const size_t held_bytes = relocation->heap->held_bytes;
     /* The same size class gives the same alignment. */
-    const size_t class_bytes = slab->object_bytes;
+    const size_t class_bytes = heap_slab_of(object)->object_bytes;
     void *moved = memcpy(heap_packed_alloc(relocation->heap, class_bytes), object, size_bytes);
     heap_packed_free(relocation->heap, object, class_bytes);
+    if (relocation->heap->held_bytes < held_bytes) {
+        relocation_spend(relocation, SLAB_RELEASE_WORK);
+    }
     return moved;
 }
 

@@ -62,6 +62,7 @@ static void load_run(redisContext *client, struct load load) {
 }
 
 #define SET "redis.call('SET', 'key:' .. i, v)"
+#define SET_PREFIX "redis.call('SET', 'key:' .. i, v:sub(1, i % #v))"
 #define DEL "redis.call('DEL', 'key:' .. i)"
 
 static long long fill(redisContext *client, const char *statement, long long size_bytes) {
@@ -86,6 +87,8 @@ static const struct {
     {"--workers 3", "redis.call('HSET', 'hash', i, v)", 900, "redis.call('HDEL', 'hash', i) " SET,
      964},
     {"--workers 1", "redis.call('RPUSH', 'list', v)", 600, "redis.call('LSET', 'list', i, v)", 700},
+    /* Every worker uses every size class. */
+    {"--workers 32", SET_PREFIX, 700, SET_PREFIX, 1400},
 };
 
 START_TEST(resident_memory_stays_within_the_bound_while_sizes_change) {

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "base/random.h"
+#include "base/relocation.h"
 
 #include "tests/unit/unit.h"
 
@@ -260,6 +261,63 @@ START_TEST(heap_counts_memory_that_came_from_elsewhere) {
 }
 END_TEST
 
+/* Takes a step of compaction, which visits one object. */
+static void compact(struct relocation *relocation, struct object *object) {
+    struct heap *heap = relocation->heap;
+    const size_t held_bytes = heap->held_bytes;
+    heap_drain_slabs(heap, 8);
+    if (object->bytes != NULL) {
+        object->bytes = relocate(relocation, object->bytes, object->size);
+    }
+    /* Only a draining slab that is still full can leave a moved object without a place. */
+    REQUIRE(heap->held_bytes <= held_bytes + memory_page_bytes());
+    REQUIRE(heap->used_bytes + heap_reclaimable_bytes(heap) <= heap->held_bytes);
+}
+
+START_TEST(heap_without_slack_wastes_about_a_page_per_class_while_sizes_drift) {
+    enum { OBJECTS = 2000, ROUNDS = 24, PASSES = 4 };
+    static const size_t sizes[] = {8, 40, 200, 504, 1024, 1664, 2048};
+    static struct object objects[OBJECTS];
+    struct heap heap;
+    heap_init(&heap);
+    heap.slack_bytes = 0;
+    struct relocation relocation;
+    relocation_init(&relocation, &heap);
+    struct random random;
+    random_seed(&random, 1);
+    for (int round = 0; round < ROUNDS; round++) {
+        const size_t kinds = 1 + random_below(&random, UNIT_COUNT(sizes));
+        const size_t tenths_kept = random_below(&random, 11);
+        for (int i = 0; i < 3 * OBJECTS; i++) {
+            struct object *object = &objects[random_below(&random, OBJECTS)];
+            if (object->bytes != NULL) {
+                object_free(object, &heap);
+            }
+            if (random_below(&random, 10) < tenths_kept) {
+                object_new(object, &heap, sizes[random_below(&random, kinds)], &random);
+            }
+            if (round % 3 != 0) {
+                compact(&relocation, &objects[i % OBJECTS]);
+            }
+        }
+        for (int i = 0; i < PASSES * OBJECTS; i++) {
+            compact(&relocation, &objects[i % OBJECTS]);
+        }
+        ck_assert_uint_eq(heap_reclaimable_bytes(&heap), 0);
+        ck_assert_uint_le(heap.held_bytes - heap.used_bytes,
+                          heap.held_bytes / 16 + UNIT_COUNT(sizes) * memory_page_bytes());
+        ck_assert_uint_eq(regions_taken_bytes(), HAS_SLABS ? heap.held_bytes : 0);
+    }
+    for (int i = 0; i < OBJECTS; i++) {
+        if (objects[i].bytes != NULL) {
+            object_free(&objects[i], &heap);
+        }
+    }
+    relocation_free(&relocation);
+    heap_free_all(&heap);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         heap_objects_keep_their_content_and_are_counted_whatever_the_order,
@@ -270,6 +328,7 @@ int main(void) {
         heap_realloc_stays_in_its_place_within_a_size_class,
         heap_try_alloc_answers_null_for_what_no_machine_has_and_counts_nothing,
         heap_counts_memory_that_came_from_elsewhere,
+        heap_without_slack_wastes_about_a_page_per_class_while_sizes_drift,
     };
     return unit_run(unit_suite("heap", tests, UNIT_COUNT(tests)));
 }

@@ -21,10 +21,13 @@
 #define BURIED_ELEMENTS (COMPACTION_STEP_WORK / 4)
 /* A payment covers this fraction of the debt, and all debt beyond this fraction of a pass. */
 #define PAYMENT_SHARE 16
+/* The slack of all heaps together. Up to two workers never need short slabs. */
+#define SLACK_BYTES (2 * HEAP_SLACK_BYTES_MAX)
 
 void compaction_init(struct compaction *compaction, struct store *store) {
     *compaction = (struct compaction){.store = store, .tolerance_ms = TOLERANCE_MIN_MS};
     relocation_init(&compaction->relocation, &store->heap);
+    store->heap.slack_bytes = SLACK_BYTES * store->slot_count / SLOTS;
 }
 
 void compaction_free(struct compaction *compaction) {
