@@ -8,7 +8,7 @@
 _Static_assert(sizeof(struct heap_slab) <= CACHE_LINE_BYTES, "the slab header fits one cache line");
 
 #define SLAB_HEADER_BYTES ((size_t)CACHE_LINE_BYTES)
-/* Starting a trim walks a free list, which costs as much as choosing this many slabs. */
+/* Starting a trim walks a free list or releases pages. It counts as this many slabs. */
 #define TRIM_COUNT 4
 
 struct size_class {
@@ -91,11 +91,17 @@ static size_t slack_of(const struct heap *heap) {
     return heap->slack_bytes + heap->held_bytes / HEAP_SLACK_SHARE;
 }
 
-/* Returns the unit in which slabs grow and shrink: a page, or else a whole slab. */
+/* Returns the smallest unit of a slab's size: a page, or else a whole slab. */
 static size_t grain_of(const struct heap *heap) {
     return slack_of(heap) < HEAP_SLACK_BYTES_MAX && heap->regions.page_pieces == 1
                ? memory_page_bytes()
                : HEAP_SLAB_BYTES;
+}
+
+/* Returns the unit in which slabs grow now. Whole slabs are faster, because idle ones are reused
+ * without a page fault. */
+static size_t growth_of(const struct heap *heap) {
+    return heap->held_bytes - heap->used_bytes > slack_of(heap) ? grain_of(heap) : HEAP_SLAB_BYTES;
 }
 
 static size_t round_up(size_t bytes, size_t grain) {
@@ -198,7 +204,7 @@ static struct heap_slab *tail_extend(struct heap *heap, const struct heap_tail *
         if (tail->omitted_bytes == 0) {
             return NULL;
         }
-        slab_resize(heap, slab, round_up(tail_bytes(tail) + 1, grain_of(heap)));
+        slab_resize(heap, slab, round_up(tail_bytes(tail) + 1, growth_of(heap)));
     }
     return slab;
 }
@@ -291,8 +297,9 @@ static struct heap_slab *slab_new(struct heap *heap, struct size_class class) {
     heap->classes[class.number].object_bytes = (uint16_t) class.object_bytes;
     heap->classes[class.number].free_objects += count;
     heap->held_bytes += HEAP_SLAB_BYTES;
-    if (grain_of(heap) < HEAP_SLAB_BYTES) {
-        slab_resize(heap, slab, grain_of(heap));
+    const size_t size_bytes = growth_of(heap);
+    if (size_bytes < HEAP_SLAB_BYTES) {
+        slab_resize(heap, slab, size_bytes);
     }
     return slab;
 }
@@ -466,7 +473,7 @@ static size_t surplus_slab_bytes(const struct heap *heap) {
 
 /* Returns the free space beyond the heap's slack that only trimming can release. */
 static size_t excess_slack_bytes(const struct heap *heap) {
-    if (grain_of(heap) == HEAP_SLAB_BYTES) {
+    if (growth_of(heap) == HEAP_SLAB_BYTES) {
         return 0;
     }
     const size_t bytes = heap->held_bytes - heap->used_bytes - surplus_slab_bytes(heap);
@@ -537,7 +544,11 @@ size_t heap_drain_slabs(struct heap *heap, size_t count_max) {
     for (size_t i = 0; i < HEAP_CLASSES; i++) {
         struct heap_class *class = &heap->classes[i];
         for (; count < count_max && surplus_slabs(class) > class->draining_count; count++) {
-            slab_retire(heap, take_sparse_slab(&class->open));
+            /* The free objects of a trim count as surplus, but cannot receive any object. */
+            const struct heap_tail *tail = &heap->tails[i];
+            struct heap_slab *slab = tail->used != 0 ? tail->slab : take_sparse_slab(&class->open);
+            list_remove(&slab->link);
+            slab_retire(heap, slab);
         }
     }
     if (excess_slack_bytes(heap) > 0) {

@@ -20,17 +20,17 @@
  *
  * Invariants
  *  1. All objects of a slab have one class; a free one holds the address of the next free one.
- *  2. A slab with a free object is either open or draining. New objects go to open slabs, and
- *     compaction moves the objects of draining slabs there too (relocation.h). A class reopens its
- *     draining slabs before it takes a new one, so draining never costs memory.
+ *  2. A slab with a free object before its `end` is either open or draining. New objects go to open
+ *     slabs, and compaction moves the objects of draining slabs there too (relocation.h). A class
+ *     reopens its draining slabs before it takes a new one, so draining never costs another slab.
  *  3. A slab that becomes empty goes back to its region, unless it is the only open one of its
- *     class: at most one empty slab of a class is kept.
+ *     class. An empty short slab can also stay until compaction frees it.
  *  4. used_bytes is the sum of the class sizes of the live objects; held_bytes what slabs and large
  *     allocations take.
  *  5. At most one slab of a class is short: it lacks its last pages. Only a heap that cannot afford
  *     a partly empty slab for each class makes one (slack_bytes). It grows a page at a time, and
  *     compaction trims it by moving the objects out of its last pages. A class cancels the trim
- *     before it grows, so trimming never costs memory either.
+ *     before it grows, so trimming costs no memory.
  *
  * Freeing needs the size that was asked for: callers know it, and nothing is stored for it.
  * One thread at a time. In sanitizer builds every object is an allocation of its own.
@@ -107,7 +107,7 @@ struct heap {
     struct regions regions;
     size_t used_bytes;
     size_t held_bytes;
-    size_t grown_bytes; /* new slabs and large allocations since heap_take_growth() */
+    size_t grown_bytes; /* new pages of slabs, and large allocations, since heap_take_growth() */
     /* The free space that partly empty slabs may keep, plus held_bytes / HEAP_SLACK_SHARE.
      * HEAP_SLACK_BYTES_MAX, unless the owner lowers it. */
     size_t slack_bytes;

@@ -162,6 +162,18 @@ START_TEST(memory_returns_after_mass_expiry) {
 }
 END_TEST
 
+START_TEST(many_workers_return_their_empty_slabs) {
+    struct server server = server_start("--workers 32", NO_FILES, "--activedefrag no", NULL);
+    redisContext *client = server_connect(&server);
+    fill(client, SET_PREFIX, 1400);
+    EXPECT(client, "+OK", "FLUSHALL");
+    EXPECT(client, "+OK", "MEMORY PURGE");
+    ck_assert_int_lt(resident_bytes(&server), 32 * MIB);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(without_activedefrag_only_memory_purge_compacts) {
     struct server server =
         server_start(server_worker_options[_i], NO_FILES, "--activedefrag no", NULL);
@@ -196,6 +208,7 @@ int main(void) {
         tcase_add_loop_test(tcase, deleted_values_do_not_pile_up_in_a_script, 0, 2);
         tcase_add_test(tcase, replicas_and_replay_stay_within_the_bound);
         tcase_add_loop_test(tcase, memory_returns_after_mass_expiry, 0, 2);
+        tcase_add_test(tcase, many_workers_return_their_empty_slabs);
         tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);
     }
     suite_add_tcase(suite, tcase);

@@ -264,13 +264,10 @@ END_TEST
 /* Takes a step of compaction, which visits one object. */
 static void compact(struct relocation *relocation, struct object *object) {
     struct heap *heap = relocation->heap;
-    const size_t held_bytes = heap->held_bytes;
     heap_drain_slabs(heap, 8);
     if (object->bytes != NULL) {
         object->bytes = relocate(relocation, object->bytes, object->size);
     }
-    /* Only a draining slab that is still full can leave a moved object without a place. */
-    REQUIRE(heap->held_bytes <= held_bytes + memory_page_bytes());
     REQUIRE(heap->used_bytes + heap_reclaimable_bytes(heap) <= heap->held_bytes);
 }
 
@@ -318,6 +315,37 @@ START_TEST(heap_without_slack_wastes_about_a_page_per_class_while_sizes_drift) {
 }
 END_TEST
 
+START_TEST(heap_drains_no_slab_whose_objects_fit_only_into_trimmed_pages) {
+    enum { SIZE = 1024, PER_SLAB = HEAP_SLAB_BYTES / SIZE - 1, KEPT = 2 };
+    struct object objects[2 * PER_SLAB];
+    struct heap heap;
+    heap_init(&heap);
+    struct random random;
+    random_seed(&random, 1);
+    for (int i = 0; i < 2 * PER_SLAB; i++) {
+        object_new(&objects[i], &heap, SIZE, &random);
+    }
+    /* The last object of the first slab never moves, so the trim stays open. */
+    heap.slack_bytes = 0;
+    for (int i = KEPT; i < PER_SLAB + PER_SLAB / 2; i++) {
+        if (i == PER_SLAB - 1) {
+            heap_drain_slabs(&heap, 8);
+            object_new(&objects[KEPT], &heap, SIZE, &random);
+        } else {
+            object_free(&objects[i], &heap);
+        }
+    }
+    heap_drain_slabs(&heap, 8);
+    ck_assert(!heap_is_draining(&heap, objects[2 * PER_SLAB - 1].bytes));
+    for (int i = 0; i < 2 * PER_SLAB; i++) {
+        if (objects[i].bytes != NULL) {
+            object_free(&objects[i], &heap);
+        }
+    }
+    heap_free_all(&heap);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         heap_objects_keep_their_content_and_are_counted_whatever_the_order,
@@ -329,6 +357,7 @@ int main(void) {
         heap_try_alloc_answers_null_for_what_no_machine_has_and_counts_nothing,
         heap_counts_memory_that_came_from_elsewhere,
         heap_without_slack_wastes_about_a_page_per_class_while_sizes_drift,
+        heap_drains_no_slab_whose_objects_fit_only_into_trimmed_pages,
     };
     return unit_run(unit_suite("heap", tests, UNIT_COUNT(tests)));
 }

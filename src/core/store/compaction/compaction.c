@@ -46,6 +46,7 @@ static uint64_t threshold_of(const struct compaction *compaction) {
 static void end_run(struct compaction *compaction) {
     compaction->is_running = false;
     compaction->pass_is_whole = false;
+    compaction->deferred_steps = 0;
     compaction->debt_bytes = 0;
 }
 
@@ -90,6 +91,7 @@ static void end_pass(struct compaction *compaction) {
     const bool was_whole = compaction->pass_is_whole;
     compaction->pass_moved_bytes = compaction->relocation.moved_bytes;
     compaction->pass_is_whole = true;
+    compaction->deferred_steps = 0;
     if (compaction->forced_passes > 0) {
         compaction->forced_passes--;
     } else if (moved >= threshold_of(compaction) / NEGLIGIBLE_SHARE) {
@@ -115,7 +117,9 @@ static bool sweep(struct compaction *compaction, size_t work) {
     return is_at_end;
 }
 
-void compaction_step(struct compaction *compaction) {
+/* Takes a step. With may_defer, choosing slabs comes before the sweep: the passes of a small store
+ * would otherwise end before all its slabs are chosen. */
+static void step(struct compaction *compaction, bool may_defer) {
     ASSERT(compaction->is_running);
     struct store *store = compaction->store;
     const uint64_t used_bytes = store->heap.used_bytes;
@@ -128,12 +132,18 @@ void compaction_step(struct compaction *compaction) {
         done_bytes = used_bytes - smaller(used_bytes, store->heap.used_bytes);
     } else {
         const size_t choices = heap_drain_slabs(&store->heap, CHOICES_MAX);
-        if (sweep(compaction, COMPACTION_STEP_WORK - choices * CHOICE_WORK)) {
+        if (may_defer && choices > 0) {
+            compaction->deferred_steps++;
+        } else if (sweep(compaction, COMPACTION_STEP_WORK - choices * CHOICE_WORK)) {
             end_pass(compaction);
         }
         done_bytes = compaction->relocation.visited_bytes - visited_bytes;
     }
     compaction->debt_bytes -= smaller(compaction->debt_bytes, done_bytes);
+}
+
+void compaction_step(struct compaction *compaction) {
+    step(compaction, compaction->deferred_steps < HEAP_CLASSES);
 }
 
 uint32_t compaction_effort(const struct compaction *compaction) {
@@ -153,13 +163,13 @@ void compaction_pay(struct compaction *compaction, double passes) {
         smaller(compaction->debt_bytes - compaction->debt_bytes / PAYMENT_SHARE,
                 pass_bytes / PAYMENT_SHARE);
     while (compaction->debt_bytes > deferred) {
-        compaction_step(compaction);
+        step(compaction, false);
     }
 }
 
-void compaction_bury(struct store *store, size_t grown_bytes) {
+void compaction_bury(struct store *store, size_t bytes) {
     const size_t used_bytes = store->heap.used_bytes;
-    while (store->heap.used_bytes + grown_bytes > used_bytes &&
+    while (store->heap.used_bytes + bytes > used_bytes &&
            !store_bury_step(store, BURIED_ELEMENTS)) {
     }
 }

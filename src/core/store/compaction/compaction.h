@@ -35,6 +35,7 @@ struct compaction {
     int64_t now_ms;
 
     bool pass_is_whole;        /* the current pass began during this run */
+    uint32_t deferred_steps;   /* steps of this pass that only chose slabs */
     uint64_t pass_moved_bytes; /* relocation.moved_bytes at its start */
     uint64_t tolerated_bytes;
     int64_t tolerated_until_ms;
@@ -59,9 +60,9 @@ uint32_t compaction_effort(const struct compaction *compaction);
 /* Takes the steps that writes owe for allocating memory: this fraction of a pass. A small part of
  * the debt may be left for later steps, which spreads the cost of a large write. */
 void compaction_pay(struct compaction *compaction, double passes);
-/* Frees as many bytes of deleted values, if there are any, as writes have just allocated. Otherwise
+/* Frees this many bytes of deleted values, if there are any. Without this help from writes,
  * large values could be written and deleted faster than they are freed. */
-void compaction_bury(struct store *store, size_t grown_bytes);
+void compaction_bury(struct store *store, size_t bytes);
 
 /* For tests: takes a step that moves every object, whatever the waste. */
 void compaction_drill(struct compaction *compaction);
