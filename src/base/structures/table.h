@@ -41,10 +41,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-
-#ifdef __SSE2__
-#include <emmintrin.h>
-#endif
+#include <string.h>
 
 #define TABLE_BUCKET_CELLS 9
 #define TABLE_CHILD_CELL (TABLE_BUCKET_CELLS - 1)
@@ -148,8 +145,10 @@ static inline unsigned table_bucket_elements(const struct table_bucket *bucket) 
 /* A bit for each of these elements that has the tag. */
 static inline unsigned table_matches(const struct table_bucket *bucket, uint8_t tag) {
 #ifdef __SSE2__
-    __m128i tags = _mm_loadu_si128((const void *)bucket); /* The smallest child is longer. */
-    unsigned matches = (unsigned)_mm_movemask_epi8(_mm_cmpeq_epi8(tags, _mm_set1_epi8((char)tag)));
+    /* Most files include this header, and <emmintrin.h> would slow down their compilation. */
+    char tags __attribute__((vector_size(16)));
+    memcpy(&tags, bucket, sizeof(tags)); /* The smallest child is longer. */
+    unsigned matches = (unsigned)__builtin_ia32_pmovmskb128((__typeof__(tags))(tags == (char)tag));
 #else
     unsigned matches = 0;
     for (unsigned i = 0; i < TABLE_BUCKET_CELLS; i++) {
