@@ -145,6 +145,21 @@ START_TEST(replicas_and_replay_stay_within_the_bound) {
 }
 END_TEST
 
+START_TEST(workers_share_the_buffers_of_a_replay) {
+    struct server server = server_start("--save \"\"", NULL);
+    redisContext *client = server_connect(&server);
+    load_run(client, (struct load){"redis.call('SET', 'key', v)", 5, 10 * MIB, .is_first = true});
+    redisFree(client);
+    server_kill(&server);
+    server_restart(&server, "--save \"\"", "--workers 16", NULL);
+    client = server_connect(&server);
+    EXPECT(client, ":10485760", "STRLEN key");
+    ck_assert_int_le(peak_bytes(&server), bound_bytes(client) + BUFFER_BYTES + 20 * MIB);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(memory_returns_after_mass_expiry) {
     struct server server =
         server_start("--workers 3", NO_FILES, _i == 0 ? NULL : "--maxmemory 1gb", NULL);
@@ -207,6 +222,7 @@ int main(void) {
                             UNIT_COUNT(drifts));
         tcase_add_loop_test(tcase, deleted_values_do_not_pile_up_in_a_script, 0, 2);
         tcase_add_test(tcase, replicas_and_replay_stay_within_the_bound);
+        tcase_add_test(tcase, workers_share_the_buffers_of_a_replay);
         tcase_add_loop_test(tcase, memory_returns_after_mass_expiry, 0, 2);
         tcase_add_test(tcase, many_workers_return_their_empty_slabs);
         tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);

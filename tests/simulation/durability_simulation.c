@@ -359,6 +359,7 @@ static void load(struct simulation *simulation, struct dataset *dataset,
     });
     while (loading->working > 0) {
         struct worker *worker = node->workers[below(simulation, node->worker_count)];
+        atomic_store(&worker->has_chores, true); /* It has no loop to wake. */
         loading_step(worker);
     }
     buffer_append_span(&simulation->report, buffer_span(&loading->report));

@@ -142,12 +142,13 @@ static void flush_all(const struct keyspace *keyspace) {
     }
 }
 
+/* Loads the data on this thread. The workers take turns, because they share what they read. */
 static bool load(const struct loading_plan *plan, struct buffer *report) {
     struct node *node = plan->node;
     tracking_flushed(node);
     struct loading *loading = loading_begin(plan);
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        while (worker_has_loader(node->workers[i])) {
+    while (loading->working > 0) {
+        for (uint32_t i = 0; i < node->worker_count; i++) {
             loading_step(node->workers[i]);
         }
     }

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
+#include "base/paging.h"
 #include "core/execute/snapshot_load.h"
 #include "core/snapshot/snapshot_section.h"
 #include "node/worker/cold/intake.h"
@@ -21,11 +22,10 @@ struct loader {
     enum stage stage;
     uint32_t chunk_next;
     struct snapshot_load load;
-    struct oplog_reader *reader;
-    /* With values on disk, frames wait in load.content, so that their values can be read ahead. */
-    struct span frames;
+    uint64_t batch;     /* of the queue: the number of the current one, or else of the next */
+    struct span frames; /* the rest of the current batch */
     struct replay_fetch fetch;
-    bool waits; /* for the disk; a timer or a read wakes the worker */
+    bool waits; /* for the disk or the queue; a timer, a read or a worker wakes this one */
     struct buffer report;
 };
 
@@ -59,6 +59,7 @@ struct loading *loading_begin(const struct loading_plan *plan) {
     loading->started_us = clock_monotonic_us();
     mutex_init(&loading->mutex, MUTEX_LOADING);
     clock_condition_init(&loading->changed);
+    loading_queue_init(&loading->queue, node);
     node_state_writable(node)->loading = loading;
     loading_announce(node);
     for (uint32_t i = 0; i < node->worker_count; i++) {
@@ -92,6 +93,9 @@ bool loading_wait(struct loading *loading, int64_t timeout_ms) {
 
 void loading_end(struct loading *loading) {
     node_state_writable(loading->plan.node)->loading = NULL;
+    loading_queue_free(&loading->queue);
+    oplog_reader_close(loading->reader);
+    buffer_free(&loading->reader_report);
     buffer_free(&loading->report);
     mutex_destroy(&loading->mutex);
     pthread_cond_destroy(&loading->changed);
@@ -104,7 +108,6 @@ void loading_forget(struct worker *worker) {
     struct loader *loader = worker_store_state(worker)->loader;
     if (loader != NULL) {
         replay_fetch_clear(&loader->fetch);
-        oplog_reader_close(loader->reader);
         buffer_free(&loader->load.content);
         buffer_free(&loader->report);
         memory_free(loader);
@@ -171,11 +174,12 @@ static bool fetch_values(struct worker *worker, struct loader *loader) {
     return !replay_fetch_start(&loader->fetch, worker);
 }
 
-/* Applies the waiting frames, until one has to wait for the disk. */
+/* Applies the current batch and releases it, unless a frame has to wait for the disk. */
 static bool frames_step(struct worker *worker) {
     struct loader *loader = worker_store_state(worker)->loader;
     while (loader->frames.length > 0) {
-        if (!make_room(worker, false) || !fetch_values(worker, loader)) {
+        if (node_cold(worker->node) != NULL &&
+            (!make_room(worker, false) || !fetch_values(worker, loader))) {
             loader->waits = true;
             return true;
         }
@@ -186,62 +190,134 @@ static bool frames_step(struct worker *worker) {
             return false;
         }
     }
+    loading_queue_release(&loader->loading->queue, loader->batch++);
     return true;
 }
 
-/* Loads the next chunk. With values on disk, the frames of the tail only begin to wait. */
-static bool take_chunk(const struct node *node, struct loader *loader, enum snapshot_kind kind) {
-    const uint32_t index = loader->chunk_next++;
-    if (kind == SNAPSHOT_IMAGE || node_cold(node) == NULL) {
-        loader->load.goes_to_disk = intake_goes_to_disk(node);
-        return snapshot_load_chunk(&loader->load, index, &loader->report);
+/* Starts to apply the next batch, which this worker may have to fill first. Sets loader->waits if
+ * the batch is not available yet. An empty batch is released at once. */
+static bool take_batch(struct worker *worker, bool (*fill)(struct loader *, struct buffer *)) {
+    struct loader *loader = worker_store_state(worker)->loader;
+    struct loading_queue *queue = &loader->loading->queue;
+    struct buffer *frames;
+    const enum loading_turn turn = loading_queue_take(queue, worker, loader->batch, &frames);
+    if (turn == LOADING_WAIT) {
+        loader->waits = true;
+        return true;
     }
-    const bool is_read = snapshot_load_read_tail(&loader->load, index, &loader->report);
-    loader->frames = buffer_span(&loader->load.content);
+    if (turn == LOADING_FILL) {
+        if (!fill(loader, frames)) {
+            return false;
+        }
+        loading_queue_publish(queue);
+    }
+    loader->frames = buffer_span(frames);
+    return loader->frames.length > 0 || frames_step(worker);
+}
+
+/* Fills a batch with the next chunk, which is part of the snapshot's tail. */
+static bool read_tail(struct loader *loader, struct buffer *frames) {
+    struct snapshot_load load = {.reader = loader->load.reader, .content = *frames};
+    const bool is_read = snapshot_load_read_tail(&load, loader->chunk_next, &loader->report);
+    loader->load.is_unreadable = load.is_unreadable;
+    *frames = load.content;
     return is_read;
 }
 
-/* One chunk. */
+/* Loads the next chunk if it is an image, or else takes it as a batch. */
+static bool take_chunk(struct worker *worker, enum snapshot_kind kind) {
+    struct loader *loader = worker_store_state(worker)->loader;
+    if (kind == SNAPSHOT_TAIL) {
+        return take_batch(worker, read_tail);
+    }
+    loader->load.goes_to_disk = intake_goes_to_disk(worker->node);
+    return snapshot_load_chunk(&loader->load, loader->chunk_next, &loader->report);
+}
+
+/* Takes the next chunk that concerns the worker. */
 static bool chunk_step(struct worker *worker) {
     struct loader *loader = worker_store_state(worker)->loader;
     const struct snapshot_reader *snapshot = loader->loading->plan.snapshot;
     while (snapshot != NULL && loader->chunk_next < snapshot->chunks_count) {
         const struct snapshot_chunk *chunk = &snapshot->chunks[loader->chunk_next];
-        note_progress(worker, chunk->stored_bytes);
-        if (concerns(worker, chunk)) {
-            return take_chunk(worker->node, loader, chunk->kind);
+        const bool is_needed = concerns(worker, chunk);
+        if (is_needed && !take_chunk(worker, chunk->kind)) {
+            return false;
         }
-        loader->chunk_next++;
+        if (!loader->waits) {
+            note_progress(worker, chunk->stored_bytes);
+            loader->chunk_next++;
+        }
+        if (is_needed) {
+            return true;
+        }
     }
+    buffer_free(&loader->load.content);
     loader->stage = STAGE_LOG;
     return true;
 }
 
-static bool log_open(struct loader *loader) {
-    const struct loading_plan *plan = &loader->loading->plan;
-    struct oplog_reader_plan reader = {
-        .disk = plan->log,
-        .from = plan->log_from,
-        .to = plan->log_to,
-        .report = &loader->report,
-    };
-    return oplog_reader_open(&reader, &loader->reader) == OPLOG_READ_END;
+/* Reads the next frame of the log, which is opened on the first call. Reports a failure. */
+static enum oplog_read read_frame(struct loader *loader, struct oplog_frame *frame) {
+    struct loading *loading = loader->loading;
+    enum oplog_read status = OPLOG_READ_END;
+    if (loading->reader == NULL) {
+        const struct oplog_reader_plan plan = {
+            .disk = loading->plan.log,
+            .from = loading->plan.log_from,
+            .to = loading->plan.log_to,
+            .report = &loading->reader_report,
+        };
+        status = oplog_reader_open(&plan, &loading->reader);
+    }
+    if (status == OPLOG_READ_END) {
+        status = oplog_reader_next(loading->reader, frame);
+    }
+    if (status == OPLOG_READ_FRAME) {
+        atomic_fetch_add_explicit(&loading->bytes_done, frame->content.length,
+                                  memory_order_relaxed);
+    } else if (status != OPLOG_READ_END) {
+        buffer_append_span(&loader->report, buffer_span(&loading->reader_report));
+        loader->load.is_unreadable = status == OPLOG_READ_FAILED;
+    }
+    return status;
 }
 
-/* Applies a frame of the log. With values on disk, the frame joins the waiting ones instead. */
-static bool take_frame(const struct node *node, struct loader *loader,
-                       const struct oplog_frame *frame) {
-    if (node_cold(node) == NULL) {
-        return snapshot_load_frame(&loader->load, frame->position, frame->content, &loader->report);
+/* Fills a batch from the log. At the end of the log, the batch stays empty. */
+static bool read_log(struct loader *loader, struct buffer *frames) {
+    while (frames->length < LOADING_STEP_BYTES) {
+        struct oplog_frame frame;
+        const enum oplog_read status = read_frame(loader, &frame);
+        if (status != OPLOG_READ_FRAME) {
+            return status == OPLOG_READ_END;
+        }
+        struct paging paging = PAGING_OF_BUFFERS;
+        paging_begin(&paging);
+        snapshot_frame_write(
+            frames, &(struct snapshot_frame){.position = frame.position, .content = frame.content});
+        paging_end(&paging);
     }
-    snapshot_frame_write(
-        &loader->load.content,
-        &(struct snapshot_frame){.position = frame->position, .content = frame->content});
-    loader->frames = buffer_span(&loader->load.content);
     return true;
 }
 
-/* Takes some frames of the log. */
+/* Applies some frames of the log without copying them to the queue. */
+static bool apply_log(struct loader *loader) {
+    for (size_t bytes = 0; bytes < LOADING_STEP_BYTES;) {
+        struct oplog_frame frame;
+        const enum oplog_read status = read_frame(loader, &frame);
+        if (status != OPLOG_READ_FRAME) {
+            loader->stage = STAGE_END;
+            return status == OPLOG_READ_END;
+        }
+        if (!snapshot_load_frame(&loader->load, frame.position, frame.content, &loader->report)) {
+            return false;
+        }
+        bytes += frame.content.length;
+    }
+    return true;
+}
+
+/* Takes some frames of the log. A single worker needs the queue only to read cold values ahead. */
 static bool log_step(struct worker *worker) {
     struct loader *loader = worker_store_state(worker)->loader;
     const struct loading_plan *plan = &loader->loading->plan;
@@ -249,25 +325,14 @@ static bool log_step(struct worker *worker) {
         loader->stage = STAGE_END;
         return true;
     }
-    if (loader->reader == NULL && !log_open(loader)) {
-        return false;
+    if (worker->node->worker_count == 1 && node_cold(worker->node) == NULL) {
+        return apply_log(loader);
     }
-    buffer_clear(&loader->load.content);
-    for (size_t bytes = 0; bytes < LOADING_STEP_BYTES;) {
-        struct oplog_frame frame;
-        enum oplog_read status = oplog_reader_next(loader->reader, &frame);
-        if (status != OPLOG_READ_FRAME) {
-            loader->stage = STAGE_END;
-            loader->load.is_unreadable = status == OPLOG_READ_FAILED;
-            return status == OPLOG_READ_END;
-        }
-        if (!take_frame(worker->node, loader, &frame)) {
-            return false;
-        }
-        bytes += frame.content.length;
-        note_progress(worker, frame.content.length);
+    const bool is_read = take_batch(worker, read_log);
+    if (!loader->waits && loader->frames.length == 0) {
+        loader->stage = STAGE_END;
     }
-    return true;
+    return is_read;
 }
 
 void loading_step(struct worker *worker) {
@@ -291,7 +356,7 @@ void loading_step(struct worker *worker) {
                                                      : log_step(worker);
     atomic_fetch_add(&loader->loading->keys, loader->load.keys - keys);
     atomic_fetch_add(&loader->loading->effects, loader->load.effects - effects);
-    if (!is_loaded || (loader->stage == STAGE_END && loader->frames.length == 0)) {
+    if (!is_loaded || loader->stage == STAGE_END) {
         finish(worker, !is_loaded);
     }
 }

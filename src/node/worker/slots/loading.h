@@ -5,7 +5,7 @@
  *   begin (under a stop) -> [each worker: images -> tail -> log -> done] -> end (main thread)
  *
  * A frame counts for a slot only if it is not in the slot's image already: from the image's
- * position on. All workers read the same files, each for itself.
+ * position on. Each worker reads its own images. They share the frames (loading_queue.h).
  *
  * With values on disk, a step may wait for room (node/worker/cold/intake.h), or for the values that
  * its frames change (node/worker/cold/replay_fetch.h).
@@ -16,6 +16,7 @@
 #include "base/io/mutex.h"
 #include "core/oplog/reader.h"
 #include "core/snapshot/snapshot_reader.h"
+#include "node/worker/slots/loading_queue.h"
 #include "node/worker/worker.h"
 
 /* Requests wait so long for the end before they are refused. */
@@ -39,11 +40,15 @@ struct loading {
     uint32_t working;     /* workers that are not done; with the mutex */
     struct buffer report; /* why it failed, of the first that did; with the mutex */
     atomic_bool has_failed;
-    bool is_unreadable;               /* because of the disk or the memory; with the mutex */
-    atomic_uint_least64_t bytes_done; /* of worker 0, which reads all there is to read */
-    atomic_uint_least64_t keys;       /* from images */
+    bool is_unreadable; /* because of the disk or the memory; with the mutex */
+    atomic_uint_least64_t bytes_done;
+    atomic_uint_least64_t keys; /* from images */
     atomic_uint_least64_t effects;
     int64_t started_us;
+    struct loading_queue queue;
+    /* For the worker that fills a batch of the queue. */
+    struct oplog_reader *reader;
+    struct buffer reader_report;
 };
 
 /* The node's data is not there yet: clients are told so. Under a stop, or before the workers
