@@ -5,6 +5,7 @@
 #include "core/snapshot/snapshot_section.h"
 
 #include <errno.h>
+#include <sys/uio.h>
 
 int snapshot_write_chunk(struct snapshot_writer *writer, const struct image_chunk *chunk,
                          struct buffer *room) {
@@ -23,17 +24,38 @@ int snapshot_write_chunk(struct snapshot_writer *writer, const struct image_chun
                                        });
 }
 
-static int flush(struct snapshot_writer *writer, struct buffer *content) {
+/* Where the chunks of a tail go. Exactly one field is set. */
+struct tail_target {
+    struct snapshot_writer *writer;
+    struct snapshot_spool *spool;
+};
+
+static int add_to_snapshot(struct snapshot_writer *writer, struct span chunk) {
+    return snapshot_writer_add(writer,
+                               &(struct snapshot_content){.kind = SNAPSHOT_TAIL, .raw = chunk});
+}
+
+static int add_to_spool(struct snapshot_spool *spool, const struct buffer *chunk) {
+    uint64_t length = chunk->length;
+    const struct iovec parts[] = {{&length, sizeof(length)}, {chunk->bytes, chunk->length}};
+    const int error = spool->disk->write(spool->file, parts, 2, spool->size_bytes);
+    spool->size_bytes += sizeof(length) + length;
+    return error;
+}
+
+/* Writes the collected frames as one chunk, if there are any. */
+static int flush(struct tail_target target, struct buffer *content) {
     if (content->length == 0) {
         return 0;
     }
-    int error = snapshot_writer_add(
-        writer, &(struct snapshot_content){.kind = SNAPSHOT_TAIL, .raw = buffer_span(content)});
+    const int error = target.spool != NULL ? add_to_spool(target.spool, content)
+                                           : add_to_snapshot(target.writer, buffer_span(content));
     buffer_clear(content);
     return error;
 }
 
-static int write_frames(struct snapshot_writer *writer, struct oplog_reader *reader,
+/* Writes all frames of the reader in chunks, which are collected in `content`. */
+static int write_frames(struct tail_target target, struct oplog_reader *reader,
                         struct buffer *content) {
     struct oplog_frame frame;
     enum oplog_read status;
@@ -41,15 +63,16 @@ static int write_frames(struct snapshot_writer *writer, struct oplog_reader *rea
         snapshot_frame_write(content, &(struct snapshot_frame){.position = frame.position,
                                                                .time_ms = frame.time_ms,
                                                                .content = frame.content});
-        int error = content->length < SNAPSHOT_TAIL_CHUNK_BYTES ? 0 : flush(writer, content);
+        int error = content->length < SNAPSHOT_TAIL_CHUNK_BYTES ? 0 : flush(target, content);
         if (error != 0) {
             return error;
         }
     }
-    return status == OPLOG_READ_END ? flush(writer, content) : -EIO;
+    return status == OPLOG_READ_END ? flush(target, content) : -EIO;
 }
 
-int snapshot_write_tail(struct snapshot_writer *writer, const struct snapshot_tail *tail) {
+/* Copies these frames of the log to the target. */
+static int copy_tail(struct tail_target target, const struct snapshot_tail *tail) {
     if (tail->begin == tail->end) {
         return 0;
     }
@@ -66,9 +89,57 @@ int snapshot_write_tail(struct snapshot_writer *writer, const struct snapshot_ta
     struct buffer content = BUFFER_EMPTY;
     struct paging paging = PAGING_OF_BUFFERS;
     paging_begin(&paging);
-    int error = write_frames(writer, reader, &content);
+    int error = write_frames(target, reader, &content);
     paging_end(&paging);
     oplog_reader_close(reader);
     buffer_free(&content);
+    return error;
+}
+
+int snapshot_write_tail(struct snapshot_writer *writer, const struct snapshot_tail *tail) {
+    return copy_tail((struct tail_target){.writer = writer}, tail);
+}
+
+int snapshot_spool_append(struct snapshot_spool *spool, const struct snapshot_tail *tail) {
+    const uint64_t size_bytes = spool->size_bytes;
+    const int error = copy_tail((struct tail_target){.spool = spool}, tail);
+    if (error != 0) {
+        spool->size_bytes = size_bytes;
+        (void)spool->disk->truncate(spool->file, size_bytes);
+    }
+    return error;
+}
+
+/* Reads exactly `length` bytes at *offset, and advances it. */
+static int read_spool(const struct snapshot_spool *spool, void *bytes, size_t length,
+                      uint64_t *offset) {
+    const int64_t count = spool->disk->read(spool->file, bytes, length, *offset);
+    *offset += length;
+    return count < 0 ? (int)count : (size_t)count == length ? 0 : -EIO;
+}
+
+/* Copies the spool's chunk at *offset to the snapshot, and advances the offset. */
+static int copy_chunk(struct snapshot_writer *writer, const struct snapshot_spool *spool,
+                      uint64_t *offset, struct buffer *room) {
+    uint64_t length = 0;
+    int error = read_spool(spool, &length, sizeof(length), offset);
+    if (error != 0 || length == 0 || length > spool->size_bytes) {
+        return error != 0 ? error : -EIO;
+    }
+    char *bytes = buffer_reserve(room, length);
+    error = read_spool(spool, bytes, length, offset);
+    return error != 0 ? error : add_to_snapshot(writer, span_of(bytes, length));
+}
+
+int snapshot_write_spool(struct snapshot_writer *writer, const struct snapshot_spool *spool) {
+    struct buffer room = BUFFER_EMPTY;
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging_begin(&paging);
+    int error = 0;
+    for (uint64_t offset = 0; error == 0 && offset < spool->size_bytes;) {
+        error = copy_chunk(writer, spool, &offset, &room);
+    }
+    paging_end(&paging);
+    buffer_free(&room);
     return error;
 }

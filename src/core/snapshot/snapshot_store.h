@@ -1,7 +1,7 @@
 /* Writes the two parts of a snapshot to its file: the images of slots, which a cut gives in chunks
  * (core/store/image/cut.h), and behind them the log of the meantime.
  *
- * Lifecycle and thread are the writer's. Both functions answer 0, or a negative errno. After an
+ * Lifecycle and thread are the writer's. All functions answer 0, or a negative errno. After an
  * error the snapshot must be abandoned.
  */
 #ifndef TARN_SNAPSHOT_SNAPSHOT_STORE_H
@@ -26,5 +26,18 @@ struct snapshot_tail {
 
 /* The log's frames from begin to end. */
 int snapshot_write_tail(struct snapshot_writer *writer, const struct snapshot_tail *tail);
+
+/* A file that holds the first chunks of the tail until the images are written. Each chunk follows
+ * its length (8 bytes). The owner opens and closes the file. */
+struct snapshot_spool {
+    const struct disk *disk;
+    struct disk_file *file;
+    uint64_t size_bytes;
+};
+
+/* Appends these frames. After a failure, the spool is as before and can still be used. */
+int snapshot_spool_append(struct snapshot_spool *spool, const struct snapshot_tail *tail);
+/* Copies the spool's frames to the snapshot. */
+int snapshot_write_spool(struct snapshot_writer *writer, const struct snapshot_spool *spool);
 
 #endif

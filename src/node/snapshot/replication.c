@@ -442,6 +442,10 @@ uint64_t replication_trim(struct replication *replication, struct retention *ret
     if (retention->end > held_max && position < retention->end - held_max) {
         position = retention->end - held_max;
     }
+    /* A running snapshot loses its WAL only when memory runs out. */
+    if (position > retention->snapshot && headroom_fits(SCARCE_MEMORY_BYTES)) {
+        position = retention->snapshot;
+    }
     if (replication->trimmed < position) {
         replication->trimmed = position;
     }

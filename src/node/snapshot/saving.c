@@ -61,6 +61,7 @@ static const char *const temporary_ends[SAVING_TEMPORARIES] = {
     [SAVING_TEMPORARY_RELOAD] = "-reload" SAVING_FILE_SUFFIX,
     [SAVING_TEMPORARY_RELOAD_PART] = "-reload.part",
     [SAVING_TEMPORARY_COPY] = "-copy" SAVING_FILE_SUFFIX,
+    [SAVING_TEMPORARY_SPOOL] = "-tail.part",
     [SAVING_TEMPORARY_RDB] = "-save.rdb",
     [SAVING_TEMPORARY_REPLICAS] = "-replicas.rdb",
     [SAVING_TEMPORARY_PRIMARY] = "-primary.rdb",
@@ -142,7 +143,7 @@ static void write_main(void *context) {
 }
 
 /* Waits for the thread that writes a snapshot. Trims the undo window meanwhile, so that it cannot
- * fill the disk during a long save. */
+ * fill the disk during a long save, or spools a WAL that is in memory. */
 static void wait_for_write(struct saving *saving, const struct snapshot_write *write) {
     mutex_lock(&saving->mutex);
     while (!write->is_done) {
@@ -150,7 +151,7 @@ static void wait_for_write(struct saving *saving, const struct snapshot_write *w
             mutex_unlock(&saving->mutex);
             saving_log_trim(saving);
             mutex_lock(&saving->mutex);
-        } else {
+        } else if (!saving_spool_step(saving)) {
             mutex_wait(&saving->changed, &saving->mutex);
         }
     }
@@ -652,6 +653,7 @@ struct saving *saving_new(const struct saving_plan *plan) {
     memcpy(saving->node_id, plan->node_id, sizeof(saving->node_id));
     saving->last_saved_s = clock_wall_ms() / 1000;
     saving->disk.max = SAVING_DISK_NO_MAX;
+    atomic_init(&saving->spool.needed_from, RETENTION_NOBODY);
     store_options_init(&saving->rdb.terms.options);
     mutex_init(&saving->mutex, MUTEX_SAVING);
     int failed = pthread_cond_init(&saving->changed, NULL);

@@ -108,6 +108,9 @@ struct blocked *saving_save_after_flush(struct connection *connection);
 void saving_want_log(struct saving *saving, bool is_wanted);
 /* The log may be trimmed further. Any thread, does not wait. */
 void saving_want_trim(struct saving *saving);
+/* Trims the served log, which is in memory. The replicator does this itself, because the saving
+ * thread can be busy or wait for a disk. */
+void saving_trim_memory_log(struct saving *saving, struct oplog *log);
 /* The snapshot under way is of no use any more: it fails. Any thread, does not wait. */
 void saving_give_up(struct saving *saving);
 /* A replica's log is changed, before any job that waits; then replica_log_changed(). Any thread,
@@ -206,6 +209,7 @@ enum saving_temporary {
     SAVING_TEMPORARY_RELOAD, /* of DEBUG RELOAD */
     SAVING_TEMPORARY_RELOAD_PART,
     SAVING_TEMPORARY_COPY,     /* whole, of SAVING_COPY */
+    SAVING_TEMPORARY_SPOOL,    /* unlinked at once */
     SAVING_TEMPORARY_RDB,      /* the RDB file beside a snapshot */
     SAVING_TEMPORARY_REPLICAS, /* an RDB file for replicas */
     SAVING_TEMPORARY_PRIMARY,  /* of a primary */

@@ -241,14 +241,13 @@ int saving_log_close(struct saving *saving) {
 /* ---- for replicas ---- */
 
 void saving_log_trim(struct saving *saving) {
-    if (saving->log == NULL || saving->log_kind == SAVING_LOG_OF_SNAPSHOT) {
+    if (saving->log == NULL || saving->log_kind != SAVING_LOG_KEPT) {
         return;
     }
-    bool is_memory = saving->log_kind == SAVING_LOG_MEMORY;
     struct retention retention = {
         /* Whoever comes reads what is written, and begins there. */
         .end = oplog_written_position(saving->log),
-        .snapshot = is_memory ? RETENTION_NOBODY : saving->step.kept_from,
+        .snapshot = saving->step.kept_from,
     };
     struct oplog_segment *segments = oplog_segments(saving->log, &retention.segments_count);
     retention.segments = segments;
@@ -258,14 +257,26 @@ void saving_log_trim(struct saving *saving) {
     if (retention.is_short) {
         oplog_renew(saving->log);
     }
-    uint64_t position = replication_trim(saving->server->replication, &retention, is_memory);
-    if (is_memory) {
-        oplog_trim(saving->log, position);
-    } else {
-        saving_undo_trim(saving, &retention, position);
-        saving_absent_record(saving);
-    }
+    saving_undo_trim(saving, &retention,
+                     replication_trim(saving->server->replication, &retention, false));
+    saving_absent_record(saving);
     memory_free(segments);
+}
+
+void saving_trim_memory_log(struct saving *saving, struct oplog *log) {
+    /* The end is read first: a snapshot that begins afterward needs nothing before it. */
+    struct retention retention = {.end = oplog_written_position(log)};
+    retention.snapshot = atomic_load(&saving->spool.needed_from);
+    struct oplog_segment *segments = oplog_segments(log, &retention.segments_count);
+    retention.segments = segments;
+    retention.sites.possible = quorum_standby(&saving->server->node.quorum).retained_from;
+    oplog_trim(log, replication_trim(saving->server->replication, &retention, true));
+    memory_free(segments);
+    if (retention.snapshot != RETENTION_NOBODY) {
+        mutex_lock(&saving->mutex);
+        pthread_cond_broadcast(&saving->changed); /* For saving_spool_step(). */
+        mutex_unlock(&saving->mutex);
+    }
 }
 
 /* ---- the log that is kept ---- */

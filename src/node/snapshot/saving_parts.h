@@ -1,7 +1,8 @@
 /* The parts of saving: what saving.c (jobs, rules, figures), saving_log.c (the log, on and off),
  * saving_disk.c (what all of it takes on disk), saving_reserve.c (a full disk), saving_absent.c
  * (for whom the log is kept), saving_follow.c (a replica's log), saving_snapshot.c (one snapshot),
- * saving_rdb.c (its RDB file) and saving_undo.c (the undo window) have in common. For these only.
+ * saving_spool.c (its tail), saving_rdb.c (its RDB file) and saving_undo.c (the undo window) have
+ * in common. For these only.
  *
  * Functions run on the saving thread, unless they say otherwise.
  */
@@ -11,6 +12,7 @@
 #include "base/io/mutex.h"
 #include "base/io/thread.h"
 #include "core/oplog/retention.h"
+#include "core/snapshot/snapshot_store.h"
 #include "core/undo/bases.h"
 #include "node/snapshot/saving.h"
 #include "node/worker/slots/cutting.h"
@@ -74,6 +76,17 @@ struct saving_undo {
     bool has_told_keep; /* of the thread that writes a snapshot */
 };
 
+/* saving_spool.c */
+struct saving_spool {
+    /* With the mutex. */
+    bool is_on;   /* the saving thread extends the spool */
+    bool is_busy; /* it does so now */
+    /* For the saving thread while is_busy, and otherwise for the snapshot's thread. */
+    struct snapshot_spool content;
+    /* The running snapshot needs the WAL from here on, or RETENTION_NOBODY. Any thread reads it. */
+    atomic_uint_least64_t needed_from;
+};
+
 struct saving {
     struct server *server;
     struct saving_links links;
@@ -124,6 +137,7 @@ struct saving {
     bool new_is_for_start; /* under the name that a start looks for: else it is a copy */
     uint64_t new_raw_bytes;
     uint64_t new_file_bytes;
+    struct saving_spool spool;
     struct saving_rdb rdb;
     struct saving_undo undo;
 };
@@ -156,7 +170,7 @@ int saving_log_end(struct saving *saving, enum saving_log_kind next);
 bool saving_log_keep(struct saving *saving, bool *leaves, struct buffer *report);
 /* Closes it when nobody appends any more. */
 int saving_log_close(struct saving *saving);
-/* Lets go of what nobody needs. */
+/* Deletes the part of a kept log that nobody needs. */
 void saving_log_trim(struct saving *saving);
 
 /* Bytes of a segment. */
@@ -269,5 +283,19 @@ void saving_rdb_begin(struct saving *saving);
 void saving_rdb_give_up(struct saving *saving);
 /* saving.c: all jobs that wait for it have ended. By any thread. */
 void saving_rdb_done(struct saving *saving, bool is_done);
+
+/* ---- saving_spool.c: on the snapshot's thread, except for the step ---- */
+
+/* Starts to spool the WAL from saving.begin on, if that WAL is in memory. */
+void saving_spool_begin(struct saving *saving);
+/* Spools recent writes, and releases the mutex meanwhile. Returns false if nothing was due. */
+bool saving_spool_step(struct saving *saving);
+/* Ends the steps, and waits for a running one. This must precede the choice of the tail's end. */
+void saving_spool_stop(struct saving *saving);
+/* Writes the whole tail, spooled or not, and ends the spool. Returns 0 or a negative errno. */
+int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *writer, uint64_t end,
+                            struct buffer *report);
+/* Releases the file and the WAL. It may be called again. */
+void saving_spool_end(struct saving *saving);
 
 #endif

@@ -36,8 +36,10 @@ static void begin_image(void *context) {
         gate_append(node->workers[i]);
     }
     saving->begin_history = oplog_origin(saving->log).history;
+    atomic_store(&saving->spool.needed_from, 0); /* No trim may pass the position read next. */
     saving->begin =
         node_state(node)->is_replica ? applying_drain(node) : oplog_end_position(saving->log);
+    saving_spool_begin(saving);
     const char *dir = saving_options(saving)->dir;
     saving_file_name(saving_options(saving)->dbfilename, saving->name);
     if (saving->job == SAVING_COPY) {
@@ -127,19 +129,6 @@ static int wait_until_written(const struct saving *saving, uint64_t position) {
     return 0;
 }
 
-/* The frames from where the image was begun up to end. */
-static int write_tail(const struct saving *saving, struct snapshot_writer *writer, uint64_t end,
-                      struct buffer *report) {
-    int error = wait_until_written(saving, end);
-    return error != 0 ? error
-                      : snapshot_write_tail(writer, &(struct snapshot_tail){
-                                                        .log = saving->log_folder,
-                                                        .begin = saving->begin,
-                                                        .end = end,
-                                                        .report = report,
-                                                    });
-}
-
 static struct snapshot_writer *writer_new(const struct saving *saving, const struct disk *folder,
                                           struct buffer *report, int *error) {
     char name[DISK_NAME_BYTES_MAX];
@@ -176,6 +165,7 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
     oplog_share_disk(saving->log, true);
     int error = write_images(saving, writer);
     oplog_share_disk(saving->log, false);
+    saving_spool_stop(saving);
     uint64_t end = oplog_end_position(saving->log);
     if (error == 0 && has_turned(saving)) {
         buffer_append_string(report,
@@ -188,7 +178,10 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
             &(struct snapshot_content){.kind = SNAPSHOT_NODE, .raw = buffer_span(&saving->sizes)});
     }
     if (error == 0) {
-        error = write_tail(saving, writer, end, report);
+        error = wait_until_written(saving, end);
+    }
+    if (error == 0) {
+        error = saving_spool_write_tail(saving, writer, end, report);
     }
     if (error == 0) {
         error = log_settle(saving->log);
@@ -231,6 +224,7 @@ int saving_write_snapshot(struct saving *saving, struct buffer *report) {
     } else {
         drop_images(saving);
     }
+    saving_spool_end(saving);
     stop_visit(&saving->server->node, end_image, saving);
     return error;
 }

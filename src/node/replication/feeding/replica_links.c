@@ -234,7 +234,8 @@ bool replica_links_are_on(const struct replica_links *links) {
 }
 
 bool replica_links_want_time(const struct replica_links *links) {
-    return links->count > 0 || links->has_backlog || links->cutter.cutting != NULL;
+    return links->count > 0 || links->has_backlog || links->cutter.cutting != NULL ||
+           (links->log.log != NULL && links->log.is_memory);
 }
 
 void replica_links_expect(struct replica_links *links) {
@@ -684,7 +685,7 @@ static void publish(struct replica_links *links) {
     replication_links_publish(links->server->replication, published, count, needs);
 }
 
-/* A log for replicas, and how much of it. */
+/* Keeps a log for replicas, until none has been connected for repl-backlog-ttl. */
 static void keep_log(struct replica_links *links) {
     struct saving *saving = atomic_load(&links->server->saving);
     int64_t now_ms = links->replicator->now_ms;
@@ -699,14 +700,24 @@ static void keep_log(struct replica_links *links) {
         replication_set_backlog(links->server->replication, false);
     }
     saving_want_log(saving, links->has_backlog);
-    if (links->log.log == NULL) {
+}
+
+/* Trims a log in memory, or asks for a trim of the backlog on disk, as the log grows. */
+static void trim_log(struct replica_links *links) {
+    struct saving *saving = atomic_load(&links->server->saving);
+    const int64_t now_ms = links->replicator->now_ms;
+    if (saving == NULL || links->log.log == NULL || !(links->log.is_memory || links->has_backlog)) {
         return;
     }
-    uint64_t end = oplog_end_position(links->log.log);
-    bool has_grown = end - links->trim_end >= LINK_TRIM_BYTES;
-    if (has_grown || now_ms - links->trim_ms >= 1000) {
-        links->trim_end = end;
-        links->trim_ms = now_ms;
+    const uint64_t end = oplog_end_position(links->log.log);
+    if (end - links->trim_end < LINK_TRIM_BYTES && now_ms - links->trim_ms < 1000) {
+        return;
+    }
+    links->trim_end = end;
+    links->trim_ms = now_ms;
+    if (links->log.is_memory) {
+        saving_trim_memory_log(saving, links->log.log);
+    } else {
         saving_want_trim(saving);
     }
 }
@@ -734,6 +745,7 @@ bool replica_links_step(struct replica_links *links) {
     image_cutter_step(&links->cutter);
     publish(links);
     keep_log(links);
+    trim_log(links);
     return has_more;
 }
 

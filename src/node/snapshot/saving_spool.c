@@ -1,0 +1,112 @@
+/* The spool of a snapshot whose WAL is in memory. A snapshot ends with the writes that were made
+ * while it was taken. The saving thread moves those to an unnamed file as they arrive, so that the
+ * WAL can still be trimmed. See struct saving_spool for the threads. */
+#include "node/snapshot/saving_parts.h"
+
+#include "node/snapshot/replication.h"
+
+#include <errno.h>
+
+/* A snapshot with fewer writes than this needs no file. */
+#define SPOOL_BYTES_MIN ((uint64_t)2 * 1024 * 1024)
+
+void saving_spool_begin(struct saving *saving) {
+    mutex_lock(&saving->mutex);
+    ASSERT(saving->spool.content.file == NULL);
+    saving->spool.is_on = saving->log_kind == SAVING_LOG_MEMORY;
+    atomic_store(&saving->spool.needed_from, saving->begin);
+    mutex_unlock(&saving->mutex);
+}
+
+/* Returns the part of the WAL before `end` that is not in the spool. */
+static struct snapshot_tail rest_of(const struct saving *saving, uint64_t end,
+                                    struct buffer *report) {
+    return (struct snapshot_tail){.log = saving->log_folder,
+                                  .begin = atomic_load(&saving->spool.needed_from),
+                                  .end = end,
+                                  .report = report};
+}
+
+/* Creates the file unless it exists. Returns 0 or a negative errno. */
+static int open_file(struct saving *saving) {
+    struct snapshot_spool *content = &saving->spool.content;
+    const struct disk *disk = &saving->place;
+    if (content->file != NULL) {
+        return 0;
+    }
+    char name[DISK_NAME_BYTES_MAX];
+    saving_temporary_name(saving->server, SAVING_TEMPORARY_SPOOL, name);
+    int error = 0;
+    *content = (struct snapshot_spool){.disk = disk,
+                                       .file = disk->open(disk->context, name, true, &error)};
+    return content->file == NULL ? error : disk->remove(disk->context, name);
+}
+
+/* Moves the WAL before `end` to the file. After a failure, that part stays in memory. */
+static bool extend(struct saving *saving, uint64_t end) {
+    struct buffer report = BUFFER_EMPTY;
+    const struct snapshot_tail rest = rest_of(saving, end, &report);
+    const bool is_done =
+        open_file(saving) == 0 && snapshot_spool_append(&saving->spool.content, &rest) == 0;
+    buffer_free(&report);
+    if (is_done) {
+        atomic_store(&saving->spool.needed_from, end);
+    }
+    return is_done;
+}
+
+bool saving_spool_step(struct saving *saving) {
+    ASSERT_HELD(&saving->mutex);
+    struct saving_spool *spool = &saving->spool;
+    const uint64_t end = oplog_written_position(saving->log);
+    if (!spool->is_on || end < atomic_load(&spool->needed_from) + SPOOL_BYTES_MIN) {
+        return false;
+    }
+    spool->is_busy = true;
+    mutex_unlock(&saving->mutex);
+    const bool is_done = extend(saving, end);
+    mutex_lock(&saving->mutex);
+    spool->is_busy = false;
+    spool->is_on &= is_done;
+    pthread_cond_broadcast(&saving->changed);
+    return true;
+}
+
+void saving_spool_stop(struct saving *saving) {
+    mutex_lock(&saving->mutex);
+    saving->spool.is_on = false;
+    while (saving->spool.is_busy) {
+        mutex_wait(&saving->changed, &saving->mutex);
+    }
+    mutex_unlock(&saving->mutex);
+}
+
+int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *writer, uint64_t end,
+                            struct buffer *report) {
+    struct saving_spool *spool = &saving->spool;
+    const bool is_all_spooled = spool->content.file != NULL && extend(saving, end);
+    const struct snapshot_tail rest = rest_of(saving, end, report);
+    if (is_all_spooled) {
+        atomic_store(&spool->needed_from, RETENTION_NOBODY);
+    }
+    int error = snapshot_write_spool(writer, &spool->content);
+    error = error != 0 ? error : snapshot_write_tail(writer, &rest);
+    if (error == -EIO && !is_all_spooled && saving->log_kind == SAVING_LOG_MEMORY &&
+        replication_trimmed(saving->server->replication) > rest.begin) {
+        buffer_clear(report);
+        buffer_append_string(report, "the disk did not keep up with the writes during the save");
+        error = -ENOMEM;
+    }
+    saving_spool_end(saving);
+    return error;
+}
+
+void saving_spool_end(struct saving *saving) {
+    struct snapshot_spool *content = &saving->spool.content;
+    saving_spool_stop(saving);
+    atomic_store(&saving->spool.needed_from, RETENTION_NOBODY);
+    if (content->file != NULL) {
+        content->disk->close(content->file);
+    }
+    *content = (struct snapshot_spool){.file = NULL};
+}

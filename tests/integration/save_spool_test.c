@@ -1,0 +1,72 @@
+/* Saves of a primary or a replica whose WAL is in memory, while clients write. */
+#include "tests/integration/injection.h"
+#include "tests/integration/replicas.h"
+
+#include <errno.h>
+
+#define OPTIONS "--appendonly no --enable-debug-command yes --save"
+#define MIB (1024LL * 1024)
+#define WRITTEN_MIB 24
+
+/* Every write changes the result, so the snapshot can neither lack nor repeat one. */
+static void write_much(redisContext *client) {
+    for (int i = 0; i < 4 * WRITTEN_MIB; i++) {
+        redisReply *reply = redisCommand(client, "EVAL %s 0 %d",
+                                         "redis.call('SET', 'large', string.rep('v', 2^18)) "
+                                         "return redis.call('RPUSH', 'list', ARGV[1])",
+                                         i);
+        ck_assert_int_eq(reply->type, REDIS_REPLY_INTEGER);
+        freeReplyObject(reply);
+    }
+}
+
+enum { ON_PRIMARY, ON_REPLICA, WITH_FULL_DISK, CASES };
+
+START_TEST(writes_during_a_save_leave_memory_and_reach_the_snapshot) {
+    injection_begin();
+    struct server servers[2] = {server_start(OPTIONS, NULL), server_start(OPTIONS, NULL)};
+    redisContext *clients[2] = {server_connect(&servers[0]), server_connect(&servers[1])};
+    follow(clients[1], servers[0].port);
+    wait_for_link(clients[1], true);
+    const int saver = _i == ON_REPLICA;
+    expect_info(clients[saver], "aof_rewrite_in_progress", 0);
+    struct injection *faults = injection_of(&servers[saver]);
+    snprintf(faults->path_part, sizeof(faults->path_part), ".snapshot");
+    faults->calls[INJECTION_DIRECTORY].stall = true;
+    EXPECT(clients[saver], "+Background saving started", "BGSAVE");
+    eventually_int(faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);
+
+    write_much(clients[0]);
+    expect_same(clients[0], clients[1]);
+    eventually_int(info(clients[saver], "mem_total_replication_buffers"), <, WRITTEN_MIB / 2 * MIB);
+    if (_i == WITH_FULL_DISK) {
+        /* Only the spool fails. The snapshot's thread is already stalled. */
+        snprintf(faults->path_part, sizeof(faults->path_part), "-tail.part");
+        faults->calls[INJECTION_WRITE].error = ENOSPC;
+        write_much(clients[0]);
+        eventually_int(faults->calls[INJECTION_WRITE].count, >=, 1);
+    }
+    faults->calls[INJECTION_DIRECTORY].stall = false;
+    expect_info(clients[saver], "rdb_bgsave_in_progress", 0);
+
+    const struct reply_text digest = client_ask(clients[0], "DEBUG DIGEST");
+    redisFree(clients[0]);
+    redisFree(clients[1]);
+    server_kill(&servers[saver]);
+    server_stop(&servers[1 - saver]);
+    server_restart(&servers[saver], "--workers 3", OPTIONS, NULL);
+    redisContext *client = server_connect(&servers[saver]);
+    EXPECT(client, digest.bytes, "DEBUG DIGEST");
+    redisFree(client);
+    server_stop(&servers[saver]);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("save_spool");
+    TCase *tcase = tcase_create("save_spool");
+    tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+    tcase_add_loop_test(tcase, writes_during_a_save_leave_memory_and_reach_the_snapshot, 0, CASES);
+    suite_add_tcase(suite, tcase);
+    return unit_run(suite);
+}
