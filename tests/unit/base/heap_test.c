@@ -336,7 +336,7 @@ START_TEST(heap_drains_no_slab_whose_objects_fit_only_into_trimmed_pages) {
         }
     }
     heap_drain_slabs(&heap, 8);
-    ck_assert(!heap_is_draining(&heap, objects[2 * PER_SLAB - 1].bytes));
+    ck_assert(!HAS_SLABS || !heap_slab_of(objects[2 * PER_SLAB - 1].bytes)->is_draining);
     for (int i = 0; i < 2 * PER_SLAB; i++) {
         if (objects[i].bytes != NULL) {
             object_free(&objects[i], &heap);
