@@ -490,9 +490,9 @@ size_t heap_reclaimable_bytes(const struct heap *heap) {
     return surplus_slab_bytes(heap) + (in_pages < excess ? in_pages : excess);
 }
 
-/* Removes and returns the emptiest of the last open slabs. The fuller ones go to the front, where
+/* Returns the emptiest of the last open slabs. The fuller ones go to the front, where
  * they receive the next objects. */
-static struct heap_slab *take_sparse_slab(struct list *open) {
+static struct heap_slab *choose_sparse_slab(struct list *open) {
     ASSERT(!list_is_empty(open));
     struct heap_slab *emptiest = NULL;
     for (int i = 0; i < HEAP_DRAIN_SAMPLES; i++) {
@@ -501,7 +501,6 @@ static struct heap_slab *take_sparse_slab(struct list *open) {
         list_push_front(open, &slab->link);
         emptiest = emptiest == NULL || slab->used < emptiest->used ? slab : emptiest;
     }
-    list_remove(&emptiest->link);
     return emptiest;
 }
 
@@ -529,7 +528,7 @@ static bool class_trim(struct heap *heap, size_t number, size_t grain) {
     if (bytes == tail_bytes(tail) || (tail->slab != NULL && tail->slab->is_draining)) {
         return false;
     }
-    struct heap_slab *slab = tail->slab != NULL ? tail->slab : take_sparse_slab(&class->open);
+    struct heap_slab *slab = tail->slab != NULL ? tail->slab : choose_sparse_slab(&class->open);
     list_remove(&slab->link);
     if (bytes == 0) {
         slab_retire(heap, slab);
@@ -546,7 +545,8 @@ size_t heap_drain_slabs(struct heap *heap, size_t count_max) {
         for (; count < count_max && surplus_slabs(class) > class->draining_count; count++) {
             /* The free objects of a trim count as surplus, but cannot receive any object. */
             const struct heap_tail *tail = &heap->tails[i];
-            struct heap_slab *slab = tail->used != 0 ? tail->slab : take_sparse_slab(&class->open);
+            struct heap_slab *slab =
+                tail->used != 0 ? tail->slab : choose_sparse_slab(&class->open);
             list_remove(&slab->link);
             slab_retire(heap, slab);
         }

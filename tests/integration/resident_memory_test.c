@@ -180,10 +180,10 @@ END_TEST
 START_TEST(many_workers_return_their_empty_slabs) {
     struct server server = server_start("--workers 32", NO_FILES, "--activedefrag no", NULL);
     redisContext *client = server_connect(&server);
-    fill(client, SET_PREFIX, 1400);
+    load_run(client, (struct load){SET_PREFIX, 200000, 1400, .is_first = true});
     EXPECT(client, "+OK", "FLUSHALL");
     EXPECT(client, "+OK", "MEMORY PURGE");
-    ck_assert_int_lt(resident_bytes(&server), 32 * MIB);
+    ck_assert_int_lt(resident_bytes(&server), 28 * MIB);
     redisFree(client);
     server_stop(&server);
 }

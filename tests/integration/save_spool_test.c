@@ -1,12 +1,18 @@
 /* Saves of a primary or a replica whose WAL is in memory, while clients write. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* nftw */
+#endif
+
 #include "tests/integration/injection.h"
 #include "tests/integration/replicas.h"
+#include "tests/unit/mock_groups.h"
 
 #include <errno.h>
 
 #define OPTIONS "--appendonly no --enable-debug-command yes --save"
 #define MIB (1024LL * 1024)
 #define WRITTEN_MIB 24
+#define LIMIT MOCK_V2 "/pod/memory.max"
 
 /* Every write changes the result, so the snapshot can neither lack nor repeat one. */
 static void write_much(redisContext *client) {
@@ -44,7 +50,7 @@ START_TEST(writes_during_a_save_leave_memory_and_reach_the_snapshot) {
         snprintf(faults->path_part, sizeof(faults->path_part), "-tail.part");
         faults->calls[INJECTION_WRITE].error = ENOSPC;
         write_much(clients[0]);
-        eventually_int(faults->calls[INJECTION_WRITE].count, >=, 1);
+        server_expect_log(&servers[saver], "They stay in memory until the save ends");
     }
     faults->calls[INJECTION_DIRECTORY].stall = false;
     expect_info(clients[saver], "rdb_bgsave_in_progress", 0);
@@ -62,11 +68,45 @@ START_TEST(writes_during_a_save_leave_memory_and_reach_the_snapshot) {
 }
 END_TEST
 
+START_TEST(a_save_on_a_hung_disk_fails_before_memory_runs_out) {
+    char root[UNIT_FOLDER_BYTES];
+    char option[2 * UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_SELF, "0::/pod/tarn\n"});
+    mock_groups_write(root, (struct mock_file){LIMIT, "67108864\n"});
+    snprintf(option, sizeof(option), "--control-group-root %s", root);
+    injection_begin();
+    struct server servers[2] = {server_start(option, OPTIONS, NULL), server_start(OPTIONS, NULL)};
+    redisContext *clients[2] = {server_connect(&servers[0]), server_connect(&servers[1])};
+    follow(clients[1], servers[0].port);
+    wait_for_link(clients[1], true);
+    struct injection *faults = injection_of(&servers[0]);
+    faults->calls[INJECTION_DIRECTORY].stall = true;
+    EXPECT(clients[0], "+Background saving started", "BGSAVE");
+    eventually_int(faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);
+    for (int i = 0; i < 2; i++) {
+        write_much(clients[0]);
+        expect_same(clients[0], clients[1]);
+    }
+    eventually_int(info(clients[0], "mem_total_replication_buffers"), <, WRITTEN_MIB / 2 * MIB);
+    injection_heal_disk(&servers[0]);
+    server_expect_log(&servers[0], "did not reach the disk in time");
+    expect_info(clients[0], "rdb_bgsave_in_progress", 0);
+    EXPECT(clients[0], "+OK", "SAVE");
+    for (int i = 0; i < 2; i++) {
+        redisFree(clients[i]);
+        server_stop(&servers[i]);
+    }
+    mock_groups_remove(root);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("save_spool");
     TCase *tcase = tcase_create("save_spool");
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     tcase_add_loop_test(tcase, writes_during_a_save_leave_memory_and_reach_the_snapshot, 0, CASES);
+    tcase_add_test(tcase, a_save_on_a_hung_disk_fails_before_memory_runs_out);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }

@@ -20,7 +20,7 @@
     ROW(CLUSTER_ROLE,    "the role and the lease that the cluster has given to the node")          \
     ROW(REPLICA,         "the state of a replica, its link to the primary, and its log's appends") \
     ROW(HANDING_OVER,    "the order in which a replica's frames enter the workers' queues")        \
-    ROW(SAVING,          "the saving thread's jobs, disk budget and undo window")                  \
+    ROW(SAVING,          "the saving thread's jobs, spool, disk budget and undo window")           \
     ROW(REPLICATION,     "the role, histories and links that INFO replication shows")              \
     ROW(STOP,            "the queues of the stop, and which workers stand still")                  \
     ROW(READ_LEASES,     "the read leases that a primary grants or a replica holds")               \
@@ -32,7 +32,7 @@
     ROW(WEB_INBOX,       "whether the HTTP thread takes messages")                                 \
     ROW(USERS,           "the ACL users, for the HTTP and cluster threads, which no stop holds")   \
     ROW(LOG_CHECK,       "whether the check of the log at the start has ended")                    \
-    ROW(LOADING,         "how many workers still load, and the first failure")                     \
+    ROW(LOADING,         "how many workers still load, and the first failure; or their queue")     \
     ROW(PUBLICATIONS,    "published messages that wait to go to other nodes")                      \
     ROW(LINK_ROWS,       "the rows of CLUSTER LINKS")                                              \
     ROW(CONNECTIVITY,    "the health of forwarding links, and their messages on the bus")          \

@@ -16,6 +16,8 @@
  *  5. The replicator joins the thread of Redis files, which waits for the saving thread. That is at
  *     the end of the server only, and a flag ends that wait first.
  *  6. A MIGRATE job waits for keys that others hold, but holds no key meanwhile.
+ *  7. The snapshot thread waits for one step of the spool, in which the saving thread waits only
+ *     for the disk.
  */
 #ifndef TARN_IO_THREAD_H
 #define TARN_IO_THREAD_H
@@ -58,9 +60,9 @@ enum thread_trait {
         "saving (4)")                                                                              \
     ROW(SNAPSHOT, "snapshot", THREAD_APART | THREAD_NICE,                                          \
         "the snapshot file that is being written",                                                 \
-        "replicator (for the turn to cut an image), workers, log-writer, log-syncer")              \
+        "replicator (for the turn to cut an image), workers, log-writer, log-syncer, saving (7)")  \
     ROW(REPLICATOR, "replicator", THREAD_APART | THREAD_URGENT,                                    \
-        "the links to replicas and to the primary, slot moves, anti-entropy",                      \
+        "the links to replicas and to the primary, slot moves, anti-entropy, trims in memory",     \
         "a stop of the workers, cold-reader; at the end the workers' work, redis files (5)")       \
     ROW(CLUSTER, "cluster", THREAD_APART | THREAD_URGENT,                                          \
         "the cluster bus, the Raft state and its files, the balancer",                             \

@@ -28,8 +28,8 @@ struct retention_sites {
 
 struct retention {
     uint64_t end;       /* of what is written of the log */
-    uint64_t snapshot;  /* where the oldest one goes on, 0: there is none; RETENTION_NOBODY: the log
-                         * is not what a start reads */
+    uint64_t snapshot;  /* where the oldest one goes on, 0: there is none; for a log in memory,
+                         * what a running snapshot needs, or RETENTION_NOBODY */
     uint64_t connected; /* the least that one of them has, or RETENTION_NOBODY */
     uint64_t absent;    /* the same of those that are away */
     bool is_short;      /* of room: only what is always kept, without the backlog */

@@ -1,8 +1,8 @@
 /* Writes the two parts of a snapshot to its file: the images of slots, which a cut gives in chunks
  * (core/store/image/cut.h), and behind them the log of the meantime.
  *
- * Lifecycle and thread are the writer's. All functions answer 0, or a negative errno. After an
- * error the snapshot must be abandoned.
+ * All functions return 0 or a negative errno. Those that take a writer run on its thread, and after
+ * their failure the snapshot must be abandoned.
  */
 #ifndef TARN_SNAPSHOT_SNAPSHOT_STORE_H
 #define TARN_SNAPSHOT_SNAPSHOT_STORE_H

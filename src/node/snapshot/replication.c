@@ -437,6 +437,9 @@ uint64_t replication_trim(struct replication *replication, struct retention *ret
     retention->absent = absent_needs(replication, retention);
     retain_for_sites(replication, retention, is_memory);
     replication->is_short = retention->is_short;
+    if (is_memory && replication->trimmed > retention->snapshot) {
+        retention->snapshot = RETENTION_NOBODY; /* That snapshot is failing. */
+    }
     uint64_t position = retention_position(retention);
     uint64_t held_max = bytes_kept(replication, retention->end - position, is_memory);
     if (retention->end > held_max && position < retention->end - held_max) {

@@ -284,12 +284,15 @@ void saving_rdb_give_up(struct saving *saving);
 /* saving.c: all jobs that wait for it have ended. By any thread. */
 void saving_rdb_done(struct saving *saving, bool is_done);
 
-/* ---- saving_spool.c: on the snapshot's thread, except for the step ---- */
+/* ---- saving_spool.c: on the snapshot's thread, unless noted ---- */
 
-/* Starts to spool the WAL from saving.begin on, if that WAL is in memory. */
+/* Starts to spool the WAL from saving.begin on, if that WAL is in memory. Under a stop. */
 void saving_spool_begin(struct saving *saving);
-/* Spools recent writes, and releases the mutex meanwhile. Returns false if nothing was due. */
+/* Spools recent writes on the saving thread, and releases the mutex meanwhile. Returns false if
+ * nothing was due. */
 bool saving_spool_step(struct saving *saving);
+/* Returns -ENOMEM with a report if the WAL of the tail was trimmed for lack of memory, else 0. */
+int saving_spool_error(const struct saving *saving, struct buffer *report);
 /* Ends the steps, and waits for a running one. This must precede the choice of the tail's end. */
 void saving_spool_stop(struct saving *saving);
 /* Writes the whole tail, spooled or not, and ends the spool. Returns 0 or a negative errno. */

@@ -36,7 +36,8 @@ static void begin_image(void *context) {
         gate_append(node->workers[i]);
     }
     saving->begin_history = oplog_origin(saving->log).history;
-    atomic_store(&saving->spool.needed_from, 0); /* No trim may pass the position read next. */
+    /* No trim may pass the position that is read next. */
+    atomic_store(&saving->spool.needed_from, oplog_written_position(saving->log));
     saving->begin =
         node_state(node)->is_replica ? applying_drain(node) : oplog_end_position(saving->log);
     saving_spool_begin(saving);
@@ -81,7 +82,9 @@ static int own_log_error(const struct saving *saving) {
     return saving->log_kind == SAVING_LOG_OF_SNAPSHOT ? -oplog_error(saving->log) : 0;
 }
 
-static int write_images(struct saving *saving, struct snapshot_writer *writer) {
+/* Writes the chunks of the cut. After a failure, it ends the cut and discards the rest. */
+static int write_images(struct saving *saving, struct snapshot_writer *writer,
+                        struct buffer *report) {
     struct buffer room = BUFFER_EMPTY;
     struct image_chunk *chunk;
     int error = 0;
@@ -95,6 +98,7 @@ static int write_images(struct saving *saving, struct snapshot_writer *writer) {
         }
         if (error == 0) {
             error = own_log_error(saving);
+            error = error != 0 ? error : saving_spool_error(saving, report);
             error = error != 0 ? error : snapshot_write_chunk(writer, chunk, &room);
             if (error != 0) {
                 cutting_give_up(saving->cutting);
@@ -163,7 +167,7 @@ static bool has_turned(const struct saving *saving) {
 static int write_file(struct saving *saving, struct snapshot_writer *writer,
                       struct buffer *report) {
     oplog_share_disk(saving->log, true);
-    int error = write_images(saving, writer);
+    int error = write_images(saving, writer, report);
     oplog_share_disk(saving->log, false);
     saving_spool_stop(saving);
     uint64_t end = oplog_end_position(saving->log);

@@ -3,6 +3,7 @@
  * WAL can still be trimmed. See struct saving_spool for the threads. */
 #include "node/snapshot/saving_parts.h"
 
+#include "base/logger.h"
 #include "node/snapshot/replication.h"
 
 #include <errno.h>
@@ -39,20 +40,52 @@ static int open_file(struct saving *saving) {
     int error = 0;
     *content = (struct snapshot_spool){.disk = disk,
                                        .file = disk->open(disk->context, name, true, &error)};
-    return content->file == NULL ? error : disk->remove(disk->context, name);
+    if (content->file != NULL && (error = disk->remove(disk->context, name)) != 0) {
+        disk->close(content->file);
+        content->file = NULL;
+    }
+    return error;
 }
 
-/* Moves the WAL before `end` to the file. After a failure, that part stays in memory. */
+/* Returns the start of the first segment after SPOOL_BYTES_MIN more bytes, but at most `end`. */
+static uint64_t step_end(const struct saving *saving, uint64_t end) {
+    const uint64_t least = atomic_load(&saving->spool.needed_from) + SPOOL_BYTES_MIN;
+    size_t count;
+    struct oplog_segment *segments = oplog_segments(saving->log, &count);
+    for (size_t i = 0; i < count; i++) {
+        end = segments[i].first >= least && segments[i].first < end ? segments[i].first : end;
+    }
+    memory_free(segments);
+    return end;
+}
+
+/* Moves a part of the WAL before `end` to the file. After a failure, that part stays in memory. */
 static bool extend(struct saving *saving, uint64_t end) {
     struct buffer report = BUFFER_EMPTY;
-    const struct snapshot_tail rest = rest_of(saving, end, &report);
-    const bool is_done =
-        open_file(saving) == 0 && snapshot_spool_append(&saving->spool.content, &rest) == 0;
-    buffer_free(&report);
-    if (is_done) {
-        atomic_store(&saving->spool.needed_from, end);
+    const struct snapshot_tail part = rest_of(saving, step_end(saving, end), &report);
+    int error = open_file(saving);
+    error = error != 0 ? error : snapshot_spool_append(&saving->spool.content, &part);
+    if (error == 0) {
+        atomic_store(&saving->spool.needed_from, part.end);
+    } else if (saving_spool_error(saving, &report) == 0) {
+        log_warning("Cannot move the writes made during this save to a temporary file: %s. They "
+                    "stay in memory until the save ends.",
+                    strerror(-error));
     }
-    return is_done;
+    buffer_free(&report);
+    return error == 0;
+}
+
+int saving_spool_error(const struct saving *saving, struct buffer *report) {
+    /* Both positions only grow, so the trimmed one must be read first. */
+    const uint64_t trimmed = replication_trimmed(saving->server->replication);
+    if (saving->log_kind != SAVING_LOG_MEMORY ||
+        trimmed <= atomic_load(&saving->spool.needed_from)) {
+        return 0;
+    }
+    buffer_clear(report);
+    buffer_append_string(report, "the writes made during the save did not reach the disk in time");
+    return -ENOMEM;
 }
 
 bool saving_spool_step(struct saving *saving) {
@@ -84,19 +117,16 @@ void saving_spool_stop(struct saving *saving) {
 int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *writer, uint64_t end,
                             struct buffer *report) {
     struct saving_spool *spool = &saving->spool;
-    const bool is_all_spooled = spool->content.file != NULL && extend(saving, end);
+    while (spool->content.file != NULL && atomic_load(&spool->needed_from) < end &&
+           extend(saving, end)) {
+    }
     const struct snapshot_tail rest = rest_of(saving, end, report);
-    if (is_all_spooled) {
+    if (rest.begin == end) {
         atomic_store(&spool->needed_from, RETENTION_NOBODY);
     }
-    int error = snapshot_write_spool(writer, &spool->content);
+    int error = saving_spool_error(saving, report);
+    error = error != 0 ? error : snapshot_write_spool(writer, &spool->content);
     error = error != 0 ? error : snapshot_write_tail(writer, &rest);
-    if (error == -EIO && !is_all_spooled && saving->log_kind == SAVING_LOG_MEMORY &&
-        replication_trimmed(saving->server->replication) > rest.begin) {
-        buffer_clear(report);
-        buffer_append_string(report, "the disk did not keep up with the writes during the save");
-        error = -ENOMEM;
-    }
     saving_spool_end(saving);
     return error;
 }

@@ -234,8 +234,7 @@ bool replica_links_are_on(const struct replica_links *links) {
 }
 
 bool replica_links_want_time(const struct replica_links *links) {
-    return links->count > 0 || links->has_backlog || links->cutter.cutting != NULL ||
-           (links->log.log != NULL && links->log.is_memory);
+    return links->count > 0 || links->has_backlog || links->cutter.cutting != NULL;
 }
 
 void replica_links_expect(struct replica_links *links) {
@@ -685,7 +684,8 @@ static void publish(struct replica_links *links) {
     replication_links_publish(links->server->replication, published, count, needs);
 }
 
-/* Keeps a log for replicas, until none has been connected for repl-backlog-ttl. */
+/* Keeps a log for replicas, until none has been connected for repl-backlog-ttl. A replica keeps
+ * its backlog, as in Redis, because it may be promoted. */
 static void keep_log(struct replica_links *links) {
     struct saving *saving = atomic_load(&links->server->saving);
     int64_t now_ms = links->replicator->now_ms;
@@ -695,7 +695,8 @@ static void keep_log(struct replica_links *links) {
     if (saving == NULL || !links->has_backlog) {
         return;
     }
-    if (links->count == 0 && feeding_step_is_deserted(&backlog)) {
+    if (links->count == 0 && !primary_link_wants_time(links->replicator->primary_link) &&
+        feeding_step_is_deserted(&backlog)) {
         links->has_backlog = false;
         replication_set_backlog(links->server->replication, false);
     }

@@ -115,6 +115,8 @@ void loading_forget(struct worker *worker) {
     }
 }
 
+/* Ends the worker's part. The last worker closes the reader, because the log's directory may be
+ * closed before loading_end(). */
 static void finish(struct worker *worker, bool has_failed) {
     struct loader *loader = worker_store_state(worker)->loader;
     struct loading *loading = loader->loading;
@@ -123,7 +125,10 @@ static void finish(struct worker *worker, bool has_failed) {
         buffer_append_span(&loading->report, buffer_span(&loader->report));
         loading->is_unreadable = loader->load.is_unreadable;
     }
-    loading->working--;
+    if (--loading->working == 0) {
+        oplog_reader_close(loading->reader);
+        loading->reader = NULL;
+    }
     pthread_cond_broadcast(&loading->changed);
     mutex_unlock(&loading->mutex);
     loading_forget(worker);

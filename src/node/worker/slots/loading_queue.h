@@ -39,7 +39,7 @@ struct loading_queue {
 enum loading_turn {
     LOADING_APPLY, /* the batch is valid until loading_queue_release() */
     LOADING_FILL,  /* fill the empty batch, call loading_queue_publish(), and then apply it */
-    LOADING_WAIT,  /* the worker will be woken */
+    LOADING_WAIT,  /* the worker is woken when it can go on */
 };
 
 void loading_queue_init(struct loading_queue *queue, const struct node *node);
