@@ -81,6 +81,7 @@ START_TEST(a_save_on_a_hung_disk_fails_before_memory_runs_out) {
     follow(clients[1], servers[0].port);
     wait_for_link(clients[1], true);
     struct injection *faults = injection_of(&servers[0]);
+    snprintf(faults->path_part, sizeof(faults->path_part), "temp-");
     faults->calls[INJECTION_DIRECTORY].stall = true;
     EXPECT(clients[0], "+Background saving started", "BGSAVE");
     eventually_int(faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);

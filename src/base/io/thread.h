@@ -62,7 +62,7 @@ enum thread_trait {
         "the snapshot file that is being written",                                                 \
         "replicator (for the turn to cut an image), workers, log-writer, log-syncer, saving (7)")  \
     ROW(REPLICATOR, "replicator", THREAD_APART | THREAD_URGENT,                                    \
-        "the links to replicas and to the primary, slot moves, anti-entropy, trims in memory",     \
+        "the links to replicas and to the primary, slot moves, anti-entropy, a WAL in memory",     \
         "a stop of the workers, cold-reader; at the end the workers' work, redis files (5)")       \
     ROW(CLUSTER, "cluster", THREAD_APART | THREAD_URGENT,                                          \
         "the cluster bus, the Raft state and its files, the balancer",                             \

@@ -930,7 +930,7 @@ static const struct option rows[] = {
         .default_text = "3600",
         .help = "Time in seconds for which the replication backlog is kept after the last replica "
                 "disconnects. With appendonly no, the server then stops recording writes for "
-                "replication. 0 keeps the backlog forever.",
+                "replication. 0 keeps the backlog forever. A replica always keeps it.",
     },
     {
         .name = "repl-absent-log-size",

@@ -267,6 +267,9 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log) {
     /* The end is read first: a snapshot that begins afterward needs nothing before it. */
     struct retention retention = {.end = oplog_written_position(log)};
     retention.snapshot = atomic_load(&saving->spool.needed_from);
+    if (retention.snapshot == SAVING_SPOOL_UNDECIDED) {
+        return;
+    }
     struct oplog_segment *segments = oplog_segments(log, &retention.segments_count);
     retention.segments = segments;
     retention.sites.possible = quorum_standby(&saving->server->node.quorum).retained_from;

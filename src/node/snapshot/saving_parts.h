@@ -76,6 +76,9 @@ struct saving_undo {
     bool has_told_keep; /* of the thread that writes a snapshot */
 };
 
+/* In saving_spool.needed_from: a snapshot is choosing its start, so nothing may be trimmed. */
+#define SAVING_SPOOL_UNDECIDED (RETENTION_NOBODY - 1)
+
 /* saving_spool.c */
 struct saving_spool {
     /* With the mutex. */

@@ -36,8 +36,7 @@ static void begin_image(void *context) {
         gate_append(node->workers[i]);
     }
     saving->begin_history = oplog_origin(saving->log).history;
-    /* No trim may pass the position that is read next. */
-    atomic_store(&saving->spool.needed_from, oplog_written_position(saving->log));
+    atomic_store(&saving->spool.needed_from, SAVING_SPOOL_UNDECIDED);
     saving->begin =
         node_state(node)->is_replica ? applying_drain(node) : oplog_end_position(saving->log);
     saving_spool_begin(saving);

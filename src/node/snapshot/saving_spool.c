@@ -69,7 +69,7 @@ static bool extend(struct saving *saving, uint64_t end) {
         atomic_store(&saving->spool.needed_from, part.end);
     } else if (saving_spool_error(saving, &report) == 0) {
         log_warning("Cannot move the writes made during this save to a temporary file: %s. They "
-                    "stay in memory until the save ends.",
+                    "stay in memory until the save ends. Check the disk.",
                     strerror(-error));
     }
     buffer_free(&report);
@@ -124,9 +124,11 @@ int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *write
     if (rest.begin == end) {
         atomic_store(&spool->needed_from, RETENTION_NOBODY);
     }
-    int error = saving_spool_error(saving, report);
-    error = error != 0 ? error : snapshot_write_spool(writer, &spool->content);
+    int error = snapshot_write_spool(writer, &spool->content);
     error = error != 0 ? error : snapshot_write_tail(writer, &rest);
+    if (error == -EIO && saving_spool_error(saving, report) != 0) {
+        error = -ENOMEM;
+    }
     saving_spool_end(saving);
     return error;
 }

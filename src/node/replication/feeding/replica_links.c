@@ -234,7 +234,8 @@ bool replica_links_are_on(const struct replica_links *links) {
 }
 
 bool replica_links_want_time(const struct replica_links *links) {
-    return links->count > 0 || links->has_backlog || links->cutter.cutting != NULL;
+    return links->count > 0 || links->has_backlog || links->cutter.cutting != NULL ||
+           (links->log.log != NULL && links->log.is_memory);
 }
 
 void replica_links_expect(struct replica_links *links) {

@@ -70,7 +70,8 @@ static bool receive(struct primary_link *link, struct span bytes) {
     return false;
 }
 
-static bool receive_some(struct primary_link *link) {
+/* Receives one step of input. Returns false if the link has failed. */
+static bool receive_input(struct primary_link *link) {
     char bytes[PRIMARY_LINK_READ_BYTES];
     if (link->input.length > 0) {
         /* It came behind the handshake. */
@@ -88,8 +89,15 @@ static bool receive_some(struct primary_link *link) {
         }
         read += (size_t)got;
     }
-    applying_flush(node_state(&link->replicator->server->node)->applying);
     return true;
+}
+
+/* Passes the received records to the workers, even if the link then failed. A snapshot starts after
+ * those, so records that were only logged could be trimmed although it needs them. */
+static bool receive_some(struct primary_link *link) {
+    const bool is_up = receive_input(link);
+    applying_flush(node_state(&link->replicator->server->node)->applying);
+    return is_up;
 }
 
 /* The log has been changed, or could not be. False: the link has failed. */
