@@ -76,10 +76,10 @@ def all_sources() -> list[str]:
     return sorted(path for path in found if language(path))
 
 
-def changed_files() -> list[str]:
-    """The files that differ from the last commit, and the files that git does not know yet."""
+def changed_files(commit: str = "HEAD") -> list[str]:
+    """The files that differ from the commit, and the files that git does not know yet."""
     found = []
-    for command in (["diff", "--name-only", "HEAD"], ["ls-files", "--others", "--exclude-standard"]):
+    for command in (["diff", "--name-only", commit], ["ls-files", "--others", "--exclude-standard"]):
         done = subprocess.run(["git", *command, "-z"], cwd=TOP, check=False, stdout=subprocess.PIPE)
         if done.returncode != 0:
             sys.exit("git cannot tell which files have changed")

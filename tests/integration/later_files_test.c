@@ -48,7 +48,8 @@ static void expect_setting(redisContext *client, const char *const setting[2]) {
 }
 
 START_TEST(later_options_and_values_can_be_set_and_read) {
-    struct server server = server_start("--cluster-databases 16", "--databases 100000", NULL);
+    struct server server =
+        server_start("--cluster-databases 16", "--databases 100000 --save", NULL);
     redisContext *client = server_connect(&server);
     for (size_t i = 0; i < UNIT_COUNT(settings); i++) {
         redisReply *reply =

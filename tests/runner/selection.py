@@ -78,7 +78,8 @@ def of_name(rows: list[Row], word: str) -> list[Run]:
 def of_change(rows: list[Row], affected: list[str], seconds: float) -> tuple[list[Run], list[str]]:
     """The runs of "quick", and the names that do not fit into the time. `affected` has the nearest tests first."""
     runs = [plain(row) for row in rows if row.stage in ("layers", "links", "format")]
-    runs += [plain(replace(row, command=(*row.command, "--changed"))) for row in rows if row.program == "tests/lint"]
+    runs += [plain(replace(row, command=(*row.command, "--changed"))) for row in rows
+             if row.program == "tests/lint" and "--since" not in row.command]
     for index, name in enumerate(affected):
         if seconds <= 0:
             return runs, affected[index:]
