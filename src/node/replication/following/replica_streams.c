@@ -93,7 +93,7 @@ static bool receive_input(struct primary_link *link) {
 }
 
 /* Passes the received records to the workers, even if the link then failed. A snapshot starts after
- * those, so records that were only logged could be trimmed although it needs them. */
+ * the last record passed on, so a trim could otherwise remove records that it needs. */
 static bool receive_some(struct primary_link *link) {
     const bool is_up = receive_input(link);
     applying_flush(node_state(&link->replicator->server->node)->applying);
