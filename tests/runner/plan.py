@@ -89,6 +89,10 @@ class Plan:
         self.cores = cores
         self.builds: dict[str, Job] = {}
         self.tests = [self.test(run) for run in dict.fromkeys(runs)]
+        # Lint jobs share a cache, so a later one skips the files that an earlier one has checked.
+        lints = [job for job in self.tests if job.arguments[0] == "tests/lint"]
+        for earlier, later in zip(lints, lints[1:]):
+            later.needs.append(earlier)
 
     def build(self, name: str, arguments: list[str], needs: list[Job]) -> Job:
         """Returns the build job of this name, which is created at the first call."""

@@ -48,8 +48,6 @@ def suits_cold_drill(row: Row) -> bool:
 
 def of_stage(rows: list[Row], word: str) -> list[Run]:
     """The runs of a stage, or none if there is no such stage."""
-    if word != "rest":
-        rows = [row for row in rows if "--since" not in row.command]  # The full lint covers that row.
     sanitizer = word.removesuffix("-all")
     if sanitizer in SANITIZERS:
         return [Run(row, sanitizer, word) for row in rows
