@@ -172,10 +172,6 @@ struct file_heap *file_heap_find(const void *address) {
 
 /* ---- disk space ---- */
 
-static size_t round_up(size_t number, size_t power) {
-    return (number + power - 1) & ~(power - 1);
-}
-
 static size_t offset_of(const struct file_heap *heap, const void *address) {
     return (size_t)((const char *)address - heap->bytes);
 }
@@ -199,11 +195,11 @@ static int raise_top(struct file_heap *heap, size_t offset, size_t length) {
     if (end > heap->reserved) {
         const size_t page = offset & ~(memory_page_bytes() - 1);
         const size_t first = page > heap->reserved ? page : heap->reserved;
-        const int error = reserve(heap, first, round_up(end, STEP_BYTES) - first);
+        const int error = reserve(heap, first, memory_round_up(end, STEP_BYTES) - first);
         if (error != 0) {
             return error;
         }
-        heap->reserved = round_up(end, STEP_BYTES);
+        heap->reserved = memory_round_up(end, STEP_BYTES);
     }
     heap->top = end;
     return 0;
@@ -212,7 +208,7 @@ static int raise_top(struct file_heap *heap, size_t offset, size_t length) {
 /* Returns the disk space of a freed object's whole pages, which then need no write-back. */
 static void punch(const struct file_heap *heap, const void *object) {
     const size_t page = memory_page_bytes();
-    const size_t first = round_up(offset_of(heap, object), page);
+    const size_t first = memory_round_up(offset_of(heap, object), page);
     const size_t end = (offset_of(heap, object) + file_heap_object_bytes(object)) & ~(page - 1);
     (void)fallocate(heap->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)first,
                     (off_t)(end - first));
@@ -221,8 +217,8 @@ static void punch(const struct file_heap *heap, const void *object) {
 /* ---- objects ---- */
 
 static size_t class_bytes(size_t size_bytes) {
-    const size_t least = round_up(memory_class_bytes(size_bytes), FILE_HEAP_ALIGNMENT_MIN);
-    return round_up(least, ((size_t)1 << floor_log2(least)) >> CLASS_BITS);
+    const size_t least = memory_round_up(memory_class_bytes(size_bytes), FILE_HEAP_ALIGNMENT_MIN);
+    return memory_round_up(least, ((size_t)1 << floor_log2(least)) >> CLASS_BITS);
 }
 
 static struct header **free_list(struct file_heap *heap, size_t object_bytes) {
@@ -257,7 +253,7 @@ void *file_heap_alloc(struct file_heap *heap, size_t size_bytes, size_t alignmen
         *list = *error == 0 ? header->next_free : header;
     } else {
         const uintptr_t lowest = (uintptr_t)heap->bytes + heap->top + sizeof(*header);
-        const size_t offset = heap->top + (round_up(lowest, alignment) - lowest);
+        const size_t offset = heap->top + (memory_round_up(lowest, alignment) - lowest);
         header = (void *)(heap->bytes + offset);
         *error = raise_top(heap, offset, sizeof(*header) + size);
     }

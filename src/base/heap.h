@@ -86,14 +86,16 @@ struct heap_class {
     uint32_t draining_count;
 };
 
-/* The slab of a class that is short, or is being trimmed. */
+/* The one slab of a class that may be shorter than HEAP_SLAB_BYTES (invariant 5). A trim shortens
+ * it in two steps: it lowers slab->end at once, and releases the pages after that address when
+ * their last object has been moved or freed. */
 struct heap_tail {
-    struct heap_slab *slab; /* NULL if there is none */
-    uint32_t omitted_bytes;
-    /* During a trim, slab->end is already lowered, and these describe the objects after it. */
-    uint32_t used; /* 0 without a trim */
-    void *free;
-    char *fresh;
+    struct heap_slab *slab; /* NULL if all slabs are whole and none is being trimmed */
+    uint32_t omitted_bytes; /* the size of the released pages */
+    /* The state of the part after slab->end, so that a trim can be canceled. */
+    uint32_t used; /* live objects; 0 without a trim */
+    void *free;    /* first free object */
+    char *fresh;   /* slab->fresh before the trim */
 };
 
 struct heap {

@@ -36,6 +36,10 @@ size_t memory_block_bytes(const void *block);
 /* The size of the kernel's pages: 4, 16 or 64 KiB. The functions below take only whole pages, since
  * the kernel rounds a length up, and would release the bytes behind the end, too. */
 size_t memory_page_bytes(void);
+/* Rounds a size or an address up to a multiple of `unit`, which is a power of two. */
+static inline size_t memory_round_up(size_t bytes, size_t unit) {
+    return (bytes + unit - 1) & ~(unit - 1);
+}
 /* Memory straight from the system, aligned to its size, which is a power of two and whole pages.
  * Never NULL. */
 void *memory_map(size_t size_bytes);

@@ -14,14 +14,18 @@ static atomic_size_t taken_bytes;
 static atomic_size_t present_bytes;
 static atomic_size_t apart_bytes;
 
-static void count(atomic_size_t *bytes, ptrdiff_t pieces) {
-    atomic_fetch_add_explicit(bytes, (size_t)pieces * REGION_PIECE_BYTES, memory_order_relaxed);
+#define PIECE ((ptrdiff_t)REGION_PIECE_BYTES)
+
+/* Adds bytes, which may be negative, to a total. */
+static void count(atomic_size_t *total, ptrdiff_t bytes) {
+    atomic_fetch_add_explicit(total, (size_t)bytes, memory_order_relaxed);
 }
 
-static void count_taken(const struct regions *regions, ptrdiff_t pieces) {
-    count(&taken_bytes, pieces);
+/* Adds bytes to the memory that heaps have taken. */
+static void count_taken(const struct regions *regions, ptrdiff_t bytes) {
+    count(&taken_bytes, bytes);
     if (regions->is_apart) {
-        count(&apart_bytes, pieces);
+        count(&apart_bytes, bytes);
     }
 }
 
@@ -51,7 +55,7 @@ static void region_free(struct regions *regions, struct region *region) {
     ASSERT(region->omitted_bytes == 0);
     int idle = __builtin_popcountll(region->idle);
     regions->idle_pieces -= (size_t)idle;
-    count(&present_bytes, -idle);
+    count(&present_bytes, -idle * PIECE);
     regions->count--;
     list_remove(&region->link);
     memory_unmap(region->bytes, REGION_BYTES);
@@ -82,7 +86,7 @@ static void page_populate(struct regions *regions, struct region *region, uint64
     memory_map_populate(first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
     region->idle |= page;
     regions->idle_pieces += regions->page_pieces;
-    count(&present_bytes, (ptrdiff_t)regions->page_pieces);
+    count(&present_bytes, (ptrdiff_t)regions->page_pieces * PIECE);
 }
 
 /* Returns pages to the system, which must not fill the gap to make a huge page. */
@@ -99,7 +103,7 @@ static void page_release(struct regions *regions, struct region *region, uint64_
     release(region, first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
     region->idle &= ~page;
     regions->idle_pieces -= regions->page_pieces;
-    count(&present_bytes, -(ptrdiff_t)regions->page_pieces);
+    count(&present_bytes, -(ptrdiff_t)regions->page_pieces * PIECE);
 }
 
 /* Moves a region with free pieces to its end of the open list (invariant 1). */
@@ -153,7 +157,7 @@ void *regions_take(struct regions *regions, struct region **taken_from) {
         region_sort(regions, region);
     }
     regions->taken_pieces++;
-    count_taken(regions, 1);
+    count_taken(regions, PIECE);
     *taken_from = region;
     return first_piece(region, bit);
 }
@@ -166,7 +170,7 @@ void regions_give(struct regions *regions, struct region *region, void *piece) {
     region->idle |= bit;
     regions->idle_pieces++;
     regions->taken_pieces--;
-    count_taken(regions, -1);
+    count_taken(regions, -PIECE);
     region_sort(regions, region);
     if (region->free == ALL_PIECES && regions->open.next != regions->open.previous) {
         region_free(regions, region);
@@ -176,11 +180,8 @@ void regions_give(struct regions *regions, struct region *region, void *piece) {
 
 /* Adds a part of a piece to the counts of taken and present memory. */
 static void count_part(const struct regions *regions, ptrdiff_t bytes) {
-    atomic_fetch_add_explicit(&taken_bytes, (size_t)bytes, memory_order_relaxed);
-    atomic_fetch_add_explicit(&present_bytes, (size_t)bytes, memory_order_relaxed);
-    if (regions->is_apart) {
-        atomic_fetch_add_explicit(&apart_bytes, (size_t)bytes, memory_order_relaxed);
-    }
+    count_taken(regions, bytes);
+    count(&present_bytes, bytes);
 }
 
 void regions_omit(struct regions *regions, struct region *region, void *pages, size_t size_bytes) {
