@@ -18,7 +18,6 @@
 #include "base/numbers.h"
 #include "core/commands/redis_version.h"
 #include "core/execute/conversion.h"
-#include "core/execute/snapshot_load.h"
 #include "core/oplog/recovery.h"
 #include "core/snapshot/snapshot_store.h"
 #include "node/worker/gate.h"
@@ -28,6 +27,7 @@
 #include "tests/simulation/disk.h"
 #include "tests/simulation/random_commands.h"
 #include "tests/simulation/seeds.h"
+#include "tests/simulation/snapshot_chunks.h"
 
 #include <errno.h>
 #include <stdio.h>

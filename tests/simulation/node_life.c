@@ -3,13 +3,13 @@
 #include "base/io/memory_disk.h"
 #include "base/io/own_file.h"
 #include "base/memory.h"
-#include "core/execute/snapshot_load.h"
 #include "core/oplog/recovery.h"
 #include "node/config/data_folder.h"
 #include "node/config/options.h"
 #include "node/server/start_step.h"
 #include "node/snapshot/log_folder.h"
 #include "tests/simulation/drill.h"
+#include "tests/simulation/snapshot_chunks.h"
 
 #include <errno.h>
 #include <stdio.h>

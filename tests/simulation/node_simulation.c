@@ -15,11 +15,11 @@
 #include "tests/simulation/node_world.h"
 
 #include "base/memory.h"
-#include "core/execute/snapshot_load.h"
 #include "core/oplog/segments.h"
 #include "node/config/data_folder.h"
 #include "tests/simulation/drill.h"
 #include "tests/simulation/seeds.h"
+#include "tests/simulation/snapshot_chunks.h"
 
 #include <errno.h>
 #include <stdio.h>

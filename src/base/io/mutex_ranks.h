@@ -32,7 +32,7 @@
     ROW(WEB_INBOX,       "whether the HTTP thread takes messages")                                 \
     ROW(USERS,           "the ACL users, for the HTTP and cluster threads, which no stop holds")   \
     ROW(LOG_CHECK,       "whether the check of the log at the start has ended")                    \
-    ROW(LOADING,         "how many workers still load, and the first failure; or their queue")     \
+    ROW(LOADING,         "the progress of loading, or the workers' queue of log records")          \
     ROW(PUBLICATIONS,    "published messages that wait to go to other nodes")                      \
     ROW(LINK_ROWS,       "the rows of CLUSTER LINKS")                                              \
     ROW(CONNECTIVITY,    "the health of forwarding links, and their messages on the bus")          \

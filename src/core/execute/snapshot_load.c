@@ -121,26 +121,8 @@ bool snapshot_load_read_tail(struct snapshot_load *load, uint32_t index, struct 
     return status == SNAPSHOT_SECTION_END;
 }
 
-/* Applies the frames in load->content. */
-static bool load_frames(struct snapshot_load *load, struct buffer *report) {
-    struct span rest = buffer_span(&load->content);
-    struct snapshot_frame frame;
-    while (snapshot_frame_read(&rest, &frame) == SNAPSHOT_SECTION_DONE) {
-        if (!snapshot_load_frame(load, frame.position, frame.content, report)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-bool snapshot_load_chunk(struct snapshot_load *load, uint32_t index, struct buffer *report) {
+bool snapshot_load_images(struct snapshot_load *load, uint32_t index, struct buffer *report) {
     ASSERT(index < load->reader->chunks_count);
-    switch (load->reader->chunks[index].kind) {
-    case SNAPSHOT_IMAGE:
-        return read_chunk(load, index, report) && load_images(load, index, report);
-    case SNAPSHOT_TAIL:
-        return snapshot_load_read_tail(load, index, report) && load_frames(load, report);
-    default:
-        return true;
-    }
+    ASSERT(load->reader->chunks[index].kind == SNAPSHOT_IMAGE);
+    return read_chunk(load, index, report) && load_images(load, index, report);
 }

@@ -30,11 +30,12 @@ struct snapshot_load {
     void *prepare_context;
 };
 
-/* Loads what chunk `index` holds of the store's slots. False: a sentence is appended to the
- * report. */
-bool snapshot_load_chunk(struct snapshot_load *load, uint32_t index, struct buffer *report);
-/* For a caller that applies the frames of the tail one by one: only reads the chunk into
- * load->content, and checks the lengths of its frames (core/snapshot/snapshot_section.h). */
+/* Each function returns false on failure, and then appends a sentence to the report. */
+
+/* Loads the store's keys from a chunk of the kind SNAPSHOT_IMAGE. */
+bool snapshot_load_images(struct snapshot_load *load, uint32_t index, struct buffer *report);
+/* Reads a chunk of the kind SNAPSHOT_TAIL into load->content, and checks the lengths of its frames
+ * (core/snapshot/snapshot_section.h). The caller passes each frame to snapshot_load_frame(). */
 bool snapshot_load_read_tail(struct snapshot_load *load, uint32_t index, struct buffer *report);
 /* Applies those effects of a frame's content that concern the store and are not in an image. */
 bool snapshot_load_frame(struct snapshot_load *load, uint64_t position, struct span content,

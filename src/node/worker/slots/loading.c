@@ -199,8 +199,9 @@ static bool frames_step(struct worker *worker) {
     return true;
 }
 
-/* Starts to apply the next batch, which this worker may have to fill first. Sets loader->waits if
- * the batch is not available yet. An empty batch is released at once. */
+/* Points loader->frames to the worker's next batch in the queue. The first worker that needs a
+ * batch reads it with `fill`. If the batch is not available yet, only loader->waits is set. An
+ * empty batch is released here, because no later step would apply it. Returns false on failure. */
 static bool take_batch(struct worker *worker, bool (*fill)(struct loader *, struct buffer *)) {
     struct loader *loader = worker_store_state(worker)->loader;
     struct loading_queue *queue = &loader->loading->queue;
@@ -236,7 +237,7 @@ static bool take_chunk(struct worker *worker, enum snapshot_kind kind) {
         return take_batch(worker, read_tail);
     }
     loader->load.goes_to_disk = intake_goes_to_disk(worker->node);
-    return snapshot_load_chunk(&loader->load, loader->chunk_next, &loader->report);
+    return snapshot_load_images(&loader->load, loader->chunk_next, &loader->report);
 }
 
 /* Takes the next chunk that concerns the worker. */
