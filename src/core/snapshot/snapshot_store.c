@@ -1,5 +1,6 @@
 #include "core/snapshot/snapshot_store.h"
 
+#include "base/hash/hash.h"
 #include "base/paging.h"
 #include "core/oplog/reader.h"
 #include "core/snapshot/snapshot_section.h"
@@ -35,11 +36,27 @@ static int add_to_snapshot(struct snapshot_writer *writer, struct span chunk) {
                                &(struct snapshot_content){.kind = SNAPSHOT_TAIL, .raw = chunk});
 }
 
+/* Precedes each chunk in a spool. Only this process reads it, so the byte order is native. */
+struct spool_header {
+    uint64_t length;
+    uint64_t checksum;
+};
+
+/* The offset is part of the checksum, so that a chunk is valid only in its own place. */
+static uint64_t spool_checksum(struct span chunk, uint64_t offset) {
+    return hash_bytes(chunk, offset);
+}
+
+/* Writes a chunk with its header at the end of the spool. */
 static int add_to_spool(struct snapshot_spool *spool, const struct buffer *chunk) {
-    uint64_t length = chunk->length;
-    const struct iovec parts[] = {{&length, sizeof(length)}, {chunk->bytes, chunk->length}};
+    struct spool_header header = {chunk->length,
+                                  spool_checksum(buffer_span(chunk), spool->size_bytes)};
+    const struct iovec parts[] = {{&header, sizeof(header)}, {chunk->bytes, chunk->length}};
     const int error = spool->disk->write(spool->file, parts, 2, spool->size_bytes);
-    spool->size_bytes += sizeof(length) + length;
+    spool->size_bytes += sizeof(header) + chunk->length;
+    if (chunk->length > spool->chunk_bytes_max) {
+        spool->chunk_bytes_max = chunk->length;
+    }
     return error;
 }
 
@@ -114,36 +131,48 @@ int snapshot_spool_append(struct snapshot_spool *spool, const struct snapshot_ta
     return error;
 }
 
-/* Reads exactly `length` bytes at *offset, and advances it. */
+/* Reads exactly `length` bytes at the offset. */
 static int read_spool(const struct snapshot_spool *spool, void *bytes, size_t length,
-                      uint64_t *offset) {
-    const int64_t count = spool->disk->read(spool->file, bytes, length, *offset);
-    *offset += length;
-    return count < 0 ? (int)count : (size_t)count == length ? 0 : -EIO;
+                      uint64_t offset) {
+    const int64_t count = spool->disk->read(spool->file, bytes, length, offset);
+    return count < 0 ? (int)count : (size_t)count == length ? 0 : -EBADMSG;
 }
 
-/* Copies the spool's chunk at *offset to the snapshot, and advances the offset. */
-static int copy_chunk(struct snapshot_writer *writer, const struct snapshot_spool *spool,
-                      uint64_t *offset, struct buffer *room) {
-    uint64_t length = 0;
-    int error = read_spool(spool, &length, sizeof(length), offset);
-    if (error != 0 || length == 0 || length > spool->size_bytes) {
-        return error != 0 ? error : -EIO;
+/* Reads the spool's chunk at the offset, and verifies it. Returns -EBADMSG if it is corrupt. */
+static int read_chunk(const struct snapshot_spool *spool, uint64_t offset, struct buffer *chunk) {
+    struct spool_header header;
+    int error = read_spool(spool, &header, sizeof(header), offset);
+    if (error != 0 || header.length == 0 || header.length > spool->chunk_bytes_max) {
+        return error != 0 ? error : -EBADMSG;
     }
-    char *bytes = buffer_reserve(room, length);
-    error = read_spool(spool, bytes, length, offset);
-    return error != 0 ? error : add_to_snapshot(writer, span_of(bytes, length));
+    buffer_clear(chunk);
+    error = read_spool(spool, buffer_reserve(chunk, header.length), header.length,
+                       offset + sizeof(header));
+    chunk->length = header.length;
+    return error == 0 && spool_checksum(buffer_span(chunk), offset) != header.checksum ? -EBADMSG
+                                                                                       : error;
 }
 
-int snapshot_write_spool(struct snapshot_writer *writer, const struct snapshot_spool *spool) {
-    struct buffer room = BUFFER_EMPTY;
+int snapshot_write_spool(struct snapshot_writer *writer, const struct snapshot_spool *spool,
+                         struct buffer *report) {
+    struct buffer chunk = BUFFER_EMPTY;
     struct paging paging = PAGING_OF_BUFFERS;
     paging_begin(&paging);
     int error = 0;
-    for (uint64_t offset = 0; error == 0 && offset < spool->size_bytes;) {
-        error = copy_chunk(writer, spool, &offset, &room);
+    for (uint64_t offset = 0; error == 0 && offset < spool->size_bytes;
+         offset += sizeof(struct spool_header) + chunk.length) {
+        error = read_chunk(spool, offset, &chunk);
+        if (error == 0) {
+            error = add_to_snapshot(writer, buffer_span(&chunk));
+        } else {
+            buffer_format(report,
+                          "cannot read the writes made during the save from their temporary file, "
+                          "at byte %llu: %s",
+                          (unsigned long long)offset,
+                          error == -EBADMSG ? "the data is corrupt" : strerror(-error));
+        }
     }
     paging_end(&paging);
-    buffer_free(&room);
+    buffer_free(&chunk);
     return error;
 }

@@ -28,16 +28,19 @@ struct snapshot_tail {
 int snapshot_write_tail(struct snapshot_writer *writer, const struct snapshot_tail *tail);
 
 /* A file that holds the first chunks of the tail until the images are written. Each chunk follows
- * its length (8 bytes). The owner opens and closes the file. */
+ * its length and its checksum. The owner opens and closes the file. */
 struct snapshot_spool {
     const struct disk *disk;
     struct disk_file *file;
     uint64_t size_bytes;
+    uint64_t chunk_bytes_max; /* a corrupt length cannot make the reader allocate more */
 };
 
 /* Appends these frames. After a failure, the spool is as before and can still be used. */
 int snapshot_spool_append(struct snapshot_spool *spool, const struct snapshot_tail *tail);
-/* Copies the spool's frames to the snapshot. */
-int snapshot_write_spool(struct snapshot_writer *writer, const struct snapshot_spool *spool);
+/* Copies the spool's frames to the snapshot. If the spool is corrupt or unreadable, a sentence is
+ * appended to the report. */
+int snapshot_write_spool(struct snapshot_writer *writer, const struct snapshot_spool *spool,
+                         struct buffer *report);
 
 #endif

@@ -47,7 +47,8 @@ static int open_file(struct saving *saving) {
     return error;
 }
 
-/* Returns the start of the first segment after SPOOL_BYTES_MIN more bytes, but at most `end`. */
+/* Returns the WAL offset up to which one step copies, at most `end`. A step copies at least
+ * SPOOL_BYTES_MIN and stops at the end of a segment, because only whole segments can be freed. */
 static uint64_t step_end(const struct saving *saving, uint64_t end) {
     const uint64_t least = atomic_load(&saving->spool.needed_from) + SPOOL_BYTES_MIN;
     size_t count;
@@ -124,7 +125,7 @@ int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *write
     if (rest.begin == end) {
         atomic_store(&spool->needed_from, RETENTION_NOBODY);
     }
-    int error = snapshot_write_spool(writer, &spool->content);
+    int error = snapshot_write_spool(writer, &spool->content, report);
     error = error != 0 ? error : snapshot_write_tail(writer, &rest);
     if (error == -EIO && saving_spool_error(saving, report) != 0) {
         error = -ENOMEM;
