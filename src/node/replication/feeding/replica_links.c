@@ -696,8 +696,8 @@ static void keep_log(struct replica_links *links) {
     if (saving == NULL || !links->has_backlog) {
         return;
     }
-    if (links->count == 0 && !primary_link_wants_time(links->replicator->primary_link) &&
-        feeding_step_is_deserted(&backlog)) {
+    if (links->count == 0 && feeding_step_is_deserted(&backlog) &&
+        !replica_is_on(links->server->replica)) {
         links->has_backlog = false;
         replication_set_backlog(links->server->replication, false);
     }
