@@ -45,4 +45,10 @@ struct retention {
 /* What stands before that position is needed by nobody: oplog_trim() may take it. */
 uint64_t retention_position(const struct retention *retention);
 
+/* Returns the end of the segment if `position` lies inside a frame that overfills it, and otherwise
+ * `position`. A new reader cannot start there, so a frame that is larger than the backlog is kept
+ * only for a snapshot or a connected replica. segment_bytes is at least that of the log. */
+uint64_t retention_skip_large_frame(const struct retention *retention, uint64_t position,
+                                    uint64_t segment_bytes);
+
 #endif
