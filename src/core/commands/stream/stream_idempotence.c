@@ -1,8 +1,8 @@
 /* Idempotent producers: XADD with IDMP or IDMPAUTO, XCFGSET, XIDMPRECORD.
  *
  * A message is recognised for the stream's duration, counted from the time in its entry's id. Older
- * messages are forgotten by effects: those of the producer that sends, and with each XADD those of
- * a few others.
+ * messages are forgotten by effects: those of the producer that sends, and those that a bounded
+ * sweep finds in each XADD and XIDMPRECORD. No sweep runs while a stream is idle.
  */
 #include "core/commands/stream/stream.h"
 
@@ -10,8 +10,11 @@
 #include "base/hash/hash.h"
 #include "base/units.h"
 
-/* More than one, so that old producers go faster than new ones come. */
-#define SWEPT_PRODUCERS 2
+/* A sweep ends after this many producers without an expired message. A command adds at most one
+ * producer, so the sweep gains on the new producers wherever their names sort. */
+#define SWEEP_LIVE_PRODUCERS_MAX 4
+/* A sweep also ends once it has forgotten this many messages. */
+#define SWEEP_MESSAGES_MAX 256
 
 /* The stream's numbers, or those that it would begin with. */
 static struct producers_numbers numbers_of(const struct call *call,
@@ -45,10 +48,12 @@ uint64_t stream_count_old(const struct call *call, const struct producers *produ
     return count;
 }
 
-static void forget_old(struct call *call, struct place *place, const struct producer *producer) {
+/* Forgets the expired messages of a producer by an effect, and returns their number. */
+static uint64_t forget_old(struct call *call, struct place *place,
+                           const struct producer *producer) {
     uint64_t count = stream_count_old(call, stream_at_place(place)->producers, producer);
     if (count == 0) {
-        return;
+        return 0;
     }
     struct buffer name = BUFFER_EMPTY; /* The effect may free the producer. */
     buffer_append_span(&name, producer_name(producer));
@@ -57,13 +62,22 @@ static void forget_old(struct call *call, struct place *place, const struct prod
                                .field = buffer_span(&name),
                                .number = (int64_t)count});
     buffer_free(&name);
+    return count;
 }
 
+/* Continues the cyclic walk over the producers, and visits each at most once. */
 void stream_sweep_producers(struct call *call, struct place *place) {
     struct producers *producers = stream_at_place(place)->producers;
-    for (int i = 0; i < SWEPT_PRODUCERS && producers_count(producers) > 0; i++) {
-        forget_old(call, place,
-                   producers_at(producers, producers->swept++ % producers_count(producers)));
+    uint32_t live = 0;
+    uint64_t forgotten = 0;
+    for (uint32_t left = producers_count(producers);
+         left > 0 && live < SWEEP_LIVE_PRODUCERS_MAX && forgotten < SWEEP_MESSAGES_MAX; left--) {
+        if (producers->swept >= producers_count(producers)) {
+            producers->swept = 0;
+        }
+        const uint64_t count = forget_old(call, place, producers_at(producers, producers->swept++));
+        live += count == 0;
+        forgotten += count;
     }
 }
 
@@ -250,7 +264,8 @@ static void xcfgset(struct call *call) {
 }
 
 /* XIDMPRECORD records which entry a producer's message created, so XADD IDMP detects a repeat. If
- * the command comes from a primary, the entry need not exist: it may have been deleted since. */
+ * the command comes from a primary, the entry need not exist: it may have been deleted since.
+ * The command can add a producer, so it sweeps as XADD does. */
 static void xidmprecord(struct call *call) {
     struct produced produced = {.producer = call->args[2], .name = call->args[3]};
     struct place place;
@@ -266,6 +281,9 @@ static void xidmprecord(struct call *call) {
     if (!call->is_of_primary && !entries_has(&stream->entries, produced.id)) {
         reply_error(call->reply, "ERR No such message in stream");
         return;
+    }
+    if (stream->producers != NULL) {
+        stream_sweep_producers(call, &place);
     }
     const struct producer_message *known = recognise(call, &place, &produced);
     bool is_same = known != NULL && stream_id_compare(known->id, produced.id) == 0;

@@ -165,6 +165,7 @@ bool producers_have_room(const struct producers *producers, struct span name) {
     return producers_count(producers) < STREAM_NAMES_MAX || producers_find(producers, name) != NULL;
 }
 
+/* A new producer shifts the later positions, so the sweep's cursor shifts with them. */
 void producers_put(struct store *store, struct producers *producers,
                    const struct produced *produced) {
     struct sequence_context context = {.kind = &producers_kind, .heap = &store->heap};
@@ -174,6 +175,7 @@ void producers_put(struct store *store, struct producers *producers,
         ASSERT(producers_count(producers) < STREAM_NAMES_MAX);
         stream_index_insert(&producers->items, &context, position,
                             producer_new(&store->heap, produced->producer));
+        producers->swept += position < producers->swept;
         cut_after_copy(store, context.copied_bytes);
     }
     struct producer *producer = unshare(store, producers, position);
@@ -190,6 +192,8 @@ void producers_put(struct store *store, struct producers *producers,
     }
 }
 
+/* Removes the producer with its last message. The sweep's cursor then shifts, and skips no other
+ * producer. */
 void producers_forget(struct store *store, struct producers *producers, struct span name,
                       uint64_t count) {
     struct sequence_context context = {.kind = &producers_kind, .heap = &store->heap};
@@ -200,6 +204,7 @@ void producers_forget(struct store *store, struct producers *producers, struct s
     producers->message_count -= count;
     if (count == found->messages.element_count) {
         sequence_remove(&producers->items, &context, position, 1, NULL);
+        producers->swept -= position < producers->swept;
         cut_after_copy(store, context.copied_bytes);
         return;
     }

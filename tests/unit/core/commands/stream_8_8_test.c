@@ -100,6 +100,28 @@ START_TEST(producers_that_left_are_forgotten_by_later_entries) {
 }
 END_TEST
 
+/* Each producer sends one message. Names ascend, descend, or are scattered. */
+START_TEST(short_lived_producers_do_not_accumulate) {
+    enum { LIVE = 100, DURATION_MS = 100000 };
+    static const uint32_t strides[] = {1, UINT32_MAX, 2654435761U};
+    for (size_t order = 0; order < UNIT_COUNT(strides); order++) {
+        struct call_harness harness;
+        char line[64];
+        call_harness_open(&harness, families, 1);
+        for (uint32_t i = 1; i <= 10 * LIVE; i++) {
+            snprintf(line, sizeof(line), "XADD s MAXLEN 1 IDMP %08x a * f v", i * strides[order]);
+            call_harness_line(&harness, line);
+            harness.now_ms += DURATION_MS / LIVE;
+            ck_assert_uint_le(producers_count(stream_in(&harness, "s")->producers), LIVE * 3 / 2);
+        }
+        harness.now_ms += DURATION_MS;
+        call_harness_line(&harness, "XADD s * f v");
+        ck_assert_uint_eq(producers_count(stream_in(&harness, "s")->producers), 0);
+        call_harness_close(&harness);
+    }
+}
+END_TEST
+
 /* The bytes are those in DUMP of redis-server 8.8.0. */
 START_TEST(idmpauto_has_the_digest_of_redis) {
     struct call_harness harness;
@@ -216,6 +238,7 @@ int main(void) {
         released_entries_are_claimed_first_also_in_a_copy,
         a_message_is_recognised_within_duration_and_size,
         producers_that_left_are_forgotten_by_later_entries,
+        short_lived_producers_do_not_accumulate,
         claim_finds_the_longest_idle_entries_at_the_end_of_a_large_backlog,
         claim_removes_a_bounded_number_of_deleted_ids,
         idmpauto_has_the_digest_of_redis,
