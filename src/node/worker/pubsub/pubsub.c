@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "base/hash/hash.h"
 #include "base/memory.h"
+#include "base/relocation.h"
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
@@ -10,6 +11,14 @@
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/applying.h"
+
+/* The heap is compacted while it could free this many bytes, plus this share of its used bytes. */
+#define WASTE_BYTES_MIN ((size_t)512 * 1024)
+#define WASTE_SHARE 8
+/* A step of compaction follows once subscriptions of this total size have ended. */
+#define STEP_FREED_BYTES ((size_t)4096)
+/* A step does one unit of work (base/relocation.h) for this many freed bytes. */
+#define FREED_BYTES_PER_WORK 2
 
 /* Something that somebody listens to. */
 struct topic {
@@ -41,6 +50,8 @@ struct subscriptions {
 struct pubsub {
     struct worker *worker;
     struct heap heap;
+    struct relocation relocation; /* the current pass of compaction */
+    size_t freed_bytes;           /* of the subscriptions that ended since its last step */
     uint64_t secret;
     struct table topics[PUBSUB_KINDS]; /* by name */
     struct list lists[PUBSUB_KINDS];   /* the same, by link */
@@ -68,12 +79,12 @@ static bool topic_is(const void *element, const void *sought) {
 }
 
 /* One hash for all of a topic's or a connection's subscriptions would pile them up in one
- * bucket. */
+ * bucket. The topic's address is not hashed, because compaction changes it. */
 static uint64_t hash_pair(const struct topic *topic, const struct connection *connection) {
     struct {
-        uint64_t topic;
+        uint64_t kind;
         uint64_t connection;
-    } pair = {.topic = (uint64_t)(uintptr_t)topic, .connection = connection->id};
+    } pair = {.kind = topic->kind, .connection = connection->id};
     return hash_bytes(span_of(&pair, sizeof(pair)), topic->hash);
 }
 
@@ -158,6 +169,82 @@ static void topic_free(struct pubsub *pubsub, struct topic *topic) {
     heap_free(&pubsub->heap, topic, sizeof(*topic) + topic->length);
     if (--pubsub->topics_count == 0 && pubsub == pubsub->worker->pubsub) {
         atomic_fetch_and(subscriber_workers(pubsub), ~(UINT64_C(1) << pubsub->worker->index));
+    }
+}
+
+/* ---- compaction ---- */
+
+/* Points the neighbours of a moved link at its new address. The list has another link. */
+static void relink(struct list *link) {
+    link->previous->next = link;
+    link->next->previous = link;
+}
+
+/* Relocates a topic, and updates its subscriptions, of which it has at least one. */
+static bool topic_relocate(struct table_cell *cell, struct relocation *relocation, void *context) {
+    (void)context;
+    struct topic *topic = table_cell_element(*cell);
+    if (relocation_visit(relocation, topic, sizeof(*topic) + topic->length)) {
+        topic = relocation_move(relocation, topic, sizeof(*topic) + topic->length);
+        table_cell_move(cell, topic);
+        relink(&topic->link);
+        relink(&topic->subscriptions);
+        LIST_FOR_EACH(link, &topic->subscriptions) {
+            LIST_ENTRY(link, struct subscription, topic_link)->topic = topic;
+        }
+        relocation_spend(relocation, topic->subscriptions_count);
+    }
+    return true;
+}
+
+/* Relocates a subscription. It keeps its place in both of its lists. */
+static bool subscription_relocate(struct table_cell *cell, struct relocation *relocation,
+                                  void *context) {
+    (void)context;
+    struct subscription *subscription = table_cell_element(*cell);
+    if (relocation_visit(relocation, subscription, sizeof(*subscription))) {
+        subscription = relocation_move(relocation, subscription, sizeof(*subscription));
+        table_cell_move(cell, subscription);
+        relink(&subscription->topic_link);
+        relink(&subscription->connection_link);
+    }
+    return true;
+}
+
+/* Continues the pass over the topics of each kind, and then the subscriptions. Returns false if it
+ * was suspended. */
+static bool tables_relocate(struct pubsub *pubsub) {
+    struct relocation *relocation = &pubsub->relocation;
+    for (uint64_t i = relocation_resume(relocation); i <= PUBSUB_KINDS; i++) {
+        const bool has_topics = i < PUBSUB_KINDS;
+        if (!table_relocate(has_topics ? &pubsub->topics[i] : &pubsub->subscriptions, relocation,
+                            has_topics ? topic_relocate : subscription_relocate, NULL)) {
+            return relocation_suspend(relocation, i);
+        }
+    }
+    return true;
+}
+
+/* Compacts the heap, in which one remaining subscription would otherwise keep a whole slab. Only
+ * ended subscriptions cause waste, so the work is proportional to their size, and needs no timer.
+ * The caller must not hold the address of any topic or subscription. */
+static void compact(struct pubsub *pubsub) {
+    struct heap *heap = &pubsub->heap;
+    if (pubsub->freed_bytes < STEP_FREED_BYTES) {
+        return;
+    }
+    const size_t work = pubsub->freed_bytes / FREED_BYTES_PER_WORK;
+    pubsub->freed_bytes = 0;
+    if (!pubsub->worker->node->store_options->activedefrag ||
+        heap_reclaimable_bytes(heap) < WASTE_BYTES_MIN + heap->used_bytes / WASTE_SHARE) {
+        return;
+    }
+    heap_drain_slabs(heap, work / HEAP_DRAIN_SAMPLES);
+    pubsub->relocation.work_left = (int64_t)work;
+    /* A resumed pass has skipped some objects of the new draining slabs, so another one follows. */
+    const bool is_resumed = pubsub->relocation.path.length != 0;
+    if (tables_relocate(pubsub) && is_resumed) {
+        tables_relocate(pubsub);
     }
 }
 
@@ -259,7 +346,8 @@ enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_
     return PUBSUB_CHANGED;
 }
 
-/* Removes the connection's subscription to the topic, which is in `cell`. */
+/* Removes the connection's subscription to the topic, which is in `cell`. The caller calls
+ * compact() after its last removal. */
 static void leave(struct pubsub *pubsub, struct topic *topic, struct connection *connection,
                   struct table_cell *cell) {
     struct subscription *subscription = table_cell_element(*cell);
@@ -269,6 +357,7 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
     heap_free(&pubsub->heap, subscription, sizeof(*subscription));
     connection->subscriptions->counts[topic->kind]--;
     connection->subscriptions->bytes -= subscription_bytes(topic);
+    pubsub->freed_bytes += subscription_bytes(topic);
     connection_limit_reply(connection);
     if (connection->face != FACE_TUNNEL && --topic->clients_count == 0) {
         remove_client_topic(pubsub, topic->kind);
@@ -283,6 +372,7 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
     }
 }
 
+/* Ends one subscription. Other topics may move, so every name from pubsub_first() becomes invalid. */
 bool pubsub_unsubscribe(struct connection *connection, enum pubsub_kind kind, struct span name) {
     struct pubsub *pubsub = pubsub_of(connection);
     struct topic *topic = topic_find(pubsub, kind, name);
@@ -291,6 +381,7 @@ bool pubsub_unsubscribe(struct connection *connection, enum pubsub_kind kind, st
         return false;
     }
     leave(pubsub, topic, connection, cell);
+    compact(pubsub);
     return true;
 }
 
@@ -300,6 +391,7 @@ bool pubsub_is_subscribed(struct connection *connection, enum pubsub_kind kind, 
     return topic != NULL && subscription_cell(pubsub, topic, connection) != NULL;
 }
 
+/* Ends all subscriptions of the connection, and then compacts the remaining ones. */
 void pubsub_forget(struct connection *connection) {
     if (connection->subscriptions == NULL) {
         return;
@@ -315,6 +407,7 @@ void pubsub_forget(struct connection *connection) {
     }
     memory_free(connection->subscriptions);
     connection->subscriptions = NULL;
+    compact(pubsub);
 }
 
 bool pubsub_first(const struct connection *connection, enum pubsub_kind kind, struct span *name) {
@@ -596,6 +689,7 @@ static void leave_all(struct pubsub *pubsub, struct topic *topic) {
     }
 }
 
+/* Compacts only after the walk, which holds the address of the next topic. */
 void pubsub_leave_slots(struct worker *worker, bool (*is_ours)(const void *context, uint16_t slot),
                         const void *context) {
     struct list *topics = &worker->pubsub->lists[PUBSUB_SHARD_CHANNEL];
@@ -606,6 +700,7 @@ void pubsub_leave_slots(struct worker *worker, bool (*is_ours)(const void *conte
             leave_all(worker->pubsub, topic);
         }
     }
+    compact(worker->pubsub);
 }
 
 static void count_one(void *context, struct span name) {
@@ -704,11 +799,13 @@ void pubsub_close_event_listeners(struct worker *worker) {
 
 /* ---- lifecycle ---- */
 
+/* Creates empty tables, with a heap of their own. */
 struct pubsub *pubsub_new(struct worker *worker) {
     struct pubsub *pubsub = memory_alloc_zeroed(sizeof(*pubsub));
     pubsub->worker = worker;
     pubsub->secret = random_seed_draw();
     heap_init(&pubsub->heap);
+    relocation_init(&pubsub->relocation, &pubsub->heap);
     for (int kind = 0; kind < PUBSUB_KINDS; kind++) {
         pubsub->topics[kind] = TABLE_EMPTY;
         list_init(&pubsub->lists[kind]);
@@ -719,6 +816,7 @@ struct pubsub *pubsub_new(struct worker *worker) {
     return pubsub;
 }
 
+/* Frees the tables and their heap. All subscriptions must have ended. */
 void pubsub_free(struct pubsub *pubsub) {
     ASSERT(pubsub->topics_count == 0);
     for (size_t i = 0; i < 2; i++) {
@@ -730,6 +828,7 @@ void pubsub_free(struct pubsub *pubsub) {
         table_free(&pubsub->topics[kind], &pubsub->heap);
     }
     table_free(&pubsub->subscriptions, &pubsub->heap);
+    relocation_free(&pubsub->relocation);
     heap_free_all(&pubsub->heap);
     reply_free(&pubsub->forms[0]);
     reply_free(&pubsub->forms[1]);

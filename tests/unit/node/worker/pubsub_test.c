@@ -67,6 +67,47 @@ START_TEST(many_names_of_many_connections_are_found_again) {
 }
 END_TEST
 
+static struct span long_name_of(int i, char text[1024]) {
+    return span_of(text, (size_t)snprintf(text, 1024, "%01000d", i));
+}
+
+/* The remaining names are spread over all slabs, so only compaction can free a slab. */
+START_TEST(ended_subscriptions_return_their_memory) {
+    enum { COUNT = 9000, KEPT_EVERY = 20 };
+    for (int disconnects = 0; disconnects < 2; disconnects++) {
+        struct workers *workers = workers_new(1);
+        struct peer stays = peer_new(workers, 0);
+        struct peer leaves = peer_new(workers, 0);
+        char text[1024];
+        const size_t before_bytes = regions_taken_bytes();
+        for (int i = 0; i < COUNT; i++) {
+            const enum pubsub_kind kind = (enum pubsub_kind)(i % PUBSUB_KINDS);
+            pubsub_subscribe(leaves.connection, kind, long_name_of(i, text));
+            if (i % KEPT_EVERY == 0) {
+                pubsub_subscribe(stays.connection, kind, long_name_of(i, text));
+            }
+        }
+        const size_t peak_bytes = regions_taken_bytes() - before_bytes;
+        for (int i = 0; i < COUNT && !disconnects; i++) {
+            ck_assert(pubsub_unsubscribe(leaves.connection, (enum pubsub_kind)(i % PUBSUB_KINDS),
+                                         long_name_of(i, text)));
+        }
+        pubsub_forget(leaves.connection);
+        ck_assert_uint_le(regions_taken_bytes() - before_bytes, peak_bytes / 4);
+        for (int i = 0; i < COUNT; i += KEPT_EVERY) {
+            const enum pubsub_kind kind = (enum pubsub_kind)(i % PUBSUB_KINDS);
+            struct span first = span_of(NULL, 0);
+            ck_assert(pubsub_first(stays.connection, kind, &first));
+            ck_assert(span_equal(first, long_name_of(i, text)));
+            ck_assert(pubsub_unsubscribe(stays.connection, kind, first));
+        }
+        workers_free(workers);
+        close(stays.fd);
+        close(leaves.fd);
+    }
+}
+END_TEST
+
 START_TEST(the_node_knows_which_workers_have_subscribers) {
     struct workers *workers = workers_new(3);
     struct peer peer = peer_new(workers, 1);
@@ -208,6 +249,7 @@ int main(void) {
     const TTest *tests[] = {
         a_connection_listens_to_a_name_once,
         many_names_of_many_connections_are_found_again,
+        ended_subscriptions_return_their_memory,
         the_node_knows_which_workers_have_subscribers,
         names_of_several_workers_are_counted_once,
         a_message_nobody_listens_for_goes_nowhere,
