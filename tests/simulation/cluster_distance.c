@@ -195,3 +195,12 @@ void distance_create_cluster(struct world *world, size_t shards) {
         world_that(world, world->now_ms < ANSWER_MS_MAX, "the last node learns its role");
     }
 }
+
+size_t distance_count_writing(const struct world *world, uint64_t since_ms) {
+    size_t count = 0;
+    for (size_t i = 0; i < world->count; i++) {
+        count +=
+            world_may_serve(&world->nodes[i]) && world->nodes[i].server.confirmed_ms > since_ms;
+    }
+    return count;
+}

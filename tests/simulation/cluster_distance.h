@@ -17,6 +17,8 @@
 /* Starts all nodes and creates a cluster. The first nodes are the primaries. Node i and slot i
  * belong to shard i % shards. The replicas may still have to catch up. */
 void distance_create_cluster(struct world *world, size_t shards);
+/* Counts the primaries that serve, and have acknowledged a write after that time. */
+size_t distance_count_writing(const struct world *world, uint64_t since_ms);
 /* Runs one turn of a replica's link: see world.follow. */
 void distance_follow(struct node *node);
 /* Drops the unsynced end of a stopped node's WAL. */

@@ -471,9 +471,14 @@ static void deliver(struct world *world, const struct packet *packet) {
     }
 }
 
+/* Delivers the messages that are due, as far as the turn has time for them. The others wait. */
 static void receive_all(struct world *world) {
+    const uint64_t limit = world->messages_per_turn == 0
+                               ? UINT64_MAX
+                               : world->network.delivered + world->messages_per_turn;
     struct packet packet;
-    while (network_take(&world->network, world->now_ms, &packet)) {
+    while (world->network.delivered < limit &&
+           network_take(&world->network, world->now_ms, &packet)) {
         struct node *node = &world->nodes[packet.target];
         if (node->member != NULL && node->paused_until > world->now_ms) {
             network_put_back(&world->network, &packet, node->paused_until);

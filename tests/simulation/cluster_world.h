@@ -101,6 +101,7 @@ struct world {
     bool is_split;        /* there are, or were, and both took writes for the same slots */
     bool is_faulty;       /* threads are held up */
     struct network network;
+    uint64_t messages_per_turn; /* that all nodes together can handle; 0: any number */
     bool is_data_cut[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* from, to: for replication alone */
     bool ends_silent_links;  /* a link of the bus ends after WORLD_LINK_SILENCE_MS of being cut */
     bool refuses_cut_links;  /* ... or at once, and each dial is refused, as by some firewalls */

@@ -36,16 +36,6 @@ struct limits {
     size_t count;
 };
 
-/* Counts the primaries that serve, and have acknowledged a write after that time. */
-static size_t count_writing(const struct world *world, uint64_t since_ms) {
-    size_t count = 0;
-    for (size_t i = 0; i < world->count; i++) {
-        count +=
-            world_may_serve(&world->nodes[i]) && world->nodes[i].server.confirmed_ms > since_ms;
-    }
-    return count;
-}
-
 static void run_for(struct world *world, uint64_t duration_ms) {
     for (uint64_t ms = 0; ms < duration_ms && world->broken == NULL; ms += WORLD_TURN_MS) {
         world_turn(world);
@@ -57,7 +47,9 @@ static void expect_steady(struct world *world, uint64_t duration_ms, const char 
     const uint64_t failovers = world->failovers;
     for (uint64_t ms = 0; ms < duration_ms && world->broken == NULL; ms += WORLD_TURN_MS) {
         world_turn(world);
-        world_that(world, world->failovers == failovers && count_writing(world, 0) == SHARDS, what);
+        world_that(world,
+                   world->failovers == failovers && distance_count_writing(world, 0) == SHARDS,
+                   what);
     }
 }
 
@@ -76,7 +68,7 @@ static uint64_t lose_zone(struct world *world) {
         world_stop(&world->nodes[i], true);
     }
     while (world->broken == NULL &&
-           count_writing(world, world->now_ms - world->node_timeout_ms / 10) < SHARDS) {
+           distance_count_writing(world, world->now_ms - world->node_timeout_ms / 10) < SHARDS) {
         world_turn(world);
         world_that(world, world->now_ms - began_ms < FAILOVER_TIMEOUTS_MAX * world->node_timeout_ms,
                    "the cluster survives the loss of a zone");

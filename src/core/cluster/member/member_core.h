@@ -48,6 +48,11 @@ struct member_routes {
     uint64_t map_index;                  /* of the last heartbeat */
     size_t next_helper;                  /* place in member.nodes of the relay to try next */
     uint64_t spread[MEMBER_PROBES_SEEN]; /* hashes of probes that this node has spread */
+    /* The messages that this node's probes may still cause: in its own searches, and in those of
+     * other nodes. These are separate, so that neither kind can starve the other. */
+    uint32_t own_budget;
+    uint32_t relay_budget;
+    uint64_t late_answer_ms; /* when a probe last came back late; 0: never */
 };
 
 /* A replica's progress, as its primary sees it: member_progress.c. */

@@ -19,15 +19,23 @@
  *  4. A node of an earlier version is sent none of these messages.
  *  5. Nothing is sent while all links work.
  *  6. A path crosses between two sites at most once, so no lease depends on the standby site.
+ *  7. Searches have a budget of messages for each heartbeat, however many nodes are missing.
+ *     Without it, probes make busy nodes late, and late nodes cause more probes. The budget shrinks
+ *     while this node or its answers are late, because silence then says little (Lifeguard).
  *
  * A relayed message may be late, or overtake others when the route changes. A lease counts from the
  * time of its request, so a delay only shortens it.
  */
 
-/* In a cluster of up to so many nodes, a probe goes to all of them and spreads further. */
+/* In a cluster of up to so many nodes, a probe may spread: it goes to all of them, and each one
+ * forwards copies to the others. A larger cluster tries only paths with one relay. */
 #define SMALL_NODES 16u
-/* A larger cluster tries so many relays at a time, and only paths with one relay. */
+/* A probe that does not spread tries so many relays. */
 #define HELPERS_MAX 4u
+/* Each heartbeat adds this many messages to a budget, which saves up to BUDGET_MESSAGES_MAX. */
+#define BUDGET_BEAT_MESSAGES 16u
+#define BUDGET_BEAT_MESSAGES_LATE 1u
+#define BUDGET_MESSAGES_MAX 192u
 /* Nodes for which one heartbeat seeks a path. */
 #define SEEKS_MAX 16u
 /* Heartbeats between two probes: for a node whose pulses are needed; for any other one; and in a
@@ -166,14 +174,18 @@ static bool is_detour(const struct member *member, const struct raft_id *helper,
            !map_same_site(map, via, to);
 }
 
-/* Sends copies of a probe, each with another relay before the target. This node is the last but
- * one of the probe's path. A large cluster takes the relays in turn. */
-static void probe_spread(struct member *member, const struct member_relay *probe) {
+/* Sends copies of a probe, each with another relay before the target, as far as the budget
+ * allows. This node is the last but one of the probe's path. The relays take turns, so those that
+ * one probe omits get the next. */
+static void probe_spread(struct member *member, const struct member_relay *probe,
+                         uint32_t *budget) {
     const struct member_path *path = &probe->path;
     struct member_message copy = {.kind = MEMBER_PROBE, .relay = *probe};
     copy.relay.path.nodes[copy.relay.path.count++] = path->nodes[path->count - 1];
-    size_t room = is_small(member) ? SMALL_NODES : HELPERS_MAX;
-    for (size_t i = 0; i < member->node_count && room > 0; i++) {
+    /* A copy causes a message to the relay, one to the target, and one for each link back. */
+    const uint32_t cost = 2 + (uint32_t)path->count;
+    size_t room = probe->spreads ? SMALL_NODES : HELPERS_MAX;
+    for (size_t i = 0; i < member->node_count && room > 0 && *budget >= cost; i++) {
         const struct member_node *helper =
             &member->nodes[member->routes.next_helper++ % member->node_count];
         if (can_relay(member, helper) && !helper->route.is_used && !path_has(path, &helper->id) &&
@@ -181,6 +193,7 @@ static void probe_spread(struct member *member, const struct member_relay *probe
             copy.relay.path.nodes[path->count - 1] = helper->id;
             member_send_direct(member, &helper->id, &copy);
             room--;
+            *budget -= cost;
         }
     }
 }
@@ -290,7 +303,7 @@ static void probes_send(struct member *member, struct member_node *node, bool ha
                               member->now_ms - route->heard_ms < member->timing.silent_ms;
         probe.spreads = is_small(member) && route->unanswered > 0 && !delivers &&
                         (!has_failed || route->unanswered % SPREAD_EACH == 1);
-        probe_spread(member, &probe);
+        probe_spread(member, &probe, &member->routes.own_budget);
         survey->seeks_left--;
     }
     route->probed_ms = member->now_ms;
@@ -332,6 +345,19 @@ static bool look_at(struct member *member, uint16_t place, struct survey *survey
     return !sends_pulses || route->is_used;
 }
 
+/* Whether this node has recently been late, or has received a late answer to a probe. */
+static bool is_late(const struct member *member) {
+    const uint64_t answer_ms = member->routes.late_answer_ms;
+    const uint64_t late_ms = answer_ms > member->woke_ms ? answer_ms : member->woke_ms;
+    return late_ms != 0 && member->now_ms - late_ms < member->timing.failed_ms;
+}
+
+/* Adds one heartbeat's messages to a budget. */
+static void budget_refill(const struct member *member, uint32_t *budget) {
+    *budget += is_late(member) ? BUDGET_BEAT_MESSAGES_LATE : BUDGET_BEAT_MESSAGES;
+    *budget = *budget < BUDGET_MESSAGES_MAX ? *budget : BUDGET_MESSAGES_MAX;
+}
+
 /* While all links work, only the leader looks at all nodes. */
 void member_routes_beat(struct member *member) {
     const struct map *map = member->state.map;
@@ -339,6 +365,8 @@ void member_routes_beat(struct member *member) {
     if (map == NULL || member->plan.features < FEATURES_LINKS) {
         return;
     }
+    budget_refill(member, &routes->own_budget);
+    budget_refill(member, &routes->relay_budget);
     struct survey survey = survey_of(member);
     bool looks_at_all = routes->has_work || routes->map_index != map->index ||
                         member->leads_since_ms != 0 || survey.needs_voters;
@@ -400,6 +428,9 @@ static void probe_received(struct member *member, struct member_node *source,
 static void answer_received(struct member *member, struct member_node *source,
                             const struct member_relay *answer) {
     struct member_route *route = &source->route;
+    if (member->now_ms - answer->sent_ms >= member->timing.silent_ms) {
+        member->routes.late_answer_ms = member->now_ms;
+    }
     if (route->seeks_ms == 0 || answer->sent_ms < route->seeks_ms ||
         member->now_ms - answer->sent_ms >= member->timing.failed_ms) {
         return;
@@ -422,13 +453,18 @@ static void answer_received(struct member *member, struct member_node *source,
     }
 }
 
+/* Passes on a message for another node. Of the copies of a spreading probe, only the first one
+ * spreads further. Later ones are dropped, unless this node is their only relay. */
 static void relay(struct member *member, struct member_message *message, size_t place) {
     const struct member_relay *probe = &message->relay;
-    pass_on(member, message, place);
-    if (message->kind == MEMBER_PROBE && probe->spreads && place + 2 == probe->path.count &&
-        probe->path.count < MEMBER_PATH_NODES_MAX &&
-        (!note_probe(&member->routes, probe) || place == 1)) {
-        probe_spread(member, probe);
+    const bool spreads =
+        message->kind == MEMBER_PROBE && probe->spreads && place + 2 == probe->path.count;
+    const bool is_repeated = spreads && note_probe(&member->routes, probe);
+    if (!is_repeated || place == 1) {
+        pass_on(member, message, place);
+    }
+    if (spreads && !is_repeated && probe->path.count < MEMBER_PATH_NODES_MAX) {
+        probe_spread(member, probe, &member->routes.relay_budget);
     }
 }
 
