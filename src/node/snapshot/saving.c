@@ -171,6 +171,13 @@ static int write_snapshot(struct saving *saving, struct buffer *report) {
     return write.error;
 }
 
+/* Whether the report already names the error. */
+static bool ends_with_cause(const struct buffer *report, int error) {
+    const struct span cause = span_of_string(strerror(-error));
+    return report->length >= cause.length &&
+           span_equal(span_of(report->bytes + report->length - cause.length, cause.length), cause);
+}
+
 static bool look(struct saving *saving, enum saving_job job, struct buffer *report) {
     saving->job = job;
     saving_reserve_lend(saving);
@@ -225,7 +232,7 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
         error = write_snapshot_again(saving, report);
     }
     outcome->lacked_room = file_lacks_room(-error);
-    if (error != 0) {
+    if (error != 0 && !ends_with_cause(report, error)) {
         buffer_format(report, "%s%s", report->length == 0 ? "" : ": ", strerror(-error));
     }
     return error == 0;
