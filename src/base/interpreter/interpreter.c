@@ -19,12 +19,27 @@
 /* Between runs, garbage may exceed the live memory by this much. */
 #define IDLE_GARBAGE_BYTES ((size_t)4 * 1024 * 1024)
 
-/* The run has come to look_above_bytes. False: it may not have so much. */
+/* A run is checked again whenever it has grown by this much. */
+#define GROWTH_STEP_BYTES ((size_t)4 * 1024 * 1024)
+
+/* A collection is repeated while it frees more than this part of the memory. */
+#define REPEAT_PART 8
+
+/* Schedules the run's next check for this memory use, or for the limit if that is lower. */
+static void look_above(struct interpreter *interpreter, size_t bytes) {
+    interpreter->look_above_bytes = bytes < interpreter->max_bytes ? bytes : interpreter->max_bytes;
+}
+
+/* Checks a run that passes look_above_bytes, and records its peak. Returns false if the run may not
+ * grow to used_bytes. */
 static bool may_grow(struct interpreter *interpreter, size_t used_bytes) {
     if (used_bytes > interpreter->max_bytes) {
         return false;
     }
-    interpreter->look_above_bytes = interpreter->max_bytes;
+    if (used_bytes > interpreter->peak_bytes) {
+        interpreter->peak_bytes = used_bytes;
+    }
+    look_above(interpreter, used_bytes + GROWTH_STEP_BYTES);
     interpreter_count(interpreter->lua);
     return true;
 }
@@ -75,11 +90,17 @@ static size_t halfway_bytes(const struct interpreter *interpreter) {
     return interpreter->live_bytes / 2 + interpreter->max_bytes / 2;
 }
 
+/* Runs one full cycle of Lua's collector. */
+static void collect_once(struct interpreter *interpreter) {
+    lua_gc(interpreter->lua, LUA_GCCOLLECT, 0);
+    interpreter->live_bytes = interpreter->used_bytes;
+}
+
 /* Lua's collector waits until memory has grown by a factor, and knows no limit. This collects
  * whenever garbage may have taken half of the room that was left after the last time. */
 static void keep_room(struct interpreter *interpreter) {
     if (UNLIKELY(interpreter->used_bytes > halfway_bytes(interpreter))) {
-        interpreter_collect(interpreter);
+        collect_once(interpreter);
     }
 }
 
@@ -134,18 +155,13 @@ static void count_run(struct interpreter *interpreter) {
     atomic_store_explicit(&interpreter->runs, runs + 1, memory_order_relaxed);
 }
 
+/* Switches the memory checks on. A watched run begins without counting its instructions. */
 static void begin_run(struct interpreter *interpreter) {
     count_run(interpreter);
     interpreter->is_running = true;
-    interpreter->look_above_bytes = interpreter->max_bytes;
-    if (interpreter->is_watched) {
-        size_t uncounted_max = interpreter->used_bytes + UNCOUNTED_BYTES_MAX;
-        if (LIKELY(uncounted_max < interpreter->max_bytes)) {
-            interpreter->look_above_bytes = uncounted_max;
-        }
-        if (UNLIKELY(lua_gethookmask(interpreter->lua) != 0)) {
-            stop_counting(interpreter->lua);
-        }
+    look_above(interpreter, interpreter->used_bytes + UNCOUNTED_BYTES_MAX);
+    if (interpreter->is_watched && UNLIKELY(lua_gethookmask(interpreter->lua) != 0)) {
+        stop_counting(interpreter->lua);
     }
 }
 
@@ -241,12 +257,23 @@ void interpreter_check_output(lua_State *lua, const struct buffer *output) {
 }
 
 void interpreter_collect(struct interpreter *interpreter) {
-    lua_gc(interpreter->lua, LUA_GCCOLLECT, 0);
-    interpreter->live_bytes = interpreter->used_bytes;
+    /* Each cycle only halves Lua's string table, stack and concatenation buffer. */
+    size_t before;
+    do {
+        before = interpreter->used_bytes;
+        collect_once(interpreter);
+    } while (interpreter->used_bytes < before - before / REPEAT_PART);
+    interpreter->peak_bytes = 0;
+    /* Lua frees strings in hash order. So each block that the pool or the thread's cache has kept
+     * may be the last one in a slab of the allocator, and keep all of its pages resident. */
+    pool_empty(&interpreter->pool);
+    memory_forget_freed();
 }
 
 bool interpreter_wants_collection(const struct interpreter *interpreter) {
-    return interpreter->used_bytes > 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES ||
+    /* The peak counts even if Lua has freed most of it: the rest is spread over all its pages. */
+    const size_t bytes_max = 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES;
+    return interpreter->used_bytes > bytes_max || interpreter->peak_bytes > bytes_max ||
            interpreter->used_bytes > halfway_bytes(interpreter);
 }
 

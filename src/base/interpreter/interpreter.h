@@ -59,8 +59,9 @@ struct interpreter {
     struct pool pool;
     size_t used_bytes;
     size_t live_bytes; /* an estimate: what the last full collection left */
+    size_t peak_bytes; /* about the most that a run has used since interpreter_collect() */
     size_t max_bytes;
-    size_t look_above_bytes; /* in a run: beyond that it counts, or gets no more */
+    size_t look_above_bytes; /* in a run: more memory than this needs a check */
     struct buffer output;    /* what an encoder writes */
     struct json_options json;
     uint64_t random; /* of math.random() */
@@ -126,7 +127,7 @@ void interpreter_check_output(lua_State *lua, const struct buffer *output);
 /* Raises an error if the run is to end: behind whatever catches errors. */
 void interpreter_check_end(lua_State *lua);
 
-/* Collects all garbage. */
+/* Collects all garbage between runs, and frees the spare memory that earlier runs have left. */
 void interpreter_collect(struct interpreter *interpreter);
 /* Returns whether there may be enough garbage to justify a full collection between runs. The
  * threshold grows with the live memory, so collections cost a constant time per allocated byte. */
