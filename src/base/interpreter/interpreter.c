@@ -1,5 +1,6 @@
 #include "base/interpreter/interpreter.h"
 
+#include "base/headroom.h"
 #include "base/interpreter/libraries.h"
 #include "base/interpreter/sandbox.h"
 #include "base/interpreter/string_table.h"
@@ -21,6 +22,9 @@
 
 /* A run is checked again whenever it has grown by this much. */
 #define GROWTH_STEP_BYTES ((size_t)4 * 1024 * 1024)
+/* The available memory that a step needs, including the allocator's rounding. */
+#define GROWTH_HEADROOM_BYTES (GROWTH_STEP_BYTES + GROWTH_STEP_BYTES / 2)
+_Static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes always fit");
 
 /* A collection is repeated while it frees more than this part of the memory. */
 #define REPEAT_PART 8
@@ -30,10 +34,26 @@ static void look_above(struct interpreter *interpreter, size_t bytes) {
     interpreter->look_above_bytes = bytes < interpreter->max_bytes ? bytes : interpreter->max_bytes;
 }
 
+/* Returns whether the available memory suffices for a new block and the next step of growth. Asks
+ * for a collection if the run has grown by more than the memory that is left. */
+static bool check_headroom(struct interpreter *interpreter, size_t block_bytes) {
+    const size_t needed = block_bytes + GROWTH_HEADROOM_BYTES;
+    const size_t grown = interpreter->used_bytes > interpreter->live_bytes
+                             ? interpreter->used_bytes - interpreter->live_bytes
+                             : 0;
+    if (headroom_has_pages(needed + grown)) {
+        return true;
+    }
+    interpreter->is_memory_short = true;
+    return headroom_has_pages(needed);
+}
+
 /* Checks a run that passes look_above_bytes, and records its peak. Returns false if the run may not
- * grow to used_bytes. */
-static bool may_grow(struct interpreter *interpreter, size_t used_bytes) {
-    if (used_bytes > interpreter->max_bytes) {
+ * resize a block from old_bytes to new_bytes. The whole block must fit, because it may be copied. */
+static bool may_grow(struct interpreter *interpreter, size_t old_bytes, size_t new_bytes) {
+    const size_t used_bytes = interpreter->used_bytes - old_bytes + new_bytes;
+    if (used_bytes > interpreter->max_bytes ||
+        (interpreter->checks_headroom && !check_headroom(interpreter, new_bytes))) {
         return false;
     }
     if (used_bytes > interpreter->peak_bytes) {
@@ -44,12 +64,13 @@ static bool may_grow(struct interpreter *interpreter, size_t used_bytes) {
     return true;
 }
 
+/* Lua's allocator. Returns NULL if a run exceeds its limit or the available memory. */
 static void *allocate(void *context, void *block, size_t old_bytes, size_t new_bytes) {
     struct interpreter *interpreter = context;
     size_t used_bytes = interpreter->used_bytes - old_bytes + new_bytes;
     /* Lua takes it for granted that a block can shrink. */
     if (UNLIKELY(used_bytes > interpreter->look_above_bytes) && new_bytes > old_bytes &&
-        interpreter->is_running && !may_grow(interpreter, used_bytes)) {
+        interpreter->is_running && !may_grow(interpreter, old_bytes, new_bytes)) {
         return NULL;
     }
     void *resized = pool_resize(&interpreter->pool, block, old_bytes, new_bytes);
@@ -94,13 +115,19 @@ static size_t halfway_bytes(const struct interpreter *interpreter) {
 static void collect_once(struct interpreter *interpreter) {
     lua_gc(interpreter->lua, LUA_GCCOLLECT, 0);
     interpreter->live_bytes = interpreter->used_bytes;
+    interpreter->is_memory_short = false;
 }
 
 /* Lua's collector waits until memory has grown by a factor, and knows no limit. This collects
- * whenever garbage may have taken half of the room that was left after the last time. */
+ * whenever garbage may have taken half of the room that was left after the last time. After Lua has
+ * freed memory, the next check comes earlier, because data may take that memory meanwhile. */
 static void keep_room(struct interpreter *interpreter) {
-    if (UNLIKELY(interpreter->used_bytes > halfway_bytes(interpreter))) {
+    if (UNLIKELY(interpreter->used_bytes > halfway_bytes(interpreter) ||
+                 interpreter->is_memory_short)) {
         collect_once(interpreter);
+    }
+    if (interpreter->used_bytes + GROWTH_STEP_BYTES < interpreter->look_above_bytes) {
+        look_above(interpreter, interpreter->used_bytes + GROWTH_STEP_BYTES);
     }
 }
 

@@ -72,6 +72,8 @@ struct interpreter {
     bool is_watched;            /* interpreter_be_watched() */
     atomic_uint_least64_t runs; /* twice those that have ended, and one for one under way */
     bool is_ending;
+    bool checks_headroom; /* set by the owner: the available memory limits a run, too */
+    bool is_memory_short; /* garbage may have taken half of the available memory */
     /* Where the last error of a run was raised: "@user_script" and a line; "": unknown. */
     char error_source[INTERPRETER_PLACE_BYTES];
     int error_line;

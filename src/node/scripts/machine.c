@@ -332,7 +332,10 @@ void machine_run(struct machine *machine, struct script_run *run) {
     if ((connection->flags & CONNECTION_IN_EXEC) == 0) {
         run->worker->time_us = 0;
     }
+    /* An imported script has succeeded at its source. A failure would drop its later writes. */
+    interpreter->checks_headroom = (connection->flags & CONNECTION_IMPORTS) == 0;
     int status = interpreter_run(interpreter, machine->run_entry, run);
+    interpreter->checks_headroom = false;
     connection->flags &= ~(unsigned)CONNECTION_IN_SCRIPT;
     answer_client(run);
     connection->database = database;
