@@ -233,6 +233,19 @@ START_TEST(memory_returns_after_a_large_script) {
 }
 END_TEST
 
+START_TEST(debug_reload_frees_the_old_data_first) {
+    struct server server =
+        server_start("--workers 1", NO_FILES, "--enable-debug-command yes", NULL);
+    redisContext *client = server_connect(&server);
+    fill(client, SET, 2000);
+    const long long bound = bound_bytes(client);
+    EXPECT(client, "+OK", "DEBUG RELOAD");
+    ck_assert_int_le(peak_bytes(&server), bound);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("resident_memory");
     TCase *tcase = tcase_create("resident_memory");
@@ -248,6 +261,7 @@ int main(void) {
         tcase_add_loop_test(tcase, memory_returns_after_mass_expiry, 0, 2);
         tcase_add_loop_test(tcase, memory_returns_after_a_large_script, 0,
                             UNIT_COUNT(large_scripts));
+        tcase_add_test(tcase, debug_reload_frees_the_old_data_first);
         tcase_add_test(tcase, many_workers_return_their_empty_slabs);
         tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);
     }

@@ -124,7 +124,7 @@ static void restore_records(const struct keyspace *keyspace, struct span entries
     }
 }
 
-/* Drops all keys and records, without effects. */
+/* Drops all keys and records, without effects, and frees their memory at once. */
 static void flush_all(const struct keyspace *keyspace) {
     clear_records(keyspace);
     for (uint32_t database = 0; database < keyspace->database_count; database++) {
@@ -136,7 +136,7 @@ static void flush_all(const struct keyspace *keyspace) {
     /* The old values must leave their room, in memory and on disk, to the new ones. */
     for (uint32_t i = 0; i < keyspace->store_count; i++) {
         struct store *store = keyspace->stores[i];
-        while (store->cold != NULL && !list_is_empty(&store->graveyard)) {
+        while (!list_is_empty(&store->graveyard)) {
             store_bury_step(store, TICK_BURIED_ELEMENTS_MAX);
         }
     }
