@@ -19,6 +19,8 @@
 
 /* Between runs, garbage may exceed the live memory by this much. */
 #define IDLE_GARBAGE_BYTES ((size_t)4 * 1024 * 1024)
+/* The same for the peak of a run. Smaller runs keep their spare memory for the next run. */
+#define IDLE_PEAK_BYTES (2 * IDLE_GARBAGE_BYTES)
 
 /* A run is checked again whenever it has grown by this much. */
 #define GROWTH_STEP_BYTES ((size_t)4 * 1024 * 1024)
@@ -283,24 +285,35 @@ void interpreter_check_output(lua_State *lua, const struct buffer *output) {
     }
 }
 
-void interpreter_collect(struct interpreter *interpreter) {
+/* Frees the spare memory that is left after a large amount of garbage has been collected. */
+static void release_spare_memory(struct interpreter *interpreter) {
     /* Each cycle only halves Lua's string table, stack and concatenation buffer. */
     size_t before;
     do {
         before = interpreter->used_bytes;
         collect_once(interpreter);
     } while (interpreter->used_bytes < before - before / REPEAT_PART);
-    interpreter->peak_bytes = 0;
     /* Lua frees strings in hash order. So each block that the pool or the thread's cache has kept
      * may be the last one in a slab of the allocator, and keep all of its pages resident. */
     pool_empty(&interpreter->pool);
     memory_forget_freed();
 }
 
+void interpreter_collect(struct interpreter *interpreter) {
+    const size_t peak_bytes = interpreter->peak_bytes > interpreter->used_bytes
+                                  ? interpreter->peak_bytes
+                                  : interpreter->used_bytes;
+    collect_once(interpreter);
+    if (peak_bytes > interpreter->live_bytes + IDLE_PEAK_BYTES) {
+        release_spare_memory(interpreter);
+    }
+    interpreter->peak_bytes = 0;
+}
+
 bool interpreter_wants_collection(const struct interpreter *interpreter) {
     /* The peak counts even if Lua has freed most of it: the rest is spread over all its pages. */
-    const size_t bytes_max = 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES;
-    return interpreter->used_bytes > bytes_max || interpreter->peak_bytes > bytes_max ||
+    return interpreter->used_bytes > 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES ||
+           interpreter->peak_bytes > 2 * interpreter->live_bytes + IDLE_PEAK_BYTES ||
            interpreter->used_bytes > halfway_bytes(interpreter);
 }
 

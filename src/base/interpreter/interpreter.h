@@ -129,7 +129,7 @@ void interpreter_check_output(lua_State *lua, const struct buffer *output);
 /* Raises an error if the run is to end: behind whatever catches errors. */
 void interpreter_check_end(lua_State *lua);
 
-/* Collects all garbage between runs, and frees the spare memory that earlier runs have left. */
+/* Collects all garbage between runs, and frees the spare memory that large runs have left. */
 void interpreter_collect(struct interpreter *interpreter);
 /* Returns whether there may be enough garbage to justify a full collection between runs. The
  * threshold grows with the live memory, so collections cost a constant time per allocated byte. */
