@@ -280,6 +280,12 @@ static uint64_t probe_beats(const struct member *member, const struct member_nod
     return is_urgent && !node->is_dead && is_small(member) ? IDLE_BEATS : HOPELESS_BEATS;
 }
 
+/* Whether the budget allows a search. Half of it is reserved for urgent ones. */
+static bool can_afford_search(const struct member *member, bool is_urgent) {
+    return member->routes.own_budget >=
+           (is_urgent ? BUDGET_BEAT_MESSAGES : BUDGET_MESSAGES_MAX / 2);
+}
+
 /* Probes the link and the known path. If the last probe has not come back, seeks other paths: at
  * first with one relay, then with more. */
 static void probes_send(struct member *member, struct member_node *node, bool has_failed,
@@ -339,7 +345,9 @@ static bool look_at(struct member *member, uint16_t place, struct survey *survey
     }
     route_follow(member, node);
     uint64_t period_ms = probe_beats(member, node, is_urgent) * member->timing.heartbeat_ms;
-    if (route->probed_ms == 0 || member->now_ms - route->probed_ms >= period_ms) {
+    /* A search without a budget stays due. A known path is tested regardless. */
+    if ((route->probed_ms == 0 || member->now_ms - route->probed_ms >= period_ms) &&
+        (route->path.count != 0 || can_afford_search(member, is_urgent))) {
         probes_send(member, node, has_failed, survey);
     }
     return !sends_pulses || route->is_used;
@@ -352,10 +360,12 @@ static bool is_late(const struct member *member) {
     return late_ms != 0 && member->now_ms - late_ms < member->timing.failed_ms;
 }
 
-/* Adds one heartbeat's messages to a budget. */
+/* Adds one heartbeat's messages to a budget. The first heartbeat fills it. */
 static void budget_refill(const struct member *member, uint32_t *budget) {
     *budget += is_late(member) ? BUDGET_BEAT_MESSAGES_LATE : BUDGET_BEAT_MESSAGES;
-    *budget = *budget < BUDGET_MESSAGES_MAX ? *budget : BUDGET_MESSAGES_MAX;
+    if (*budget > BUDGET_MESSAGES_MAX || member->beats == 1) {
+        *budget = BUDGET_MESSAGES_MAX;
+    }
 }
 
 /* While all links work, only the leader looks at all nodes. */
@@ -373,8 +383,11 @@ void member_routes_beat(struct member *member) {
     routes->map_index = map->index;
     bool has_work = false;
     if (looks_at_all) {
+        /* The first nodes get the budget, so the start must not follow any period. */
+        const uint64_t first =
+            XXH3_64bits(&member->beats, sizeof(member->beats)) % map->nodes_count;
         for (uint64_t i = 0; i < map->nodes_count; i++) {
-            uint64_t place = (member->beats * SEEKS_MAX + i) % map->nodes_count;
+            uint64_t place = (first + i) % map->nodes_count;
             has_work |= look_at(member, (uint16_t)place, &survey);
         }
     } else {
@@ -453,17 +466,12 @@ static void answer_received(struct member *member, struct member_node *source,
     }
 }
 
-/* Passes on a message for another node. Of the copies of a spreading probe, only the first one
- * spreads further. Later ones are dropped, unless this node is their only relay. */
+/* Passes on a message for another node. Only the first copy of a probe spreads further. */
 static void relay(struct member *member, struct member_message *message, size_t place) {
     const struct member_relay *probe = &message->relay;
-    const bool spreads =
-        message->kind == MEMBER_PROBE && probe->spreads && place + 2 == probe->path.count;
-    const bool is_repeated = spreads && note_probe(&member->routes, probe);
-    if (!is_repeated || place == 1) {
-        pass_on(member, message, place);
-    }
-    if (spreads && !is_repeated && probe->path.count < MEMBER_PATH_NODES_MAX) {
+    pass_on(member, message, place);
+    if (message->kind == MEMBER_PROBE && probe->spreads && place + 2 == probe->path.count &&
+        probe->path.count < MEMBER_PATH_NODES_MAX && !note_probe(&member->routes, probe)) {
         probe_spread(member, probe, &member->routes.relay_budget);
     }
 }
