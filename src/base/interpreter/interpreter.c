@@ -51,7 +51,7 @@ static bool check_headroom(struct interpreter *interpreter, size_t block_bytes) 
 }
 
 /* Checks a run that passes look_above_bytes, and records its peak. Returns false if the run may not
- * resize a block from old_bytes to new_bytes. The whole block must fit, because it may be copied. */
+ * resize a block from old_bytes to new_bytes. The whole block must fit: it may be copied. */
 static bool may_grow(struct interpreter *interpreter, size_t old_bytes, size_t new_bytes) {
     const size_t used_bytes = interpreter->used_bytes - old_bytes + new_bytes;
     if (used_bytes > interpreter->max_bytes ||
@@ -314,7 +314,7 @@ bool interpreter_wants_collection(const struct interpreter *interpreter) {
     /* The peak counts even if Lua has freed most of it: the rest is spread over all its pages. */
     return interpreter->used_bytes > 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES ||
            interpreter->peak_bytes > 2 * interpreter->live_bytes + IDLE_PEAK_BYTES ||
-           interpreter->used_bytes > halfway_bytes(interpreter);
+           interpreter->used_bytes > halfway_bytes(interpreter) || interpreter->is_memory_short;
 }
 
 void interpreter_note_garbage(struct interpreter *interpreter, size_t bytes) {

@@ -73,7 +73,7 @@ struct interpreter {
     atomic_uint_least64_t runs; /* twice those that have ended, and one for one under way */
     bool is_ending;
     bool checks_headroom; /* set by the owner: the available memory limits a run, too */
-    bool is_memory_short; /* garbage may have taken half of the available memory */
+    bool is_memory_short; /* little memory is available, so garbage must be collected */
     /* Where the last error of a run was raised: "@user_script" and a line; "": unknown. */
     char error_source[INTERPRETER_PLACE_BYTES];
     int error_line;
