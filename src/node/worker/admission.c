@@ -872,12 +872,11 @@ bool admission_may_serve(const struct worker *worker, uint32_t database,
                          pin_waits_bar(worker->node, NULL, database, command));
 }
 
-/* Whether the request has a script that must not begin until spilling has made room. A script that
- * writes would otherwise wait for the disk with its stores locked, and hold up other clients. */
+/* Whether the request has a script that must wait for eviction or spilling, like any write. A
+ * running script cannot wait, so scripts could otherwise add keys faster than ticks evict them. */
 static bool script_needs_room(const struct node *node, const struct connection *connection,
                               const struct request *request, unsigned flags) {
-    return node->store_options->cold_size_max != 0 && (flags & WRITES) != 0 &&
-           !node_is_read_only(node) &&
+    return (flags & WRITES) != 0 && !node_is_read_only(node) &&
            transaction_runs_script(connection, request->command->command);
 }
 

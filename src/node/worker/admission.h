@@ -108,7 +108,7 @@ enum admission admission_at_maxmemory(struct worker *worker, struct connection *
                                       const struct request *request, enum removal_room room);
 
 /* Evicts or spills before any command, on the worker that will run the command. Only a command that
- * can take more memory is refused. With cold-size-max, any script that may write can be held. */
+ * can take more memory is refused. Any script that may write can be held. */
 static inline enum admission admission_for_memory(struct worker *worker,
                                                   struct connection *connection,
                                                   const struct request *request) {
