@@ -3,6 +3,7 @@
 #include "tests/integration/replicas.h"
 
 #define DEBUG "--enable-debug-command local"
+#define SCRIPTS 60
 #define LARGE_BYTES ((size_t)8 * 1024 * 1024)
 
 /* A sanitizer's allocator does not tell what is allocated beside the stores. */
@@ -182,6 +183,55 @@ START_TEST(memory_of_deleted_data_is_free_for_others_at_once) {
 }
 END_TEST
 
+START_TEST(scripts_do_not_outrun_eviction) {
+    struct server server = server_start(server_worker_options[_i], "--appendonly no",
+                                        "--maxmemory-policy allkeys-lru", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET first key");
+    leave_room(client, 2LL * 1024 * 1024);
+    for (int i = 0; i < SCRIPTS; i++) {
+        redisAppendCommand(client, "EVAL %s 0 %d:",
+                           "for i = 1, 500 do "
+                           "redis.call('SET', ARGV[1] .. i, string.rep('v', 400)) end "
+                           "return redis.call('DBSIZE')",
+                           i);
+    }
+    for (int i = 0; i < SCRIPTS; i++) {
+        redisReply *reply = NULL;
+        ck_assert_int_eq(redisGetReply(client, (void **)&reply), REDIS_OK);
+        ck_assert_int_eq(reply->type, REDIS_REPLY_INTEGER);
+        ck_assert_int_lt(reply->integer, 10000); /* About 5,000 fit. */
+        freeReplyObject(reply);
+    }
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(databases_without_keys_release_their_tables) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET kept value");
+    const long long before = info(client, "used_memory");
+    for (int i = 1; i < 16; i++) {
+        freeReplyObject(redisCommand(client, "SELECT %d", i));
+        for (int key = 0; key < 16; key++) {
+            freeReplyObject(redisCommand(client, "SET %d value PX 1", key));
+        }
+    }
+    eventually_int(info(client, "expired_keys"), ==, 15LL * 16);
+    eventually_int(info(client, "used_memory"), <, before + 2LL * 1024 * 1024);
+    const long long offset = info(client, "master_repl_offset");
+    EXPECT(client, "+OK", "FLUSHDB"); /* A writable replica may have keys there. */
+    eventually_int(info(client, "master_repl_offset"), >, offset);
+    EXPECT(client, "+OK", "SET again value");
+    EXPECT(client, "+OK", "SELECT 0");
+    EXPECT(client, ":1", "EXISTS kept");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 /* Starts the server again, and returns while it is still loading. */
 static void spawn(struct server *server, const char *option, ...) {
     va_list more;
@@ -244,6 +294,8 @@ int main(void) {
         a_log_that_is_being_closed_does_not_count_as_data,
         memory_that_a_client_had_is_free_for_others_at_once,
         memory_of_deleted_data_is_free_for_others_at_once,
+        scripts_do_not_outrun_eviction,
+        databases_without_keys_release_their_tables,
         commands_during_loading_evict_nothing,
         a_restarted_cluster_primary_logs_all_its_evictions,
     };

@@ -15,6 +15,8 @@
 
 /* The bytes that a burial frees are looked at after so many elements. */
 #define BURY_PIECE_ELEMENTS 8
+/* This many empty databases keep their tables, because a job queue is often empty for a moment. */
+#define EMPTY_DATABASES_KEPT 2
 
 /* Something dropped whole, to be freed by and by: a large collection, or entries. */
 struct grave {
@@ -303,16 +305,10 @@ void store_elements_expire(struct store *store, uint32_t database_index, uint16_
 
 /* ---- whole databases ---- */
 
-uint64_t store_flush(struct store *store, uint32_t database_index) {
+/* Moves a database that has memory to the graveyard, with the keys that no snapshot takes over. */
+static void database_drop(struct store *store, uint32_t database_index) {
     struct database *database = store->databases[database_index];
-    store->flush_count += store_is_sharded(store, database_index) ||
-                          database_index >= store->database_count ||
-                          store_hides_whole(store, database_index);
-    if (database == NULL) {
-        return 0;
-    }
-    shadow_cache_forget_database(store, database_index);
-    uint64_t keys = database->keys;
+    const uint64_t keys = database->keys;
     store->databases[database_index] = NULL;
     store->change_count++;
     uint64_t kept = cut_takes_database(store, database);
@@ -320,7 +316,32 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
     grave->database = database;
     list_push_back(&store->graveyard, &grave->link);
     store->graveyard_count += keys - kept;
+}
+
+uint64_t store_flush(struct store *store, uint32_t database_index) {
+    const struct database *database = store->databases[database_index];
+    store->flush_count += store_is_sharded(store, database_index) ||
+                          database_index >= store->database_count ||
+                          store_hides_whole(store, database_index);
+    if (database == NULL) {
+        return 0;
+    }
+    shadow_cache_forget_database(store, database_index);
+    const uint64_t keys = database->keys;
+    database_drop(store, database_index);
     return keys;
+}
+
+void store_drop_empty_databases(struct store *store) {
+    uint32_t empty_count = 0;
+    /* An open cut would count its long strings as changed, and hold back writes for them. */
+    for (uint32_t i = 0; store->open_cut == NULL && i < store->database_count; i++) {
+        if (store->databases[i] != NULL && store->databases[i]->keys == 0 &&
+            ++empty_count > EMPTY_DATABASES_KEPT) {
+            database_drop(store, i);
+            store->dropped_end = i < store->dropped_end ? store->dropped_end : i + 1;
+        }
+    }
 }
 
 void store_swap(struct store *store, uint32_t first, uint32_t second) {

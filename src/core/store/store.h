@@ -128,7 +128,8 @@ struct store {
     uint32_t slot_count;
     uint32_t database_count;
     const struct database_set *sharded; /* borrowed; NULL means all. See spread_keys.h */
-    struct database **databases; /* NULL: nothing was ever stored there; then as many, incoming */
+    struct database **databases; /* NULL: it has no keys and no tables; then as many, incoming */
+    uint32_t dropped_end;        /* store_drop_empty_databases() has dropped none from here on */
     uint32_t change_count;
     uint32_t flush_count;       /* store_flush() so far, but for visible whole databases */
     uint32_t lru_clock;         /* seconds, 24 bits; set by store_tick() */
@@ -211,7 +212,7 @@ static inline bool store_pins(const struct store *store, uint32_t database, uint
            pins_has(store->pins, store_is_sharded(store, database) ? (uint16_t)slot : SLOT_ANCHOR);
 }
 
-/* The slot's table, or NULL when the database was never used. */
+/* The slot's table, or NULL if the database has no tables. */
 static inline struct table *store_table(const struct store *store, uint32_t database,
                                         uint16_t slot) {
     struct database *found = store->databases[database];
@@ -251,6 +252,8 @@ void store_elements_expire(struct store *store, uint32_t database, uint16_t slot
 
 /* Drops all keys of a database; they go to the graveyard. Answers how many there were. */
 uint64_t store_flush(struct store *store, uint32_t database);
+/* Sends the tables of all but a few empty databases to the graveyard. This changes no data. */
+void store_drop_empty_databases(struct store *store);
 void store_swap(struct store *store, uint32_t first, uint32_t second);
 
 /* The same for one slot of a database: for a load, in which slots are of different moments. Answers

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
@@ -161,6 +162,9 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
         cutting_step(worker);
     }
     if (worker->cron_is_due) {
+        if (worker->cron_runs % (MS_PER_SECOND / HOUSEKEEPING_PERIOD_MS) == 0) {
+            store_drop_empty_databases(worker_store(worker));
+        }
         removal_publish(worker);
         if (worker->node->cluster != NULL) {
             databases_look(worker);

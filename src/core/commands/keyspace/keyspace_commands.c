@@ -113,9 +113,11 @@ static bool parse_flush_options(struct call *call) {
     return false;
 }
 
+/* Whether the database may have had keys since it was last flushed. */
 static bool is_used(const struct keyspace *keyspace, uint32_t database) {
     for (uint32_t i = 0; i < keyspace->store_count; i++) {
-        if (keyspace->stores[i]->databases[database] != NULL) {
+        const struct store *store = keyspace->stores[i];
+        if (store->databases[database] != NULL || database < store->dropped_end) {
             return true;
         }
     }

@@ -141,7 +141,7 @@ static void walk_in_store(struct walk *walk, const struct call *call) {
     struct table_elements elements = store_elements(store);
     while (wants_more(walk) && walk->slot < end_of_store(store)) {
         const struct table *table = store_table(store, call->database, (uint16_t)walk->slot);
-        /* Without a table, the database was flushed since. */
+        /* Without a table, the database was flushed or emptied since. */
         walk->position = table == NULL ? 0
                          : walk->takes_whole_buckets
                              ? table_scan(table, walk->position, add_entry, walk)
