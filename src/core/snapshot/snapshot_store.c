@@ -169,7 +169,7 @@ int snapshot_write_spool(struct snapshot_writer *writer, const struct snapshot_s
                           "cannot read the writes made during the save from their temporary file, "
                           "at byte %llu: %s",
                           (unsigned long long)offset,
-                          error == -EBADMSG ? "the data is corrupt" : strerror(-error));
+                          error == -EBADMSG ? "invalid length or checksum" : strerror(-error));
         }
     }
     paging_end(&paging);

@@ -372,7 +372,7 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
     }
 }
 
-/* Ends one subscription. Other topics may move, so every name from pubsub_first() becomes invalid. */
+/* Ends one subscription. Other topics may move. */
 bool pubsub_unsubscribe(struct connection *connection, enum pubsub_kind kind, struct span name) {
     struct pubsub *pubsub = pubsub_of(connection);
     struct topic *topic = topic_find(pubsub, kind, name);

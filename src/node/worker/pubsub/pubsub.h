@@ -43,7 +43,8 @@ enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_
 bool pubsub_unsubscribe(struct connection *connection, enum pubsub_kind kind, struct span name);
 /* Leaves all channels, without replies. */
 void pubsub_forget(struct connection *connection);
-/* The first name that the connection still listens to; false: none. Good until it leaves. */
+/* The first name that the connection still listens to; false: none. The name is valid until any
+ * subscription of this worker ends. */
 bool pubsub_first(const struct connection *connection, enum pubsub_kind kind, struct span *name);
 /* Whether FITS is true for any name that the connection listens to. */
 bool pubsub_any(const struct connection *connection,

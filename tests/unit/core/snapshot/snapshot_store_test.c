@@ -56,7 +56,7 @@ static int copy_spool(const struct fixture *fixture) {
 
 static void expect_corrupt(const struct fixture *fixture) {
     ck_assert_int_eq(copy_spool(fixture), -EBADMSG);
-    ck_assert_ptr_nonnull(strstr(written_node_report(fixture->node), "the data is corrupt"));
+    ck_assert_ptr_nonnull(strstr(written_node_report(fixture->node), "invalid length"));
 }
 
 START_TEST(every_flipped_bit_of_a_spool_fails_the_snapshot) {
