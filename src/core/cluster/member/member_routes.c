@@ -288,11 +288,15 @@ static bool can_afford_search(const struct member *member, bool is_urgent) {
 
 /* Probes the link and the known path. If the last probe has not come back, seeks other paths: at
  * first with one relay, then with more. */
-static void probes_send(struct member *member, struct member_node *node, bool has_failed,
+static void probes_send(struct member *member, uint16_t place, bool is_urgent,
                         struct survey *survey) {
+    struct member_node *node = member_node_at(member, place);
     struct member_route *route = &node->route;
-    bool seeks = route->found_ms == 0 || route->unanswered > 0;
-    if (seeks && survey->seeks_left == 0) {
+    const bool has_failed = member->state.map->nodes[place].has_failed;
+    const bool seeks = (route->found_ms == 0 || route->unanswered > 0) && survey->seeks_left > 0 &&
+                       can_afford_search(member, is_urgent);
+    /* A search that must wait stays due. A known path is tested regardless. */
+    if (!seeks && route->path.count == 0) {
         return;
     }
     struct member_relay probe = {.path = path_direct(member, node),
@@ -345,10 +349,8 @@ static bool look_at(struct member *member, uint16_t place, struct survey *survey
     }
     route_follow(member, node);
     uint64_t period_ms = probe_beats(member, node, is_urgent) * member->timing.heartbeat_ms;
-    /* A search without a budget stays due. A known path is tested regardless. */
-    if ((route->probed_ms == 0 || member->now_ms - route->probed_ms >= period_ms) &&
-        (route->path.count != 0 || can_afford_search(member, is_urgent))) {
-        probes_send(member, node, has_failed, survey);
+    if (route->probed_ms == 0 || member->now_ms - route->probed_ms >= period_ms) {
+        probes_send(member, place, is_urgent, survey);
     }
     return !sends_pulses || route->is_used;
 }
@@ -372,11 +374,11 @@ static void budget_refill(const struct member *member, uint32_t *budget) {
 void member_routes_beat(struct member *member) {
     const struct map *map = member->state.map;
     struct member_routes *routes = &member->routes;
+    budget_refill(member, &routes->own_budget);
+    budget_refill(member, &routes->relay_budget);
     if (map == NULL || member->plan.features < FEATURES_LINKS) {
         return;
     }
-    budget_refill(member, &routes->own_budget);
-    budget_refill(member, &routes->relay_budget);
     struct survey survey = survey_of(member);
     bool looks_at_all = routes->has_work || routes->map_index != map->index ||
                         member->leads_since_ms != 0 || survey.needs_voters;
