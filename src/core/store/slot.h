@@ -14,23 +14,16 @@
 /* In a cluster, the owner of this slot has the databases that are not spread over the slots. */
 #define SLOT_ANCHOR (SLOTS - 1)
 
-/* Returns the key's first "{", or NULL. An empty key may have a null address, which memchr() does
- * not accept. */
-static inline const char *slot_find_brace(struct span key) {
-    return key.length == 0 ? NULL : memchr(key.bytes, '{', key.length);
-}
-
 /* Whether the key has a hash tag. Appending to such a key does not change its slot. */
 static inline bool slot_key_has_tag(struct span key) {
-    const char *open = slot_find_brace(key);
+    const char *open = memchr(key.bytes, '{', key.length);
     const char *close =
         open == NULL ? NULL : memchr(open, '}', key.length - (size_t)(open - key.bytes));
     return close != NULL && close != open + 1;
 }
 
-/* Returns the slot of the key's hash tag, or of the whole key if it has none. */
 static inline uint16_t slot_of_key(struct span key) {
-    const char *open = slot_find_brace(key);
+    const char *open = memchr(key.bytes, '{', key.length);
     if (UNLIKELY(open != NULL)) {
         size_t behind = key.length - (size_t)(open - key.bytes) - 1;
         const char *close = memchr(open + 1, '}', behind);

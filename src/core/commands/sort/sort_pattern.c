@@ -33,8 +33,12 @@ struct sort_pattern sort_pattern_parse(struct span text) {
 }
 
 bool sort_pattern_find_slot(const struct sort_pattern *pattern, uint16_t *slot) {
-    *slot = slot_of_key(pattern->before);
-    return slot_key_has_tag(pattern->before);
+    struct span start = pattern->before;
+    const char *open = memchr(start.bytes, '{', start.length);
+    const char *close =
+        open == NULL ? NULL : memchr(open, '}', start.length - (size_t)(open - start.bytes));
+    *slot = slot_of_key(start);
+    return close != NULL && close != open + 1;
 }
 
 /* Reads a key that a pattern names. An expired key stays if its slot is pinned. */
@@ -56,7 +60,8 @@ bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *
     buffer_append_span(&reading->key, pattern->before);
     buffer_append_span(&reading->key, element);
     buffer_append_span(&reading->key, pattern->behind);
-    struct span key = buffer_span(&reading->key);
+    /* An unused buffer has a null address, which memchr() does not accept. */
+    struct span key = reading->key.length == 0 ? span_of_string("") : buffer_span(&reading->key);
     const struct entry *entry = read_named_key(reading->call, key);
     if (entry == NULL) {
         return false;
