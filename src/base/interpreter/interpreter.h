@@ -59,9 +59,8 @@ struct interpreter {
     struct pool pool;
     size_t used_bytes;
     size_t live_bytes; /* an estimate: what the last full collection left */
-    size_t peak_bytes; /* about the most that a run has used since interpreter_collect() */
     size_t max_bytes;
-    size_t look_above_bytes; /* in a run: more memory than this needs a check */
+    size_t look_above_bytes; /* in a run: beyond that it counts, or gets no more */
     struct buffer output;    /* what an encoder writes */
     struct json_options json;
     uint64_t random; /* of math.random() */
@@ -72,8 +71,6 @@ struct interpreter {
     bool is_watched;            /* interpreter_be_watched() */
     atomic_uint_least64_t runs; /* twice those that have ended, and one for one under way */
     bool is_ending;
-    bool checks_headroom; /* set by the owner: the available memory limits a run, too */
-    bool is_memory_short; /* little memory is available, so garbage must be collected */
     /* Where the last error of a run was raised: "@user_script" and a line; "": unknown. */
     char error_source[INTERPRETER_PLACE_BYTES];
     int error_line;
@@ -129,7 +126,7 @@ void interpreter_check_output(lua_State *lua, const struct buffer *output);
 /* Raises an error if the run is to end: behind whatever catches errors. */
 void interpreter_check_end(lua_State *lua);
 
-/* Collects all garbage between runs, and frees the spare memory that large runs have left. */
+/* Collects all garbage. */
 void interpreter_collect(struct interpreter *interpreter);
 /* Returns whether there may be enough garbage to justify a full collection between runs. The
  * threshold grows with the live memory, so collections cost a constant time per allocated byte. */
