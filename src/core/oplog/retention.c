@@ -49,17 +49,3 @@ uint64_t retention_position(const struct retention *retention) {
     uint64_t backlog = bytes_back(retention->end, retention->backlog_bytes);
     return least(kept, least(absent, backlog));
 }
-
-uint64_t retention_skip_large_frame(const struct retention *retention, uint64_t position,
-                                    uint64_t segment_bytes) {
-    const uint64_t needed = least(retention->snapshot, retention->connected);
-    for (size_t i = 0; i + 1 < retention->segments_count; i++) {
-        /* No frame begins in a full segment. */
-        const uint64_t full = retention->segments[i].first + segment_bytes;
-        const uint64_t end = retention->segments[i + 1].first;
-        if (full <= position && position < end && end <= needed) {
-            return end;
-        }
-    }
-    return position;
-}

@@ -45,11 +45,4 @@ struct retention {
 /* What stands before that position is needed by nobody: oplog_trim() may take it. */
 uint64_t retention_position(const struct retention *retention);
 
-/* Returns the end of the segment if `position` lies inside a frame that overfills it, and otherwise
- * `position`. A new reader cannot start there, so such a frame is kept only for a snapshot or a
- * connected replica, and not for the backlog. segment_bytes is at least that of the log; a larger
- * value keeps more frames. */
-uint64_t retention_skip_large_frame(const struct retention *retention, uint64_t position,
-                                    uint64_t segment_bytes);
-
 #endif

@@ -142,22 +142,6 @@ START_TEST(the_sites_have_their_own_limit_which_also_binds_connected_nodes) {
 }
 END_TEST
 
-START_TEST(frame_that_overfills_its_segment_is_kept_only_for_current_readers) {
-    struct retention retention = nobody();
-    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4099, 100), 4099);
-    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4100, 100), 5000);
-    ck_assert_uint_eq(retention_skip_large_frame(&retention, 5000, 100), 5000);
-    ck_assert_uint_eq(retention_skip_large_frame(&retention, 9500, 100), 9500);
-    retention.connected = 5000;
-    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4500, 100), 5000);
-    retention.connected = 4999;
-    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4500, 100), 4500);
-    retention.connected = RETENTION_NOBODY;
-    retention.snapshot = 4050;
-    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4500, 100), 4500);
-}
-END_TEST
-
 int main(void) {
     const TTest *tests[] = {
         log_that_nobody_needs_goes_up_to_its_end,
@@ -169,7 +153,6 @@ int main(void) {
         segment_whose_time_is_not_known_is_young,
         log_tells_the_times_of_its_segments_those_that_it_found_too,
         the_sites_have_their_own_limit_which_also_binds_connected_nodes,
-        frame_that_overfills_its_segment_is_kept_only_for_current_readers,
     };
     return unit_run(unit_suite("retention", tests, UNIT_COUNT(tests)));
 }
