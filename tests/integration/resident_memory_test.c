@@ -211,6 +211,41 @@ START_TEST(without_activedefrag_only_memory_purge_compacts) {
 }
 END_TEST
 
+#define MANY_STRINGS "local t = {} for i = 1, 4e5 do t[i] = ARGV[1] .. i end "
+
+static const char *const large_scripts[] = {
+    MANY_STRINGS,
+    MANY_STRINGS "t = nil for i = 1, 8 do collectgarbage() end",
+};
+
+START_TEST(memory_returns_after_a_large_script) {
+    struct server server = server_start("--workers 1", NO_FILES, NULL);
+    redisContext *client = server_connect(&server);
+    const long long before = resident_bytes(&server);
+    redisReply *reply = redisCommand(client, "EVAL %s 0 %060d", large_scripts[_i], 0);
+    ck_assert(reply != NULL && reply->type == REDIS_REPLY_NIL);
+    freeReplyObject(reply);
+    ck_assert_int_lt(info(client, "used_memory_lua"), MIB);
+    EXPECT(client, "+OK", "MEMORY PURGE");
+    ck_assert_int_lt(resident_bytes(&server), before + 10 * MIB);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(debug_reload_frees_the_old_data_first) {
+    struct server server =
+        server_start("--workers 1", NO_FILES, "--enable-debug-command yes", NULL);
+    redisContext *client = server_connect(&server);
+    fill(client, SET, 2000);
+    const long long bound = bound_bytes(client);
+    EXPECT(client, "+OK", "DEBUG RELOAD");
+    ck_assert_int_le(peak_bytes(&server), bound);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("resident_memory");
     TCase *tcase = tcase_create("resident_memory");
@@ -224,6 +259,9 @@ int main(void) {
         tcase_add_test(tcase, replicas_and_replay_stay_within_the_bound);
         tcase_add_test(tcase, workers_share_the_buffers_of_a_replay);
         tcase_add_loop_test(tcase, memory_returns_after_mass_expiry, 0, 2);
+        tcase_add_loop_test(tcase, memory_returns_after_a_large_script, 0,
+                            UNIT_COUNT(large_scripts));
+        tcase_add_test(tcase, debug_reload_frees_the_old_data_first);
         tcase_add_test(tcase, many_workers_return_their_empty_slabs);
         tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);
     }

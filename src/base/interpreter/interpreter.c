@@ -1,5 +1,6 @@
 #include "base/interpreter/interpreter.h"
 
+#include "base/headroom.h"
 #include "base/interpreter/libraries.h"
 #include "base/interpreter/sandbox.h"
 #include "base/interpreter/string_table.h"
@@ -18,23 +19,66 @@
 
 /* Between runs, garbage may exceed the live memory by this much. */
 #define IDLE_GARBAGE_BYTES ((size_t)4 * 1024 * 1024)
+/* The same for the peak of a run. Smaller runs keep their spare memory for the next run. */
+#define IDLE_PEAK_BYTES (2 * IDLE_GARBAGE_BYTES)
 
-/* The run has come to look_above_bytes. False: it may not have so much. */
-static bool may_grow(struct interpreter *interpreter, size_t used_bytes) {
-    if (used_bytes > interpreter->max_bytes) {
+/* A run is checked again whenever it has grown by this much. */
+#define GROWTH_STEP_BYTES ((size_t)4 * 1024 * 1024)
+/* The available memory that a step needs, including the allocator's rounding. */
+#define GROWTH_HEADROOM_BYTES (GROWTH_STEP_BYTES + GROWTH_STEP_BYTES / 2)
+_Static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes always fit");
+
+/* A run may always grow by this much. Otherwise a lack of memory would fail ordinary scripts after
+ * they have removed elements, and the scripts that free memory. */
+#define ALLOWANCE_BYTES (2 * HEADROOM_SMALL_BYTES)
+
+/* A collection is repeated while it frees more than this part of the memory. */
+#define REPEAT_PART 8
+
+/* Schedules the run's next check for this memory use, or for the limit if that is lower. */
+static void look_above(struct interpreter *interpreter, size_t bytes) {
+    interpreter->look_above_bytes = bytes < interpreter->max_bytes ? bytes : interpreter->max_bytes;
+}
+
+/* Returns whether a new block is within the run's allowance, or the available memory suffices for
+ * it and the next step of growth. Asks for a collection if the run has grown by more than the
+ * memory that is left. */
+static bool check_headroom(struct interpreter *interpreter, size_t block_bytes) {
+    const size_t needed = block_bytes + GROWTH_HEADROOM_BYTES;
+    const size_t grown = interpreter->used_bytes > interpreter->live_bytes
+                             ? interpreter->used_bytes - interpreter->live_bytes
+                             : 0;
+    if (headroom_has_pages(needed + grown)) {
+        return true;
+    }
+    interpreter->is_memory_short = true;
+    return interpreter->used_bytes + block_bytes <= interpreter->begin_bytes + ALLOWANCE_BYTES ||
+           headroom_has_pages(needed);
+}
+
+/* Checks a run that passes look_above_bytes, and records its peak. Returns false if the run may not
+ * resize a block from old_bytes to new_bytes. The whole block must fit: it may be copied. */
+static bool may_grow(struct interpreter *interpreter, size_t old_bytes, size_t new_bytes) {
+    const size_t used_bytes = interpreter->used_bytes - old_bytes + new_bytes;
+    if (used_bytes > interpreter->max_bytes ||
+        (interpreter->checks_headroom && !check_headroom(interpreter, new_bytes))) {
         return false;
     }
-    interpreter->look_above_bytes = interpreter->max_bytes;
+    if (used_bytes > interpreter->peak_bytes) {
+        interpreter->peak_bytes = used_bytes;
+    }
+    look_above(interpreter, used_bytes + GROWTH_STEP_BYTES);
     interpreter_count(interpreter->lua);
     return true;
 }
 
+/* Lua's allocator. Returns NULL if a run exceeds its limit or the available memory. */
 static void *allocate(void *context, void *block, size_t old_bytes, size_t new_bytes) {
     struct interpreter *interpreter = context;
     size_t used_bytes = interpreter->used_bytes - old_bytes + new_bytes;
     /* Lua takes it for granted that a block can shrink. */
     if (UNLIKELY(used_bytes > interpreter->look_above_bytes) && new_bytes > old_bytes &&
-        interpreter->is_running && !may_grow(interpreter, used_bytes)) {
+        interpreter->is_running && !may_grow(interpreter, old_bytes, new_bytes)) {
         return NULL;
     }
     void *resized = pool_resize(&interpreter->pool, block, old_bytes, new_bytes);
@@ -75,11 +119,23 @@ static size_t halfway_bytes(const struct interpreter *interpreter) {
     return interpreter->live_bytes / 2 + interpreter->max_bytes / 2;
 }
 
+/* Runs one full cycle of Lua's collector. */
+static void collect_once(struct interpreter *interpreter) {
+    lua_gc(interpreter->lua, LUA_GCCOLLECT, 0);
+    interpreter->live_bytes = interpreter->used_bytes;
+    interpreter->is_memory_short = false;
+}
+
 /* Lua's collector waits until memory has grown by a factor, and knows no limit. This collects
- * whenever garbage may have taken half of the room that was left after the last time. */
+ * whenever garbage may have taken half of the room that was left after the last time. After Lua has
+ * freed memory, the next check comes earlier, because data may take that memory meanwhile. */
 static void keep_room(struct interpreter *interpreter) {
-    if (UNLIKELY(interpreter->used_bytes > halfway_bytes(interpreter))) {
-        interpreter_collect(interpreter);
+    if (UNLIKELY(interpreter->used_bytes > halfway_bytes(interpreter) ||
+                 interpreter->is_memory_short)) {
+        collect_once(interpreter);
+    }
+    if (interpreter->used_bytes + GROWTH_STEP_BYTES < interpreter->look_above_bytes) {
+        look_above(interpreter, interpreter->used_bytes + GROWTH_STEP_BYTES);
     }
 }
 
@@ -134,18 +190,14 @@ static void count_run(struct interpreter *interpreter) {
     atomic_store_explicit(&interpreter->runs, runs + 1, memory_order_relaxed);
 }
 
+/* Switches the memory checks on. A watched run begins without counting its instructions. */
 static void begin_run(struct interpreter *interpreter) {
     count_run(interpreter);
     interpreter->is_running = true;
-    interpreter->look_above_bytes = interpreter->max_bytes;
-    if (interpreter->is_watched) {
-        size_t uncounted_max = interpreter->used_bytes + UNCOUNTED_BYTES_MAX;
-        if (LIKELY(uncounted_max < interpreter->max_bytes)) {
-            interpreter->look_above_bytes = uncounted_max;
-        }
-        if (UNLIKELY(lua_gethookmask(interpreter->lua) != 0)) {
-            stop_counting(interpreter->lua);
-        }
+    interpreter->begin_bytes = interpreter->used_bytes;
+    look_above(interpreter, interpreter->used_bytes + UNCOUNTED_BYTES_MAX);
+    if (interpreter->is_watched && UNLIKELY(lua_gethookmask(interpreter->lua) != 0)) {
+        stop_counting(interpreter->lua);
     }
 }
 
@@ -235,19 +287,52 @@ bool interpreter_load(lua_State *lua, struct span source, const char *name) {
 }
 
 void interpreter_check_output(lua_State *lua, const struct buffer *output) {
-    if (UNLIKELY(output->length > INTERPRETER_OUTPUT_BYTES_MAX)) {
+    if (LIKELY(output->length <= HEADROOM_SMALL_BYTES)) {
+        return;
+    }
+    struct interpreter *interpreter = interpreter_of(lua);
+    const bool is_due =
+        interpreter->checks_headroom && output->length > interpreter->output_check_bytes;
+    /* The same length must fit again: the buffer may be copied, and it becomes a Lua string. */
+    if (output->length > INTERPRETER_OUTPUT_BYTES_MAX ||
+        (is_due && !headroom_fits(output->length))) {
         luaL_error(lua, "not enough memory");
+    }
+    if (is_due) {
+        interpreter->output_check_bytes = headroom_next_check(output->length);
     }
 }
 
+/* Frees the spare memory that is left after a large amount of garbage has been collected. */
+static void release_spare_memory(struct interpreter *interpreter) {
+    /* Each cycle only halves Lua's string table, stack and concatenation buffer. */
+    size_t before;
+    do {
+        before = interpreter->used_bytes;
+        collect_once(interpreter);
+    } while (interpreter->used_bytes < before - before / REPEAT_PART);
+    /* Lua frees strings in hash order. So each block that the pool or the thread's cache has kept
+     * may be the last one in a slab of the allocator, and keep all of its pages resident. */
+    pool_empty(&interpreter->pool);
+    memory_forget_freed();
+}
+
 void interpreter_collect(struct interpreter *interpreter) {
-    lua_gc(interpreter->lua, LUA_GCCOLLECT, 0);
-    interpreter->live_bytes = interpreter->used_bytes;
+    const size_t peak_bytes = interpreter->peak_bytes > interpreter->used_bytes
+                                  ? interpreter->peak_bytes
+                                  : interpreter->used_bytes;
+    collect_once(interpreter);
+    if (peak_bytes > interpreter->live_bytes + IDLE_PEAK_BYTES) {
+        release_spare_memory(interpreter);
+    }
+    interpreter->peak_bytes = 0;
 }
 
 bool interpreter_wants_collection(const struct interpreter *interpreter) {
+    /* The peak counts even if Lua has freed most of it: the rest is spread over all its pages. */
     return interpreter->used_bytes > 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES ||
-           interpreter->used_bytes > halfway_bytes(interpreter);
+           interpreter->peak_bytes > 2 * interpreter->live_bytes + IDLE_PEAK_BYTES ||
+           interpreter->used_bytes > halfway_bytes(interpreter) || interpreter->is_memory_short;
 }
 
 void interpreter_note_garbage(struct interpreter *interpreter, size_t bytes) {

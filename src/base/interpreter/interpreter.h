@@ -58,10 +58,13 @@ struct interpreter {
     lua_State *lua;
     struct pool pool;
     size_t used_bytes;
-    size_t live_bytes; /* an estimate: what the last full collection left */
+    size_t live_bytes;  /* an estimate: what the last full collection left */
+    size_t peak_bytes;  /* about the most that a run has used since interpreter_collect() */
+    size_t begin_bytes; /* used_bytes when the current run began */
     size_t max_bytes;
-    size_t look_above_bytes; /* in a run: beyond that it counts, or gets no more */
-    struct buffer output;    /* what an encoder writes */
+    size_t look_above_bytes;   /* in a run: more memory than this needs a check */
+    struct buffer output;      /* what an encoder writes */
+    size_t output_check_bytes; /* a longer output needs a check of the available memory */
     struct json_options json;
     uint64_t random; /* of math.random() */
     /* Called in a run after each INTERPRETER_INSTRUCTIONS; true: the run is to end; or NULL. */
@@ -71,6 +74,8 @@ struct interpreter {
     bool is_watched;            /* interpreter_be_watched() */
     atomic_uint_least64_t runs; /* twice those that have ended, and one for one under way */
     bool is_ending;
+    bool checks_headroom; /* set by the owner: the available memory limits a run, too */
+    bool is_memory_short; /* little memory is available, so garbage must be collected */
     /* Where the last error of a run was raised: "@user_script" and a line; "": unknown. */
     char error_source[INTERPRETER_PLACE_BYTES];
     int error_line;
@@ -118,15 +123,16 @@ bool interpreter_load(lua_State *lua, struct span source, const char *name);
 static inline struct buffer *interpreter_output(lua_State *lua) {
     struct buffer *output = &interpreter_of(lua)->output;
     buffer_clear(output);
+    interpreter_of(lua)->output_check_bytes = 0;
     return output;
 }
-/* Raises an error if the result has become too long. */
+/* Raises an error if the result exceeds its limit or the available memory. */
 void interpreter_check_output(lua_State *lua, const struct buffer *output);
 
 /* Raises an error if the run is to end: behind whatever catches errors. */
 void interpreter_check_end(lua_State *lua);
 
-/* Collects all garbage. */
+/* Collects all garbage between runs, and frees the spare memory that large runs have left. */
 void interpreter_collect(struct interpreter *interpreter);
 /* Returns whether there may be enough garbage to justify a full collection between runs. The
  * threshold grows with the live memory, so collections cost a constant time per allocated byte. */

@@ -10,6 +10,7 @@
 #include "node/scripts/lua_reply.h"
 #include "node/scripts/redis_table.h"
 #include "node/scripts/scripts.h"
+#include "node/worker/remote.h"
 
 #include <lauxlib.h>
 
@@ -332,7 +333,13 @@ void machine_run(struct machine *machine, struct script_run *run) {
     if ((connection->flags & CONNECTION_IN_EXEC) == 0) {
         run->worker->time_us = 0;
     }
+    /* An imported script has succeeded at its source, and a cross-shard transaction has committed
+     * on other shards. A failure would drop the script's later writes. */
+    interpreter->checks_headroom =
+        (connection->flags & CONNECTION_IMPORTS) == 0 &&
+        ((connection->flags & CONNECTION_IN_EXEC) == 0 || !remote_step_of(connection).runs_part);
     int status = interpreter_run(interpreter, machine->run_entry, run);
+    interpreter->checks_headroom = false;
     connection->flags &= ~(unsigned)CONNECTION_IN_SCRIPT;
     answer_client(run);
     connection->database = database;

@@ -1,3 +1,6 @@
+#include "base/headroom.h"
+#include "base/memory.h"
+
 #include "tests/unit/base/interpreter/lua_run.h"
 
 #include <pthread.h>
@@ -85,6 +88,27 @@ START_TEST(memory_that_was_once_live_does_not_excuse_later_garbage) {
 }
 END_TEST
 
+START_TEST(a_run_fails_before_the_available_memory_is_spent) {
+    const char *large = "local t, s = {}, ('x'):rep(1e4) for i = 1, 1e4 do t[i] = s .. i end";
+    interpreter->must_end = NULL;
+    interpreter->checks_headroom = true;
+    const size_t available_bytes = (size_t)16 * 1024 * 1024;
+    headroom_set_limits(
+        &(struct headroom_limits){.resident_bytes = memory_resident_bytes() + available_bytes});
+    expect_lua(interpreter, large, "!not enough memory");
+    headroom_set_limits(&(struct headroom_limits){.resident_bytes = 1});
+    expect_lua(interpreter,
+               "local t, s = {}, ('x'):rep(1e4) for i = 1, 5000 do t[i] = s end cjson.encode(t)",
+               "!user_script:1: not enough memory");
+    ck_assert_uint_lt(interpreter->output.length, 2 * HEADROOM_SMALL_BYTES);
+    expect_lua(interpreter, "return #('x'):rep(1e4)", "10000");
+    expect_lua(interpreter,
+               "local t, s = {}, ('x'):rep(1e4) for i = 1, 600 do t[i] = s .. i end return #t",
+               "600");
+    headroom_set_limits(&(struct headroom_limits){0});
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         interpreter_looks_up_again_and_again,
@@ -92,6 +116,7 @@ int main(void) {
         interpreter_that_is_watched_looks_up_if_a_run_takes_much_memory,
         interpreter_that_is_watched_looks_up_in_coroutines,
         memory_that_was_once_live_does_not_excuse_later_garbage,
+        a_run_fails_before_the_available_memory_is_spent,
     };
     Suite *suite = suite_create("interpreter");
     TCase *cases = tcase_create("interpreter");
