@@ -111,6 +111,46 @@ START_TEST(producers_and_releases_survive_an_rdb_file_of_version_14) {
 }
 END_TEST
 
+/* Returns the length of the DUMP of a key. */
+static long long dump_bytes(redisContext *client, const char *key) {
+    redisReply *reply = redisCommand(client, "DUMP %s", key);
+    ck_assert_int_eq(reply->type, REDIS_REPLY_STRING);
+    const long long bytes = (long long)reply->len;
+    freeReplyObject(reply);
+    return bytes;
+}
+
+/* Creates a stream with one entry and 1000 producers, whose messages expire after a second. */
+static void fill_producers(redisContext *client, const char *key) {
+    freeReplyObject(
+        redisCommand(client, "EVAL %s 1 %s",
+                     "local k = KEYS[1] redis.call('xadd', k, '*', 'f', 'v') "
+                     "redis.call('xcfgset', k, 'idmp-duration', 1) for i = 1, 1000 do "
+                     "redis.call('xadd', k, 'idmp', i, 'm', 'maxlen', 1, '*', 'f', 'v') end",
+                     key));
+    ck_assert_int_gt(dump_bytes(client, key), 5000);
+}
+
+START_TEST(idle_streams_free_their_expired_producers) {
+    struct pair pair = pair_start(_i, "--appendonly no");
+    EXPECT(pair.primary, "+OK", "DEBUG SET-ACTIVE-EXPIRE 0");
+    fill_producers(pair.primary, "image");
+    pair_link(&pair);
+    fill_producers(pair.primary, "log");
+    EXPECT(pair.primary, ":1", "COPY log payload");
+    EXPECT(pair.primary, "+OK", "SET log{log} value PX 999999");
+    EXPECT(pair.primary, ":1", "DEL log{log}"); /* The slot's last key that can expire. */
+    expect_same(pair.primary, pair.replica);
+    EXPECT(pair.replica, "+OK", "REPLICAOF NO ONE");
+    static const char *const keys[] = {"image", "log", "payload"};
+    for (size_t i = 0; i < UNIT_COUNT(keys); i++) {
+        eventually_int(dump_bytes(pair.replica, keys[i]), <, 1000);
+    }
+    expect_info(pair.replica, "expired_subkeys", 0);
+    pair_stop(&pair);
+}
+END_TEST
+
 START_TEST(a_cluster_agrees_on_producers_for_a_script_too) {
     struct server node = node_start(server_worker_options[_i]);
     ck_assert_str_eq(node_ask(&node, "CLUSTER ADDSLOTSRANGE 0 16383").bytes, "+OK");
@@ -252,6 +292,7 @@ int main(void) {
     const TTest *tests[] = {
         producers_and_releases_survive_snapshot_log_and_copies,
         producers_and_releases_survive_an_rdb_file_of_version_14,
+        idle_streams_free_their_expired_producers,
         a_cluster_agrees_on_producers_for_a_script_too,
         waiting_clients_get_whole_batches_and_released_entries,
         a_primary_and_its_replica_name_the_same_fields,

@@ -605,16 +605,18 @@ static unsigned touch_of(const struct effect *effect, bool is_new) {
 
 /* Resets the idle time of a key that EFFECT has changed, for the LRM policies. */
 static void note_modification(struct place *place, const struct effect *effect) {
-    if (place->cell != NULL && !effect_keeps_value(effect) && effect->event != EVENT_RESTORE_ID) {
+    if (place->cell != NULL && !effect_keeps_value(effect) && effect->event != EVENT_RESTORE_ID &&
+        effect->kind != EFFECT_STREAM_FORGET) {
         entry_set_access(table_cell_element(*place->cell), store_access_new(place->store));
     }
 }
 
 /* Whether the effect resets its key's age. RESTORE can bring access data. A deleted field may have
- * expired, and HDEL touches the key by itself. */
+ * expired, and HDEL touches the key by itself. The same holds for a stream's forgotten messages. */
 static bool is_use(const struct effect *effect) {
-    return effect->kind == EFFECT_VALUE_RESTORE ? effect->number == VALUE_ACCESS_NEW
-                                                : effect->kind != EFFECT_HASH_DELETE;
+    return effect->kind == EFFECT_VALUE_RESTORE
+               ? effect->number == VALUE_ACCESS_NEW
+               : effect->kind != EFFECT_HASH_DELETE && effect->kind != EFFECT_STREAM_FORGET;
 }
 
 /* Applies an effect, and reports it to the shadow cache and to the adaptive policy. */

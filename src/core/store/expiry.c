@@ -2,6 +2,7 @@
 
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
+#include "core/store/stream/stream_value.h"
 
 /* Percent of volatile entries that may be expired, at an effort of 1. */
 #define STALE_PERCENT 10
@@ -74,13 +75,14 @@ struct bucket {
     bool is_full;
 };
 
-/* When something about it expires: the key, or else an element. */
+/* Returns when the key expires, or a field of a hash, or when a stream's producers are due. */
 static int64_t first_expiry(const struct entry *entry) {
     int64_t expiry_ms = entry_expiry(entry);
-    if (LIKELY(!entry_is_expiring_hash(entry))) {
+    if (LIKELY(!entry_is_expiring_hash(entry) && !entry_is_stream(entry))) {
         return expiry_ms;
     }
-    int64_t field_ms = expiring_value_earliest(entry);
+    int64_t field_ms = entry_is_stream(entry) ? producers_due_ms(stream_of(entry)->producers)
+                                              : expiring_value_earliest(entry);
     return expiry_ms == ENTRY_NO_EXPIRY || (field_ms != ENTRY_NO_EXPIRY && field_ms < expiry_ms)
                ? field_ms
                : expiry_ms;
@@ -107,29 +109,34 @@ static void look_at(void *element, void *context) {
     }
 }
 
-/* Hands over what has expired; answers how many entries and fields went. */
+/* Returns a counter of the work that was done inside keys. */
+static uint64_t elements_done(const struct store_statistics *statistics) {
+    return statistics->expired_fields + statistics->swept_producers;
+}
+
+/* Hands over the due entries. Returns their number plus the work that was done inside them. */
 static uint32_t expire_bucket(struct walker *walker, uint32_t database, uint16_t slot,
                               struct bucket *bucket) {
     struct store_statistics *statistics = &walker->store->statistics;
-    uint64_t fields_before = statistics->expired_fields;
+    uint64_t fields_before = elements_done(statistics);
     for (uint32_t i = 0; i < bucket->expired_count; i++) {
         const struct entry *entry = bucket->expired[i];
         int64_t expiry_ms = entry_expiry(entry);
         bool is_whole = expiry_ms != ENTRY_NO_EXPIRY && expiry_ms <= walker->now_ms;
-        uint64_t fields = statistics->expired_fields;
+        uint64_t fields = elements_done(statistics);
         statistics->expired_keys += is_whole;
         walker->expire(walker->context, database, slot, entry);
-        if (!is_whole && statistics->expired_fields == fields) {
+        if (!is_whole && elements_done(statistics) == fields) {
             lower_bound(bucket, walker->now_ms + KEPT_FIELDS_MS);
         } else {
             /* The next visit finds what else is due, and when the others are. */
             bucket->is_full |= !is_whole;
         }
-        if (statistics->expired_fields - fields_before >= EXPIRY_BUCKET_ENTRIES_MAX) {
+        if (elements_done(statistics) - fields_before >= EXPIRY_BUCKET_ENTRIES_MAX) {
             return i + 1 + EXPIRY_BUCKET_ENTRIES_MAX;
         }
     }
-    return bucket->expired_count + (uint32_t)(statistics->expired_fields - fields_before);
+    return bucket->expired_count + (uint32_t)(elements_done(statistics) - fields_before);
 }
 
 /* Goes over the bucket that the walk is at, and moves it on. Removing entries may merge buckets:
@@ -151,6 +158,9 @@ static void do_bucket(struct walker *walker, uint32_t database_index, struct dat
     walk->position = next;
     if (next == 0) {
         struct slot_expiry *expiry = &database->expiries[walk->slot];
+        if (walk->earliest_ms == STORE_NO_EARLIEST) {
+            expiry->may_have_producers = false;
+        }
         expiry->earliest_ms = slot_expiry_is_empty(expiry) ? STORE_NO_EARLIEST : walk->earliest_ms;
         walk->is_inside = false;
         walk->slot++;

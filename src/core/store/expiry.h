@@ -12,7 +12,8 @@
  * Two walks share the work, so that a slot of millions of keys does not keep the others waiting.
  *
  * A hash whose fields expire counts as an entry that expires with the first of them. It is handed
- * over again and again, until none of its fields is due.
+ * over again and again, until none of its fields is due. So is a stream whose producers are due
+ * (stream_producers.h).
  *
  * The work is counted in units: a bucket, an expired entry or field, or EXPIRY_GROUP_UNITS for the
  * headers of a group. Each walk earns tokens with time, and pays for its units with them. How many
@@ -47,8 +48,8 @@
 #define EXPIRY_OVERSHOOT_UNITS (2 * EXPIRY_BUCKET_ENTRIES_MAX + 2 * EXPIRY_GROUP_UNITS)
 
 /* Must delete the entry, by an effect. If only elements of it have expired, it deletes some of
- * these, EXPIRY_BUCKET_ENTRIES_MAX at most, and counts them as expired_fields. It may keep them:
- * then it is asked again a little later. */
+ * these, EXPIRY_BUCKET_ENTRIES_MAX at most, and counts them as expired_fields or swept_producers.
+ * It may keep them: then it is asked again a little later. */
 typedef void expiry_function(void *context, uint32_t database, uint16_t slot,
                              const struct entry *entry);
 

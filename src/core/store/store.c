@@ -11,6 +11,7 @@
 #include "core/store/image/cut.h"
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
+#include "core/store/stream/stream_value.h"
 #include "core/store/value.h"
 
 /* The bytes that a burial frees are looked at after so many elements. */
@@ -58,6 +59,7 @@ struct store *store_new(const struct store_plan *plan) {
     store->database_count = plan->database_count;
     store->databases =
         memory_alloc_zeroed(2 * (size_t)plan->database_count * sizeof(struct database *));
+    store->is_dropped = memory_alloc_zeroed(2 * (size_t)plan->database_count * sizeof(bool));
     store->expiry_earliest_ms = STORE_NO_EARLIEST;
     random_seed(&store->random, plan->seed);
     watch_table_init(&store->watches, plan->secret);
@@ -127,6 +129,7 @@ void store_free(struct store *store) {
     memory_free(store->slot_bytes);
     memory_free(store->hidden);
     memory_free(store->databases);
+    memory_free(store->is_dropped);
     memory_free(store);
 }
 
@@ -184,6 +187,8 @@ struct table_cell *store_add(struct store *store, uint32_t database_index, uint1
     if (UNLIKELY(entry_is_expiring_hash(entry))) {
         store_expiring_changed(store, database_index, slot, 1);
         store_elements_expire(store, database_index, slot, expiring_value_earliest(entry));
+    } else if (UNLIKELY(entry_is_stream(entry))) {
+        store_note_producers(store, database_index, slot, entry);
     }
     if (UNLIKELY(table_wants_step(table))) {
         take_steps(store, table);
@@ -288,7 +293,7 @@ void store_expiring_changed(struct store *store, uint32_t database_index, uint16
     }
     struct slot_expiry *expiry = &database->expiries[slot - store->slot_first];
     ASSERT(count > 0 || expiry->expiring_hashes > 0);
-    expiry->expiring_hashes += (uint32_t)count;
+    expiry->expiring_hashes = (expiry->expiring_hashes + (uint32_t)count) & INT32_MAX;
     database->expiring_hashes += (uint64_t)(int64_t)count;
     if (slot_expiry_is_empty(expiry)) {
         expiry->earliest_ms = STORE_NO_EARLIEST;
@@ -301,6 +306,20 @@ void store_elements_expire(struct store *store, uint32_t database_index, uint16_
         lower_earliest(store, store->databases[database_index], slot - store->slot_first,
                        expiry_ms);
     }
+}
+
+void store_note_producers(struct store *store, uint32_t database_index, uint16_t slot,
+                          const struct entry *stream) {
+    const int64_t due_ms = producers_due_ms(stream_of(stream)->producers);
+    struct database *database = store->databases[database_index];
+    if (due_ms == ENTRY_NO_EXPIRY) {
+        return;
+    }
+    if (database->expiries == NULL) {
+        expiries_begin(store, database);
+    }
+    database->expiries[slot - store->slot_first].may_have_producers = true;
+    lower_earliest(store, database, slot - store->slot_first, due_ms);
 }
 
 /* ---- whole databases ---- */
@@ -323,10 +342,13 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
     store->flush_count += store_is_sharded(store, database_index) ||
                           database_index >= store->database_count ||
                           store_hides_whole(store, database_index);
+    if (database != NULL || store->is_dropped[database_index]) {
+        shadow_cache_forget_database(store, database_index);
+    }
+    store->is_dropped[database_index] = false;
     if (database == NULL) {
         return 0;
     }
-    shadow_cache_forget_database(store, database_index);
     const uint64_t keys = database->keys;
     database_drop(store, database_index);
     return keys;
@@ -339,7 +361,7 @@ void store_drop_empty_databases(struct store *store) {
         if (store->databases[i] != NULL && store->databases[i]->keys == 0 &&
             ++empty_count > EMPTY_DATABASES_KEPT) {
             database_drop(store, i);
-            store->dropped_end = i < store->dropped_end ? store->dropped_end : i + 1;
+            store->is_dropped[i] = true;
         }
     }
 }
@@ -348,6 +370,9 @@ void store_swap(struct store *store, uint32_t first, uint32_t second) {
     struct database *database = store->databases[first];
     store->databases[first] = store->databases[second];
     store->databases[second] = database;
+    const bool is_dropped = store->is_dropped[first];
+    store->is_dropped[first] = store->is_dropped[second];
+    store->is_dropped[second] = is_dropped;
     shadow_cache_forget_database(store, first);
     shadow_cache_forget_database(store, second);
     store->change_count++;
@@ -379,6 +404,7 @@ static struct slot_content slot_take(const struct store *store, struct database 
     return content;
 }
 
+/* Installs content in a slot that slot_take() has emptied. */
 static void slot_put(struct store *store, struct database *database, uint16_t slot,
                      const struct slot_content *content) {
     uint32_t index = slot - store->slot_first;
@@ -392,8 +418,8 @@ static void slot_put(struct store *store, struct database *database, uint16_t sl
         if (database->expiries == NULL) {
             expiries_begin(store, database);
         }
-        database->expiries[index].volatile_count = content->expiry.volatile_count;
-        database->expiries[index].expiring_hashes = content->expiry.expiring_hashes;
+        database->expiries[index] = content->expiry;
+        database->expiries[index].earliest_ms = STORE_NO_EARLIEST; /* lowered below */
         database->volatile_keys += content->expiry.volatile_count;
         database->expiring_hashes += content->expiry.expiring_hashes;
         lower_earliest(store, database, index, content->expiry.earliest_ms);

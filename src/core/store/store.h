@@ -55,11 +55,14 @@ static inline int64_t store_earliest_of(int64_t expiry_ms) {
 struct slot_expiry {
     int64_t earliest_ms; /* no entry expires before; STORE_NO_EARLIEST when none does */
     uint32_t volatile_count;
-    uint32_t expiring_hashes; /* keys with elements that may expire */
+    uint32_t expiring_hashes : 31; /* keys with elements that may expire */
+    bool may_have_producers : 1;   /* of streams; cleared by a walk that finds nothing to expire */
 };
 
+/* Returns whether nothing in the slot can expire. */
 static inline bool slot_expiry_is_empty(const struct slot_expiry *expiry) {
-    return expiry->volatile_count == 0 && expiry->expiring_hashes == 0;
+    return expiry->volatile_count == 0 && expiry->expiring_hashes == 0 &&
+           !expiry->may_have_producers;
 }
 
 /* Active expiry walks over small slots and over large ones apart, so that a large one holds up
@@ -111,6 +114,7 @@ struct store_statistics {
     struct compaction_statistics compaction;
     uint64_t expired_keys;
     uint64_t expired_fields;
+    uint64_t swept_producers; /* producers and messages that active expiry has visited */
     uint64_t evicted_keys;
     uint64_t avoidable_misses; /* an estimate: shadow_cache.h */
     uint64_t lazyfreed_objects;
@@ -129,7 +133,8 @@ struct store {
     uint32_t database_count;
     const struct database_set *sharded; /* borrowed; NULL means all. See spread_keys.h */
     struct database **databases; /* NULL: it has no keys and no tables; then as many, incoming */
-    uint32_t dropped_end;        /* store_drop_empty_databases() has dropped none from here on */
+    bool
+        *is_dropped; /* by database: store_drop_empty_databases() dropped it after its last flush */
     uint32_t change_count;
     uint32_t flush_count;       /* store_flush() so far, but for visible whole databases */
     uint32_t lru_clock;         /* seconds, 24 bits; set by store_tick() */
@@ -249,6 +254,9 @@ void store_expiring_changed(struct store *store, uint32_t database, uint16_t slo
 /* An element in the slot expires then; ENTRY_NO_EXPIRY: nothing new. */
 void store_elements_expire(struct store *store, uint32_t database, uint16_t slot,
                            int64_t expiry_ms);
+/* Schedules active expiry for the producers of a stream in the slot, if it has any. */
+void store_note_producers(struct store *store, uint32_t database, uint16_t slot,
+                          const struct entry *stream);
 
 /* Drops all keys of a database; they go to the graveyard. Answers how many there were. */
 uint64_t store_flush(struct store *store, uint32_t database);

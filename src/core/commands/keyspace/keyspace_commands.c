@@ -117,7 +117,7 @@ static bool parse_flush_options(struct call *call) {
 static bool is_used(const struct keyspace *keyspace, uint32_t database) {
     for (uint32_t i = 0; i < keyspace->store_count; i++) {
         const struct store *store = keyspace->stores[i];
-        if (store->databases[database] != NULL || database < store->dropped_end) {
+        if (store->databases[database] != NULL || store->is_dropped[database]) {
             return true;
         }
     }

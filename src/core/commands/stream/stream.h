@@ -114,6 +114,9 @@ bool stream_admit_message(struct call *call, struct place *place, struct stream_
 void stream_remember(struct call *call, struct place *place, const struct produced *produced);
 /* Forgets old messages of a few producers. The stream has producers. */
 void stream_sweep_producers(struct call *call, struct place *place);
+/* Continues the pass of active expiry over a stream that has producers, for about work_max
+ * producers and messages. At the end of the pass, schedules the next one. */
+void stream_expire_producers(struct call *call, struct place *place, uint64_t work_max);
 /* How many of the producer's oldest messages are older than the stream's duration. */
 uint64_t stream_count_old(const struct call *call, const struct producers *producers,
                           const struct producer *producer);

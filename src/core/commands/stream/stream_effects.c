@@ -223,12 +223,14 @@ int64_t stream_effect_producers_put(struct place *place, const struct effect *ef
     return 1;
 }
 
+/* Adds the message, and schedules its expiry. */
 int64_t stream_effect_remember(struct place *place, const struct effect *effect) {
     struct producers *producers = stream_producers_for(place->store, stream_at(place));
     struct produced produced;
     stream_effect_produced_read(effect, &produced);
     producers_put(place->store, producers, &produced);
     producers->numbers.added++;
+    store_note_producers(place->store, place->database, place->slot, place_entry(place));
     return 1;
 }
 
@@ -242,7 +244,9 @@ int64_t stream_effect_forget(struct place *place, const struct effect *effect) {
  * set. */
 int64_t stream_effect_element(struct place *place, const struct effect *effect) {
     stream_for(place);
-    return stream_type.add(place->store, place->cell, effect->field, effect->value);
+    const bool is_new = stream_type.add(place->store, place->cell, effect->field, effect->value);
+    store_note_producers(place->store, place->database, place->slot, place_entry(place));
+    return is_new;
 }
 
 /* ---- what replayed effects must fit ---- */

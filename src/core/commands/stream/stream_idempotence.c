@@ -2,7 +2,8 @@
  *
  * A message is recognised for the stream's duration, counted from the time in its entry's id. Older
  * messages are forgotten by effects: those of the producer that sends, and those that a bounded
- * sweep finds in each XADD and XIDMPRECORD. No sweep runs while a stream is idle.
+ * sweep finds in each XADD and XIDMPRECORD. Active expiry continues the same sweep, with one pass
+ * per duration, so an idle stream frees a message within about twice the duration.
  */
 #include "core/commands/stream/stream.h"
 
@@ -65,6 +66,14 @@ static uint64_t forget_old(struct call *call, struct place *place,
     return count;
 }
 
+/* Advances the cyclic walk by one producer. Returns the number of messages that it forgot. */
+static uint64_t sweep_next(struct call *call, struct place *place, struct producers *producers) {
+    if (producers->swept >= producers_count(producers)) {
+        producers->swept = 0;
+    }
+    return forget_old(call, place, producers_at(producers, producers->swept++));
+}
+
 /* Continues the cyclic walk over the producers, and visits each at most once. */
 void stream_sweep_producers(struct call *call, struct place *place) {
     struct producers *producers = stream_at_place(place)->producers;
@@ -72,12 +81,24 @@ void stream_sweep_producers(struct call *call, struct place *place) {
     uint64_t forgotten = 0;
     for (uint32_t left = producers_count(producers);
          left > 0 && live < SWEEP_LIVE_PRODUCERS_MAX && forgotten < SWEEP_MESSAGES_MAX; left--) {
-        if (producers->swept >= producers_count(producers)) {
-            producers->swept = 0;
-        }
-        const uint64_t count = forget_old(call, place, producers_at(producers, producers->swept++));
+        const uint64_t count = sweep_next(call, place, producers);
         live += count == 0;
         forgotten += count;
+    }
+}
+
+void stream_expire_producers(struct call *call, struct place *place, uint64_t work_max) {
+    struct producers *producers = stream_at_place(place)->producers;
+    if (producers->pass_left == 0 || producers->pass_left > producers_count(producers)) {
+        producers->pass_left = producers_count(producers);
+    }
+    uint64_t work = 0;
+    for (; producers->pass_left > 0 && work < work_max; producers->pass_left--) {
+        work += 1 + sweep_next(call, place, producers);
+    }
+    place->store->statistics.swept_producers += work;
+    if (producers->pass_left == 0) {
+        producers->pass_ms = call->now_ms + (int64_t)producers->numbers.duration_s * MS_PER_SECOND;
     }
 }
 

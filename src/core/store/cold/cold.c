@@ -6,6 +6,7 @@
 #include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_store.h"
 #include "core/store/slot_memory.h"
+#include "core/store/stream/stream_value.h"
 #include "core/store/value.h"
 
 /* A new file has this part of the store's live bytes. So a store has a few hundred files at most,
@@ -209,6 +210,9 @@ void cold_put_value(const struct place *place, struct span value) {
     count_entry(store, place->slot, entry, -1);
     cold_drill_note(store, place->database, place->slot, place->hash);
     entry_free(&store->heap, entry);
+    if (entry_is_stream(table_cell_element(*place->cell))) {
+        store_note_producers(store, place->database, place->slot, table_cell_element(*place->cell));
+    }
 }
 
 void cold_warm_with(const struct place *place, struct span value) {

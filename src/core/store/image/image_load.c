@@ -4,6 +4,7 @@
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/image.h"
 #include "core/store/slot_memory.h"
+#include "core/store/stream/stream_value.h"
 #include "core/store/value.h"
 
 struct load {
@@ -127,6 +128,7 @@ static void set_key_data(struct load *load) {
     }
 }
 
+/* Adds a record's elements to a new or continued collection, and schedules their expiry. */
 static enum image_status load_elements(struct load *load) {
     const struct image_record *record = load->record;
     const struct type *type = value_types[record->key.type];
@@ -158,6 +160,9 @@ static enum image_status load_elements(struct load *load) {
     if (type->earliest != NULL) {
         store_elements_expire(load->store, record->database, record->slot,
                               type->earliest(table_cell_element(*load->cell)));
+    } else if (entry_is_stream(table_cell_element(*load->cell))) {
+        store_note_producers(load->store, record->database, record->slot,
+                             table_cell_element(*load->cell));
     }
     return IMAGE_DONE;
 }

@@ -2,6 +2,7 @@
 
 #include "base/hash/hash.h"
 #include "base/relocation.h"
+#include "base/units.h"
 #include "core/store/image/cut.h"
 
 bool producers_numbers_are_valid(const struct producers_numbers *numbers) {
@@ -165,11 +166,21 @@ bool producers_have_room(const struct producers *producers, struct span name) {
     return producers_count(producers) < STREAM_NAMES_MAX || producers_find(producers, name) != NULL;
 }
 
+/* Makes the next pass of active expiry due no later than the expiration of a new message. */
+static void schedule_pass(struct producers *producers, struct stream_id id) {
+    const int64_t sent_ms = id.ms < INT64_MAX / 2 ? (int64_t)id.ms : INT64_MAX / 2;
+    const int64_t expiry_ms = sent_ms + (int64_t)producers->numbers.duration_s * MS_PER_SECOND;
+    if (producers_count(producers) == 0 || expiry_ms < producers->pass_ms) {
+        producers->pass_ms = expiry_ms;
+    }
+}
+
 /* A new producer shifts the later positions, so the sweep's cursor shifts with them. */
 void producers_put(struct store *store, struct producers *producers,
                    const struct produced *produced) {
     struct sequence_context context = {.kind = &producers_kind, .heap = &store->heap};
     uint64_t position;
+    schedule_pass(producers, produced->id);
     if (stream_index_find(&producers->items, compare_name, &produced->producer, &position) ==
         NULL) {
         ASSERT(producers_count(producers) < STREAM_NAMES_MAX);

@@ -56,6 +56,9 @@ struct producers {
     struct sequence items;  /* an index by name, which owns them */
     uint64_t message_count; /* of all producers */
     uint32_t swept;         /* of this process: where commands look for old messages next */
+    /* Of this process, for active expiry. A pass visits every producer once. */
+    uint32_t pass_left; /* producers that the current pass has yet to visit */
+    int64_t pass_ms;    /* the time at which that pass is due */
 };
 
 /* A message as effects and files have it. */
@@ -76,6 +79,11 @@ static inline struct span producer_message_name(const struct producer_message *m
 /* producers may be NULL. */
 static inline uint32_t producers_count(const struct producers *producers) {
     return producers == NULL ? 0 : (uint32_t)producers->items.count;
+}
+
+/* Returns when active expiry should visit the producers (may be NULL), or ENTRY_NO_EXPIRY. */
+static inline int64_t producers_due_ms(const struct producers *producers) {
+    return producers_count(producers) == 0 ? ENTRY_NO_EXPIRY : producers->pass_ms;
 }
 
 /* Returns the producer at this position in the order of names. */

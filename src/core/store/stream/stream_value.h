@@ -25,6 +25,12 @@ struct stream_value {
     struct producers *producers;     /* NULL until XADD IDMP or XCFGSET */
 };
 
+/* Returns whether the entry is a stream whose value is in memory. */
+static inline bool entry_is_stream(const struct entry *entry) {
+    _Static_assert(ENTRY_STREAM_LARGE < ENTRY_KINDS_DIRECT, "the kind is not escaped");
+    return entry_kind_bits(entry) == ENTRY_STREAM_LARGE;
+}
+
 static inline struct stream_value *stream_of(const struct entry *entry) {
     ASSERT(entry_kind(entry) == ENTRY_STREAM_LARGE);
     return entry_large(entry);

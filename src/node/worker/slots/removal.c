@@ -1,6 +1,7 @@
 #include "node/worker/slots/removal.h"
 
 #include "base/memory.h"
+#include "core/commands/stream/stream.h"
 #include "core/store/adaptive/adaptive.h"
 #include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_sweep.h"
@@ -41,7 +42,8 @@ struct departure {
     const char *latency_event;
 };
 
-/* Deletes an entry by an effect. For EVENT_HEXPIRED_ID, deletes only its expired fields. */
+/* Deletes an entry by an effect. For EVENT_HEXPIRED_ID, deletes only the expired fields of a hash,
+ * or the expired IDMP messages of a stream. */
 static void delete_entry(struct worker *worker, const struct departure *departure,
                          struct span key) {
     struct call call = {
@@ -64,7 +66,9 @@ static void delete_entry(struct worker *worker, const struct departure *departur
     if (departure->event == EVENT_EVICTED_ID) {
         shadow_cache_add(&place);
     }
-    if (departure->event == EVENT_HEXPIRED_ID) {
+    if (departure->event == EVENT_HEXPIRED_ID && entry_is_stream(departure->entry)) {
+        stream_expire_producers(&call, &place, EXPIRY_BUCKET_ENTRIES_MAX);
+    } else if (departure->event == EVENT_HEXPIRED_ID) {
         call_expire_fields(&call, &place, EXPIRY_BUCKET_ENTRIES_MAX);
     } else {
         call_emit(&call, &place,
