@@ -1,4 +1,4 @@
-/* Saves of a primary or a replica whose WAL is in memory, while clients write. */
+/* The WAL of a primary or a replica that keeps it in memory, mostly during saves. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* nftw */
 #endif
@@ -102,12 +102,76 @@ START_TEST(a_save_on_a_hung_disk_fails_before_memory_runs_out) {
 }
 END_TEST
 
+START_TEST(writes_wait_for_a_slow_disk_during_a_save_but_not_for_a_hung_one) {
+    injection_begin();
+    struct server servers[2] = {server_start(OPTIONS, NULL), server_start(OPTIONS, NULL)};
+    redisContext *clients[2] = {server_connect(&servers[0]), server_connect(&servers[1])};
+    follow(clients[1], servers[0].port);
+    wait_for_link(clients[1], true);
+    struct injection *faults = injection_of(&servers[0]);
+    snprintf(faults->path_part, sizeof(faults->path_part), ".snapshot");
+    faults->calls[INJECTION_DIRECTORY].stall = true;
+    EXPECT(clients[0], "+Background saving started", "BGSAVE");
+    eventually_int(faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);
+    write_much(clients[0]);
+    snprintf(faults->path_part, sizeof(faults->path_part), "-tail.part");
+    faults->calls[INJECTION_WRITE].delay_us = 20000;
+    for (int i = 0; i < 3; i++) {
+        write_much(clients[0]);
+    }
+    expect_same(clients[0], clients[1]);
+    /* On a busy machine, a step of the spool can look like a hung disk. */
+    if (info(clients[0], "mem_total_replication_buffers") > 44 * MIB) {
+        server_expect_log(&servers[0], "The disk is too slow");
+    }
+    faults->calls[INJECTION_WRITE].stall = true;
+    write_much(clients[0]);
+    write_much(clients[0]);
+    server_expect_log(&servers[0], "The disk is too slow");
+    injection_heal_disk(&servers[0]);
+    expect_info(clients[0], "rdb_bgsave_in_progress", 0);
+    EXPECT_PART(clients[0], "rdb_last_bgsave_status:ok", "INFO persistence");
+    for (int i = 0; i < 2; i++) {
+        redisFree(clients[i]);
+        server_stop(&servers[i]);
+    }
+}
+END_TEST
+
+START_TEST(a_script_larger_than_the_backlog_leaves_it_without_further_writes) {
+    struct server servers[2] = {server_start(OPTIONS, NULL), server_start(OPTIONS, NULL)};
+    redisContext *clients[2] = {server_connect(&servers[0]), server_connect(&servers[1])};
+    follow(clients[1], servers[0].port);
+    wait_for_link(clients[1], true);
+    expect_info(clients[1], "aof_rewrite_in_progress", 0);
+    freeReplyObject(redisCommand(clients[0], "EVAL %s 0 %d",
+                                 "for i = 1, tonumber(ARGV[1]) do "
+                                 "redis.call('SET', 'large', string.rep('v', 2^20)) end",
+                                 2 * WRITTEN_MIB));
+    EXPECT(clients[0], ":1048576", "STRLEN large");
+    expect_same(clients[0], clients[1]);
+    for (int i = 0; i < 2; i++) {
+        eventually_int(info(clients[i], "mem_total_replication_buffers"), <, WRITTEN_MIB / 2 * MIB);
+    }
+    EXPECT(clients[0], ":1", "CLIENT KILL TYPE replica");
+    EXPECT(clients[0], "+OK", "SET small value");
+    expect_same(clients[0], clients[1]);
+    expect_info(clients[0], "sync_partial_ok", 1);
+    for (int i = 0; i < 2; i++) {
+        redisFree(clients[i]);
+        server_stop(&servers[i]);
+    }
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("save_spool");
     TCase *tcase = tcase_create("save_spool");
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     tcase_add_loop_test(tcase, writes_during_a_save_leave_memory_and_reach_the_snapshot, 0, CASES);
     tcase_add_test(tcase, a_save_on_a_hung_disk_fails_before_memory_runs_out);
+    tcase_add_test(tcase, writes_wait_for_a_slow_disk_during_a_save_but_not_for_a_hung_one);
+    tcase_add_test(tcase, a_script_larger_than_the_backlog_leaves_it_without_further_writes);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }

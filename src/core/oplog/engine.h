@@ -136,6 +136,7 @@ struct oplog {
     bool must_renew; /* a segment that is full is left, though nothing is to be written */
 
     atomic_uint_least64_t end;
+    atomic_uint_least64_t end_max; /* see oplog_limit_end(); 0 means no limit */
     atomic_uint_least64_t written;
     atomic_uint_least64_t synced;
     atomic_int sync; /* enum oplog_sync */

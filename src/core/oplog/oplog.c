@@ -571,8 +571,14 @@ bool oplog_lacks_room(struct oplog *oplog) {
 }
 
 bool oplog_is_full(const struct oplog *oplog) {
+    const uint64_t end_max = atomic_load_explicit(&oplog->end_max, memory_order_relaxed);
     return atomic_load_explicit(&oplog->pending_bytes, memory_order_relaxed) >=
-           OPLOG_PENDING_BYTES_MAX;
+               OPLOG_PENDING_BYTES_MAX ||
+           (end_max != 0 && atomic_load_explicit(&oplog->end, memory_order_relaxed) >= end_max);
+}
+
+bool oplog_limit_end(struct oplog *oplog, uint64_t position) {
+    return atomic_exchange(&oplog->end_max, position) != position;
 }
 
 static uint64_t list_count(const struct list *list) {

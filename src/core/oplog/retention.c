@@ -49,3 +49,30 @@ uint64_t retention_position(const struct retention *retention) {
     uint64_t backlog = bytes_back(retention->end, retention->backlog_bytes);
     return least(kept, least(absent, backlog));
 }
+
+uint64_t retention_skip_large_frame(const struct retention *retention, uint64_t position,
+                                    uint64_t segment_bytes) {
+    const uint64_t needed = least(retention->snapshot, retention->connected);
+    for (size_t i = 0; i + 1 < retention->segments_count; i++) {
+        /* No frame begins in a full segment. */
+        const uint64_t full = retention->segments[i].first + segment_bytes;
+        const uint64_t end = retention->segments[i + 1].first;
+        if (full <= position && position < end && end <= needed) {
+            return end;
+        }
+    }
+    return position;
+}
+
+uint64_t retention_pace(struct retention_pace *pace, const struct pace_reading *reading) {
+    const uint64_t limit = reading->needed_from + RETENTION_LAG_BYTES_MAX;
+    if (reading->end < limit) {
+        *pace = (struct retention_pace){.behind_from = 0};
+    } else if (pace->behind_from != reading->needed_from) {
+        pace->behind_from = reading->needed_from;
+        pace->behind_us = reading->now_us;
+    } else if (reading->now_us - pace->behind_us >= RETENTION_STALL_US) {
+        pace->is_stalled = true;
+    }
+    return pace->is_stalled ? 0 : limit;
+}

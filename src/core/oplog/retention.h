@@ -45,4 +45,33 @@ struct retention {
 /* What stands before that position is needed by nobody: oplog_trim() may take it. */
 uint64_t retention_position(const struct retention *retention);
 
+/* Returns the end of the segment if `position` lies inside a frame that overfills it, and otherwise
+ * `position`. A new reader cannot start there, so such a frame is kept only for a snapshot or a
+ * connected replica, and not for the backlog. segment_bytes is at least that of the log; a larger
+ * value keeps more frames. */
+uint64_t retention_skip_large_frame(const struct retention *retention, uint64_t position,
+                                    uint64_t segment_bytes);
+
+/* Pacing bounds a WAL in memory that a snapshot copies to disk. Writes wait while the copy is this
+ * far behind, as they do for a WAL on disk. */
+#define RETENTION_LAG_BYTES_MAX OPLOG_PENDING_BYTES_MAX
+/* Without appendonly, a hung disk must not stop writes. They wait this long for any progress. */
+#define RETENTION_STALL_US 500000
+
+/* Zeroed when the snapshot begins. */
+struct retention_pace {
+    uint64_t behind_from; /* needed_from while the copy is too far behind, otherwise 0 */
+    int64_t behind_us;    /* since when the copy has stayed at behind_from */
+    bool is_stalled;      /* writes do not wait until the copy has caught up */
+};
+
+struct pace_reading {
+    uint64_t needed_from; /* the WAL before this offset has been copied */
+    uint64_t end;
+    int64_t now_us;
+};
+
+/* Updates the pace. Returns the WAL offset at which writes must wait, or 0 for none. */
+uint64_t retention_pace(struct retention_pace *pace, const struct pace_reading *reading);
+
 #endif

@@ -97,9 +97,12 @@ static bool wants_next(const struct oplog *oplog) {
                atomic_load_explicit(&oplog->segment_bytes, memory_order_relaxed) / 2;
 }
 
+/* Returns whether to wake the syncer after a write. A new segment needs a sync in every mode,
+ * because its predecessor cannot be closed or trimmed before that. */
 static bool wants_sync(const struct oplog *oplog) {
     return atomic_load_explicit(&oplog->sync, memory_order_relaxed) == OPLOG_SYNC_ALWAYS ||
-           oplog->unsynced_bytes >= OPLOG_SYNC_BYTES || oplog->sync_error != 0 ||
+           oplog->names_changed || oplog->unsynced_bytes >= OPLOG_SYNC_BYTES ||
+           oplog->sync_error != 0 ||
            oplog->sync_wanted > atomic_load_explicit(&oplog->synced, memory_order_relaxed);
 }
 

@@ -111,6 +111,9 @@ void saving_want_trim(struct saving *saving);
 /* Trims the served log, which is in memory. The replicator does this itself, because the saving
  * thread can be busy or wait for a disk. */
 void saving_trim_memory_log(struct saving *saving, struct oplog *log);
+/* During a snapshot, makes writes to the log in memory wait while the spool is behind, unless the
+ * disk is hung. The replicator calls this at each step, because the saving thread may hang. */
+void saving_spool_pace(struct saving *saving, struct oplog *log);
 /* The snapshot under way is of no use any more: it fails. Any thread, does not wait. */
 void saving_give_up(struct saving *saving);
 /* A replica's log is changed, before any job that waits; then replica_log_changed(). Any thread,

@@ -240,6 +240,16 @@ int saving_log_close(struct saving *saving) {
 
 /* ---- for replicas ---- */
 
+/* Adds the log's segments and the standby site's needs to a retention. Returns the segments, which
+ * the caller frees after the trim. */
+static struct oplog_segment *retention_fill(struct retention *retention, struct saving *saving,
+                                            struct oplog *log) {
+    struct oplog_segment *segments = oplog_segments(log, &retention->segments_count);
+    retention->segments = segments;
+    retention->sites.possible = quorum_standby(&saving->server->node.quorum).retained_from;
+    return segments;
+}
+
 void saving_log_trim(struct saving *saving) {
     if (saving->log == NULL || saving->log_kind != SAVING_LOG_KEPT) {
         return;
@@ -249,10 +259,8 @@ void saving_log_trim(struct saving *saving) {
         .end = oplog_written_position(saving->log),
         .snapshot = saving->step.kept_from,
     };
-    struct oplog_segment *segments = oplog_segments(saving->log, &retention.segments_count);
-    retention.segments = segments;
+    struct oplog_segment *segments = retention_fill(&retention, saving, saving->log);
     retention.is_short = saving_disk_is_short(saving);
-    retention.sites.possible = quorum_standby(&saving->server->node.quorum).retained_from;
     retention.sites.bytes_max = saving_disk_site_bytes(saving, retention.is_short);
     if (retention.is_short) {
         oplog_renew(saving->log);
@@ -270,10 +278,10 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log) {
     if (retention.snapshot == SAVING_SPOOL_UNDECIDED) {
         return;
     }
-    struct oplog_segment *segments = oplog_segments(log, &retention.segments_count);
-    retention.segments = segments;
-    retention.sites.possible = quorum_standby(&saving->server->node.quorum).retained_from;
-    oplog_trim(log, replication_trim(saving->server->replication, &retention, true));
+    struct oplog_segment *segments = retention_fill(&retention, saving, log);
+    const uint64_t position = replication_trim(saving->server->replication, &retention, true);
+    oplog_trim(log, retention_skip_large_frame(&retention, position, SAVING_MEMORY_SEGMENT_MAX));
+    oplog_renew(log); /* The current segment cannot be trimmed, even if no write follows. */
     memory_free(segments);
     if (retention.snapshot != RETENTION_NOBODY) {
         mutex_lock(&saving->mutex);

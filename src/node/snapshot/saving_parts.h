@@ -84,6 +84,7 @@ struct saving_spool {
     /* With the mutex. */
     bool is_on;   /* the saving thread extends the spool */
     bool is_busy; /* it does so now */
+    struct retention_pace pace;
     /* For the saving thread while is_busy, and otherwise for the snapshot's thread. */
     struct snapshot_spool content;
     /* The running snapshot needs the WAL from here on, or RETENTION_NOBODY. Any thread reads it. */

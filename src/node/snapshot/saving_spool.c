@@ -3,18 +3,47 @@
  * WAL can still be trimmed. See struct saving_spool for the threads. */
 #include "node/snapshot/saving_parts.h"
 
+#include "base/io/clock.h"
 #include "base/logger.h"
 #include "node/snapshot/replication.h"
+#include "node/worker/gate.h"
 
 #include <errno.h>
 
 /* A snapshot with fewer writes than this needs no file. */
 #define SPOOL_BYTES_MIN ((uint64_t)2 * 1024 * 1024)
 
+/* Sets or removes the WAL's limit, and wakes the writes that may go on. Without the mutex. */
+static void update_limit(struct saving *saving, struct oplog *log) {
+    struct saving_spool *spool = &saving->spool;
+    mutex_lock(&saving->mutex);
+    const struct pace_reading reading = {.needed_from = atomic_load(&spool->needed_from),
+                                         .end = oplog_end_position(log),
+                                         .now_us = clock_monotonic_us()};
+    const uint64_t limit = spool->is_on ? retention_pace(&spool->pace, &reading) : 0;
+    const bool has_changed = oplog_limit_end(log, limit);
+    const bool has_stalled = has_changed && limit == 0 && spool->is_on;
+    mutex_unlock(&saving->mutex);
+    if (has_stalled) {
+        log_warning("The disk is too slow for the writes made during this save. They stay in "
+                    "memory until the disk catches up.");
+    }
+    if (has_changed) {
+        gate_progress(&saving->server->node);
+    }
+}
+
+void saving_spool_pace(struct saving *saving, struct oplog *log) {
+    if (atomic_load(&saving->spool.needed_from) != RETENTION_NOBODY) {
+        update_limit(saving, log);
+    }
+}
+
 void saving_spool_begin(struct saving *saving) {
     mutex_lock(&saving->mutex);
     ASSERT(saving->spool.content.file == NULL);
     saving->spool.is_on = saving->log_kind == SAVING_LOG_MEMORY;
+    saving->spool.pace = (struct retention_pace){.behind_from = 0};
     atomic_store(&saving->spool.needed_from, saving->begin);
     mutex_unlock(&saving->mutex);
 }
@@ -99,6 +128,7 @@ bool saving_spool_step(struct saving *saving) {
     spool->is_busy = true;
     mutex_unlock(&saving->mutex);
     const bool is_done = extend(saving, end);
+    update_limit(saving, saving->log);
     mutex_lock(&saving->mutex);
     spool->is_busy = false;
     spool->is_on &= is_done;
@@ -113,6 +143,9 @@ void saving_spool_stop(struct saving *saving) {
         mutex_wait(&saving->changed, &saving->mutex);
     }
     mutex_unlock(&saving->mutex);
+    if (saving->log != NULL) {
+        update_limit(saving, saving->log);
+    }
 }
 
 int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *writer, uint64_t end,

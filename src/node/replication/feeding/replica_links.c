@@ -711,6 +711,9 @@ static void trim_log(struct replica_links *links) {
     if (saving == NULL || links->log.log == NULL || !(links->log.is_memory || links->has_backlog)) {
         return;
     }
+    if (links->log.is_memory) {
+        saving_spool_pace(saving, links->log.log);
+    }
     const uint64_t end = oplog_end_position(links->log.log);
     if (end - links->trim_end < LINK_TRIM_BYTES && now_ms - links->trim_ms < 1000) {
         return;

@@ -595,6 +595,43 @@ START_TEST(full_segment_goes_without_waiting_for_the_next_frame) {
 }
 END_TEST
 
+START_TEST(new_segment_lets_its_predecessor_be_trimmed_without_periodic_syncs) {
+    struct log_place place;
+    place_open(&place);
+    struct oplog *oplog =
+        place_log_open(&place, (struct place_log){.sync = OPLOG_SYNC_NO, .has_threads = true});
+    for (int i = 0; i < 20; i++) {
+        memset(buffer_reserve(&place.batch.bytes, PLACE_SEGMENT_BYTES), 0, PLACE_SEGMENT_BYTES);
+        buffer_commit(&place.batch.bytes, PLACE_SEGMENT_BYTES);
+        const uint64_t end = oplog_append(oplog, &place.batch, 1234);
+        ck_assert_int_eq(oplog_sync_wait(oplog), 0);
+        place_append(&place, oplog, "small");
+        while (oplog_trim(oplog, end) == 0) { /* The test's timeout ends this wait. */
+            usleep(1000);
+        }
+    }
+    ck_assert_int_eq(oplog_close(oplog), 0);
+    place_close(&place);
+}
+END_TEST
+
+START_TEST(log_is_full_from_its_limited_end_on) {
+    struct log_place place;
+    place_open(&place);
+    struct oplog *oplog = place_log_open(&place, (struct place_log){.sync = OPLOG_SYNC_NO});
+    const uint64_t end = place_append(&place, oplog, "abc");
+    ck_assert(oplog_limit_end(oplog, end + 1));
+    ck_assert(!oplog_limit_end(oplog, end + 1));
+    ck_assert(!oplog_is_full(oplog));
+    place_append(&place, oplog, "d");
+    ck_assert(oplog_is_full(oplog));
+    ck_assert(oplog_limit_end(oplog, 0));
+    ck_assert(!oplog_is_full(oplog));
+    ck_assert_int_eq(oplog_close(oplog), 0);
+    place_close(&place);
+}
+END_TEST
+
 /* Starts in a row, none of which wrote anything: the snapshot is of the history before them. */
 START_TEST(trim_keeps_what_tells_of_the_snapshots_history_where_several_begin_at_its_end) {
     struct log_place place;
@@ -679,6 +716,8 @@ int main(void) {
         pending_frames_take_room_set_aside_before_they_add_to_the_space,
         room_set_aside_goes_where_segments_become_smaller,
         full_segment_goes_without_waiting_for_the_next_frame,
+        new_segment_lets_its_predecessor_be_trimmed_without_periodic_syncs,
+        log_is_full_from_its_limited_end_on,
         trim_keeps_what_tells_of_the_snapshots_history_where_several_begin_at_its_end,
         folder_of_another_is_refused,
         segment_names_read_back_and_others_do_not,

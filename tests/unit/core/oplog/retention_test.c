@@ -142,6 +142,44 @@ START_TEST(the_sites_have_their_own_limit_which_also_binds_connected_nodes) {
 }
 END_TEST
 
+START_TEST(frame_that_overfills_its_segment_is_kept_only_for_current_readers) {
+    struct retention retention = nobody();
+    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4099, 100), 4099);
+    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4100, 100), 5000);
+    ck_assert_uint_eq(retention_skip_large_frame(&retention, 5000, 100), 5000);
+    ck_assert_uint_eq(retention_skip_large_frame(&retention, 9500, 100), 9500);
+    retention.connected = 5000;
+    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4500, 100), 5000);
+    retention.connected = 4999;
+    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4500, 100), 4500);
+    retention.connected = RETENTION_NOBODY;
+    retention.snapshot = 4050;
+    ck_assert_uint_eq(retention_skip_large_frame(&retention, 4500, 100), 4500);
+}
+END_TEST
+
+/* Returns the limit after a reading. */
+static uint64_t limit_of(struct retention_pace *pace, struct pace_reading reading) {
+    return retention_pace(pace, &reading);
+}
+
+START_TEST(writes_wait_for_a_slow_copy_but_not_for_a_stalled_one) {
+    const uint64_t lag = RETENTION_LAG_BYTES_MAX;
+    const int64_t stall = RETENTION_STALL_US;
+    struct retention_pace pace = {.behind_from = 0};
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){1, lag, 0}), 1 + lag);
+    /* The time in which nobody waited does not count, and progress restarts the wait. */
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){1, 2 * lag, 9 * stall}), 1 + lag);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){1, 2 * lag, 10 * stall - 1}), 1 + lag);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){2, 2 * lag, 10 * stall}), 2 + lag);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){2, 2 * lag, 11 * stall}), 0);
+    /* After a stall, writes would otherwise wait until the whole lag is copied. */
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){3, 2 * lag, 12 * stall}), 0);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){lag + 1, 2 * lag, 13 * stall}),
+                      2 * lag + 1);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         log_that_nobody_needs_goes_up_to_its_end,
@@ -153,6 +191,8 @@ int main(void) {
         segment_whose_time_is_not_known_is_young,
         log_tells_the_times_of_its_segments_those_that_it_found_too,
         the_sites_have_their_own_limit_which_also_binds_connected_nodes,
+        frame_that_overfills_its_segment_is_kept_only_for_current_readers,
+        writes_wait_for_a_slow_copy_but_not_for_a_stalled_one,
     };
     return unit_run(unit_suite("retention", tests, UNIT_COUNT(tests)));
 }
