@@ -603,7 +603,8 @@ static unsigned touch_of(const struct effect *effect, bool is_new) {
            (effect->kind == EFFECT_KEY_EXPIRE_AT ? 0 : WATCH_READIES);
 }
 
-/* Resets the idle time of a key that EFFECT has changed, for the LRM policies. */
+/* Resets the idle time of a key that EFFECT has changed, for the LRM policies. Expired IDMP
+ * messages are no modification by a client. */
 static void note_modification(struct place *place, const struct effect *effect) {
     if (place->cell != NULL && !effect_keeps_value(effect) && effect->event != EVENT_RESTORE_ID &&
         effect->kind != EFFECT_STREAM_FORGET) {
@@ -612,7 +613,7 @@ static void note_modification(struct place *place, const struct effect *effect) 
 }
 
 /* Whether the effect resets its key's age. RESTORE can bring access data. A deleted field may have
- * expired, and HDEL touches the key by itself. The same holds for a stream's forgotten messages. */
+ * expired, and HDEL touches the key by itself. A stream forgets messages without any client. */
 static bool is_use(const struct effect *effect) {
     return effect->kind == EFFECT_VALUE_RESTORE
                ? effect->number == VALUE_ACCESS_NEW

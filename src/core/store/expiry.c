@@ -8,6 +8,9 @@
 #define STALE_PERCENT 10
 /* Fields that are due but kept are looked at again after this time. */
 #define KEPT_FIELDS_MS 100
+/* The walk stays at a stream only while a visit frees this many messages. A pass over live
+ * producers would otherwise delay the expiry of all other keys. */
+#define FRUITFUL_MESSAGES_MIN (EXPIRY_BUCKET_ENTRIES_MAX / 4)
 /* How much of expired_stale_percent a new figure makes up, in percent: as in Redis. */
 #define STALE_WEIGHT_PERCENT 5
 
@@ -81,10 +84,10 @@ static int64_t first_expiry(const struct entry *entry) {
     if (LIKELY(!entry_is_expiring_hash(entry) && !entry_is_stream(entry))) {
         return expiry_ms;
     }
-    int64_t field_ms = entry_is_stream(entry) ? producers_due_ms(stream_of(entry)->producers)
-                                              : expiring_value_earliest(entry);
-    return expiry_ms == ENTRY_NO_EXPIRY || (field_ms != ENTRY_NO_EXPIRY && field_ms < expiry_ms)
-               ? field_ms
+    int64_t element_ms = entry_is_stream(entry) ? producers_due_ms(stream_of(entry)->producers)
+                                                : expiring_value_earliest(entry);
+    return expiry_ms == ENTRY_NO_EXPIRY || (element_ms != ENTRY_NO_EXPIRY && element_ms < expiry_ms)
+               ? element_ms
                : expiry_ms;
 }
 
@@ -109,34 +112,38 @@ static void look_at(void *element, void *context) {
     }
 }
 
-/* Returns a counter of the work that was done inside keys. */
-static uint64_t elements_done(const struct store_statistics *statistics) {
-    return statistics->expired_fields + statistics->swept_producers;
+/* Returns a counter of the fields and IDMP messages that have expired. */
+static uint64_t elements_expired(const struct store_statistics *statistics) {
+    return statistics->expired_fields + statistics->expired_messages;
 }
 
-/* Hands over the due entries. Returns their number plus the work that was done inside them. */
+/* Hands over the due entries. Returns their number plus that of their expired elements. */
 static uint32_t expire_bucket(struct walker *walker, uint32_t database, uint16_t slot,
                               struct bucket *bucket) {
     struct store_statistics *statistics = &walker->store->statistics;
-    uint64_t fields_before = elements_done(statistics);
+    uint64_t element_count = 0;
     for (uint32_t i = 0; i < bucket->expired_count; i++) {
         const struct entry *entry = bucket->expired[i];
         int64_t expiry_ms = entry_expiry(entry);
         bool is_whole = expiry_ms != ENTRY_NO_EXPIRY && expiry_ms <= walker->now_ms;
-        uint64_t fields = elements_done(statistics);
+        const uint64_t count_min = entry_is_stream(entry) ? FRUITFUL_MESSAGES_MIN : 1;
+        const uint64_t before = elements_expired(statistics);
         statistics->expired_keys += is_whole;
         walker->expire(walker->context, database, slot, entry);
-        if (!is_whole && elements_done(statistics) == fields) {
+        const uint64_t count = elements_expired(statistics) - before;
+        if (!is_whole && count < count_min) {
             lower_bound(bucket, walker->now_ms + KEPT_FIELDS_MS);
         } else {
             /* The next visit finds what else is due, and when the others are. */
             bucket->is_full |= !is_whole;
         }
-        if (elements_done(statistics) - fields_before >= EXPIRY_BUCKET_ENTRIES_MAX) {
+        element_count += count;
+        if (element_count >= EXPIRY_BUCKET_ENTRIES_MAX) {
+            bucket->is_full = true;
             return i + 1 + EXPIRY_BUCKET_ENTRIES_MAX;
         }
     }
-    return bucket->expired_count + (uint32_t)(elements_done(statistics) - fields_before);
+    return bucket->expired_count + (uint32_t)element_count;
 }
 
 /* Goes over the bucket that the walk is at, and moves it on. Removing entries may merge buckets:
@@ -146,7 +153,9 @@ static void do_bucket(struct walker *walker, uint32_t database_index, struct dat
     uint16_t slot = (uint16_t)(walker->store->slot_first + walk->slot);
     struct bucket bucket = {.walker = walker, .earliest_ms = STORE_NO_EARLIEST};
     uint64_t next = table_scan(&database->slots[walk->slot], walk->position, look_at, &bucket);
+    const uint64_t swept = walker->store->statistics.swept_producers;
     uint32_t count = expire_bucket(walker, database_index, slot, &bucket);
+    walker->work.units += (uint32_t)(walker->store->statistics.swept_producers - swept);
     walk->earliest_ms =
         bucket.earliest_ms < walk->earliest_ms ? bucket.earliest_ms : walk->earliest_ms;
     walker->pace->expired += count;

@@ -47,9 +47,10 @@
 /* A step may do more than its budget by the end of what it began last. */
 #define EXPIRY_OVERSHOOT_UNITS (2 * EXPIRY_BUCKET_ENTRIES_MAX + 2 * EXPIRY_GROUP_UNITS)
 
-/* Must delete the entry, by an effect. If only elements of it have expired, it deletes some of
- * these, EXPIRY_BUCKET_ENTRIES_MAX at most, and counts them as expired_fields or swept_producers.
- * It may keep them: then it is asked again a little later. */
+/* Must delete the entry, by an effect. If only fields of a hash have expired, it deletes
+ * EXPIRY_BUCKET_ENTRIES_MAX of them at most, and counts them as expired_fields. It may keep them:
+ * then it is asked again a little later. For a stream, it counts swept_producers and
+ * expired_messages. The messages of one producer expire together, which can exceed any budget. */
 typedef void expiry_function(void *context, uint32_t database, uint16_t slot,
                              const struct entry *entry);
 

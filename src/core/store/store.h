@@ -9,7 +9,8 @@
  *     expiring_hashes that of theirs.
  *  3. A slot's earliest is never later than the earliest expiry in it, of a key or of an element of
  *     one (it may be too early). A group's is never later than those of its slots, a database's
- *     than those of its groups, the store's than those of its databases.
+ *     than those of its groups, the store's than those of its databases. Due producers of a stream
+ *     count as an expiry, and their slot has may_have_producers.
  *  4. change_count grows with every insertion, removal and step of compaction. Cells that were
  *     found before must then be looked up again.
  *
@@ -114,7 +115,8 @@ struct store_statistics {
     struct compaction_statistics compaction;
     uint64_t expired_keys;
     uint64_t expired_fields;
-    uint64_t swept_producers; /* producers and messages that active expiry has visited */
+    uint64_t swept_producers;  /* visited by active expiry */
+    uint64_t expired_messages; /* IDMP messages that active expiry has freed */
     uint64_t evicted_keys;
     uint64_t avoidable_misses; /* an estimate: shadow_cache.h */
     uint64_t lazyfreed_objects;
@@ -133,8 +135,8 @@ struct store {
     uint32_t database_count;
     const struct database_set *sharded; /* borrowed; NULL means all. See spread_keys.h */
     struct database **databases; /* NULL: it has no keys and no tables; then as many, incoming */
-    bool
-        *is_dropped; /* by database: store_drop_empty_databases() dropped it after its last flush */
+    /* By database: store_drop_empty_databases() has dropped it since its last flush. */
+    bool *is_dropped;
     uint32_t change_count;
     uint32_t flush_count;       /* store_flush() so far, but for visible whole databases */
     uint32_t lru_clock;         /* seconds, 24 bits; set by store_tick() */

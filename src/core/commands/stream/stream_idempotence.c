@@ -94,9 +94,11 @@ void stream_expire_producers(struct call *call, struct place *place, uint64_t wo
     }
     uint64_t work = 0;
     for (; producers->pass_left > 0 && work < work_max; producers->pass_left--) {
-        work += 1 + sweep_next(call, place, producers);
+        const uint64_t count = sweep_next(call, place, producers);
+        place->store->statistics.swept_producers++;
+        place->store->statistics.expired_messages += count;
+        work += 1 + count;
     }
-    place->store->statistics.swept_producers += work;
     if (producers->pass_left == 0) {
         producers->pass_ms = call->now_ms + (int64_t)producers->numbers.duration_s * MS_PER_SECOND;
     }

@@ -2,6 +2,8 @@
 
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hash/hash_value.h"
+#include "core/store/stream/stream_value.h"
+#include "core/store/value.h"
 
 #include "tests/unit/core/store/store_fixture.h"
 #include "tests/unit/unit.h"
@@ -436,6 +438,41 @@ START_TEST(fields_that_are_kept_hold_up_no_key) {
 }
 END_TEST
 
+/* Visits a stream's producers without end, and finds one expired message each time. */
+static void sweep_live_producers(void *context, uint32_t database, uint16_t slot,
+                                 const struct entry *entry) {
+    struct store_fixture *fixture = context;
+    if (entry_is_stream(entry)) {
+        fixture->store->statistics.swept_producers += EXPIRY_BUCKET_ENTRIES_MAX - 1;
+        fixture->store->statistics.expired_messages++;
+    } else {
+        expire(context, database, slot, entry);
+    }
+}
+
+START_TEST(a_pass_over_live_producers_holds_up_no_key) {
+    struct store_fixture fixture;
+    store_fixture_open(&fixture);
+    struct place place = store_fixture_place(&fixture, 0, span_of_string("stream"));
+    value_begin(&place, VALUE_STREAM);
+    stream_value_unpack(place.store, place.cell);
+    const struct produced old = {span_of_string("producer"), span_of_string("message"), {1, 0}};
+    const struct entry *stream = table_cell_element(*place.cell);
+    producers_put(place.store, stream_producers_for(place.store, stream_of(stream)), &old);
+    store_note_producers(place.store, 0, place.slot, stream);
+    for (unsigned i = 0; i < 50; i++) {
+        store_fixture_put(&fixture, 0, fixture_key("key", i).text, fixture.now_ms + PERIOD_MS / 2);
+    }
+    for (unsigned i = 0; i < 2 * PERIOD_MS; i++) {
+        store_fixture_advance(&fixture, 1);
+        expiry_step(fixture.store, fixture.now_ms, UNITS_MAX, sweep_live_producers, &fixture);
+    }
+    ck_assert_uint_gt(fixture.store->statistics.expired_messages, 1);
+    ck_assert_uint_eq(store_keys(fixture.store, 0), 1);
+    store_fixture_close(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         no_work_is_done_while_nothing_is_due,
@@ -451,6 +488,7 @@ int main(void) {
         a_clock_that_jumps_back_stops_nothing,
         a_bucket_hands_over_its_expired_entries_a_bounded_number_at_a_time,
         fields_that_are_kept_hold_up_no_key,
+        a_pass_over_live_producers_holds_up_no_key,
         expiry_agrees_with_a_model_under_random_changes,
     };
     return unit_run(unit_suite("expiry", tests, UNIT_COUNT(tests)));
