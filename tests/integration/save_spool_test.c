@@ -102,6 +102,18 @@ START_TEST(a_save_on_a_hung_disk_fails_before_memory_runs_out) {
 }
 END_TEST
 
+/* Writes about three times the lag at which writes wait, and checks the memory in between. */
+static void expect_paced_writes(const struct server *server, redisContext *client) {
+    for (int i = 0; i < 4; i++) {
+        write_much(client);
+        /* On a busy machine, a write of the spool can look like a hung disk. */
+        if (info(client, "mem_total_replication_buffers") > 56 * MIB) {
+            server_expect_log(server, "The disk is too slow");
+        }
+    }
+}
+
+/* The first case hangs the disk. The second lets the snapshot's thread complete the spool. */
 START_TEST(writes_wait_for_a_slow_disk_during_a_save_but_not_for_a_hung_one) {
     injection_begin();
     struct server servers[2] = {server_start(OPTIONS, NULL), server_start(OPTIONS, NULL)};
@@ -116,18 +128,16 @@ START_TEST(writes_wait_for_a_slow_disk_during_a_save_but_not_for_a_hung_one) {
     write_much(clients[0]);
     snprintf(faults->path_part, sizeof(faults->path_part), "-tail.part");
     faults->calls[INJECTION_WRITE].delay_us = 20000;
-    for (int i = 0; i < 3; i++) {
+    expect_paced_writes(&servers[0], clients[0]);
+    if (_i == 0) {
+        faults->calls[INJECTION_WRITE].stall = true;
         write_much(clients[0]);
-    }
-    expect_same(clients[0], clients[1]);
-    /* On a busy machine, a step of the spool can look like a hung disk. */
-    if (info(clients[0], "mem_total_replication_buffers") > 44 * MIB) {
+        write_much(clients[0]);
         server_expect_log(&servers[0], "The disk is too slow");
+    } else {
+        faults->calls[INJECTION_DIRECTORY].stall = false;
+        expect_paced_writes(&servers[0], clients[0]);
     }
-    faults->calls[INJECTION_WRITE].stall = true;
-    write_much(clients[0]);
-    write_much(clients[0]);
-    server_expect_log(&servers[0], "The disk is too slow");
     injection_heal_disk(&servers[0]);
     expect_info(clients[0], "rdb_bgsave_in_progress", 0);
     EXPECT_PART(clients[0], "rdb_last_bgsave_status:ok", "INFO persistence");
@@ -170,7 +180,8 @@ int main(void) {
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     tcase_add_loop_test(tcase, writes_during_a_save_leave_memory_and_reach_the_snapshot, 0, CASES);
     tcase_add_test(tcase, a_save_on_a_hung_disk_fails_before_memory_runs_out);
-    tcase_add_test(tcase, writes_wait_for_a_slow_disk_during_a_save_but_not_for_a_hung_one);
+    tcase_add_loop_test(tcase, writes_wait_for_a_slow_disk_during_a_save_but_not_for_a_hung_one, 0,
+                        2);
     tcase_add_test(tcase, a_script_larger_than_the_backlog_leaves_it_without_further_writes);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

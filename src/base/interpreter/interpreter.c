@@ -19,7 +19,7 @@
 
 /* Between runs, garbage may exceed the live memory by this much. */
 #define IDLE_GARBAGE_BYTES ((size_t)4 * 1024 * 1024)
-/* The same for the peak of a run. Smaller runs keep their spare memory for the next run. */
+/* A run whose peak exceeds the live memory by more than this has its spare memory freed. */
 #define IDLE_PEAK_BYTES (2 * IDLE_GARBAGE_BYTES)
 
 /* A run is checked again whenever it has grown by this much. */
@@ -28,8 +28,8 @@
 #define GROWTH_HEADROOM_BYTES (GROWTH_STEP_BYTES + GROWTH_STEP_BYTES / 2)
 _Static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes always fit");
 
-/* A run may always grow by this much. Otherwise a lack of memory would fail ordinary scripts after
- * they have removed elements, and the scripts that free memory. */
+/* A run may grow by about this much without available memory. Otherwise a lack of memory would fail
+ * ordinary scripts after they have removed elements, and the scripts that free memory. */
 #define ALLOWANCE_BYTES (2 * HEADROOM_SMALL_BYTES)
 
 /* A collection is repeated while it frees more than this part of the memory. */

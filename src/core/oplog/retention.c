@@ -67,9 +67,10 @@ uint64_t retention_skip_large_frame(const struct retention *retention, uint64_t 
 uint64_t retention_pace(struct retention_pace *pace, const struct pace_reading *reading) {
     const uint64_t limit = reading->needed_from + RETENTION_LAG_BYTES_MAX;
     if (reading->end < limit) {
-        *pace = (struct retention_pace){.behind_from = 0};
-    } else if (pace->behind_from != reading->needed_from) {
-        pace->behind_from = reading->needed_from;
+        *pace = (struct retention_pace){.is_behind = false};
+    } else if (!pace->is_behind || pace->progress != reading->progress) {
+        pace->is_behind = true;
+        pace->progress = reading->progress;
         pace->behind_us = reading->now_us;
     } else if (reading->now_us - pace->behind_us >= RETENTION_STALL_US) {
         pace->is_stalled = true;

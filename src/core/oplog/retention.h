@@ -60,13 +60,15 @@ uint64_t retention_skip_large_frame(const struct retention *retention, uint64_t 
 
 /* Zeroed when the snapshot begins. */
 struct retention_pace {
-    uint64_t behind_from; /* needed_from while the copy is too far behind, otherwise 0 */
-    int64_t behind_us;    /* since when the copy has stayed at behind_from */
-    bool is_stalled;      /* writes do not wait until the copy has caught up */
+    bool is_behind;    /* the copy is too far behind */
+    uint64_t progress; /* its last progress while it was behind ... */
+    int64_t behind_us; /* ... and when that was first seen */
+    bool is_stalled;   /* writes do not wait until the copy has caught up */
 };
 
 struct pace_reading {
     uint64_t needed_from; /* the WAL before this offset has been copied */
+    uint64_t progress;    /* changes with each write of the copy */
     uint64_t end;
     int64_t now_us;
 };

@@ -54,6 +54,9 @@ static int add_to_spool(struct snapshot_spool *spool, const struct buffer *chunk
     const struct iovec parts[] = {{&header, sizeof(header)}, {chunk->bytes, chunk->length}};
     const int error = spool->disk->write(spool->file, parts, 2, spool->size_bytes);
     spool->size_bytes += sizeof(header) + chunk->length;
+    if (spool->chunk_count != NULL) {
+        atomic_fetch_add(spool->chunk_count, 1);
+    }
     if (chunk->length > spool->chunk_bytes_max) {
         spool->chunk_bytes_max = chunk->length;
     }

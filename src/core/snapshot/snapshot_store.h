@@ -10,6 +10,8 @@
 #include "core/snapshot/snapshot_writer.h"
 #include "core/store/image/image.h"
 
+#include <stdatomic.h>
+
 /* Frames are put together into chunks of so many raw bytes, and the frame that passes them. */
 #define SNAPSHOT_TAIL_CHUNK_BYTES ((size_t)512 * 1024)
 
@@ -33,7 +35,8 @@ struct snapshot_spool {
     const struct disk *disk;
     struct disk_file *file;
     uint64_t size_bytes;
-    uint64_t chunk_bytes_max; /* a corrupt length cannot make the reader allocate more */
+    uint64_t chunk_bytes_max;           /* a corrupt length cannot make the reader allocate more */
+    atomic_uint_least64_t *chunk_count; /* shows the progress to other threads; may be NULL */
 };
 
 /* Appends these frames. After a failure, the spool is as before and can still be used. */

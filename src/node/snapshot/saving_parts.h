@@ -82,13 +82,15 @@ struct saving_undo {
 /* saving_spool.c */
 struct saving_spool {
     /* With the mutex. */
-    bool is_on;   /* the saving thread extends the spool */
-    bool is_busy; /* it does so now */
+    bool is_on;    /* the saving thread extends the spool */
+    bool is_busy;  /* it does so now */
+    bool is_paced; /* writes wait for the spool, also while the snapshot's thread completes it */
     struct retention_pace pace;
     /* For the saving thread while is_busy, and otherwise for the snapshot's thread. */
     struct snapshot_spool content;
     /* The running snapshot needs the WAL from here on, or RETENTION_NOBODY. Any thread reads it. */
     atomic_uint_least64_t needed_from;
+    atomic_uint_least64_t chunk_count; /* ever written to a spool */
 };
 
 struct saving {

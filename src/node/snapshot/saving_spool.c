@@ -18,11 +18,12 @@ static void update_limit(struct saving *saving, struct oplog *log) {
     struct saving_spool *spool = &saving->spool;
     mutex_lock(&saving->mutex);
     const struct pace_reading reading = {.needed_from = atomic_load(&spool->needed_from),
+                                         .progress = atomic_load(&spool->chunk_count),
                                          .end = oplog_end_position(log),
                                          .now_us = clock_monotonic_us()};
-    const uint64_t limit = spool->is_on ? retention_pace(&spool->pace, &reading) : 0;
+    const uint64_t limit = spool->is_paced ? retention_pace(&spool->pace, &reading) : 0;
     const bool has_changed = oplog_limit_end(log, limit);
-    const bool has_stalled = has_changed && limit == 0 && spool->is_on;
+    const bool has_stalled = has_changed && limit == 0 && spool->is_paced;
     mutex_unlock(&saving->mutex);
     if (has_stalled) {
         log_warning("The disk is too slow for the writes made during this save. They stay in "
@@ -30,6 +31,17 @@ static void update_limit(struct saving *saving, struct oplog *log) {
     }
     if (has_changed) {
         gate_progress(&saving->server->node);
+    }
+}
+
+/* Lets writes go on for the rest of this snapshot. Without the mutex. */
+static void end_pacing(struct saving *saving) {
+    mutex_lock(&saving->mutex);
+    const bool was_paced = saving->spool.is_paced;
+    saving->spool.is_paced = false;
+    mutex_unlock(&saving->mutex);
+    if (was_paced) {
+        update_limit(saving, saving->log);
     }
 }
 
@@ -43,7 +55,8 @@ void saving_spool_begin(struct saving *saving) {
     mutex_lock(&saving->mutex);
     ASSERT(saving->spool.content.file == NULL);
     saving->spool.is_on = saving->log_kind == SAVING_LOG_MEMORY;
-    saving->spool.pace = (struct retention_pace){.behind_from = 0};
+    saving->spool.is_paced = saving->spool.is_on;
+    saving->spool.pace = (struct retention_pace){.is_behind = false};
     atomic_store(&saving->spool.needed_from, saving->begin);
     mutex_unlock(&saving->mutex);
 }
@@ -68,6 +81,7 @@ static int open_file(struct saving *saving) {
     saving_temporary_name(saving->server, SAVING_TEMPORARY_SPOOL, name);
     int error = 0;
     *content = (struct snapshot_spool){.disk = disk,
+                                       .chunk_count = &saving->spool.chunk_count,
                                        .file = disk->open(disk->context, name, true, &error)};
     if (content->file != NULL && (error = disk->remove(disk->context, name)) != 0) {
         disk->close(content->file);
@@ -97,7 +111,11 @@ static bool extend(struct saving *saving, uint64_t end) {
     error = error != 0 ? error : snapshot_spool_append(&saving->spool.content, &part);
     if (error == 0) {
         atomic_store(&saving->spool.needed_from, part.end);
-    } else if (saving_spool_error(saving, &report) == 0) {
+        update_limit(saving, saving->log);
+    } else {
+        end_pacing(saving);
+    }
+    if (error != 0 && saving_spool_error(saving, &report) == 0) {
         log_warning("Cannot move the writes made during this save to a temporary file: %s. They "
                     "stay in memory until the save ends. Check the disk.",
                     strerror(-error));
@@ -128,7 +146,6 @@ bool saving_spool_step(struct saving *saving) {
     spool->is_busy = true;
     mutex_unlock(&saving->mutex);
     const bool is_done = extend(saving, end);
-    update_limit(saving, saving->log);
     mutex_lock(&saving->mutex);
     spool->is_busy = false;
     spool->is_on &= is_done;
@@ -143,9 +160,6 @@ void saving_spool_stop(struct saving *saving) {
         mutex_wait(&saving->changed, &saving->mutex);
     }
     mutex_unlock(&saving->mutex);
-    if (saving->log != NULL) {
-        update_limit(saving, saving->log);
-    }
 }
 
 int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *writer, uint64_t end,
@@ -156,6 +170,7 @@ int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *write
     }
     const struct snapshot_tail rest = rest_of(saving, end, report);
     if (rest.begin == end) {
+        end_pacing(saving);
         atomic_store(&spool->needed_from, RETENTION_NOBODY);
     }
     int error = snapshot_write_spool(writer, &spool->content, report);
@@ -170,6 +185,7 @@ int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *write
 void saving_spool_end(struct saving *saving) {
     struct snapshot_spool *content = &saving->spool.content;
     saving_spool_stop(saving);
+    end_pacing(saving);
     atomic_store(&saving->spool.needed_from, RETENTION_NOBODY);
     if (content->file != NULL) {
         content->disk->close(content->file);

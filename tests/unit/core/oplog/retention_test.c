@@ -166,16 +166,16 @@ static uint64_t limit_of(struct retention_pace *pace, struct pace_reading readin
 START_TEST(writes_wait_for_a_slow_copy_but_not_for_a_stalled_one) {
     const uint64_t lag = RETENTION_LAG_BYTES_MAX;
     const int64_t stall = RETENTION_STALL_US;
-    struct retention_pace pace = {.behind_from = 0};
-    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){1, lag, 0}), 1 + lag);
+    struct retention_pace pace = {.is_behind = false};
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){0, 0, lag - 1, 0}), lag);
     /* The time in which nobody waited does not count, and progress restarts the wait. */
-    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){1, 2 * lag, 9 * stall}), 1 + lag);
-    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){1, 2 * lag, 10 * stall - 1}), 1 + lag);
-    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){2, 2 * lag, 10 * stall}), 2 + lag);
-    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){2, 2 * lag, 11 * stall}), 0);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){0, 0, 2 * lag, 9 * stall}), lag);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){0, 0, 2 * lag, 10 * stall - 1}), lag);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){0, 1, 2 * lag, 10 * stall}), lag);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){0, 1, 2 * lag, 11 * stall}), 0);
     /* After a stall, writes would otherwise wait until the whole lag is copied. */
-    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){3, 2 * lag, 12 * stall}), 0);
-    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){lag + 1, 2 * lag, 13 * stall}),
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){3, 2, 2 * lag, 12 * stall}), 0);
+    ck_assert_uint_eq(limit_of(&pace, (struct pace_reading){lag + 1, 3, 2 * lag, 13 * stall}),
                       2 * lag + 1);
 }
 END_TEST
