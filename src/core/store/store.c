@@ -92,6 +92,22 @@ static struct database *database_new(const struct store *store) {
     return database;
 }
 
+/* Returns tables for a database that gets its first key. Takes those of an empty database if
+ * enough are left, because a client can empty databases faster than they are dropped. */
+static struct database *database_obtain(struct store *store) {
+    uint32_t empty_count = 0;
+    /* An open cut refers to the databases by their addresses. */
+    for (uint32_t i = 0; store->open_cut == NULL && i < store->database_count; i++) {
+        struct database *database = store->databases[i];
+        if (database != NULL && database->keys == 0 && ++empty_count > EMPTY_DATABASES_KEPT) {
+            store->databases[i] = NULL;
+            store->is_dropped[i] = true;
+            return database;
+        }
+    }
+    return database_new(store);
+}
+
 static void database_free(struct database *database) {
     memory_free(database->slots);
     memory_free(database->expiries);
@@ -168,7 +184,7 @@ struct table_cell *store_add(struct store *store, uint32_t database_index, uint1
                              uint64_t hash, struct entry *entry) {
     struct database *database = store->databases[database_index];
     if (UNLIKELY(database == NULL)) {
-        database = database_new(store);
+        database = database_obtain(store);
         store->databases[database_index] = database;
     }
     uint32_t index = slot - store->slot_first;

@@ -135,7 +135,7 @@ struct store {
     uint32_t database_count;
     const struct database_set *sharded; /* borrowed; NULL means all. See spread_keys.h */
     struct database **databases; /* NULL: it has no keys and no tables; then as many, incoming */
-    /* By database: store_drop_empty_databases() has dropped it since its last flush. */
+    /* By database: it has lost its tables for being empty since its last flush. */
     bool *is_dropped;
     uint32_t change_count;
     uint32_t flush_count;       /* store_flush() so far, but for visible whole databases */
