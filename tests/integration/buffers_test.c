@@ -231,6 +231,30 @@ START_TEST(a_lack_of_memory_shortens_the_backlog_in_memory) {
 }
 END_TEST
 
+START_TEST(writes_that_cannot_be_logged_atomically_are_refused) {
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    struct server server =
+        server_start("--workers 1 --appendonly yes", "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    exhaust_memory(client, root);
+    expect_script(client, "OOM command not allowed: not enough memory to log",
+                  "local v = ('x'):rep(1e4) for i = 1, 1e4 do redis.call('set', 'k', v) end");
+    expect_script(client, "removed",
+                  "local v = ('x'):rep(1e4) for i = 1, 1e3 do redis.pcall('set', 'k', v) end "
+                  "redis.call('del', 'k') return 'removed'");
+    EXPECT(client, "+OK", "MULTI");
+    for (int i = 0; i < 600; i++) {
+        freeReplyObject(redisCommand(client, "SET k %010000d", i));
+    }
+    EXPECT_PART(client, "-EXECABORT Transaction discarded because of: OOM", "EXEC");
+    EXPECT(client, ":0", "EXISTS k");
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
 START_TEST(a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory) {
     static const char script[] = "for i = 1, 600 do redis.call('rpush', 'l', ('x'):rep(1e4)) end "
                                  "redis.call('set', 'n', #redis.call('lrange', 'l', 0, -1))";
@@ -431,6 +455,7 @@ int main(void) {
         maxmemory_bounds_repetitions_but_no_other_result,
         a_lack_of_memory_refuses_large_requests_and_loses_no_element,
         a_lack_of_memory_shortens_the_backlog_in_memory,
+        writes_that_cannot_be_logged_atomically_are_refused,
         a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,
         requests_and_unread_replies_stay_within_the_cgroup_limit,
         a_limited_address_space_does_not_end_the_server,

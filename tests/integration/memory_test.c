@@ -232,6 +232,54 @@ START_TEST(databases_without_keys_release_their_tables) {
 }
 END_TEST
 
+START_TEST(databases_that_are_emptied_at_once_share_their_tables) {
+    struct server server = server_start(server_worker_options[_i], "--databases 400",
+                                        "--maxmemory 32mb --maxmemory-policy allkeys-lru", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET kept value");
+    EXPECT(client, "+OK", "SET moved value EX 1000");
+    for (int i = 1; i < 400; i++) {
+        redisAppendCommand(client, "MOVE moved %d", i);
+        redisAppendCommand(client, "SELECT %d", i);
+    }
+    for (int i = 1; i < 400; i++) {
+        redisReply *reply = NULL;
+        ck_assert_int_eq(redisGetReply(client, (void **)&reply), REDIS_OK);
+        ck_assert_int_eq(reply->integer, 1);
+        freeReplyObject(reply);
+        ck_assert_int_eq(redisGetReply(client, (void **)&reply), REDIS_OK);
+        freeReplyObject(reply);
+    }
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+    EXPECT(client, ":1", "PEXPIRE moved 1");
+    eventually_int(info(client, "expired_keys"), ==, 1);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+static const char *const library_endings[] = {"FUNCTION FLUSH", "FUNCTION DELETE l",
+                                              "FCALL clear 0"};
+
+START_TEST(library_variables_are_freed_without_further_calls) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    for (size_t i = 0; i < UNIT_COUNT(library_endings); i++) {
+        freeReplyObject(redisCommand(
+            client, "FUNCTION LOAD %s",
+            "#!lua name=l\nlocal t = {} redis.register_function('clear', function() t = {} end) "
+            "redis.register_function('grow', function() "
+            "for i = 1, 2000 do t[i] = ('x'):rep(1e4) .. i end return 1 end)"));
+        EXPECT(client, ":1", "FCALL grow 0");
+        ck_assert_int_gt(info(client, "used_memory_lua"), 20000000);
+        client_ask(client, library_endings[i]);
+        eventually_int(info(client, "used_memory_lua"), <, 1000000);
+    }
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 /* Starts the server again, and returns while it is still loading. */
 static void spawn(struct server *server, const char *option, ...) {
     va_list more;
@@ -296,6 +344,8 @@ int main(void) {
         memory_of_deleted_data_is_free_for_others_at_once,
         scripts_do_not_outrun_eviction,
         databases_without_keys_release_their_tables,
+        databases_that_are_emptied_at_once_share_their_tables,
+        library_variables_are_freed_without_further_calls,
         commands_during_loading_evict_nothing,
         a_restarted_cluster_primary_logs_all_its_evictions,
     };

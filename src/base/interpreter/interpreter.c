@@ -32,6 +32,11 @@ _Static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes alwa
  * ordinary scripts after they have removed elements, and the scripts that free memory. */
 #define ALLOWANCE_BYTES (2 * HEADROOM_SMALL_BYTES)
 
+/* The argument of Lua's collector for an idle step, which takes about a millisecond. */
+#define IDLE_STEP_KIB 128
+/* The cycle that is in progress may have marked an object before the last run dropped it. */
+#define IDLE_CYCLES 2
+
 /* A collection is repeated while it frees more than this part of the memory. */
 #define REPEAT_PART 8
 
@@ -333,6 +338,24 @@ bool interpreter_wants_collection(const struct interpreter *interpreter) {
     return interpreter->used_bytes > 2 * interpreter->live_bytes + IDLE_GARBAGE_BYTES ||
            interpreter->peak_bytes > 2 * interpreter->live_bytes + IDLE_PEAK_BYTES ||
            interpreter->used_bytes > halfway_bytes(interpreter) || interpreter->is_memory_short;
+}
+
+void interpreter_idle_step(struct interpreter *interpreter) {
+    const uint64_t runs = atomic_load_explicit(&interpreter->runs, memory_order_relaxed);
+    if (runs != interpreter->idle_runs) {
+        interpreter->idle_runs = runs;
+        interpreter->idle_cycles = IDLE_CYCLES;
+    }
+    if (interpreter->idle_cycles == 0 || interpreter->used_bytes <= IDLE_PEAK_BYTES) {
+        return;
+    }
+    if (interpreter->peak_bytes < interpreter->used_bytes) {
+        interpreter->peak_bytes = interpreter->used_bytes;
+    }
+    if (lua_gc(interpreter->lua, LUA_GCSTEP, IDLE_STEP_KIB) != 0) {
+        interpreter->idle_cycles--;
+        interpreter->live_bytes = interpreter->used_bytes;
+    }
 }
 
 void interpreter_note_garbage(struct interpreter *interpreter, size_t bytes) {

@@ -73,6 +73,8 @@ struct interpreter {
     bool is_running;            /* then the memory has a limit */
     bool is_watched;            /* interpreter_be_watched() */
     atomic_uint_least64_t runs; /* twice those that have ended, and one for one under way */
+    uint64_t idle_runs;         /* `runs` at the last interpreter_idle_step() */
+    uint32_t idle_cycles;       /* cycles of the collector that those steps have yet to complete */
     bool is_ending;
     bool checks_headroom; /* set by the owner: the available memory limits a run, too */
     bool is_memory_short; /* little memory is available, so garbage must be collected */
@@ -137,6 +139,9 @@ void interpreter_collect(struct interpreter *interpreter);
 /* Returns whether there may be enough garbage to justify a full collection between runs. The
  * threshold grows with the live memory, so collections cost a constant time per allocated byte. */
 bool interpreter_wants_collection(const struct interpreter *interpreter);
+/* Takes a short step of Lua's collector between runs, until the garbage of the last run is found.
+ * For an owner whose runs can drop live memory, which no threshold of growth would notice. */
+void interpreter_idle_step(struct interpreter *interpreter);
 /* Reports that the owner has dropped its references to at most so many bytes. */
 void interpreter_note_garbage(struct interpreter *interpreter, size_t bytes);
 

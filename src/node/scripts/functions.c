@@ -315,6 +315,12 @@ bool functions_are_current(const struct machine *machine, const struct libraries
     return set->is_known && set->version == libraries->version;
 }
 
+void functions_drop_outdated(struct machine *machine, const struct libraries *libraries) {
+    if (!functions_are_current(machine, libraries)) {
+        drop_all(machine);
+    }
+}
+
 void functions_follow(struct machine *machine, const struct libraries *libraries) {
     struct function_set *set = &machine->libraries;
     if (functions_are_current(machine, libraries)) {

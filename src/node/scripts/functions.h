@@ -56,6 +56,8 @@ void functions_close(struct machine *machine);
 
 /* The libraries have not changed since the machine has made functions of them. Any thread. */
 bool functions_are_current(const struct machine *machine, const struct libraries *libraries);
+/* Drops the machine's functions if the libraries have changed. Their variables become garbage. */
+void functions_drop_outdated(struct machine *machine, const struct libraries *libraries);
 /* Makes the machine's functions anew if they have. */
 void functions_follow(struct machine *machine, const struct libraries *libraries);
 struct function *functions_find(const struct machine *machine, struct span name);

@@ -35,6 +35,18 @@ struct machine *scripts_machine(struct worker *worker) {
     return *machine;
 }
 
+void scripts_release_memory(struct worker *worker) {
+    struct machine *machine = worker->node->scripts->machines[worker->index];
+    if (machine == NULL || machine->run != NULL) {
+        return;
+    }
+    functions_drop_outdated(machine, scripts_libraries(worker->node));
+    if (!list_is_empty(&machine->libraries.libraries)) {
+        interpreter_idle_step(machine->interpreter);
+    }
+    machine_limit_garbage(machine);
+}
+
 /* Loads the current libraries into every machine. All other workers must be stopped. */
 static void follow_everywhere(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {

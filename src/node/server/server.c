@@ -145,6 +145,7 @@ static void node_init(struct server *server) {
     node->take_scrape = web_take_scrape;
     node->report_flush = page_take_flush;
     node->read_identity = replica_lend_identity;
+    node->release_script_memory = scripts_release_memory;
     node->script_texts = &eval_script_texts;
     remote_setup(node);
     node->links = link_clients(server);

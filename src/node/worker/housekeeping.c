@@ -193,6 +193,9 @@ void housekeeping_tick(struct worker *worker) {
     notices_settle_losses(worker);
     client_eviction_step(worker);
     hot_keys_cron(worker);
+    if (worker->node->release_script_memory != NULL) {
+        worker->node->release_script_memory(worker);
+    }
     rest(worker);
     publish_counters(worker);
     if (worker->index == 0) {

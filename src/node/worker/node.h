@@ -272,6 +272,8 @@ struct node {
     void (*cron)(struct node *node);
     /* node_measure_memory(), or NULL: the figures of memory stay as they are. */
     void (*measure_memory)(struct node *node);
+    /* scripts_release_memory(), or NULL. */
+    void (*release_script_memory)(struct worker *worker);
 
     uint64_t constants_checksum; /* of all fields above, when the workers started */
 

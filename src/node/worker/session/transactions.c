@@ -1,10 +1,12 @@
 #include "node/worker/session/transactions.h"
 
+#include "base/headroom.h"
 #include "base/memory.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/dispatch.h"
+#include "node/worker/gate.h"
 #include "node/worker/pubsub/returned_messages.h"
 
 /* ---- what EXEC needs ---- */
@@ -251,8 +253,18 @@ void transaction_run(struct session *session) {
     connection->transaction = transaction;
 }
 
-/* Runs the queue, unless a command was refused or a watched key has changed. For a part of a
- * transaction over shards, EXEC is its next step. */
+/* Returns whether the queued writes are too large to be logged. A transaction that has already run
+ * on another node or on a Redis primary cannot be refused. */
+static bool lacks_memory(const struct worker *worker, const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    return UNLIKELY(transaction->queued_bytes > HEADROOM_SMALL_BYTES) &&
+           transaction->answers == NULL && (connection->flags & CONNECTION_IMPORTS) == 0 &&
+           (transaction_flags(worker, connection) & COMMAND_DENY_OOM) != 0 &&
+           !gate_batch_fits(worker, transaction->queued_bytes);
+}
+
+/* Runs the queue, unless a command was refused, a watched key has changed or memory is lacking. For
+ * a part of a transaction over shards, EXEC is its next step. */
 static void exec_command(struct session *session) {
     struct connection *connection = session->connection;
     struct transaction *transaction = connection->transaction;
@@ -268,6 +280,8 @@ static void exec_command(struct session *session) {
         reply_error(session->reply, "EXECABORT Transaction discarded because of previous errors.");
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
+    } else if (lacks_memory(session->worker, connection)) {
+        reply_error(session->reply, "EXECABORT Transaction discarded because of: " GATE_BATCH_OOM);
     } else {
         transaction_forget_watched(session->worker, transaction);
         transaction_run(session);
