@@ -231,18 +231,35 @@ START_TEST(a_lack_of_memory_shortens_the_backlog_in_memory) {
 }
 END_TEST
 
-START_TEST(writes_that_cannot_be_logged_atomically_are_refused) {
+START_TEST(writes_whose_log_records_lack_memory_are_refused) {
     char root[UNIT_FOLDER_BYTES];
     unit_folder_make(root);
     struct server server =
         server_start("--workers 1 --appendonly yes", "--control-group-root", root, NULL);
     redisContext *client = server_connect(&server);
     exhaust_memory(client, root);
-    expect_script(client, "OOM command not allowed: not enough memory to log",
+    expect_script(client, "OOM command not allowed: not enough memory for its log",
                   "local v = ('x'):rep(1e4) for i = 1, 1e4 do redis.call('set', 'k', v) end");
     expect_script(client, "removed",
                   "local v = ('x'):rep(1e4) for i = 1, 1e3 do redis.pcall('set', 'k', v) end "
                   "redis.call('del', 'k') return 'removed'");
+    expect_script(client, "OOM",
+                  "local k = ('x'):rep(1e4) redis.call('set', k, 1) "
+                  "for i = 1, 1e4 do redis.call('expire', k, 1000 + i) end");
+    /* Results count too, but earlier records do not make a small script fail. */
+    expect_script(client, "filled",
+                  "for i = 1, 100 do redis.call('rpush', 'l', ('x'):rep(1e4)) end return 'filled'");
+    EXPECT(client, "+OK", "MULTI");
+    for (int i = 0; i < 20; i++) {
+        EXPECT(client, "+QUEUED", "COPY l copy REPLACE");
+    }
+    EXPECT(client, "+QUEUED", "EVAL return(redis.call('rpush','m',redis.call('lpop','l'))) 0");
+    redisReply *replies = redisCommand(client, "EXEC");
+    ck_assert_uint_eq(replies->elements, 21);
+    ck_assert_int_eq(replies->element[0]->type, REDIS_REPLY_INTEGER);
+    ck_assert_int_eq(replies->element[19]->type, REDIS_REPLY_ERROR);
+    ck_assert_int_eq(replies->element[20]->type, REDIS_REPLY_INTEGER);
+    freeReplyObject(replies);
     EXPECT(client, "+OK", "MULTI");
     for (int i = 0; i < 600; i++) {
         freeReplyObject(redisCommand(client, "SET k %010000d", i));
@@ -455,7 +472,7 @@ int main(void) {
         maxmemory_bounds_repetitions_but_no_other_result,
         a_lack_of_memory_refuses_large_requests_and_loses_no_element,
         a_lack_of_memory_shortens_the_backlog_in_memory,
-        writes_that_cannot_be_logged_atomically_are_refused,
+        writes_whose_log_records_lack_memory_are_refused,
         a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,
         requests_and_unread_replies_stay_within_the_cgroup_limit,
         a_limited_address_space_does_not_end_the_server,

@@ -32,7 +32,7 @@ _Static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes alwa
  * ordinary scripts after they have removed elements, and the scripts that free memory. */
 #define ALLOWANCE_BYTES (2 * HEADROOM_SMALL_BYTES)
 
-/* The argument of Lua's collector for an idle step, which takes about a millisecond. */
+/* The argument of Lua's collector for an idle step, which usually takes a millisecond. */
 #define IDLE_STEP_KIB 128
 /* The cycle that is in progress may have marked an object before the last run dropped it. */
 #define IDLE_CYCLES 2
@@ -344,9 +344,10 @@ void interpreter_idle_step(struct interpreter *interpreter) {
     const uint64_t runs = atomic_load_explicit(&interpreter->runs, memory_order_relaxed);
     if (runs != interpreter->idle_runs) {
         interpreter->idle_runs = runs;
-        interpreter->idle_cycles = IDLE_CYCLES;
+        interpreter->idle_cycles = interpreter->used_bytes > IDLE_PEAK_BYTES ? IDLE_CYCLES : 0;
+        return; /* Runs that follow would have to continue the cycle. */
     }
-    if (interpreter->idle_cycles == 0 || interpreter->used_bytes <= IDLE_PEAK_BYTES) {
+    if (interpreter->idle_cycles == 0) {
         return;
     }
     if (interpreter->peak_bytes < interpreter->used_bytes) {

@@ -92,8 +92,8 @@ static struct database *database_new(const struct store *store) {
     return database;
 }
 
-/* Returns tables for a database that gets its first key. Takes those of an empty database if
- * enough are left, because a client can empty databases faster than they are dropped. */
+/* Returns tables for a database that gets its first key. Takes those of an empty database beyond
+ * EMPTY_DATABASES_KEPT, because a client can empty databases faster than they are dropped. */
 static struct database *database_obtain(struct store *store) {
     uint32_t empty_count = 0;
     /* An open cut refers to the databases by their addresses. */

@@ -236,7 +236,7 @@ static inline struct table_cell *store_find(const struct store *store, uint32_t 
 bool store_has(const struct store *store, uint32_t database, struct span key, int64_t now_ms);
 
 /* Takes in an entry whose key is not there yet; answers its cell. The table takes its steps of
- * growth after the insertion. */
+ * growth after the insertion. Another database that is empty may lose its tables. */
 struct table_cell *store_add(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
                              struct entry *entry);
 /* Takes the entry of this cell out and frees it with its value. */

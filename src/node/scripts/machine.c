@@ -10,6 +10,7 @@
 #include "node/scripts/lua_reply.h"
 #include "node/scripts/redis_table.h"
 #include "node/scripts/scripts.h"
+#include "node/worker/batch_memory.h"
 #include "node/worker/remote.h"
 
 #include <lauxlib.h>
@@ -338,6 +339,8 @@ void machine_run(struct machine *machine, struct script_run *run) {
     interpreter->checks_headroom =
         (connection->flags & CONNECTION_IMPORTS) == 0 &&
         ((connection->flags & CONNECTION_IN_EXEC) == 0 || !remote_step_of(connection).runs_part);
+    run->batch_allowed_bytes =
+        interpreter->checks_headroom ? batch_memory_allowance(run->worker) : SIZE_MAX;
     int status = interpreter_run(interpreter, machine->run_entry, run);
     interpreter->checks_headroom = false;
     connection->flags &= ~(unsigned)CONNECTION_IN_SCRIPT;

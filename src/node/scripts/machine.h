@@ -68,7 +68,7 @@ struct script_run {
     int client_protocol;        /* of the script's own answer */
     size_t client_bytes_max;    /* likewise: its commands answer the script whole */
     size_t client_memory_max;   /* likewise */
-    size_t batch_checked_bytes; /* the worker's batch may grow to this size without a check */
+    size_t batch_allowed_bytes; /* for batch_memory_admits() */
     int32_t slot;               /* in a cluster: of its keys so far, or -1 */
     struct script_footprint *footprint; /* in a cluster, during the run */
     struct reply_mark mark;

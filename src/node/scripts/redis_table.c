@@ -1,6 +1,5 @@
 #include "node/scripts/redis_table.h"
 
-#include "base/headroom.h"
 #include "base/hex.h"
 #include "base/interpreter/sandbox.h"
 #include "base/io/clock.h"
@@ -11,11 +10,10 @@
 #include "node/scripts/long_runs.h"
 #include "node/scripts/lua_reply.h"
 #include "node/scripts/machine.h"
-#include "node/scripts/scripts.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/admission.h"
+#include "node/worker/batch_memory.h"
 #include "node/worker/dispatch.h"
-#include "node/worker/gate.h"
 
 #include <lauxlib.h>
 #include <math.h>
@@ -136,22 +134,6 @@ static bool begin_command(struct script_run *run, const struct command *command)
     return true;
 }
 
-/* Returns whether the script's log records, which stay in memory until it ends, may grow further.
- * Commands that only remove data are always allowed. */
-static bool may_log(struct script_run *run, const struct command *command) {
-    const size_t bytes = oplog_batch_bytes(&run->worker->batch);
-    if (LIKELY(bytes <= HEADROOM_SMALL_BYTES) || bytes <= run->batch_checked_bytes ||
-        (command->flags & COMMAND_DENY_OOM) == 0 ||
-        !scripts_machine(run->worker)->interpreter->checks_headroom) {
-        return true;
-    }
-    if (!gate_batch_fits(run->worker, 0)) {
-        return false;
-    }
-    run->batch_checked_bytes = headroom_next_check(bytes);
-    return true;
-}
-
 /* Runs the command, or refuses it: one reply either way. False: the script has to end instead. */
 static bool execute(struct script_run *run, const struct span *args, uint32_t args_count) {
     struct worker *worker = run->worker;
@@ -186,8 +168,8 @@ static bool execute(struct script_run *run, const struct span *args, uint32_t ar
     if (!admission_for_script(worker, connection, &command, &admission)) {
         return true;
     }
-    if (UNLIKELY(!may_log(run, command.command->command))) {
-        admission_reject(worker, connection, command.command, GATE_BATCH_OOM);
+    if (!batch_memory_admits(worker, command.command->command, &run->batch_allowed_bytes)) {
+        admission_reject(worker, connection, command.command, BATCH_MEMORY_OOM);
         return true;
     }
     if (!begin_command(run, command.command->command)) {

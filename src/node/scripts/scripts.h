@@ -23,8 +23,8 @@ void scripts_free(struct scripts *scripts);
 
 /* The worker's machine, on its thread or while it stands still. */
 struct machine *scripts_machine(struct worker *worker);
-/* Frees the memory of deleted libraries, and of library variables that functions have cleared. No
- * further call may come that would free it. Called periodically on the worker's thread. */
+/* Frees the memory of deleted libraries, and of library variables that functions have cleared. An
+ * idle worker would otherwise keep it. Called periodically on the worker's thread. */
 void scripts_release_memory(struct worker *worker);
 /* The command's flags as a script with these (enum script_flag) declares them. */
 unsigned scripts_command_flags(const struct command *command, unsigned script_flags);

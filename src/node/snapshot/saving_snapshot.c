@@ -190,6 +190,7 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
         error = log_settle(saving->log);
     }
     if (error != 0) {
+        saving_spool_end(saving); /* Writes must not wait while the file is deleted. */
         snapshot_writer_abandon(writer);
         return error;
     }

@@ -169,8 +169,8 @@ int saving_spool_write_tail(struct saving *saving, struct snapshot_writer *write
            extend(saving, end)) {
     }
     const struct snapshot_tail rest = rest_of(saving, end, report);
+    end_pacing(saving);
     if (rest.begin == end) {
-        end_pacing(saving);
         atomic_store(&spool->needed_from, RETENTION_NOBODY);
     }
     int error = snapshot_write_spool(writer, &spool->content, report);

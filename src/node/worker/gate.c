@@ -1,6 +1,5 @@
 #include "node/worker/gate.h"
 
-#include "base/headroom.h"
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"
 #include "base/paging.h"
@@ -41,18 +40,6 @@ static void write_paged(struct oplog_batch *batch, struct effect_record entry) {
         oplog_batch_add_block(batch, block);
     }
     block_release(block);
-}
-
-bool gate_batch_fits(const struct worker *worker, size_t more_bytes) {
-    const struct node_state *state = node_state(worker->node);
-    const size_t bytes = oplog_batch_bytes(&worker->batch) + more_bytes;
-    if (state->log == NULL || bytes <= HEADROOM_SMALL_BYTES) {
-        return true;
-    }
-    /* A growing buffer may be copied, and a WAL in memory copies the blocks too. */
-    const size_t copied_bytes =
-        worker->batch.bytes.length + more_bytes + (state->log_memory != NULL ? bytes : 0);
-    return headroom_fits(copied_bytes + headroom_next_check(bytes) - bytes + HEADROOM_SMALL_BYTES);
 }
 
 /* Observes an effect on a primary: adds its log record to the worker's batch. */

@@ -145,11 +145,4 @@ void gate_deny_each(struct connection *connection, const struct reply *held, int
 /* The log made progress: wakes the workers that wait for it. Any thread. */
 void gate_progress(void *node);
 
-#define GATE_BATCH_OOM "OOM command not allowed: not enough memory to log these writes atomically"
-
-/* Returns whether the available memory suffices to log the worker's batch with so many more bytes.
- * The records of a script or transaction stay in the batch until it ends. The answer holds until
- * the batch reaches headroom_next_check(). */
-bool gate_batch_fits(const struct worker *worker, size_t more_bytes);
-
 #endif

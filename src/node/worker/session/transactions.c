@@ -1,12 +1,11 @@
 #include "node/worker/session/transactions.h"
 
-#include "base/headroom.h"
 #include "base/memory.h"
 #include "node/worker/admission.h"
+#include "node/worker/batch_memory.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/dispatch.h"
-#include "node/worker/gate.h"
 #include "node/worker/pubsub/returned_messages.h"
 
 /* ---- what EXEC needs ---- */
@@ -201,6 +200,14 @@ static void refuse_cut_read(struct reply *reply, const struct queued_command *qu
     }
 }
 
+/* Returns whether a lack of memory may refuse the transaction's writes. It may not if they have
+ * succeeded on other nodes or on a Redis primary. */
+static bool is_refusable(const struct connection *connection,
+                         const struct transaction *transaction) {
+    return !transaction->is_part && transaction->answers == NULL &&
+           (connection->flags & CONNECTION_IMPORTS) == 0;
+}
+
 /* As in Redis, CLIENT REPLY holds from the queued command that it is on: EXEC's header and the
  * replies before it have been given. Nor is there a reply behind that of a command that has killed
  * the connection, or has filled its output. */
@@ -211,6 +218,11 @@ static void run_queue(struct session *session, const struct transaction *transac
     struct reply_mark answered = {.at = 0};
     struct span messages = buffer_span(&transaction->messages);
     bool was_killed = false;
+    /* EXEC has checked the arguments. Only results that far exceed them can be refused here. */
+    size_t allowed_bytes =
+        is_refusable(connection, transaction)
+            ? batch_memory_allowance(session->worker) + 2 * transaction->queued_bytes
+            : SIZE_MAX;
     for (uint32_t i = 0;; i++) {
         if (UNLIKELY(connection_is_silent(connection) || was_killed)) {
             reply_rewind(session->reply, mark);
@@ -227,6 +239,9 @@ static void run_queue(struct session *session, const struct transaction *transac
             answered = reply_skip(transaction->answers, begin);
             reply_append_part(session->reply, transaction->answers, begin, answered);
             returned_messages_pass(session->worker, session->connection, &messages, i + 1);
+        } else if (!batch_memory_admits(session->worker, queued->command->command,
+                                        &allowed_bytes)) {
+            admission_reject(session->worker, connection, queued->command, BATCH_MEMORY_OOM);
         } else if (transaction->is_part ||
                    admission_for_user(session->worker, connection, queued)) {
             dispatch_queued(session->worker, connection, queued);
@@ -253,16 +268,6 @@ void transaction_run(struct session *session) {
     connection->transaction = transaction;
 }
 
-/* Returns whether the queued writes are too large to be logged. A transaction that has already run
- * on another node or on a Redis primary cannot be refused. */
-static bool lacks_memory(const struct worker *worker, const struct connection *connection) {
-    const struct transaction *transaction = connection->transaction;
-    return UNLIKELY(transaction->queued_bytes > HEADROOM_SMALL_BYTES) &&
-           transaction->answers == NULL && (connection->flags & CONNECTION_IMPORTS) == 0 &&
-           (transaction_flags(worker, connection) & COMMAND_DENY_OOM) != 0 &&
-           !gate_batch_fits(worker, transaction->queued_bytes);
-}
-
 /* Runs the queue, unless a command was refused, a watched key has changed or memory is lacking. For
  * a part of a transaction over shards, EXEC is its next step. */
 static void exec_command(struct session *session) {
@@ -280,8 +285,10 @@ static void exec_command(struct session *session) {
         reply_error(session->reply, "EXECABORT Transaction discarded because of previous errors.");
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
-    } else if (lacks_memory(session->worker, connection)) {
-        reply_error(session->reply, "EXECABORT Transaction discarded because of: " GATE_BATCH_OOM);
+    } else if (is_refusable(connection, transaction) &&
+               !batch_memory_fits_transaction(session->worker, transaction)) {
+        reply_error(session->reply,
+                    "EXECABORT Transaction discarded because of: " BATCH_MEMORY_OOM);
     } else {
         transaction_forget_watched(session->worker, transaction);
         transaction_run(session);
