@@ -231,6 +231,19 @@ START_TEST(a_lack_of_memory_shortens_the_backlog_in_memory) {
 }
 END_TEST
 
+/* Repeats a command that logs a megabyte in one transaction. */
+static void expect_refused_halfway(redisContext *client, const char *command) {
+    EXPECT(client, "+OK", "MULTI");
+    for (int i = 0; i < 20; i++) {
+        EXPECT(client, "+QUEUED", command);
+    }
+    redisReply *replies = redisCommand(client, "EXEC");
+    ck_assert_uint_eq(replies->elements, 20);
+    ck_assert_int_eq(replies->element[0]->type, REDIS_REPLY_INTEGER);
+    ck_assert_int_eq(replies->element[19]->type, REDIS_REPLY_ERROR);
+    freeReplyObject(replies);
+}
+
 START_TEST(writes_whose_log_records_lack_memory_are_refused) {
     char root[UNIT_FOLDER_BYTES];
     unit_folder_make(root);
@@ -238,31 +251,30 @@ START_TEST(writes_whose_log_records_lack_memory_are_refused) {
         server_start("--workers 1 --appendonly yes", "--control-group-root", root, NULL);
     redisContext *client = server_connect(&server);
     exhaust_memory(client, root);
-    expect_script(client, "OOM command not allowed: not enough memory for its log",
+    expect_script(client, "OOM command not allowed: not enough memory for the log",
                   "local v = ('x'):rep(1e4) for i = 1, 1e4 do redis.call('set', 'k', v) end");
-    expect_script(client, "removed",
-                  "local v = ('x'):rep(1e4) for i = 1, 1e3 do redis.pcall('set', 'k', v) end "
-                  "redis.call('del', 'k') return 'removed'");
+    EXPECT(client, ":1", "DEL k");
     expect_script(client, "OOM",
                   "local k = ('x'):rep(1e4) redis.call('set', k, 1) "
                   "for i = 1, 1e4 do redis.call('expire', k, 1000 + i) end");
-    /* Results count too, but earlier records do not make a small script fail. */
     expect_script(client, "filled",
                   "for i = 1, 100 do redis.call('rpush', 'l', ('x'):rep(1e4)) end return 'filled'");
-    EXPECT(client, "+OK", "MULTI");
-    for (int i = 0; i < 20; i++) {
-        EXPECT(client, "+QUEUED", "COPY l copy REPLACE");
+    expect_refused_halfway(client, "COPY l copy REPLACE");
+    expect_refused_halfway(client, "EVAL return(redis.call('copy','l','copy','replace')) 0");
+    /* The records of earlier requests do not make a small script fail. */
+    for (int i = 0; i < 6; i++) {
+        redisAppendCommand(client, "COPY l copy REPLACE");
     }
-    EXPECT(client, "+QUEUED", "EVAL return(redis.call('rpush','m',redis.call('lpop','l'))) 0");
-    redisReply *replies = redisCommand(client, "EXEC");
-    ck_assert_uint_eq(replies->elements, 21);
-    ck_assert_int_eq(replies->element[0]->type, REDIS_REPLY_INTEGER);
-    ck_assert_int_eq(replies->element[19]->type, REDIS_REPLY_ERROR);
-    ck_assert_int_eq(replies->element[20]->type, REDIS_REPLY_INTEGER);
-    freeReplyObject(replies);
+    redisAppendCommand(client, "EVAL return(redis.call('rpush','m',redis.call('lpop','l'))) 0");
+    for (int i = 0; i < 7; i++) {
+        redisReply *reply = NULL;
+        ck_assert_int_eq(redisGetReply(client, (void **)&reply), REDIS_OK);
+        ck_assert_int_eq(reply->integer, 1);
+        freeReplyObject(reply);
+    }
     EXPECT(client, "+OK", "MULTI");
     for (int i = 0; i < 600; i++) {
-        freeReplyObject(redisCommand(client, "SET k %010000d", i));
+        freeReplyObject(redisCommand(client, "HSET k f %020000d", i));
     }
     EXPECT_PART(client, "-EXECABORT Transaction discarded because of: OOM", "EXEC");
     EXPECT(client, ":0", "EXISTS k");

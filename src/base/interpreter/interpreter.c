@@ -345,7 +345,7 @@ void interpreter_idle_step(struct interpreter *interpreter) {
     if (runs != interpreter->idle_runs) {
         interpreter->idle_runs = runs;
         interpreter->idle_cycles = interpreter->used_bytes > IDLE_PEAK_BYTES ? IDLE_CYCLES : 0;
-        return; /* Runs that follow would have to continue the cycle. */
+        return; /* The owner is busy. A cycle started now would slow down the next runs. */
     }
     if (interpreter->idle_cycles == 0) {
         return;

@@ -139,8 +139,8 @@ void interpreter_collect(struct interpreter *interpreter);
 /* Returns whether there may be enough garbage to justify a full collection between runs. The
  * threshold grows with the live memory, so collections cost a constant time per allocated byte. */
 bool interpreter_wants_collection(const struct interpreter *interpreter);
-/* Takes a step of Lua's collector if there was no run since the last call, until all garbage is
- * found. For an owner whose runs can drop live memory, which no threshold of growth notices. */
+/* Takes a step of Lua's collector if it has much memory and no run came since the last call.
+ * For an owner whose runs can drop live memory, which no threshold of growth notices. */
 void interpreter_idle_step(struct interpreter *interpreter);
 /* Reports that the owner has dropped its references to at most so many bytes. */
 void interpreter_note_garbage(struct interpreter *interpreter, size_t bytes);

@@ -44,7 +44,7 @@
 #define EXPIRY_WINDOW_ENTRIES 256
 /* Expired entries that one bucket hands over at a time. */
 #define EXPIRY_BUCKET_ENTRIES_MAX 64
-/* A step may exceed its budget by the end of what it began last, and by more for due streams. */
+/* Unless streams are due, a step exceeds its budget by this much at most. */
 #define EXPIRY_OVERSHOOT_UNITS (2 * EXPIRY_BUCKET_ENTRIES_MAX + 2 * EXPIRY_GROUP_UNITS)
 
 /* Must delete the entry, by an effect. If only fields of a hash have expired, it deletes

@@ -331,18 +331,22 @@ void machine_run(struct machine *machine, struct script_run *run) {
     run->mark = reply_mark_here(&connection->reply);
     machine->run = run;
     connection->flags |= CONNECTION_IN_SCRIPT;
-    if ((connection->flags & CONNECTION_IN_EXEC) == 0) {
+    const bool is_request = (connection->flags & CONNECTION_IN_EXEC) == 0;
+    if (is_request) {
         run->worker->time_us = 0;
     }
     /* An imported script has succeeded at its source, and a cross-shard transaction has committed
      * on other shards. A failure would drop the script's later writes. */
-    interpreter->checks_headroom =
-        (connection->flags & CONNECTION_IMPORTS) == 0 &&
-        ((connection->flags & CONNECTION_IN_EXEC) == 0 || !remote_step_of(connection).runs_part);
-    run->batch_allowed_bytes =
-        interpreter->checks_headroom ? batch_memory_allowance(run->worker) : SIZE_MAX;
+    interpreter->checks_headroom = (connection->flags & CONNECTION_IMPORTS) == 0 &&
+                                   (is_request || !remote_step_of(connection).runs_part);
+    if (is_request && interpreter->checks_headroom) {
+        batch_memory_begin(run->worker);
+    }
     int status = interpreter_run(interpreter, machine->run_entry, run);
     interpreter->checks_headroom = false;
+    if (is_request) {
+        batch_memory_end(run->worker);
+    }
     connection->flags &= ~(unsigned)CONNECTION_IN_SCRIPT;
     answer_client(run);
     connection->database = database;

@@ -60,16 +60,15 @@ struct script_run {
     bool is_committed; /* it runs long in a committed cross-shard transaction: long_runs.h */
     bool has_token;    /* it may write beside other workers: isolation.h */
     enum script_retry retry;
-    bool is_cut_short;          /* it was killed in such a transaction */
-    atomic_uint *stopped_runs;  /* its script's, or its function's */
-    int64_t began_us;           /* about: when the interpreter first looked up; 0: not yet */
-    int64_t served_us;          /* when other clients were last served */
-    int protocol;               /* of what redis.call() answers: redis.setresp() */
-    int client_protocol;        /* of the script's own answer */
-    size_t client_bytes_max;    /* likewise: its commands answer the script whole */
-    size_t client_memory_max;   /* likewise */
-    size_t batch_allowed_bytes; /* for batch_memory_admits() */
-    int32_t slot;               /* in a cluster: of its keys so far, or -1 */
+    bool is_cut_short;         /* it was killed in such a transaction */
+    atomic_uint *stopped_runs; /* its script's, or its function's */
+    int64_t began_us;          /* about: when the interpreter first looked up; 0: not yet */
+    int64_t served_us;         /* when other clients were last served */
+    int protocol;              /* of what redis.call() answers: redis.setresp() */
+    int client_protocol;       /* of the script's own answer */
+    size_t client_bytes_max;   /* likewise: its commands answer the script whole */
+    size_t client_memory_max;  /* likewise */
+    int32_t slot;              /* in a cluster: of its keys so far, or -1 */
     struct script_footprint *footprint; /* in a cluster, during the run */
     struct reply_mark mark;
 };

@@ -168,7 +168,7 @@ static bool execute(struct script_run *run, const struct span *args, uint32_t ar
     if (!admission_for_script(worker, connection, &command, &admission)) {
         return true;
     }
-    if (!batch_memory_admits(worker, command.command->command, &run->batch_allowed_bytes)) {
+    if (!batch_memory_admit(worker, command.command->command)) {
         admission_reject(worker, connection, command.command, BATCH_MEMORY_OOM);
         return true;
     }

@@ -1,6 +1,11 @@
 #include "node/worker/batch_memory.h"
 
-/* The future size of a batch. */
+#include <string.h>
+
+/* A generous estimate of what a log record adds to each argument of its command. */
+#define ARGUMENT_OVERHEAD_BYTES 16
+
+/* The size of a batch. */
 struct batch_size {
     size_t bytes;
     size_t buffer_bytes; /* the part that is not in shared blocks */
@@ -21,37 +26,42 @@ static bool fits(const struct worker *worker, struct batch_size size) {
     return state->log == NULL || headroom_fits(copied_bytes + growth_bytes + HEADROOM_SMALL_BYTES);
 }
 
-bool batch_memory_fits_transaction(const struct worker *worker,
-                                   const struct transaction *transaction) {
+/* Adds a command's arguments to the size. The log shares the large value of SET, and may copy any
+ * other argument. */
+static void add_arguments(struct batch_size *size, const struct queued_command *queued) {
+    for (uint32_t i = 0; i < queued->args_count; i++) {
+        const size_t bytes = queued->args[i].length + ARGUMENT_OVERHEAD_BYTES;
+        const bool is_shared = queued->blocks != NULL && queued->blocks[i] != NULL &&
+                               strcmp(queued->command->command->name, "set") == 0;
+        size->bytes += bytes;
+        size->buffer_bytes += is_shared ? 0 : bytes;
+    }
+}
+
+bool batch_memory_reserve(struct worker *worker, const struct transaction *transaction) {
     if (LIKELY(transaction->queued_bytes <= HEADROOM_SMALL_BYTES)) {
+        worker->batch_allowed_bytes += transaction->queued_bytes;
         return true;
     }
-    const size_t allowed_bytes = batch_memory_allowance(worker);
     struct batch_size size = size_of(worker);
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
-        for (uint32_t arg = 0;
-             arg < queued->args_count && (queued->command->command->flags & COMMAND_DENY_OOM) != 0;
-             arg++) {
-            const size_t length = queued->args[arg].length;
-            size.bytes += length;
-            size.buffer_bytes += length < BLOCK_BYTES_MIN ? length : 0;
+        if (queued->args_count != 0 && (queued->command->command->flags & COMMAND_WRITE) != 0) {
+            add_arguments(&size, queued);
         }
     }
-    return size.bytes <= allowed_bytes || fits(worker, size);
-}
-
-bool batch_memory_check(const struct worker *worker, const struct command *command,
-                        size_t *allowed_bytes) {
-    const struct batch_size size = size_of(worker);
-    /* Writes that add no data get a second allowance, so that a script can clean up. */
-    const size_t extra_bytes = (command->flags & COMMAND_DENY_OOM) != 0 ? 0 : HEADROOM_SMALL_BYTES;
-    if ((command->flags & COMMAND_WRITE) == 0 || size.bytes <= *allowed_bytes + extra_bytes) {
-        return true;
-    }
-    if (!fits(worker, size)) {
+    if (size.bytes > worker->batch_allowed_bytes && !fits(worker, size)) {
         return false;
     }
-    *allowed_bytes = headroom_next_check(size.bytes);
+    worker->batch_allowed_bytes = size.bytes + HEADROOM_SMALL_BYTES;
     return true;
+}
+
+bool batch_memory_check(struct worker *worker) {
+    const struct batch_size size = size_of(worker);
+    worker->batch_is_refused = worker->batch_is_refused || !fits(worker, size);
+    if (!worker->batch_is_refused) {
+        worker->batch_allowed_bytes = headroom_next_check(size.bytes);
+    }
+    return !worker->batch_is_refused;
 }

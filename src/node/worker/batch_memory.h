@@ -2,8 +2,9 @@
  * until it ends. A few commands can write far more than they keep, so maxmemory does not bound the
  * batch. The available memory does (base/headroom.h).
  *
- * Writes that have succeeded elsewhere must not be checked: the caller exempts them. Thread: the
- * worker's.
+ * The checks apply between batch_memory_begin() and batch_memory_end(). A transaction and its
+ * scripts share one allowance. After a refusal, all later writes of the request are refused too.
+ * Writes that have succeeded elsewhere must run without checks. Thread: the worker's.
  */
 #ifndef TARN_WORKER_BATCH_MEMORY_H
 #define TARN_WORKER_BATCH_MEMORY_H
@@ -12,27 +13,31 @@
 #include "core/execute/transaction.h"
 #include "node/worker/worker.h"
 
-#define BATCH_MEMORY_OOM "OOM command not allowed: not enough memory for its log records"
+#define BATCH_MEMORY_OOM "OOM command not allowed: not enough memory for the log records"
 
-/* Returns whether the memory suffices to log the arguments of the transaction's writes. */
-bool batch_memory_fits_transaction(const struct worker *worker,
-                                   const struct transaction *transaction);
-
-/* Returns the batch size up to which a script or transaction that begins now needs no check. The
- * records of earlier requests must not make a small script fail halfway. */
-static inline size_t batch_memory_allowance(const struct worker *worker) {
-    return oplog_batch_bytes(&worker->batch) + HEADROOM_SMALL_BYTES;
+/* Begins the checks for a request. The records of earlier requests do not use up its allowance. */
+static inline void batch_memory_begin(struct worker *worker) {
+    worker->batch_allowed_bytes = oplog_batch_bytes(&worker->batch) + HEADROOM_SMALL_BYTES;
 }
 
-/* The slow path of batch_memory_admits(). */
-bool batch_memory_check(const struct worker *worker, const struct command *command,
-                        size_t *allowed_bytes);
+/* Raises the allowance by the arguments of a transaction's writes, so that only larger results can
+ * be refused halfway. Returns false if those arguments do not fit. */
+bool batch_memory_reserve(struct worker *worker, const struct transaction *transaction);
 
-/* Returns whether the next command may run. Raises *allowed_bytes if the memory suffices. */
-static inline bool batch_memory_admits(const struct worker *worker, const struct command *command,
-                                       size_t *allowed_bytes) {
-    return LIKELY(oplog_batch_bytes(&worker->batch) <= *allowed_bytes) ||
-           batch_memory_check(worker, command, allowed_bytes);
+/* The slow path of batch_memory_admit(). */
+bool batch_memory_check(struct worker *worker);
+
+/* Admits the request's next command. Returns false if it must be refused. */
+static inline bool batch_memory_admit(struct worker *worker, const struct command *command) {
+    return LIKELY(oplog_batch_bytes(&worker->batch) <= worker->batch_allowed_bytes) ||
+           worker->batch_allowed_bytes == 0 || (command->flags & COMMAND_WRITE) == 0 ||
+           batch_memory_check(worker);
+}
+
+/* Ends the checks. */
+static inline void batch_memory_end(struct worker *worker) {
+    worker->batch_allowed_bytes = 0;
+    worker->batch_is_refused = false;
 }
 
 #endif

@@ -200,12 +200,17 @@ static void refuse_cut_read(struct reply *reply, const struct queued_command *qu
     }
 }
 
-/* Returns whether a lack of memory may refuse the transaction's writes. It may not if they have
- * succeeded on other nodes or on a Redis primary. */
-static bool is_refusable(const struct connection *connection,
-                         const struct transaction *transaction) {
-    return !transaction->is_part && transaction->answers == NULL &&
-           (connection->flags & CONNECTION_IMPORTS) == 0;
+/* Checks the user's rights and the memory for a queued command. If it is refused, replies with the
+ * error and returns false. */
+static bool admit_queued(struct session *session, const struct queued_command *queued) {
+    if (!admission_for_user(session->worker, session->connection, queued)) {
+        return false;
+    }
+    if (!batch_memory_admit(session->worker, queued->command->command)) {
+        admission_reject(session->worker, session->connection, queued->command, BATCH_MEMORY_OOM);
+        return false;
+    }
+    return true;
 }
 
 /* As in Redis, CLIENT REPLY holds from the queued command that it is on: EXEC's header and the
@@ -218,11 +223,6 @@ static void run_queue(struct session *session, const struct transaction *transac
     struct reply_mark answered = {.at = 0};
     struct span messages = buffer_span(&transaction->messages);
     bool was_killed = false;
-    /* EXEC has checked the arguments. Only results that far exceed them can be refused here. */
-    size_t allowed_bytes =
-        is_refusable(connection, transaction)
-            ? batch_memory_allowance(session->worker) + 2 * transaction->queued_bytes
-            : SIZE_MAX;
     for (uint32_t i = 0;; i++) {
         if (UNLIKELY(connection_is_silent(connection) || was_killed)) {
             reply_rewind(session->reply, mark);
@@ -239,11 +239,7 @@ static void run_queue(struct session *session, const struct transaction *transac
             answered = reply_skip(transaction->answers, begin);
             reply_append_part(session->reply, transaction->answers, begin, answered);
             returned_messages_pass(session->worker, session->connection, &messages, i + 1);
-        } else if (!batch_memory_admits(session->worker, queued->command->command,
-                                        &allowed_bytes)) {
-            admission_reject(session->worker, connection, queued->command, BATCH_MEMORY_OOM);
-        } else if (transaction->is_part ||
-                   admission_for_user(session->worker, connection, queued)) {
+        } else if (transaction->is_part || admit_queued(session, queued)) {
             dispatch_queued(session->worker, connection, queued);
             if (UNLIKELY(session->reply->is_cut) && !transaction->is_part) {
                 refuse_cut_read(session->reply, queued, mark);
@@ -268,6 +264,16 @@ void transaction_run(struct session *session) {
     connection->transaction = transaction;
 }
 
+/* Begins the memory checks for the transaction's writes, unless they have succeeded on another node
+ * or on a Redis primary. Returns false if they do not fit. */
+static bool reserve_memory(struct worker *worker, const struct connection *connection) {
+    if (connection->transaction->answers != NULL || (connection->flags & CONNECTION_IMPORTS) != 0) {
+        return true;
+    }
+    batch_memory_begin(worker);
+    return batch_memory_reserve(worker, connection->transaction);
+}
+
 /* Runs the queue, unless a command was refused, a watched key has changed or memory is lacking. For
  * a part of a transaction over shards, EXEC is its next step. */
 static void exec_command(struct session *session) {
@@ -285,14 +291,14 @@ static void exec_command(struct session *session) {
         reply_error(session->reply, "EXECABORT Transaction discarded because of previous errors.");
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
-    } else if (is_refusable(connection, transaction) &&
-               !batch_memory_fits_transaction(session->worker, transaction)) {
+    } else if (!reserve_memory(session->worker, connection)) {
         reply_error(session->reply,
                     "EXECABORT Transaction discarded because of: " BATCH_MEMORY_OOM);
     } else {
         transaction_forget_watched(session->worker, transaction);
         transaction_run(session);
     }
+    batch_memory_end(session->worker);
     transaction_drop(session->worker, connection);
 }
 
