@@ -339,7 +339,7 @@ void machine_run(struct machine *machine, struct script_run *run) {
      * on other shards. A failure would drop the script's later writes. */
     interpreter->checks_headroom = (connection->flags & CONNECTION_IMPORTS) == 0 &&
                                    (is_request || !remote_step_of(connection).runs_part);
-    if (is_request && interpreter->checks_headroom) {
+    if (is_request) {
         batch_memory_begin(run->worker);
     }
     int status = interpreter_run(interpreter, machine->run_entry, run);

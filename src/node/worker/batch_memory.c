@@ -31,7 +31,7 @@ static bool fits(const struct worker *worker, struct batch_size size) {
 static void add_arguments(struct batch_size *size, const struct queued_command *queued) {
     for (uint32_t i = 0; i < queued->args_count; i++) {
         const size_t bytes = queued->args[i].length + ARGUMENT_OVERHEAD_BYTES;
-        const bool is_shared = queued->blocks != NULL && queued->blocks[i] != NULL &&
+        const bool is_shared = i == 2 && queued->blocks != NULL && queued->blocks[i] != NULL &&
                                strcmp(queued->command->command->name, "set") == 0;
         size->bytes += bytes;
         size->buffer_bytes += is_shared ? 0 : bytes;
@@ -46,7 +46,8 @@ bool batch_memory_reserve(struct worker *worker, const struct transaction *trans
     struct batch_size size = size_of(worker);
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
-        if (queued->args_count != 0 && (queued->command->command->flags & COMMAND_WRITE) != 0) {
+        const struct command *command = queued->command->command;
+        if ((command->flags & COMMAND_WRITE) != 0 || (command->rules & RULE_RUNS_SCRIPT) != 0) {
             add_arguments(&size, queued);
         }
     }

@@ -264,14 +264,25 @@ void transaction_run(struct session *session) {
     connection->transaction = transaction;
 }
 
-/* Begins the memory checks for the transaction's writes, unless they have succeeded on another node
- * or on a Redis primary. Returns false if they do not fit. */
-static bool reserve_memory(struct worker *worker, const struct connection *connection) {
-    if (connection->transaction->answers != NULL || (connection->flags & CONNECTION_IMPORTS) != 0) {
-        return true;
+/* Runs the queue if its writes fit in memory. A transaction that has run on another node needs no
+ * checks. Nor does one that runs inside a busy script, whose checks must stay as they are. */
+static void run_checked(struct session *session, struct transaction *transaction) {
+    struct worker *worker = session->worker;
+    const bool is_checked =
+        transaction->answers == NULL && node_state(worker->node)->busy_error == NULL;
+    if (is_checked) {
+        batch_memory_begin(worker);
     }
-    batch_memory_begin(worker);
-    return batch_memory_reserve(worker, connection->transaction);
+    if (is_checked && !batch_memory_reserve(worker, transaction)) {
+        reply_error(session->reply,
+                    "EXECABORT Transaction discarded because of: " BATCH_MEMORY_OOM);
+    } else {
+        transaction_forget_watched(worker, transaction);
+        transaction_run(session);
+    }
+    if (is_checked) {
+        batch_memory_end(worker);
+    }
 }
 
 /* Runs the queue, unless a command was refused, a watched key has changed or memory is lacking. For
@@ -291,14 +302,9 @@ static void exec_command(struct session *session) {
         reply_error(session->reply, "EXECABORT Transaction discarded because of previous errors.");
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
-    } else if (!reserve_memory(session->worker, connection)) {
-        reply_error(session->reply,
-                    "EXECABORT Transaction discarded because of: " BATCH_MEMORY_OOM);
     } else {
-        transaction_forget_watched(session->worker, transaction);
-        transaction_run(session);
+        run_checked(session, transaction);
     }
-    batch_memory_end(session->worker);
     transaction_drop(session->worker, connection);
 }
 
