@@ -11,6 +11,13 @@ static size_t surplus_slabs(const struct heap_class *class) {
                : class->free_objects / class->slab_objects;
 }
 
+/* Returns whether the class has a surplus slab that is not yet draining. Every step of a compaction
+ * asks this for all classes, so it avoids a division. */
+static bool can_drain(const struct heap_class *class) {
+    return class->slab_objects != 0 &&
+           class->free_objects >= (class->draining_count + (size_t)1) * class->slab_objects;
+}
+
 /* Returns the size of a slab for this many objects, or 0 for none. */
 static size_t slab_bytes_for(const struct heap_class *class, size_t objects, size_t grain) {
     return objects == 0 ? 0
@@ -115,7 +122,7 @@ size_t heap_drain_slabs(struct heap *heap, size_t count_max) {
     size_t count = 0;
     for (size_t i = 0; i < HEAP_CLASSES; i++) {
         struct heap_class *class = &heap->classes[i];
-        for (; count < count_max && surplus_slabs(class) > class->draining_count; count++) {
+        for (; count < count_max && can_drain(class); count++) {
             /* The free objects of a trim count as surplus, but cannot receive any object. */
             const struct heap_tail *tail = &heap->tails[i];
             struct heap_slab *slab =
@@ -124,7 +131,9 @@ size_t heap_drain_slabs(struct heap *heap, size_t count_max) {
             slab_retire(heap, slab);
         }
     }
-    if (excess_slack_bytes(heap, surplus_slab_bytes(heap)) > 0) {
+    /* Only a heap with short slabs trims. The others need not count their surplus. */
+    if (growth_of(heap) < HEAP_SLAB_BYTES &&
+        excess_slack_bytes(heap, surplus_slab_bytes(heap)) > 0) {
         const size_t grain = grain_of(heap);
         for (size_t i = 0; i < HEAP_CLASSES && count + TRIM_COUNT <= count_max; i++) {
             count += class_trim(heap, i, grain) ? TRIM_COUNT : 0;

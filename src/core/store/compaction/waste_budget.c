@@ -13,7 +13,7 @@ struct allowance {
 };
 
 static const struct allowance before_pass = {20, 2 * MIB};
-static const struct allowance during_pass = {80, 4 * MIB}; /* includes the overhead */
+static const struct allowance during_pass = {100, 5 * MIB}; /* includes the overhead */
 static const struct allowance during_pass_min = {20, 2 * MIB};
 static const struct allowance between_reviews = {4, 3 * MIB};
 static const struct allowance free_pages = {10, 8 * MIB};
@@ -32,12 +32,13 @@ static uint64_t excess(uint64_t bytes, uint64_t limit) {
     return larger(bytes, limit) - limit;
 }
 
-/* Returns the passes that each allocated byte pays for. The price rises with the square of the
- * waste, and its integral over the headroom is 1. So even if every allocated byte adds a byte of
- * waste, a whole pass is done before the headroom is used up. */
+/* Returns the passes that each allocated byte pays for. The price's integral over the headroom is
+ * 1. So even if every allocated byte adds a byte of waste, a whole pass is done before the headroom
+ * is used up. The price rises with the fourth power of the waste, because a later pass frees more
+ * memory for the same work. */
 static double price_of(uint64_t waste, uint64_t headroom) {
     const double share = waste < headroom ? (double)waste / (double)headroom : 1;
-    return 3 * share * share / (double)headroom;
+    return 5 * share * share * share * share / (double)headroom;
 }
 
 struct waste_budget waste_budget_of(const struct waste_figures *figures) {

@@ -313,7 +313,7 @@ START_TEST(a_pass_is_paid_for_before_the_waste_reaches_the_bound) {
             passes += budget.passes_per_byte * (double)budget.review_growth_bytes;
             figures.held += budget.review_growth_bytes;
         }
-        ck_assert_uint_lt(figures.held, size / 100 * 111 + 12 * MIB);
+        ck_assert_uint_lt(figures.held, size / 1000 * 1126 + 13 * MIB);
     }
 }
 END_TEST
