@@ -244,6 +244,14 @@ static void expect_refused_halfway(redisContext *client, const char *command) {
     freeReplyObject(replies);
 }
 
+/* Queues 12 MB of arguments for a command whose format takes one number. */
+static void queue_large_transaction(redisContext *client, const char *command) {
+    EXPECT(client, "+OK", "MULTI");
+    for (int i = 0; i < 600; i++) {
+        freeReplyObject(redisCommand(client, command, i));
+    }
+}
+
 START_TEST(writes_whose_log_records_lack_memory_are_refused) {
     char root[UNIT_FOLDER_BYTES];
     unit_folder_make(root);
@@ -272,12 +280,13 @@ START_TEST(writes_whose_log_records_lack_memory_are_refused) {
         ck_assert_int_eq(reply->integer, 1);
         freeReplyObject(reply);
     }
-    EXPECT(client, "+OK", "MULTI");
-    for (int i = 0; i < 600; i++) {
-        freeReplyObject(redisCommand(client, "HSET k f %020000d", i));
-    }
+    queue_large_transaction(client, "HSET k f %020000d");
+    EXPECT_PART(client, "-EXECABORT Transaction discarded because of: OOM", "EXEC");
+    queue_large_transaction(client, "EVAL return(redis.call('set','k',ARGV[1])) 0 %020000d");
     EXPECT_PART(client, "-EXECABORT Transaction discarded because of: OOM", "EXEC");
     EXPECT(client, ":0", "EXISTS k");
+    queue_large_transaction(client, "EVAL_RO return(#ARGV[1]) 0 %020000d");
+    EXPECT_PART(client, ":20000", "EXEC");
     redisFree(client);
     server_stop(&server);
     mock_groups_remove(root);

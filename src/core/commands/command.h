@@ -68,6 +68,7 @@ enum command_rule {
     RULE_RESTORES = 1 << 19,        /* RESTORE: a large payload takes several runs: restoring.h */
     RULE_READS_IN_STEPS = 1 << 20,  /* MGET: needs one store at a time; call_reach() */
     RULE_CHANGES_CONFIG = 1 << 21,  /* may commit overrides to the cluster before it runs */
+    RULE_SHARES_VALUE = 1 << 22,    /* SET: the WAL does not copy a large argument 2 */
 };
 
 /* ACL categories beyond those that follow from flags and group. */

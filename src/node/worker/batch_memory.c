@@ -1,7 +1,5 @@
 #include "node/worker/batch_memory.h"
 
-#include <string.h>
-
 /* A generous estimate of what a log record adds to each argument of its command. */
 #define ARGUMENT_OVERHEAD_BYTES 16
 
@@ -17,25 +15,32 @@ static struct batch_size size_of(const struct worker *worker) {
                                .buffer_bytes = worker->batch.bytes.length};
 }
 
-/* Returns whether such a batch can be logged, and can grow until its next check. A growing buffer
- * may be copied, and a WAL in memory copies the blocks too. */
+/* Returns whether the worker's batch can reach this size, be logged, and grow until its next check.
+ * A growing buffer may be copied, and a WAL in memory copies the blocks too. */
 static bool fits(const struct worker *worker, struct batch_size size) {
     const struct node_state *state = node_state(worker->node);
     const size_t copied_bytes = size.buffer_bytes + (state->log_memory != NULL ? size.bytes : 0);
-    const size_t growth_bytes = headroom_next_check(size.bytes) - size.bytes;
+    const size_t growth_bytes = (size.buffer_bytes - worker->batch.bytes.length) +
+                                (headroom_next_check(size.bytes) - size.bytes);
     return state->log == NULL || headroom_fits(copied_bytes + growth_bytes + HEADROOM_SMALL_BYTES);
 }
 
-/* Adds a command's arguments to the size. The log shares the large value of SET, and may copy any
- * other argument. */
+/* Adds a command's arguments to the size. The log may copy any of them, except for a large value
+ * that it shares with the store. */
 static void add_arguments(struct batch_size *size, const struct queued_command *queued) {
     for (uint32_t i = 0; i < queued->args_count; i++) {
         const size_t bytes = queued->args[i].length + ARGUMENT_OVERHEAD_BYTES;
         const bool is_shared = i == 2 && queued->blocks != NULL && queued->blocks[i] != NULL &&
-                               strcmp(queued->command->command->name, "set") == 0;
+                               (queued->command->command->rules & RULE_SHARES_VALUE) != 0;
         size->bytes += bytes;
         size->buffer_bytes += is_shared ? 0 : bytes;
     }
+}
+
+/* Returns whether the command can add log records. */
+static bool may_write(const struct command *command) {
+    return (command->flags & COMMAND_WRITE) != 0 ||
+           ((command->rules & RULE_RUNS_SCRIPT) != 0 && (command->flags & COMMAND_READONLY) == 0);
 }
 
 bool batch_memory_reserve(struct worker *worker, const struct transaction *transaction) {
@@ -46,8 +51,7 @@ bool batch_memory_reserve(struct worker *worker, const struct transaction *trans
     struct batch_size size = size_of(worker);
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
-        const struct command *command = queued->command->command;
-        if ((command->flags & COMMAND_WRITE) != 0 || (command->rules & RULE_RUNS_SCRIPT) != 0) {
+        if (may_write(queued->command->command)) {
             add_arguments(&size, queued);
         }
     }

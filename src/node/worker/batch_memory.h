@@ -20,8 +20,8 @@ static inline void batch_memory_begin(struct worker *worker) {
     worker->batch_allowed_bytes = oplog_batch_bytes(&worker->batch) + HEADROOM_SMALL_BYTES;
 }
 
-/* Raises the allowance by the arguments of a transaction's writes, so that only larger results can
- * be refused halfway. Returns false if those arguments do not fit. */
+/* Raises the allowance by the arguments of a transaction's writes and scripts, so that only larger
+ * results can be refused halfway. Returns false if those arguments do not fit. */
 bool batch_memory_reserve(struct worker *worker, const struct transaction *transaction);
 
 /* The slow path of batch_memory_admit(). */

@@ -462,6 +462,7 @@ const struct command string_commands[] = {
                   .begin = 1,
                   .step = 1,
                   .notes = "RW and ACCESS due to the optional `GET` argument"}},
+        .rules = RULE_SHARES_VALUE,
         .run = set,
         .skips_value = set_skips_value,
         .find_key_flags = set_key_flags,
