@@ -28,8 +28,8 @@
 #define GROWTH_HEADROOM_BYTES (GROWTH_STEP_BYTES + GROWTH_STEP_BYTES / 2)
 _Static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes always fit");
 
-/* A run may grow by about this much without available memory. Otherwise a lack of memory would fail
- * ordinary scripts after they have removed elements, and the scripts that free memory. */
+/* A run may grow by about this much even if no memory is available. Small scripts then still
+ * complete, so they neither lose the elements that they have popped, nor fail to delete keys. */
 #define ALLOWANCE_BYTES (2 * HEADROOM_SMALL_BYTES)
 
 /* The argument of Lua's collector for an idle step, which usually takes a millisecond. */

@@ -180,8 +180,8 @@ void oplog_expect_room(struct oplog *oplog, bool is_expected);
 bool oplog_lacks_room(struct oplog *oplog);
 /* Whoever wants to append must wait; progress() tells when it is over. Any thread, cheap. */
 bool oplog_is_full(const struct oplog *oplog);
-/* Makes the log count as full once its end reaches the position; 0 removes the limit. Returns
- * whether the limit changed, in which case the caller wakes those who wait. Any thread. */
+/* Makes oplog_is_full() return true once the log's end reaches the position; 0 removes the limit.
+ * Returns whether the limit changed. If so, the caller must wake the waiting writes. Any thread. */
 bool oplog_limit_end(struct oplog *oplog, uint64_t position);
 
 /* Replies wait for syncs. Any thread, cheap. */

@@ -49,8 +49,9 @@
 
 /* Must delete the entry, by an effect. If only fields of a hash have expired, it deletes
  * EXPIRY_BUCKET_ENTRIES_MAX of them at most, and counts them as expired_fields. It may keep them:
- * then it is asked again a little later. For a stream, it counts swept_producers and
- * expired_messages. The messages of one producer expire together, which can exceed any budget. */
+ * then it is asked again a little later. If only IDMP messages of a stream have expired, it deletes
+ * them, and counts swept_producers and expired_messages. It deletes all expired messages of a
+ * producer at once, so one call can exceed the step's budget. */
 typedef void expiry_function(void *context, uint32_t database, uint16_t slot,
                              const struct entry *entry);
 

@@ -92,20 +92,35 @@ static struct database *database_new(const struct store *store) {
     return database;
 }
 
-/* Returns tables for a database that gets its first key. Takes those of an empty database beyond
- * EMPTY_DATABASES_KEPT, because a client can empty databases faster than they are dropped. */
-static struct database *database_obtain(struct store *store) {
+/* Returns whether the database has tables but no keys. */
+static bool is_emptied(const struct store *store, uint32_t index) {
+    return store->databases[index] != NULL && store->databases[index]->keys == 0;
+}
+
+/* Returns the first emptied database beyond the EMPTY_DATABASES_KEPT that keep their tables, or
+ * database_count. There is none while a cut is open. The cut refers to the databases by their
+ * addresses, and would hold back writes for the long strings of a dropped one. */
+static uint32_t first_surplus_database(const struct store *store) {
     uint32_t empty_count = 0;
-    /* An open cut refers to the databases by their addresses. */
     for (uint32_t i = 0; store->open_cut == NULL && i < store->database_count; i++) {
-        struct database *database = store->databases[i];
-        if (database != NULL && database->keys == 0 && ++empty_count > EMPTY_DATABASES_KEPT) {
-            store->databases[i] = NULL;
-            store->is_dropped[i] = true;
-            return database;
+        if (is_emptied(store, i) && ++empty_count > EMPTY_DATABASES_KEPT) {
+            return i;
         }
     }
-    return database_new(store);
+    return store->database_count;
+}
+
+/* Returns tables for a database that gets its first key. Takes those of a surplus database, because
+ * a client can empty databases faster than they are dropped. */
+static struct database *database_obtain(struct store *store) {
+    const uint32_t surplus = first_surplus_database(store);
+    if (surplus == store->database_count) {
+        return database_new(store);
+    }
+    struct database *database = store->databases[surplus];
+    store->databases[surplus] = NULL;
+    store->is_dropped[surplus] = true;
+    return database;
 }
 
 static void database_free(struct database *database) {
@@ -371,11 +386,8 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
 }
 
 void store_drop_empty_databases(struct store *store) {
-    uint32_t empty_count = 0;
-    /* An open cut would count its long strings as changed, and hold back writes for them. */
-    for (uint32_t i = 0; store->open_cut == NULL && i < store->database_count; i++) {
-        if (store->databases[i] != NULL && store->databases[i]->keys == 0 &&
-            ++empty_count > EMPTY_DATABASES_KEPT) {
+    for (uint32_t i = first_surplus_database(store); i < store->database_count; i++) {
+        if (is_emptied(store, i)) {
             database_drop(store, i);
             store->is_dropped[i] = true;
         }

@@ -154,9 +154,10 @@ void config_observe(struct config *config, config_observer observer, void *conte
 
 /* CONFIG GET */
 
+/* Returns whether the pattern has no wildcard. */
 static bool is_plain(struct span pattern) {
     for (size_t i = 0; i < pattern.length; i++) {
-        if (strchr("*?[", pattern.bytes[i]) != NULL && pattern.bytes[i] != '\0') {
+        if (pattern.bytes[i] == '*' || pattern.bytes[i] == '?' || pattern.bytes[i] == '[') {
             return false;
         }
     }

@@ -13,7 +13,8 @@
 /* A snapshot with fewer writes than this needs no file. */
 #define SPOOL_BYTES_MIN ((uint64_t)2 * 1024 * 1024)
 
-/* Sets or removes the WAL's limit, and wakes the writes that may go on. Without the mutex. */
+/* Limits how far the WAL may run ahead of the spool, or removes that limit if the disk hangs or
+ * pacing has ended. Wakes the waiting writes after a change. The caller must not hold the mutex. */
 static void update_limit(struct saving *saving, struct oplog *log) {
     struct saving_spool *spool = &saving->spool;
     mutex_lock(&saving->mutex);

@@ -166,7 +166,7 @@ struct worker {
     bool private_may_refuse;    /* admission_may_refuse() */
     struct oplog_batch batch;   /* effects that are not appended yet */
     size_t batch_allowed_bytes; /* for batch_memory.h; 0 while the checks are off */
-    bool batch_is_refused;
+    bool batch_is_refused;      /* a memory check of the current request has failed */
     uint16_t changed_slots[SLOTS]; /* by those effects */
     uint32_t changed_count;
     bool has_changed_all;          /* by an effect of node scope */

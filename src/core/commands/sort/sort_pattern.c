@@ -33,12 +33,8 @@ struct sort_pattern sort_pattern_parse(struct span text) {
 }
 
 bool sort_pattern_find_slot(const struct sort_pattern *pattern, uint16_t *slot) {
-    struct span start = pattern->before;
-    const char *open = memchr(start.bytes, '{', start.length);
-    const char *close =
-        open == NULL ? NULL : memchr(open, '}', start.length - (size_t)(open - start.bytes));
-    *slot = slot_of_key(start);
-    return close != NULL && close != open + 1;
+    *slot = slot_of_key(pattern->before);
+    return slot_key_has_tag(pattern->before);
 }
 
 /* Reads a key that a pattern names. An expired key stays if its slot is pinned. */

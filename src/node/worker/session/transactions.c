@@ -286,7 +286,7 @@ static void run_checked(struct session *session, struct transaction *transaction
 }
 
 /* Runs the queue, unless a command was refused, a watched key has changed or memory is lacking. For
- * a part of a transaction over shards, EXEC is its next step. */
+ * a part of a cross-shard transaction, EXEC takes the next step instead. */
 static void exec_command(struct session *session) {
     struct connection *connection = session->connection;
     struct transaction *transaction = connection->transaction;
