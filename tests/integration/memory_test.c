@@ -269,7 +269,7 @@ START_TEST(library_variables_are_freed_without_further_calls) {
             client, "FUNCTION LOAD %s",
             "#!lua name=l\nlocal t = {} redis.register_function('clear', function() t = {} end) "
             "redis.register_function('grow', function() "
-            "for i = 1, 15e4 do t[i] = ('x'):rep(110) .. i end return 1 end)"));
+            "local s = ('x'):rep(1100) for i = 1, 2e4 do t[i] = s .. i end return 1 end)"));
         EXPECT(client, ":1", "FCALL grow 0");
         ck_assert_int_gt(info(client, "used_memory_lua"), 20000000);
         client_ask(client, library_endings[i]);

@@ -16,11 +16,12 @@
 
 /* Every write changes the result, so the snapshot can neither lack nor repeat one. */
 static void write_much(redisContext *client) {
+    static const char value[MIB / 4];
     for (int i = 0; i < 4 * WRITTEN_MIB; i++) {
-        redisReply *reply = redisCommand(client, "EVAL %s 0 %d",
-                                         "redis.call('SET', 'large', string.rep('v', 2^18)) "
+        redisReply *reply = redisCommand(client, "EVAL %s 0 %d %b",
+                                         "redis.call('SET', 'large', ARGV[2]) "
                                          "return redis.call('RPUSH', 'list', ARGV[1])",
-                                         i);
+                                         i, value, sizeof(value));
         ck_assert_int_eq(reply->type, REDIS_REPLY_INTEGER);
         freeReplyObject(reply);
     }
@@ -155,8 +156,8 @@ START_TEST(a_script_larger_than_the_backlog_leaves_it_without_further_writes) {
     wait_for_link(clients[1], true);
     expect_info(clients[1], "aof_rewrite_in_progress", 0);
     freeReplyObject(redisCommand(clients[0], "EVAL %s 0 %d",
-                                 "for i = 1, tonumber(ARGV[1]) do "
-                                 "redis.call('SET', 'large', string.rep('v', 2^20)) end",
+                                 "local value = string.rep('v', 2^20) for i = 1, tonumber(ARGV[1]) "
+                                 "do redis.call('SET', 'large', value) end",
                                  2 * WRITTEN_MIB));
     EXPECT(clients[0], ":1048576", "STRLEN large");
     expect_same(clients[0], clients[1]);

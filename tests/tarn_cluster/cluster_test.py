@@ -27,6 +27,7 @@ OPEN_SLOT = 77
 PATIENCE_SECONDS = 60
 PAUSE_SECONDS = 0.01
 WRITE_INTERVAL_SECONDS = 0.002
+CHECK_INTERVAL_SECONDS = 1  # each start of the tool takes about half a second of CPU time
 HOUR_MS = 3600000
 LARGE_BYTES = 10000
 # An RDB file with a = x in database 0, and b = y in database 1; without a checksum.
@@ -138,9 +139,11 @@ class Tool(unittest.TestCase):
     def becomes_well(self):
         """In redis-server, what nodes say changes by gossip."""
         def is_well():
-            return subprocess.run([os.path.join(TOP, "utils", "tarn-cluster"), "check"], check=False,
-                                  env={**os.environ, "TARN_NODE": self.nodes[-1].address},
-                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode == 0
+            status = subprocess.run([os.path.join(TOP, "utils", "tarn-cluster"), "check"], check=False,
+                                    env={**os.environ, "TARN_NODE": self.nodes[-1].address},
+                                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode
+            time.sleep(0 if status == 0 else CHECK_INTERVAL_SECONDS)
+            return status == 0
         wait_until("tarn-cluster check finds nothing", is_well)
 
     def is_whole(self, copy):
