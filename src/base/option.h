@@ -60,6 +60,7 @@ enum option_flag {
     OPTION_FILE_ONLY = 1 << 10,     /* CONFIG GET and CONFIG SET do not know it */
     OPTION_NAMES_FILE = 1 << 11,    /* CONFIG SET to the same value reads the file again */
     OPTION_SIZE_IN_REDIS = 1 << 12, /* Redis takes no percentage here, so its error names none */
+    OPTION_NOT_REPEATED = 1 << 13,  /* a list that users mistake for an additive one */
 };
 
 /* The offset of a row whose value nobody reads: server/config keeps it beside the structs. */

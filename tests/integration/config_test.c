@@ -414,6 +414,13 @@ START_TEST(the_configuration_that_results_is_printed) {
     process_expect(&end, 0, "\nrequirepass\n");
     process_expect(&end, 0, "\nrename-command \"FLUSHALL\" \"\"\n");
     ck_assert_ptr_null(strstr(end.output, "s3cr"));
+    file_write(folder, "conf", "cluster-peers 127.0.0.1:1\ncluster-peers 127.0.0.1:2\n");
+    end = process_run("--print-config", path, NULL);
+    process_expect(&end, 0, "WARNING: The option 'cluster-peers' is repeated");
+    file_write(folder, "conf", "cluster-peers 127.0.0.1:1\n");
+    end = process_run("--print-config", path, "--cluster-peers", "127.0.0.1:2", NULL);
+    process_expect(&end, 0, "\ncluster-peers ");
+    ck_assert_ptr_null(strstr(end.output, "is repeated"));
     file_remove(folder, "conf");
     ck_assert_int_eq(rmdir(folder), 0);
 }

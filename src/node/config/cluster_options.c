@@ -202,13 +202,14 @@ static const struct option rows[] = {
     BOOL("cluster-enabled", enabled, OPTION_IMMUTABLE, "no",
          "Runs the server in cluster mode. A new node starts as a single-node cluster until it "
          "joins another one."),
-    {ROW("cluster-peers", peers, OPTION_IMMUTABLE | OPTION_MULTI, "",
+    {ROW("cluster-peers", peers, OPTION_IMMUTABLE | OPTION_MULTI | OPTION_NOT_REPEATED, "",
          "Addresses of all nodes of this site, including this one, as HOST:PORT. Append @BUSPORT "
          "for a node that sets cluster-port. Empty nodes with the same list form a cluster by "
          "themselves, added nodes join it, and a node that has lost its disk returns as a replica. "
          "Implies cluster-enabled yes."),
      .type = OPTION_LIST, .max = PEER_ADDRESSES_MAX, .settle = settle_peers},
-    {ROW("cluster-remote-peers", remote_peers, OPTION_IMMUTABLE | OPTION_MULTI, "",
+    {ROW("cluster-remote-peers", remote_peers,
+         OPTION_IMMUTABLE | OPTION_MULTI | OPTION_NOT_REPEATED, "",
          "Addresses of some nodes in the other site, in the format of cluster-peers. An empty node "
          "joins their cluster. Changes the default of cluster-bootstrap to no."),
      .type = OPTION_LIST, .max = PEER_ADDRESSES_MAX, .settle = settle_peers},
@@ -225,9 +226,9 @@ static const struct option rows[] = {
         "Time in milliseconds after which an unreachable node is marked as failed. Values are "
         "clamped to the range 200 to 60000. An unreachable primary is replaced after a quarter of "
         "this time. A primary that is busy with one command is replaced after the full time, but "
-        "not before 30 seconds. The option also sets the heartbeat interval. When lowering it, "
-        "update all nodes together (within a tenth of the old timeout), for example with "
-        "tarn-cluster config. "
+        "not before 30 seconds. The option also sets the heartbeat interval, and values above "
+        "1000 extend the deadlines for connecting to other nodes. When lowering it, update all "
+        "nodes together (within a tenth of the old timeout), for example with tarn-cluster config. "
         "Otherwise, nodes that still use a much higher value can be marked as failed."),
     BOOL("cluster-shared-config", shared_config, OPTION_IMMUTABLE, "no",
          "Stores changes to users and shared options in the cluster when they are made at the "

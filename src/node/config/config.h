@@ -35,6 +35,11 @@ struct config *config_new(struct options *options, const struct command *const *
                           size_t families_count);
 void config_free(struct config *config);
 
+/* The start of a note about a probable mistake. */
+#define CONFIG_WARNING "WARNING: "
+/* Appends the lines of the notes that start with it. */
+void config_print_warnings(const struct buffer *notes, struct buffer *text);
+
 /* What the command line asks for. */
 enum config_request {
     CONFIG_REQUEST_RUN,

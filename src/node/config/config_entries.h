@@ -14,9 +14,10 @@
 struct config_entry {
     const struct option *row;
     void *place;
-    bool owns_place; /* the row has no field */
-    bool seen;       /* in the source that is being loaded: file or command line */
-    bool noted;      /* that it has no meaning here */
+    bool owns_place;  /* the row has no field */
+    bool seen;        /* in the source that is being loaded: file or command line */
+    bool is_argument; /* it was last seen on the command line */
+    bool noted;       /* that it has no meaning here */
     /* The value by files and command line, when they were last read: CONFIG SET leaves it alone. */
     struct buffer source_text;
     bool is_set;   /* at run time, when the file was written last: included files do not count */

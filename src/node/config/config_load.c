@@ -101,8 +101,11 @@ static bool sources_load(struct loading *loading, size_t first, bool reads_stand
     struct config *config = loading->config;
     source_start(config);
     if ((config->file[0] != '\0' && !loading_file(loading, config->file)) ||
-        (reads_standard_input && !standard_input_load(loading)) ||
-        !loading_arguments(loading, first) || !log_file_check(loading) ||
+        (reads_standard_input && !standard_input_load(loading))) {
+        return false;
+    }
+    loading->is_in_arguments = true;
+    if (!loading_arguments(loading, first) || !log_file_check(loading) ||
         !remote_peers_check(loading) || !loading_settle_users(loading)) {
         return false;
     }

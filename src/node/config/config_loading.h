@@ -23,6 +23,7 @@ struct loading {
     struct buffer *error;
     unsigned depth; /* of includes */
     unsigned files;
+    bool is_in_arguments; /* the files have been read */
 };
 
 /* Obeys the words of a line, but for `include`. */

@@ -48,6 +48,16 @@ void loading_note(struct loading *loading, const char *before, struct span name,
     buffer_free(&line);
 }
 
+void config_print_warnings(const struct buffer *notes, struct buffer *text) {
+    struct config_lines lines = config_lines_of(buffer_span(notes));
+    for (struct span line; config_lines_next(&lines, &line);) {
+        if (span_starts_with(line, span_of_string(CONFIG_WARNING))) {
+            buffer_append_span(text, line);
+            buffer_append_byte(text, '\n');
+        }
+    }
+}
+
 /* Notes that the option has no meaning, or that its number, given as FIRST, was lowered. */
 static void note(struct loading *loading, struct config_entry *entry, struct span first) {
     const struct option *row = entry->row;
@@ -106,6 +116,7 @@ static bool word_take(struct config_entry *entry, struct span word, struct buffe
     return done;
 }
 
+/* Loads one line of an option, and notes what the user should know about it. */
 static bool entry_load(struct loading *loading, struct config_entry *entry,
                        const struct span *arguments, size_t count, struct buffer *reason) {
     const struct option *row = entry->row;
@@ -132,7 +143,13 @@ static bool entry_load(struct loading *loading, struct config_entry *entry,
                                      "ignoring another value would be unsafe. Remove the line");
         return false;
     }
+    if ((row->flags & OPTION_NOT_REPEATED) != 0 && entry->seen &&
+        entry->is_argument == loading->is_in_arguments) {
+        loading_note(loading, CONFIG_WARNING "The option", span_of_string(row->name),
+                     "is repeated, and only its last line counts. List all addresses on one line");
+    }
     entry->seen = true;
+    entry->is_argument = loading->is_in_arguments;
     entry->is_given = true;
     note(loading, entry, first);
     return true;

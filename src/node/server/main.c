@@ -43,6 +43,9 @@ static int answer(enum config_request request, const struct config *config, cons
         buffer_append_string(&text, "The configuration is valid.\n");
         break;
     case CONFIG_REQUEST_PRINT_CONFIG:
+        config_print_warnings(notes, &text);
+        print(STDERR_FILENO, &text);
+        buffer_clear(&text);
         config_print_file(config, &text);
         break;
     case CONFIG_REQUEST_PRINT_NEW_CONFIG:

@@ -257,7 +257,9 @@ void server_log_lines(int level, const struct buffer *text) {
     while (at != end) {
         const char *line_end = memchr(at, '\n', (size_t)(end - at));
         size_t length = (size_t)((line_end == NULL ? end : line_end) - at);
-        log_write((enum log_level)level, "%.*s", (int)length, at);
+        const bool is_warning =
+            span_starts_with(span_of(at, length), span_of_string(CONFIG_WARNING));
+        log_write(is_warning ? LOG_WARNING : (enum log_level)level, "%.*s", (int)length, at);
         at = line_end == NULL ? end : line_end + 1;
     }
 }

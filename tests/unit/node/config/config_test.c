@@ -344,6 +344,14 @@ START_TEST(options_without_a_row_are_accepted) {
 }
 END_TEST
 
+START_TEST(repeated_peers_get_a_warning) {
+    ck_assert(loads("cluster-peers a:1 b:1\ncluster-remote-peers c:1\n"));
+    ck_assert_str_eq(text(&notes), "");
+    ck_assert(loads("cluster-peers a:1\ncluster-peers b:1\n"));
+    ck_assert_ptr_nonnull(strstr(text(&notes), "'cluster-peers' is repeated"));
+}
+END_TEST
+
 static const char *called(const char *name) {
     const struct command_entry *slot =
         command_table_find(config_command_table(config), span_of_string(name));
@@ -1219,6 +1227,7 @@ int main(void) {
         requirepass_protects_a_default_user_whose_line_says_nopass,
         a_later_line_replaces_a_user_and_an_empty_one_drops_all,
         options_without_a_row_are_accepted,
+        repeated_peers_get_a_warning,
         a_command_is_called_by_the_name_that_the_file_gives_it,
         an_option_without_meaning_is_noted_once_and_kept_as_it_was_set,
         save_lines_add_up_and_replace_the_default,
