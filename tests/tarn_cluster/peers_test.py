@@ -10,7 +10,9 @@ from http.client import HTTPConnection
 
 import redis
 from compat.cluster import wait_until
-from peer_nodes import Peer, PeersCase
+from peer_nodes import PASSWORD, Peer, PeersCase
+from tarn_cluster.cluster import read_cluster
+from tarn_cluster.link import Access, Address, NodeError
 from undo_test import TARN_SERVER
 
 
@@ -23,6 +25,8 @@ class Formation(PeersCase):
         first.start()
         third.await_reason(f"localhost:{second.port} to answer")
         self.assertFalse(third.is_ready())
+        fields = dict(line.split(":") for line in third.ask("CLUSTER", "INFO").splitlines())    # as redis-py does
+        self.assertIn(f"localhost%3A{second.port}", fields["cluster_peers_waiting_for"])
         with self.assertRaisesRegex(redis.ResponseError, "waiting for its cluster-peers"):
             third.ask("CLUSTER", "ADDSLOTS", 1)
         with self.assertRaisesRegex(redis.ResponseError, "waiting for its cluster-peers"):
@@ -36,6 +40,15 @@ class Formation(PeersCase):
             second.stop()
         second.start()
         self.await_health()
+
+    def test_the_tool_finds_a_peer_by_its_listed_name(self) -> None:
+        first, second, third = self.form()
+        third_id = third.ask("CLUSTER", "MYID")
+        third.stop()
+        cluster = read_cluster(Address("127.0.0.1", first.port), Access(password=PASSWORD))
+        self.assertEqual(cluster.find(f"localhost:{second.port}").id, second.ask("CLUSTER", "MYID"))
+        self.assertEqual(cluster.find(f"localhost:{third.port}").id, third_id)
+        self.assertRaisesRegex(NodeError, "matches no node", cluster.find, f"localhost:{third.metrics_port}")
 
     def test_a_forming_cluster_refuses_slots(self) -> None:
         first = self.configure(3)[0]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -133,17 +134,33 @@ class Cluster:
         return next((node for node in self.nodes.values() if node.whole_keys and ANCHOR in node.slots), None)
 
     def find(self, name: str, prefers_lost: bool = False) -> Node:
-        """A node by its address, its port, or the beginning of its ID, if only one fits. An emptied node that has
-        joined again shares its address with its lost predecessor."""
+        """A node by its address, its port, the beginning of its ID, or another name, if only one fits. An emptied node
+        that has joined again shares its address with its lost predecessor."""
         found = [node for node in self.nodes.values()
                  if name in (str(node.address), str(node.address.port))
-                 or len(name) >= 4 and node.id.startswith(name)]
+                 or len(name) >= 4 and node.id.startswith(name)] or self._named(name)
         if prefers_lost and len(found) > 1:
             found = [node for node in found if node.problem] or found
         if len(found) != 1:
             raise NodeError(f"'{name}' matches {'more than one' if found else 'no'} node in this cluster. The nodes are: "
                             + ", ".join(sorted(str(node.address) for node in self.nodes.values())))
         return found[0]
+
+    def _named(self, name: str) -> List[Node]:
+        """Returns the nodes that a HOST:PORT may mean: by announced host names, by the name's IP addresses, and the
+        node that answers there if cluster-peers lists the name. Another name may be that of a load balancer."""
+        addresses = parse_peers(name) if ":" in name else []
+        if len(addresses) != 1:
+            return []
+        address, answering_id, hosts = addresses[0], "", set()
+        with closing(Link(address, self.access)) as link, suppress(NodeError):
+            if address in read_peers(link):
+                answering_id = link.text("CLUSTER", "MYID")
+        with suppress(OSError, UnicodeError):
+            hosts = {row[4][0] for row in socket.getaddrinfo(address.host, address.port)}
+        return [node for node in self.nodes.values()
+                if node.id == answering_id or node.address.port == address.port
+                and (node.hostname == address.host or node.address.host in hosts)]
 
     def link(self, node: Node, answer_seconds_max: float = 10) -> Link:
         """A new connection to a node."""
@@ -202,6 +219,12 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True,
     return cluster
 
 
+def read_peers(link: Link) -> List[Address]:
+    """Returns the node's cluster-peers. A server without that option has none."""
+    reply = link.ask("CONFIG", "GET", "cluster-peers")
+    return parse_peers(reply[1].decode(errors="replace")) if reply else []
+
+
 def find_foreign_peer(node: Node, access: Access) -> Optional[Address]:
     """Returns a peer of a lone node with data, if the peer's cluster does not include the node and has more slots.
     A node with all slots may be the last survivor, so only a larger cluster that has a leader outranks it."""
@@ -218,7 +241,7 @@ def find_foreign_peer(node: Node, access: Access) -> Optional[Address]:
         return False
     peers: List[Address] = []
     with closing(Link(node.address, access)) as link, suppress(NodeError):
-        peers = parse_peers(link.ask("CONFIG", "GET", "cluster-peers")[1].decode(errors="replace"))
+        peers = read_peers(link)
     with ThreadPoolExecutor(READERS) as readers:
         return next((peer for peer, found in zip(peers, readers.map(is_foreign, peers)) if found), None)
 
@@ -256,10 +279,11 @@ def read_info(node: Node, link: Link) -> None:
     node.clock_ahead_seconds = clock - answered_at, clock - asked_at
 
 
-def _cluster_info(link: Link) -> Dict[str, str]:
-    """Returns the fields of CLUSTER INFO, or none if the node rejects the command."""
+def _with_cluster_info(info: Dict[str, str], link: Link) -> Dict[str, str]:
+    """Adds the fields of CLUSTER INFO, unless the node rejects the command. Where both have a field, that of INFO
+    wins, because CLUSTER INFO encodes colons."""
     state = link.ask_each([("CLUSTER", "INFO")])[0]
-    return parse_info(state.decode(errors="replace")) if isinstance(state, bytes) else {}
+    return {**parse_info(state.decode(errors="replace")), **info} if isinstance(state, bytes) else dict(info)
 
 
 def _count_owned_keys(node: Node, link: Link) -> Dict[int, int]:
@@ -282,7 +306,7 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         own = next(row for row in view if "myself" in row.flags)
         if own.id != node.id:
             if len(view) == 1:
-                own.info = {**node.info, **_cluster_info(link)}
+                own.info = _with_cluster_info(node.info, link)
                 node.occupant = own
             if is_replacement(node, view, node.keys > 0 or node.is_loading):
                 node.successor_id = own.id
@@ -290,7 +314,7 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
             raise NodeError(f"{node.address} now has a different node ID: "
                             + ("the node was reset or replaced" if node.successor_id else "another node uses its address"))
         node.owners, node.migrating, node.importing = owners_of(view), own.migrating, own.importing
-        node.info.update(_cluster_info(link))
+        node.info = _with_cluster_info(node.info, link)
         if node.info.get("tarn_site_standby") and not node.zone:
             # CLUSTER SHARDS leaves out the replicas of the other site.
             node.zone = parse_zones(link.ask_each([("CLUSTER", "SHARDS")])[0]).get(node.id, "")

@@ -42,7 +42,7 @@ class Newcomer:
             raise NodeError(f"{address} has keys: a new node must be empty")
         zone = self.link.ask_each([("CONFIG", "GET", "availability-zone")])[0]
         self.row.zone = zone[1].decode(errors="replace") if isinstance(zone, list) and zone else ""
-        self.row.info = parse_info(self.link.text("INFO", "server") + self.link.text("CLUSTER", "INFO"))
+        self.row.info = parse_info(self.link.text("CLUSTER", "INFO") + self.link.text("INFO", "server", "cluster"))
         if self.row.peers_state == "waiting":
             raise NodeError(f"{address} has cluster-peers, so it forms or joins its cluster without a command. It is "
                             f"waiting: {self.row.waiting_for}")

@@ -185,7 +185,7 @@ def _ask(address: Address, access: Access) -> Union[View, NodeError]:
         read_info(node, link)
         if not node.is_tarn:
             raise NodeError(f"{address} is not a Tarn node: recover supports only Tarn clusters")
-        node.info.update(parse_info(link.text("CLUSTER", "INFO")))
+        node.info = {**parse_info(link.text("CLUSTER", "INFO")), **node.info}
         options = link.ask("CONFIG", "GET", *OPTIONS)
         node.options = {name.decode(): value.decode(errors="replace") for name, value in zip(options[::2], options[1::2])}
         if address.port != rows[node.id].address.port and len(rows) > 1:

@@ -76,6 +76,17 @@ static unsigned count_own_moves(const struct map_view *view) {
     return count;
 }
 
+/* Appends a value of CLUSTER INFO. Clients split its lines at every colon, so it must have none. */
+static void append_without_colons(struct buffer *text, const char *value) {
+    for (; *value != '\0'; value++) {
+        if (*value != ':') {
+            buffer_append_byte(text, *value);
+        } else {
+            buffer_append_string(text, value[1] == ' ' ? " -" : "%3A");
+        }
+    }
+}
+
 /* Appends the fields of cluster-peers. The caller holds the seat's mutex. */
 static void append_peers(const struct cluster_seat *seat, struct buffer *text) {
     const struct map *map = seat->face.map;
@@ -83,8 +94,9 @@ static void append_peers(const struct cluster_seat *seat, struct buffer *text) {
         buffer_append_string(text, "cluster_peers_state:removed\r\n");
     } else if (seat->face.awaits_peers) {
         const char *reason = seat->figures.waiting_for;
-        buffer_format(text, "cluster_peers_state:waiting\r\ncluster_peers_waiting_for:%s\r\n",
-                      reason[0] == '\0' ? "startup to finish" : reason);
+        buffer_append_string(text, "cluster_peers_state:waiting\r\ncluster_peers_waiting_for:");
+        append_without_colons(text, reason[0] == '\0' ? "startup to finish" : reason);
+        buffer_append_string(text, "\r\n");
     } else {
         buffer_format(text, "cluster_peers_state:member\r\ncluster_peers_spare:%d\r\n",
                       map->nodes[seat->face.myself].listing.is_spare);

@@ -414,6 +414,9 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cluster_unsafe_scripts", atomic_load(&evidence->at_risk_count));
     info_unsigned(info, "tarn_cluster_failing_scripts", atomic_load(&evidence->failing_count));
     info_unsigned(info, "tarn_cluster_script_failures", atomic_load(&evidence->failures));
+    if (server->seat->face.awaits_peers && cluster.waiting_for[0] != '\0') {
+        info_text(info, "cluster_peers_waiting_for", cluster.waiting_for);
+    }
     info_moves(info, server);
     info_sites(info, &cluster.sites, server->replication);
     struct read_leases *leases = read_leases_of(&server->node);
