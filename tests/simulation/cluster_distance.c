@@ -112,6 +112,27 @@ static void receive(struct node *node, const struct node *source, size_t offered
     }
 }
 
+/* Carries the source's large write for a turn if that comes next. Returns the offset up to which
+ * the node can receive the offered WAL. */
+static size_t carry_large_write(struct node *node, struct node *source, size_t offered) {
+    const struct network *network = &node->world->network;
+    const struct large_write *large = &source->server.large;
+    struct upstream *link = &node->server.upstream;
+    const bool is_far = network->zones[source->number] != network->zones[node->number];
+    const uint64_t needed_ms = is_far ? large->remote_ms : large->local_ms;
+    source->server.follower_partial[node->number] = 0;
+    if (node->server.copy.count > large->offset || offered <= large->offset ||
+        link->large_ms >= needed_ms) {
+        return offered;
+    }
+    if (node->server.copy.count == large->offset) {
+        const bool breaks = large->breaks_links && link->large_ms >= needed_ms / 4;
+        link->large_ms = breaks ? 0 : link->large_ms + WORLD_TURN_MS;
+        source->server.follower_partial[node->number] = link->large_ms;
+    }
+    return large->offset;
+}
+
 /* Moves the WAL one way, and the replica's reports the other way. */
 static void stream(struct node *node, struct node *source) {
     struct world *world = node->world;
@@ -122,7 +143,7 @@ static void stream(struct node *node, struct node *source) {
     pipe_send(&link->offers, offset,
               network_arrival_ms(&world->network, source->number, node->number, world->now_ms));
     if (pipe_take(&link->offers, world->now_ms, &offset) && server->lags_until <= world->now_ms) {
-        receive(node, source, offset);
+        receive(node, source, carry_large_write(node, source, offset));
     }
     if (!rules.is_remote_copy || is_heir(source, node)) {
         server->copy.unsynced = 0;

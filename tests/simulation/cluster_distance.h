@@ -6,6 +6,7 @@
  *  3. A replica feeds others only while it receives the WAL itself. A node that is ahead of such a
  *     source waits for it.
  *  4. A remote node outside the in-sync set syncs its WAL late.
+ *  5. A replica reports the parts of a large write. A new link carries that write from its start.
  *
  * Only world.is_data_cut cuts these links, so the bus can fail without them.
  */

@@ -432,10 +432,12 @@ static size_t list_followers(const struct node *node, struct member_follower *fo
     for (size_t i = 0; !server->is_replica && i < world->count; i++) {
         uint64_t ago_ms = world->now_ms - server->follower_heard[i];
         if (server->follower_heard[i] != 0 && ago_ms < link_lasts_ms(node, i)) {
-            followers[count++] = (struct member_follower){.id = world->nodes[i].id,
-                                                          .position = server->follower_position[i],
-                                                          .applied = server->follower_applied[i],
-                                                          .heard_ms = world_clock(node) - ago_ms};
+            followers[count++] =
+                (struct member_follower){.id = world->nodes[i].id,
+                                         .position = server->follower_position[i],
+                                         .applied = server->follower_applied[i],
+                                         .partial_bytes = server->follower_partial[i],
+                                         .heard_ms = world_clock(node) - ago_ms};
         }
     }
     return count;

@@ -46,8 +46,17 @@ struct upstream {
     uint64_t source;   /* identifies the source's process and role; 0: there is no link */
     uint64_t ready_ms; /* the handshake ends then */
     bool is_streaming;
+    uint64_t large_ms; /* it has carried the source's large write for so long */
     struct offset_pipe offers;
     struct offset_pipe reports;
+};
+
+/* A write of a primary that takes long on some of its links. */
+struct large_write {
+    size_t offset;
+    uint64_t local_ms;
+    uint64_t remote_ms;
+    bool breaks_links; /* each link starts anew before it has carried the write */
 };
 
 enum tick_stage { TICK_NONE, TICK_BEGUN, TICK_RAN, TICK_STOPPED };
@@ -83,6 +92,7 @@ struct server {
     bool is_known;
     struct standby_progress standby;
     struct upstream upstream;
+    struct large_write large;
     uint64_t given_up; /* leases, so far */
     uint64_t stalls_until;
     uint64_t lags_until; /* as a replica it is heard, and takes nothing */
@@ -91,6 +101,7 @@ struct server {
     uint64_t workers_ms; /* on the node's clock: a tick began last */
     uint64_t follower_position[NETWORK_NODES_MAX];
     uint64_t follower_applied[NETWORK_NODES_MAX];
+    uint64_t follower_partial[NETWORK_NODES_MAX];
     uint64_t follower_heard[NETWORK_NODES_MAX];
     uint64_t confirmed_ms; /* it last acknowledged a write of its own */
     bool is_new;           /* as a primary: nobody has read yet */

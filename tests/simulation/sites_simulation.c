@@ -346,6 +346,45 @@ static void detachment(struct sites *sites) {
     sites_run(sites, below(sites, 2000));
 }
 
+/* Returns the roles of the first shard's nodes: whether each is in sync, the head and complete. */
+static uint64_t roles_of_first_shard(const struct sites *sites) {
+    const struct map *map = sites->slots.newest;
+    uint64_t roles = 0;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        const unsigned role = node->is_in_sync * 4U + node->is_head * 2U + node->is_complete;
+        roles = node->shard == 0 ? roles * 8 + role : roles;
+    }
+    return roles;
+}
+
+/* One write needs many seconds on the link between the sites, or on the links at home. No node
+ * loses its role while bytes arrive. A head whose link never completes the write is replaced. */
+static void large_write(struct sites *sites) {
+    struct world *world = sites->world;
+    struct server *primary = &sites_primary(sites, 0)->server;
+    const uint64_t duration_ms = 8000 + below(sites, 4000);
+    const bool is_local = world->quorum == 1 && below(sites, 3) == 0;
+    const bool breaks =
+        !is_local && copies_in(sites, !sites_home(sites)) > 1 && below(sites, 3) == 0;
+    /* With slow links at home, the head waits for them, and may be replaced. */
+    const uint64_t watched = is_local ? UINT64_C(0444444444444) : UINT64_MAX;
+    const uint64_t roles = roles_of_first_shard(sites) & watched;
+    sites->migrates = false;
+    primary->large = (struct large_write){.offset = primary->copy.count,
+                                          .local_ms = is_local ? duration_ms : 0,
+                                          .remote_ms = is_local ? 0 : duration_ms,
+                                          .breaks_links = breaks};
+    bool has_changed = false;
+    for (uint64_t ms = 0; ms < duration_ms + 3000; ms += WORLD_TURN_MS) {
+        sites_run(sites, WORLD_TURN_MS);
+        has_changed |= (roles_of_first_shard(sites) & watched) != roles;
+    }
+    world_that(world, breaks || !has_changed, "a link that moves bytes is not stalled");
+    world_that(world, !breaks || has_changed, "a link that repeats the same bytes is stalled");
+    primary->large.breaks_links = false;
+}
+
 /* Any fault and any command, in any order. */
 static void chaos(struct sites *sites) {
     for (int i = 0; i < 14; i++) {
@@ -411,6 +450,11 @@ static bool run_seed(uint64_t seed, void *totals) {
         name = episode->name;
         sites_run(sites, below(sites, 1500));
         episode->run(sites);
+        sites_recover(sites);
+    }
+    if (world->broken == NULL && seed % 3 != 0) {
+        name = "large_write";
+        large_write(sites);
         sites_recover(sites);
     }
     const bool has_passed = world->broken == NULL;

@@ -85,6 +85,28 @@ class LinkTest(unittest.TestCase):
                 wire.ask("CONFIG", "SET", "min-replicas-to-write", 1)
                 self.assertRaisesRegex(NodeError, "NOREPLICAS", wire.ask, "SET", "key", 1)
 
+    def test_a_large_value_crosses_a_slow_link_once(self) -> None:
+        with TwoSites(copies=(1, 2), round_trip_ms=10) as cluster:
+            cluster.form()
+            primary = cluster.east.primary()
+            converge(primary, cluster.west.nodes)
+            start, sent = len(primary.log()), number(primary, "tarn_site_link_sent_bytes")
+            cluster.link.limit(MIB // 2)
+            primary.ask("SET", "large", os.urandom(4 * MIB))
+            converge(primary, cluster.west.nodes)
+            self.assertNotRegex(primary.log()[start:], "now receives the WAL|no longer complete")
+            self.assertLess(number(primary, "tarn_site_link_sent_bytes") - sent, 5 * MIB)
+
+    def test_a_high_node_timeout_allows_slow_handshakes(self) -> None:
+        with TwoSites(config="cluster-node-timeout 8000", round_trip_ms=10) as cluster:
+            cluster.form()
+            primary, head = cluster.east.primary(), cluster.west.head()
+            head.kill()
+            cluster.link.shape(1700)
+            head.start()
+            converge(primary, [head])
+            wait_until("the bus carries the head's report", lambda: number(primary, "tarn_site_lag_bytes") == 0)
+
     def test_detach_ends_the_link_before_later_writes(self) -> None:
         with TwoSites(config="cluster-node-timeout 3000") as cluster:
             cluster.form()

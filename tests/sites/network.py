@@ -91,10 +91,16 @@ class WanLink:
         self._lock = threading.Lock()
         self._delay_us = self._jitter_us = self._loss = 0.0
         self._fault = ""
+        self._bytes_per_second = 0
 
     def shape(self, round_trip_ms: float, jitter_ms: float = 0, loss: float = 0) -> None:
         """Each direction adds up to `jitter_ms` to its delay, and drops the fraction `loss` of its packets."""
         self._delay_us, self._jitter_us, self._loss = round_trip_ms * 500, jitter_ms * 1000, loss
+        self._exchange()
+
+    def limit(self, bytes_per_second: int) -> None:
+        """Limits the rate of each direction; 0 removes the limit."""
+        self._bytes_per_second = bytes_per_second
         self._exchange()
 
     def cut(self) -> None:
@@ -124,6 +130,6 @@ class WanLink:
         assert self._relay.stdin and self._relay.stdout
         with self._lock:
             loss = 1 if self._fault == "cut" else self._loss
-            self._relay.stdin.write(
-                b"%d %d %d %d\n" % (self._delay_us, self._jitter_us, loss * 1e6, self._fault == "stall"))
+            self._relay.stdin.write(b"%d %d %d %d %d\n" % (
+                self._delay_us, self._jitter_us, loss * 1e6, self._fault == "stall", self._bytes_per_second))
             return [int(word) for word in self._relay.stdout.readline().split()]

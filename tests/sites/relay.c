@@ -2,7 +2,7 @@
  *
  * Each line on standard input sets the conditions of both directions:
  *
- *     DELAY_US JITTER_US LOSS_PER_MILLION IS_STALLED
+ *     DELAY_US JITTER_US LOSS_PER_MILLION IS_STALLED BYTES_PER_SECOND
  *
  * The reply is a line with the number of bytes delivered from each device, including IP headers.
  * Packets keep their order. The program exits at the end of its input.
@@ -18,12 +18,15 @@
 #define PACKET_BYTES_MAX 1500
 #define QUEUE_PACKETS_MAX 16384
 #define MILLION 1000000
+/* With a limited rate, a packet that would wait longer than this is dropped. */
+#define QUEUE_US_MAX 100000
 
 struct conditions {
     long long delay_us;
     long long jitter_us; /* the largest random addition to the delay */
     long long loss_per_million;
-    bool is_stalled; /* packets stay in the queue */
+    bool is_stalled;            /* packets stay in the queue */
+    long long bytes_per_second; /* 0: no limit */
 };
 
 struct packet {
@@ -36,6 +39,7 @@ struct direction {
     int source;
     int target;
     long long delivered_bytes;
+    long long busy_us; /* the accepted packets occupy the link until then */
     size_t first;
     size_t count;
     struct packet queue[QUEUE_PACKETS_MAX];
@@ -57,7 +61,16 @@ static void receive(struct direction *direction, const struct conditions *condit
             return;
         }
         packet->size_bytes = (size_t)size_bytes;
-        packet->due_us = now_us() + conditions->delay_us + random() % (conditions->jitter_us + 1);
+        const long long arrived_us = now_us();
+        if (direction->busy_us > arrived_us + QUEUE_US_MAX) {
+            continue;
+        }
+        direction->busy_us = direction->busy_us > arrived_us ? direction->busy_us : arrived_us;
+        if (conditions->bytes_per_second != 0) {
+            direction->busy_us += size_bytes * MILLION / conditions->bytes_per_second;
+        }
+        packet->due_us =
+            direction->busy_us + conditions->delay_us + random() % (conditions->jitter_us + 1);
         if (random() % MILLION >= conditions->loss_per_million &&
             direction->count + 1 < QUEUE_PACKETS_MAX) {
             direction->count++;
@@ -92,6 +105,7 @@ static bool read_conditions(struct conditions *conditions) {
     conditions->jitter_us = strtoll(next, &next, 10);
     conditions->loss_per_million = strtoll(next, &next, 10);
     conditions->is_stalled = strtoll(next, &next, 10) != 0;
+    conditions->bytes_per_second = strtoll(next, &next, 10);
     return true;
 }
 

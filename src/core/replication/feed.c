@@ -218,6 +218,7 @@ static bool hello_came(struct feed *feed, struct span body) {
                 feed->plan.version);
 }
 
+/* Checks and records the replica's progress. */
 static bool report_came(struct feed *feed, struct span body, int64_t now_ms) {
     struct message_report report;
     struct feed_figures *figures = &feed->figures;
@@ -238,11 +239,13 @@ static bool report_came(struct feed *feed, struct span body, int64_t now_ms) {
     figures->written = report.written;
     figures->synced = report.synced;
     figures->applied = report.applied;
+    figures->partial_bytes = report.partial_bytes;
     figures->behind_ms = lag_since(&feed->lag, report.applied);
     if (report.beat_ms != 0) {
         figures->round_trip_ms = now_ms - report.beat_ms;
     }
     figures->follows = figures->follows || report.written > feed->base ||
+                       report.partial_bytes != 0 ||
                        (feed->log_beat_ms != 0 && report.beat_ms >= feed->log_beat_ms);
     return true;
 }

@@ -128,6 +128,7 @@ struct feed_figures {
     uint64_t written;    /* what the replica has reported */
     uint64_t synced;
     uint64_t applied;
+    uint64_t partial_bytes; /* see struct message_report */
     uint64_t answered;      /* the last question, 0: none */
     bool follows;           /* it has shown that it holds all images, and goes on with the log */
     int64_t heard_ms;       /* when it was last heard, by the clock of the calls */

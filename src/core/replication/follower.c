@@ -4,6 +4,7 @@
 #include "core/oplog/segment.h"
 #include "core/replication/lag.h"
 #include "core/replication/link_compression.h"
+#include "core/store/features.h"
 
 #include <inttypes.h>
 #include <lz4.h>
@@ -14,6 +15,7 @@ struct follower {
     enum follower_stage stage;
     bool has_greeted;    /* hello has been said */
     bool has_wanted;     /* and what is missing */
+    bool has_completed;  /* and all of that has come */
     struct buffer input; /* what came and is no whole message yet */
     struct link_compression compression;
     struct buffer decompressed; /* like input, for the messages within compressed ones */
@@ -27,6 +29,7 @@ struct follower {
     struct message_frame frame;
     uint64_t image_length;
     struct buffer chunk;
+    uint64_t partial_bytes; /* of the frame and image messages since the last whole frame */
 
     struct message_plan *change; /* the plan, while it is carried out elsewhere */
     uint64_t common;             /* the logs were the same up to there */
@@ -259,6 +262,7 @@ static bool slots_came(struct follower *follower, struct span body) {
     return body.length == 0 || fail(follower, "the primary sent an invalid list of slots");
 }
 
+/* Ends the images of the sync or of a repair, and continues with the log. */
 static bool complete_came(struct follower *follower) {
     const struct follower_target *target = &follower->plan.target;
     uint32_t missing =
@@ -269,6 +273,9 @@ static bool complete_came(struct follower *follower) {
     }
     buffer_free(&follower->chunk); /* It is as large as the largest element. */
     follower->stage = FOLLOWER_LOG;
+    /* The primary never heard of the bytes of the sync. After a repair, the count must go on. */
+    follower->partial_bytes = follower->has_completed ? follower->partial_bytes : 0;
+    follower->has_completed = true;
     follower->must_report = true;
     struct buffer report = BUFFER_EMPTY;
     return target_done(follower, target->complete(target->context, &report), &report);
@@ -276,12 +283,14 @@ static bool complete_came(struct follower *follower) {
 
 /* ---- the log ---- */
 
+/* Passes a complete frame to the target. */
 static bool frame_whole(struct follower *follower, struct span content) {
     const struct follower_target *target = &follower->plan.target;
     follower->frame.part = content;
     struct buffer report = BUFFER_EMPTY;
     bool is_done = target->frame(target->context, &follower->frame, &report);
     follower->figures.frames++;
+    follower->partial_bytes = 0;
     return target_done(follower, is_done, &report);
 }
 
@@ -357,8 +366,10 @@ static bool gather_whole(struct follower *follower, struct span content) {
                                               : image_whole(follower, content);
 }
 
+/* Takes the first part of a frame or image of this length. */
 static bool gather_begin(struct follower *follower, enum message_kind kind, struct span part,
                          uint64_t length) {
+    follower->partial_bytes += part.length;
     follower->gathers = kind;
     follower->gathered_length = length;
     if (part.length < length) {
@@ -370,10 +381,12 @@ static bool gather_begin(struct follower *follower, enum message_kind kind, stru
     return is_done;
 }
 
+/* Takes the next part of a frame or image. */
 static bool more_came(struct follower *follower, struct span part) {
     if (part.length > follower->gathered_length - follower->gathered.length) {
         return fail(follower, "the primary sent more data than it had announced");
     }
+    follower->partial_bytes += part.length;
     buffer_append_span(&follower->gathered, part);
     if (follower->gathered.length < follower->gathered_length) {
         return true;
@@ -532,6 +545,18 @@ static void note_lag(struct follower *follower, uint64_t applied, int64_t now_ms
     figures->behind_ms = lag_since(&follower->lag, applied);
 }
 
+/* Returns message_report.partial_bytes. It is 0 while a complete frame is not written, because
+ * arriving bytes would then hide a hung disk. */
+static uint64_t partial_bytes_of(const struct follower *follower, uint64_t written) {
+    const uint64_t complete_end =
+        follower->gathers == MESSAGE_FRAME ? follower->frame.position : follower->end;
+    if (follower->plan.features < FEATURES_AGING || !follower->has_completed ||
+        written != complete_end) {
+        return 0;
+    }
+    return follower->partial_bytes + follower->decompressed.length + follower->input.length;
+}
+
 void follower_fill(struct follower *follower, struct buffer *out,
                    const struct follower_progress *progress, int64_t now_ms) {
     if (!follower->has_greeted) {
@@ -559,6 +584,7 @@ void follower_fill(struct follower *follower, struct buffer *out,
         .applied = progress->applied,
         .beat_ms = follower->beat_ms,
         .question = follower->question,
+        .partial_bytes = partial_bytes_of(follower, progress->written),
     };
     message_write_report(out, follower->plan.seed, &report);
     if (follower->ask.time_ms != 0) {

@@ -89,6 +89,9 @@ void handshake_write_answer(struct buffer *out, const struct handshake_answer *a
     ASSERT(handshake_nonce_is_valid(answer->nonce));
     buffer_format(out, "TARN %" PRIu32 " ", answer->version);
     buffer_append_span(out, answer->nonce);
+    if (answer->features != 0) {
+        buffer_format(out, " %" PRIu32, answer->features);
+    }
 }
 
 bool handshake_read_answer(struct span text, struct handshake_answer *answer) {
@@ -103,6 +106,15 @@ bool handshake_read_answer(struct span text, struct handshake_answer *answer) {
     }
     size_t end = (size_t)(blank - text.bytes);
     answer->nonce = span_of(blank + 1, text.length - end - 1);
+    answer->features = 0;
+    if (answer->nonce.length > HANDSHAKE_NONCE_DIGITS) {
+        const char *rest = answer->nonce.bytes + HANDSHAKE_NONCE_DIGITS;
+        const struct span level = span_of(rest + 1, answer->nonce.length - HANDSHAKE_NONCE_BYTES);
+        if (rest[0] != ' ' || !read_version(level, &answer->features)) {
+            return false;
+        }
+        answer->nonce.length = HANDSHAKE_NONCE_DIGITS;
+    }
     return read_version(span_of(text.bytes + length, end - length), &answer->version) &&
            handshake_nonce_is_valid(answer->nonce);
 }

@@ -4,10 +4,11 @@
  *   replica   [AUTH ...] PING, REPLCONF listening-port P [ip-address A],
  *             REPLCONF capa eof capa psync2 capa tarn-features=LEVEL,
  *             REPLCONF tarn-link VERSIONS NONCE
- *   primary   +TARN VERSION NONCE2
+ *   primary   +TARN VERSION NONCE2 [LEVEL2]
  *
  * The replica names the versions of message.h that it speaks, the primary the highest of them that
- * it speaks, too; where there is none, it refuses, and says what it speaks.
+ * it speaks, too; where there is none, it refuses, and says what it speaks. It adds its own
+ * feature level only for a replica of FEATURES_AGING or later, because earlier ones reject that.
  *
  * From the next byte on both speak message.h. The seed of its checksums is drawn from both nonces,
  * so the replica can send nothing behind its last word before that is answered, and what belongs to
@@ -57,9 +58,10 @@ uint64_t handshake_seed(struct span of_replica, struct span of_primary);
 struct handshake_answer {
     uint32_t version;
     struct span nonce;
+    uint32_t features; /* the level that the primary knows; 0: it is not stated */
 };
 
-/* Appends the status without its "+": "TARN VERSION NONCE". */
+/* Appends the status without its "+": "TARN VERSION NONCE [LEVEL]". */
 void handshake_write_answer(struct buffer *out, const struct handshake_answer *answer);
 /* The same read; of any version. False: it is none. The nonce points into the text. */
 bool handshake_read_answer(struct span text, struct handshake_answer *answer);

@@ -13,6 +13,7 @@
 #define FRAME_HEAD_BYTES 24
 #define BEAT_BYTES 24
 #define REPORT_BYTES 40
+#define PARTIAL_REPORT_BYTES 48
 #define ASK_BYTES 16
 #define GRANT_BYTES 24
 #define DIGEST_HEAD_BYTES 27
@@ -172,10 +173,14 @@ void message_write_grant(struct buffer *out, uint64_t seed, const struct message
 }
 
 void message_write_report(struct buffer *out, uint64_t seed, const struct message_report *report) {
-    char *place = begin(out, MESSAGE_REPORT, REPORT_BYTES);
+    const bool is_partial = report->partial_bytes != 0;
+    char *place = begin(out, MESSAGE_REPORT, is_partial ? PARTIAL_REPORT_BYTES : REPORT_BYTES);
     place = put_u64(put_u64(place, report->written), report->synced);
     place = put_u64(put_u64(place, report->applied), (uint64_t)report->beat_ms);
-    put_u64(place, report->question);
+    place = put_u64(place, report->question);
+    if (is_partial) {
+        put_u64(place, report->partial_bytes);
+    }
     end(out, seed);
 }
 
@@ -368,12 +373,13 @@ bool message_read_grant(struct span body, struct message_grant *grant) {
 }
 
 bool message_read_report(struct span body, struct message_report *report) {
-    if (body.length != REPORT_BYTES) {
+    if (body.length != REPORT_BYTES && body.length != PARTIAL_REPORT_BYTES) {
         return false;
     }
     const char *place = take_u64(take_u64(body.bytes, &report->written), &report->synced);
     place = take_time(take_u64(place, &report->applied), &report->beat_ms);
-    take_u64(place, &report->question);
+    place = take_u64(place, &report->question);
+    report->partial_bytes = body.length == PARTIAL_REPORT_BYTES ? bytes_load_u64(place) : 0;
     return true;
 }
 

@@ -31,7 +31,8 @@
  *                            8: a number that grows
  *   11    report    replica  positions up to which its log is written 8, synced 8, and applied to
  *                            the data 8; time 8 of the last beat that came, as it came; question 8
- *                            likewise
+ *                            likewise; then, unless it is 0, the partial bytes 8. Only to a primary
+ *                            of level FEATURES_AGING
  *   12    refusal   both     a sentence for the user; the link ends
  *   13    digest    replica  of a slot, asked for by an effect: slot 2, flags 1 (MESSAGE_DIGEST_*),
  *                            seed 8, digest 8, keys 8; then, if asked for, those of single keys
@@ -163,6 +164,9 @@ struct message_report {
     uint64_t applied;
     int64_t beat_ms;
     uint64_t question;
+    /* The data that has arrived since the last complete frame: parts of the next one, or of images
+     * that repair a slot. It shows progress while `written` cannot advance. */
+    uint64_t partial_bytes;
 };
 
 /* Permanent. */

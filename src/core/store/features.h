@@ -22,7 +22,8 @@
  *   11     0.3.0  sites: their state and changes in the map, their bus message, and compressed
  *                 replication links
  *   12     0.4.0  consumer groups with more than 1,048,576 consumers; removal of deleted users from
- *                 the overrides
+ *                 the overrides; the primary's level in the replication handshake, and partial
+ *                 bytes in a replica's report
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new

@@ -107,12 +107,15 @@ static uint16_t small(int64_t number) {
 static void links_read(const struct options *options, struct cluster_links_settings *settings) {
     int64_t timeout_ms = options->cluster.node_timeout_ms;
     int64_t waiting_max = options->cluster.link_sendbuf_limit;
+    const struct member_timing timing = member_timing_of((uint64_t)timeout_ms);
     *settings = (struct cluster_links_settings){
         .wants_tls = options->tls.cluster,
         .has_tls_port = options->tls.port != 0,
         .allows_anybody = options->cluster.allow_unauthenticated_nodes,
         .silence_ms =
             timeout_ms < LINK_SILENCE_MS_MIN / 2 ? LINK_SILENCE_MS_MIN : 2 * (uint64_t)timeout_ms,
+        .extra_ms = timing.extra_ms,
+        .dial_extra_ms = timing.dial_extra_ms,
         .waiting_bytes_max = waiting_max == 0 ? LINKS_WAITING_BYTES_MAX : (size_t)waiting_max,
     };
     snprintf(settings->secret, sizeof(settings->secret), "%s", options->cluster.secret);
@@ -212,6 +215,7 @@ static void state_settle(struct cluster_seat *seat) {
     face->awaits_peers = options->peers.count > 0 && map_awaits_peers(face->map);
     face->pin_timeout_ms = options->node_timeout_ms < PIN_TIMEOUT_MS_MIN ? PIN_TIMEOUT_MS_MIN
                                                                          : options->node_timeout_ms;
+    face->link_extra_ms = member_timing_of((uint64_t)options->node_timeout_ms).extra_ms;
     const bool is_fenced = atomic_load(&seat->is_fenced);
     face->state = (struct redirect_state){
         .is_ok = is_covered(seat) && !is_fenced,

@@ -599,11 +599,14 @@ void cluster_links_send(struct cluster_links *links, const struct raft_id *id, e
 
 /* ---- time ---- */
 
+/* Ends a link that has missed its deadline, and pings an idle one. */
 static void link_check(struct link *link) {
     struct cluster_links *links = link->links;
     uint64_t now_ms = links->now_ms;
     if (is_proving(link)) {
-        if (now_ms - link->began_ms >= LINKS_PROOF_MS) {
+        const uint64_t extra_ms =
+            link->is_connecting ? links->settings.dial_extra_ms : links->settings.extra_ms;
+        if (now_ms - link->began_ms >= LINKS_PROOF_MS + extra_ms) {
             link_end(link, "the handshake timed out", !link->is_connecting);
         }
     } else if (now_ms - link->heard_ms >= links->settings.silence_ms) {

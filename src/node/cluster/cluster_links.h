@@ -10,7 +10,8 @@
  *
  * Bounds
  *   proving    LINKS_PROVING_MAX that were accepted, or one for each target if these are more; the
- *              oldest makes way. Each ends after LINKS_PROOF_MS, and holds what is read in one go.
+ *              oldest makes way. Each ends after LINKS_PROOF_MS and the settings' extra time, and
+ *              holds what is read in one go.
  *   proved     LINKS_PROVED_MAX. What waits to be sent: cluster-link-sendbuf-limit; a link with
  *              more is closed. What is read: one frame.
  *   silent     a link that brings nothing for so long as the settings say is closed; so each end
@@ -67,6 +68,8 @@ struct cluster_links_settings {
     bool wants_tls;                  /* tls-cluster */
     bool has_tls_port;
     uint64_t silence_ms;
+    uint64_t extra_ms; /* added to LINKS_PROOF_MS; see struct member_timing */
+    uint64_t dial_extra_ms;
     size_t waiting_bytes_max;
     char source_ip[MAP_IP_BYTES]; /* "": the kernel's choice */
 };

@@ -298,6 +298,7 @@ static size_t read_followers(struct cluster_role *role, const struct map *map,
         follower->position = figures->written;
         follower->synced = figures->synced;
         follower->applied = figures->applied;
+        follower->partial_bytes = figures->partial_bytes;
         follower->heard_ms = (uint64_t)(figures->heard_ms + ago_ms);
     }
     return found;

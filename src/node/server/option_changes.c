@@ -2,6 +2,7 @@
 
 #include "base/io/tls/tls.h"
 #include "base/logger.h"
+#include "core/cluster/member/member.h"
 #include "node/cluster/cluster.h"
 #include "node/config/process.h"
 #include "node/replication/following/replica.h"
@@ -130,6 +131,8 @@ void replication_configure(struct server *server) {
     const struct server_options *options = &server->options->server;
     const struct client_output_limit *limit =
         &server->options->worker.client_output_buffer_limit[CLIENT_CLASS_REPLICA];
+    const struct member_timing timing =
+        member_timing_of((uint64_t)server->options->cluster.node_timeout_ms);
     struct replication_settings settings = {
         .backlog_bytes = (uint64_t)options->repl_backlog_size,
         .backlog_ms = options->repl_backlog_ttl * 1000,
@@ -140,6 +143,8 @@ void replication_configure(struct server *server) {
         .behind_bytes_soft = limit->soft_bytes == 0 ? UINT64_MAX : (uint64_t)limit->soft_bytes,
         .behind_soft_ms = limit->soft_seconds * 1000,
         .timeout_ms = options->repl_timeout * 1000,
+        .extra_ms = (int64_t)timing.extra_ms,
+        .dial_extra_ms = (int64_t)timing.dial_extra_ms,
         .ping_ms = options->repl_ping_period * 1000,
         .digest_period_ms = options->digest_check_period * 1000,
         .is_delayed = options->repl_disable_tcp_nodelay,
@@ -239,6 +244,12 @@ static bool change_cluster(void *context, struct buffer *error) {
     return true;
 }
 
+/* The timeout also sets the deadlines of replication links. */
+static bool change_node_timeout(void *context, struct buffer *error) {
+    replication_configure(context);
+    return change_cluster(context, error);
+}
+
 static bool change_workers(void *context, struct buffer *error) {
     struct server *server = context;
     (void)error;
@@ -328,7 +339,7 @@ void option_changes_register(struct server *server) {
         {"latency-monitor-threshold", change_workers},
         {"latency-tracking", change_workers},
         {"write-quorum", change_workers},
-        {"cluster-node-timeout", change_cluster},
+        {"cluster-node-timeout", change_node_timeout},
         {"cluster-voters", change_cluster},
         {"cluster-secret", change_cluster},
         {"cluster-allow-unauthenticated-nodes", change_cluster},

@@ -58,6 +58,8 @@ struct replication_settings {
     uint64_t behind_bytes_soft;
     int64_t behind_soft_ms;
     int64_t timeout_ms;
+    int64_t extra_ms; /* for links within a cluster; see struct member_timing */
+    int64_t dial_extra_ms;
     int64_t ping_ms;          /* of replicas that are redis-servers */
     int64_t digest_period_ms; /* 0: off */
     bool is_delayed;          /* the sockets: Nagle's algorithm */

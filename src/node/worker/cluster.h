@@ -41,6 +41,7 @@ struct cluster {
     struct slot_holds holds;
     struct pin_waits pin_waits;
     int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */
+    uint64_t link_extra_ms;  /* member_timing.extra_ms */
     bool holds_pins_back;    /* a hand-over waits for the end of all pins, so PIN waits */
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
     bool keeps_all_slots;    /* all slots of the shard are staying */

@@ -24,6 +24,8 @@ struct member_timing member_timing_of(uint64_t node_timeout_ms) {
     uint64_t timeout_ms = node_timeout_ms == 0 ? MEMBER_NODE_TIMEOUT_MS : node_timeout_ms;
     timeout_ms = timeout_ms < NODE_TIMEOUT_MS_MIN ? NODE_TIMEOUT_MS_MIN : timeout_ms;
     timeout_ms = timeout_ms > NODE_TIMEOUT_MS_MAX ? NODE_TIMEOUT_MS_MAX : timeout_ms;
+    const uint64_t extra_ms =
+        timeout_ms > MEMBER_NODE_TIMEOUT_MS ? timeout_ms - MEMBER_NODE_TIMEOUT_MS : 0;
     return (struct member_timing){
         .heartbeat_ms = timeout_ms / 20,
         .silent_ms = timeout_ms / 4,
@@ -31,8 +33,9 @@ struct member_timing member_timing_of(uint64_t node_timeout_ms) {
         .election_ms = timeout_ms * 3 / 10,
         .failed_ms = timeout_ms,
         .hanging_ms = timeout_ms > MEMBER_HANGING_MS_MIN ? timeout_ms : MEMBER_HANGING_MS_MIN,
-        .stall_ms = DISK_WATCH_HUNG_MS +
-                    (timeout_ms > MEMBER_NODE_TIMEOUT_MS ? timeout_ms - MEMBER_NODE_TIMEOUT_MS : 0),
+        .stall_ms = DISK_WATCH_HUNG_MS + extra_ms,
+        .extra_ms = extra_ms,
+        .dial_extra_ms = extra_ms / 4,
     };
 }
 

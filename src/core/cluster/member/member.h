@@ -226,6 +226,12 @@ struct member_timing {
     uint64_t failed_ms;
     uint64_t hanging_ms;
     uint64_t stall_ms; /* a disk or a replica may make no progress for so long */
+    /* The part of the timeout above the default. It extends the deadlines of handshakes between
+     * nodes, because a long timeout is chosen for a slow network. */
+    uint64_t extra_ms;
+    /* The same for a TCP connect. That needs one round trip, and must give up a dead address well
+     * within the timeout. */
+    uint64_t dial_extra_ms;
 };
 struct member_timing member_timing_of(uint64_t node_timeout_ms);
 
@@ -273,6 +279,7 @@ struct member_follower {
     uint64_t position; /* up to where it holds the log in the current history */
     uint64_t synced;
     uint64_t applied;
+    uint64_t partial_bytes; /* that it has received after `position`, of an incomplete write */
     uint64_t heard_ms;
 };
 

@@ -59,6 +59,10 @@ struct member_routes {
 struct member_progress {
     uint64_t written;
     uint64_t written_ms; /* when `written` last advanced, or was at the end of the WAL */
+    /* The most partial bytes since `written` advanced. A link that keeps breaking within one write
+     * does not exceed them. */
+    uint64_t partial_bytes;
+    uint64_t partial_ms; /* when they last grew */
     uint64_t applied;
     uint64_t applied_ms; /* when `applied` last advanced, or was level with `written` */
     uint64_t owed;       /* an offset that a transaction needed and the replica lacks; 0: none */

@@ -511,7 +511,9 @@ static uint64_t progress_ms(const struct member *member, const struct member_nod
         bool is_behind = node->position < node->mark ||
                          (node->heir_reading != 0 && node->position < node->heir_mark);
         /* After a full copy, a replica reports no position until its snapshot is on disk. */
-        return !is_behind ? 0 : node->position == 0 ? member->now_ms : node->moved_ms;
+        const uint64_t moved_ms =
+            node->progress.partial_ms > node->moved_ms ? node->progress.partial_ms : node->moved_ms;
+        return !is_behind ? 0 : node->position == 0 ? member->now_ms : moved_ms;
     }
     bool loads = (node->pulse.flags & MEMBER_PULSE_LOADING) != 0;
     return loads || member->replication.is_copying ? member->now_ms : 0;

@@ -66,11 +66,18 @@ static const struct member_follower *report_of(const struct member *member,
     return found;
 }
 
-/* Restarts the timer of each offset that has advanced, or that has nothing to catch up with. */
+/* Restarts the timer of each offset that has advanced, or that has nothing to catch up with.
+ * Receiving more of a large write counts as an advance. */
 static void note_report(const struct member *member, struct member_progress *progress,
                         const struct member_follower *report) {
     if (report->position != progress->written) {
         progress->written = report->position;
+        progress->written_ms = member->now_ms;
+        progress->partial_bytes = 0;
+    }
+    if (report->partial_bytes > progress->partial_bytes) {
+        progress->partial_bytes = report->partial_bytes;
+        progress->partial_ms = member->now_ms;
         progress->written_ms = member->now_ms;
     }
     if (report->applied != progress->applied || report->applied >= report->position) {

@@ -182,8 +182,12 @@ static void begin_link(struct session *session) {
     char nonce[HANDSHAKE_NONCE_BYTES];
     handshake_nonce_draw(nonce);
     struct buffer answer = BUFFER_EMPTY;
-    handshake_write_answer(
-        &answer, &(struct handshake_answer){.version = version, .nonce = span_of_string(nonce)});
+    const struct handshake_answer words = {
+        .version = version,
+        .nonce = span_of_string(nonce),
+        .features = words_of(session)->features >= FEATURES_AGING ? FEATURES_KNOWN : 0,
+    };
+    handshake_write_answer(&answer, &words);
     buffer_append_byte(&answer, '\0');
     reply_status(session->reply, answer.bytes);
     buffer_free(&answer);

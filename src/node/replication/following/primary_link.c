@@ -131,8 +131,9 @@ static void connect_now(struct primary_link *link) {
         .timeout_ms = link->replicator->settings.timeout_ms,
         .may_open_early = true,
     };
-    if (!raft_id_is_none(&replica->primary) && plan.timeout_ms > NODE_CONNECT_MS) {
-        plan.timeout_ms = NODE_CONNECT_MS;
+    const int64_t connect_ms = NODE_CONNECT_MS + link->replicator->settings.dial_extra_ms;
+    if (!raft_id_is_none(&replica->primary) && plan.timeout_ms > connect_ms) {
+        plan.timeout_ms = connect_ms;
     }
     link->stage = LINK_RESOLVING;
     replica->state = REPLICA_CONNECTING;
@@ -167,23 +168,33 @@ static void connect_step(struct primary_link *link) {
 /* Retransmissions back off in the same way, so a silent link to the other site is replaced. */
 #define SITE_SILENCE_MS 5000
 
+/* Returns whether a link to a node of the cluster has been silent for this long. Until the link is
+ * up, a high cluster-node-timeout adds time for the round trips. Afterwards it has heartbeats. */
+static bool is_node_silent(const struct primary_link *link, int64_t limit_ms) {
+    const struct replicator *replicator = link->replicator;
+    if (link->stage == LINK_CONNECTING) {
+        limit_ms += replicator->settings.dial_extra_ms;
+    } else if (link->replica->state != REPLICA_CONNECTED) {
+        limit_ms += replicator->settings.extra_ms;
+    }
+    return !raft_id_is_none(&link->replica->primary) &&
+           following_step_is_silent(&link->step, limit_ms, replicator->now_ms);
+}
+
 /* Ends a link that brings nothing any more, or that does not come about. */
 static void check_silence(struct primary_link *link) {
     int64_t timeout_ms = link->replicator->settings.timeout_ms;
     if (link->stage > LINK_RESOLVING &&
         following_step_is_silent(&link->step, timeout_ms, link->replicator->now_ms)) {
         primary_link_fail(link, "the primary did not respond within repl-timeout");
-    } else if (link->stage == LINK_CONNECTING && !raft_id_is_none(&link->replica->primary) &&
-               following_step_is_silent(&link->step, NODE_DIAL_MS, link->replicator->now_ms)) {
+    } else if (link->stage == LINK_CONNECTING && is_node_silent(link, NODE_DIAL_MS)) {
         primary_link_fail(link,
                           "the primary is not responding. Check that its client port is reachable");
-    } else if (link->stage > LINK_RESOLVING && !raft_id_is_none(&link->replica->primary) &&
-               following_step_is_silent(&link->step, NAMED_SILENCE_MS, link->replicator->now_ms) &&
+    } else if (link->stage > LINK_RESOLVING && is_node_silent(link, NAMED_SILENCE_MS) &&
                !network_is_address(link->replica->host)) {
         primary_link_fail(link, "the primary is not responding, and its host name may now resolve "
                                 "to a different address");
-    } else if (link->stage > LINK_RESOLVING &&
-               following_step_is_silent(&link->step, SITE_SILENCE_MS, link->replicator->now_ms) &&
+    } else if (link->stage > LINK_RESOLVING && is_node_silent(link, SITE_SILENCE_MS) &&
                crosses_sites(link)) {
         primary_link_fail(link, "the primary in the other site is unreachable, or has not chosen "
                                 "this node to receive its WAL");

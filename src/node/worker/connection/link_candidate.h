@@ -28,6 +28,9 @@ static inline bool link_candidates_are_crowded(const struct node *node, uint64_t
     return atomic_load(&node->counters.link_candidates) > budget / 2;
 }
 
+/* Returns the extra time that a high cluster-node-timeout gives to candidates, unless crowded. */
+uint64_t link_candidates_extra_ms(const struct node *node);
+
 /* Makes a new connection a candidate. The caller has counted it in `link_candidates`. */
 void link_candidate_begin(struct connection *connection, uint64_t budget);
 /* Checks the requests that have just been parsed. Returns false if the connection was refused. */

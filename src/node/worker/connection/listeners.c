@@ -189,7 +189,7 @@ static void welcome_tls(const struct listener *listener, int fd) {
     if (adoption->candidates_max != 0) {
         timeout_ms = link_candidates_are_crowded(node, adoption->candidates_max)
                          ? LISTENERS_CROWDED_HANDSHAKE_MS
-                         : LISTENERS_CANDIDATE_HANDSHAKE_MS;
+                         : LISTENERS_CANDIDATE_HANDSHAKE_MS + link_candidates_extra_ms(node);
     }
     handshakes_set_timeout(listeners->handshakes, timeout_ms);
     handshakes_add(listeners->handshakes, fd, handshake_has_ended, adoption);

@@ -33,9 +33,15 @@ START_TEST(what_is_no_answer_is_refused) {
         "TARN 1 " ONE "0",
         "TARN 1 00112233445566778899AABBCCDDEEFF",
         "tarn 1 " ONE,
+        "TARN 1 " ONE " ",
+        "TARN 1 " ONE " x",
+        "TARN 1 " ONE "012",
     };
     struct handshake_answer nonce;
+    ck_assert(handshake_read_answer(span_of_string("TARN 1 " ONE " 12"), &nonce));
+    ck_assert(nonce.features == 12 && span_is(nonce.nonce, ONE));
     ck_assert(handshake_read_answer(span_of_string("TARN 1 " ONE), &nonce));
+    ck_assert_uint_eq(nonce.features, 0);
     for (size_t i = 0; i < UNIT_COUNT(texts); i++) {
         ck_assert_msg(!handshake_read_answer(span_of_string(texts[i]), &nonce), "%s", texts[i]);
     }

@@ -361,6 +361,42 @@ START_TEST(small_batches_compress_against_earlier_ones_and_large_ones_span_block
 }
 END_TEST
 
+/* Delivers so many of the bytes that are on their way, and returns the reported partial bytes. */
+static uint64_t trickle(struct fixture *fixture, size_t length, int64_t *now_ms) {
+    *now_ms += FOLLOWER_REPORT_MS;
+    ck_assert(follower_receive(fixture->follower, span_of(fixture->down.bytes, length), *now_ms));
+    buffer_consume(&fixture->down, length);
+    replica_speaks(fixture, *now_ms);
+    return figures_of(fixture).partial_bytes;
+}
+
+START_TEST(a_replica_reports_the_parts_of_a_frame_unless_its_disk_is_behind) {
+    struct fixture fixture;
+    int64_t now_ms = 1000;
+    fixture_begin(&fixture, now_ms, true);
+    link_up(&fixture, now_ms);
+    const size_t value_bytes = 3 * MESSAGE_PART_BYTES;
+    char *value = memset(memory_alloc_zeroed(value_bytes + 1), 'v', value_bytes);
+    for (int i = 0; i < 2; i++) {
+        redis_log_set(&fixture.log, 0, "key", value);
+        redis_log_frame(&fixture.log);
+        ck_assert(feed_fill(fixture.feed, &fixture.down, SIZE_MAX, 1000));
+        ck_assert(figures_of(&fixture).follows == (i == 1));
+        for (uint64_t last = 0; fixture.down.length > 10000;) {
+            const uint64_t partial_bytes = trickle(&fixture, 10000, &now_ms);
+            /* The first frame is never written. */
+            ck_assert(i == 0 ? partial_bytes > last : partial_bytes == 0);
+            last = partial_bytes;
+        }
+        ck_assert_uint_eq(trickle(&fixture, fixture.down.length, &now_ms), 0);
+    }
+    fixture.progress.written = fixture.end;
+    ck_assert_uint_eq(trickle(&fixture, 0, &now_ms), 0);
+    memory_free(value);
+    fixture_end(&fixture);
+}
+END_TEST
+
 START_TEST(an_invalid_compressed_block_ends_the_link) {
     struct fixture fixture;
     fixture_begin(&fixture, 1000, true);
@@ -391,6 +427,7 @@ int main(void) {
         a_link_ends_when_the_log_goes_on_with_data_of_another_origin,
         a_replica_gets_nothing_before_it_is_admitted_or_after_the_limit,
         small_batches_compress_against_earlier_ones_and_large_ones_span_blocks,
+        a_replica_reports_the_parts_of_a_frame_unless_its_disk_is_behind,
         an_invalid_compressed_block_ends_the_link,
     };
     return unit_run(unit_suite("link", tests, UNIT_COUNT(tests)));

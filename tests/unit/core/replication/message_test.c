@@ -171,7 +171,7 @@ START_TEST(bodies_of_any_other_length_are_refused) {
         accepted += message_read_plan(body, plan) || message_read_frame(body, &frame);
         ck_assert(!message_read_turn(body, &turn) || length == 64);
         ck_assert(!message_read_beat(body, &beat) || length == 24);
-        ck_assert(!message_read_report(body, &report) || length == 40);
+        ck_assert(!message_read_report(body, &report) || length == 40 || length == 48);
         ck_assert(message_read_digest(body, &digest) == (length >= 27));
         ck_assert(!message_read_heal(body, &heal) || length == 28 + SLOT_SET_BYTES);
         ck_assert(message_read_fetch(body, &fetch) == (length >= 8));

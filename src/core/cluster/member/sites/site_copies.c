@@ -174,9 +174,22 @@ static void put_flag(struct member *member, struct map_change *change, uint16_t 
                change->kind == MAP_SITE_HEAD ? "now receives the WAL for that site" : completeness);
 }
 
+/* Counts the parts of a large write that reach the head as progress, also for the nodes that have
+ * the rest of its WAL and can only wait. */
+static void credit_partial_write(struct member *member, const struct member_node *head) {
+    FOR_REMOTE_NODES(member, i) {
+        struct site_copy *copy = copy_at(member, i);
+        if (copy->report.written >= head->copy.report.written &&
+            head->progress.partial_ms > copy->data_ms) {
+            copy->data_ms = head->progress.partial_ms;
+        }
+    }
+}
+
 /* Notes when the head last received data. Returns false if it should be replaced. */
 static bool check_head(struct member *member, struct member_node *head) {
     struct site_copy *copy = &head->copy;
+    credit_partial_write(member, head);
     const bool is_syncing = !has_prefix(member, &copy->report) &&
                             (head->is_follower || member->replication.is_copying_remote) &&
                             member_disk_of(head) == MEMBER_DISK_WRITES;
@@ -218,6 +231,7 @@ static void plan_head(struct member *member, struct buffer *changes) {
     }
     if (best != MAP_NOBODY) {
         copy_at(member, best)->head_ms = member->now_ms;
+        member_node_at(member, best)->progress.partial_bytes = 0; /* It gets a new link. */
         put_flag(member, &(struct map_change){.kind = MAP_SITE_HEAD}, best, changes);
     }
 }
