@@ -147,20 +147,31 @@ class Cluster:
         return found[0]
 
     def _named(self, name: str) -> List[Node]:
-        """Returns the nodes that a HOST:PORT may mean: by announced host names, by the name's IP addresses, and the
-        node that answers there if cluster-peers lists the name. Another name may be that of a load balancer."""
+        """Returns the nodes that a HOST:PORT means: by their announced host name, else by asking the node there, else
+        by the name's IP addresses, if the cluster uses only one of them."""
         addresses = parse_peers(name) if ":" in name else []
         if len(addresses) != 1:
             return []
-        address, answering_id, hosts = addresses[0], "", set()
-        with closing(Link(address, self.access)) as link, suppress(NodeError):
-            if address in read_peers(link):
-                answering_id = link.text("CLUSTER", "MYID")
-        with suppress(OSError, UnicodeError):
-            hosts = {row[4][0] for row in socket.getaddrinfo(address.host, address.port)}
-        return [node for node in self.nodes.values()
-                if node.id == answering_id or node.address.port == address.port
-                and (node.hostname == address.host or node.address.host in hosts)]
+        address = addresses[0]
+        at_port = [node for node in self.nodes.values() if node.address.port == address.port]
+        found = [node for node in at_port if node.hostname == address.host] or self._answering_at(address)
+        if not found:
+            with suppress(OSError, UnicodeError):
+                hosts = {row[4][0] for row in socket.getaddrinfo(address.host, address.port)}
+                found = [node for node in at_port if node.address.host in hosts]
+        return found if len({node.address for node in found}) == 1 else []
+
+    def _answering_at(self, address: Address) -> List[Node]:
+        """Returns the member that answers at an entry of cluster-peers. Another address is not contacted, because it
+        may be mistyped, or belong to a load balancer."""
+        with suppress(NodeError):
+            with closing(Link(self.asked or next(iter(self.nodes.values())).address, self.access)) as link:
+                if address not in read_peers(link):
+                    return []
+            with closing(Link(address, self.access)) as link:
+                node_id = link.text("CLUSTER", "MYID")
+            return [node for node in self.nodes.values() if node.id == node_id]
+        return []
 
     def link(self, node: Node, answer_seconds_max: float = 10) -> Link:
         """A new connection to a node."""

@@ -37,7 +37,7 @@ void config_free(struct config *config);
 
 /* The start of a note about a probable mistake. */
 #define CONFIG_WARNING "WARNING: "
-/* Appends the lines of the notes that start with it. */
+/* Appends the lines of the notes that start with CONFIG_WARNING. */
 void config_print_warnings(const struct buffer *notes, struct buffer *text);
 
 /* What the command line asks for. */

@@ -46,7 +46,8 @@ int64_t server_reserve_descriptors(const struct server *server);
 /* Opens the log as the options say. False: errno says why not. */
 bool server_configure_logger(const struct server_options *options);
 
-/* Logs each line of the text. level: enum log_level, for those without CONFIG_WARNING. */
+/* Logs each line of the text. level: enum log_level. A line that starts with CONFIG_WARNING is
+ * logged as a warning instead. */
 void server_log_lines(int level, const struct buffer *text);
 
 /* The 40 hex digits of a new id. */

@@ -229,8 +229,8 @@ struct member_timing {
     /* The part of the timeout above the default. It extends the deadlines of handshakes between
      * nodes, because a long timeout is chosen for a slow network. */
     uint64_t extra_ms;
-    /* The same for a TCP connect. That needs one round trip, and must give up a dead address well
-     * within the timeout. */
+    /* A quarter of that time, for a TCP connect. A connect needs one round trip, and must give up a
+     * dead address well within the timeout. */
     uint64_t dial_extra_ms;
 };
 struct member_timing member_timing_of(uint64_t node_timeout_ms);

@@ -405,6 +405,12 @@ static bool relief_settle(struct member *member) {
     return true;
 }
 
+/* Returns when the replica last received more of the WAL, even part of a write, or had all of
+ * it. */
+static uint64_t received_ms(const struct member_node *node) {
+    return node->progress.partial_ms > node->moved_ms ? node->progress.partial_ms : node->moved_ms;
+}
+
 bool member_relief_is_stuck(const struct member *member) {
     if (!member->hand.is_active || member->hand.is_done || member->trouble_since_ms == 0 ||
         member->now_ms >= member->relief_ms) {
@@ -414,7 +420,7 @@ bool member_relief_is_stuck(const struct member *member) {
     const struct member_node *to = member_node_find(member, &member->hand_to);
     return to != NULL && member->now_ms - began_ms >= member->timing.failed_ms &&
            (to->position >= member->replication.position ||
-            member->now_ms - to->moved_ms >= member->timing.failed_ms);
+            member->now_ms - received_ms(to) >= member->timing.failed_ms);
 }
 
 /* ---- a switchover of the sites ---- */
@@ -511,9 +517,7 @@ static uint64_t progress_ms(const struct member *member, const struct member_nod
         bool is_behind = node->position < node->mark ||
                          (node->heir_reading != 0 && node->position < node->heir_mark);
         /* After a full copy, a replica reports no position until its snapshot is on disk. */
-        const uint64_t moved_ms =
-            node->progress.partial_ms > node->moved_ms ? node->progress.partial_ms : node->moved_ms;
-        return !is_behind ? 0 : node->position == 0 ? member->now_ms : moved_ms;
+        return !is_behind ? 0 : node->position == 0 ? member->now_ms : received_ms(node);
     }
     bool loads = (node->pulse.flags & MEMBER_PULSE_LOADING) != 0;
     return loads || member->replication.is_copying ? member->now_ms : 0;

@@ -168,8 +168,8 @@ static void connect_step(struct primary_link *link) {
 /* Retransmissions back off in the same way, so a silent link to the other site is replaced. */
 #define SITE_SILENCE_MS 5000
 
-/* Returns whether a link to a node of the cluster has been silent for this long. Until the link is
- * up, a high cluster-node-timeout adds time for the round trips. Afterwards it has heartbeats. */
+/* Returns whether a link to a node of the cluster has been silent for this long. A high
+ * cluster-node-timeout adds time until the sync has ended, because it needs round trips. */
 static bool is_node_silent(const struct primary_link *link, int64_t limit_ms) {
     const struct replicator *replicator = link->replicator;
     if (link->stage == LINK_CONNECTING) {
