@@ -49,6 +49,8 @@ class Formation(PeersCase):
         self.assertEqual(cluster.find(f"localhost:{second.port}").id, second.ask("CLUSTER", "MYID"))
         self.assertEqual(cluster.find(f"localhost:{third.port}").id, third_id)
         self.assertRaisesRegex(NodeError, "matches no node", cluster.find, f"localhost:{third.metrics_port}")
+        cluster.nodes[third_id].address = Address("127.0.0.1", second.port)     # as if it were the predecessor
+        self.assertEqual(cluster.find(f"localhost:{second.port}", prefers_lost=True).id, third_id)
 
     def test_a_forming_cluster_refuses_slots(self) -> None:
         first = self.configure(3)[0]

@@ -155,22 +155,23 @@ class Cluster:
         address = addresses[0]
         at_port = [node for node in self.nodes.values() if node.address.port == address.port]
         found = [node for node in at_port if node.hostname == address.host] or self._answering_at(address)
-        if not found:
-            with suppress(OSError, UnicodeError):
-                hosts = {row[4][0] for row in socket.getaddrinfo(address.host, address.port)}
-                found = [node for node in at_port if node.address.host in hosts]
+        if found:
+            return found
+        with suppress(OSError, UnicodeError):
+            hosts = {row[4][0] for row in socket.getaddrinfo(address.host, address.port)}
+            found = [node for node in at_port if node.address.host in hosts]
         return found if len({node.address for node in found}) == 1 else []
 
     def _answering_at(self, address: Address) -> List[Node]:
-        """Returns the member that answers at an entry of cluster-peers. Another address is not contacted, because it
-        may be mistyped, or belong to a load balancer."""
+        """Returns the member that answers at an entry of cluster-peers, and any predecessor with its address. Another
+        address is not contacted, because it may be mistyped, or belong to a load balancer."""
         with suppress(NodeError):
             with closing(Link(self.asked or next(iter(self.nodes.values())).address, self.access)) as link:
                 if address not in read_peers(link):
                     return []
             with closing(Link(address, self.access)) as link:
-                node_id = link.text("CLUSTER", "MYID")
-            return [node for node in self.nodes.values() if node.id == node_id]
+                member = self.nodes.get(link.text("CLUSTER", "MYID"))
+            return [node for node in self.nodes.values() if member and node.address == member.address]
         return []
 
     def link(self, node: Node, answer_seconds_max: float = 10) -> Link:

@@ -109,7 +109,8 @@ bool handshake_read_answer(struct span text, struct handshake_answer *answer) {
     answer->features = 0;
     if (answer->nonce.length > HANDSHAKE_NONCE_DIGITS) {
         const char *rest = answer->nonce.bytes + HANDSHAKE_NONCE_DIGITS;
-        const struct span level = span_of(rest + 1, answer->nonce.length - HANDSHAKE_NONCE_BYTES);
+        const struct span level =
+            span_of(rest + 1, answer->nonce.length - (HANDSHAKE_NONCE_DIGITS + 1));
         if (rest[0] != ' ' || !read_version(level, &answer->features)) {
             return false;
         }

@@ -31,8 +31,8 @@
  *                            8: a number that grows
  *   11    report    replica  positions up to which its log is written 8, synced 8, and applied to
  *                            the data 8; time 8 of the last beat that came, as it came; question 8
- *                            likewise; then, unless it is 0, the partial bytes 8. Only to a primary
- *                            of level FEATURES_AGING
+ *                            likewise; then the partial bytes 8, if they are not 0 and the primary
+ *                            knows FEATURES_AGING
  *   12    refusal   both     a sentence for the user; the link ends
  *   13    digest    replica  of a slot, asked for by an effect: slot 2, flags 1 (MESSAGE_DIGEST_*),
  *                            seed 8, digest 8, keys 8; then, if asked for, those of single keys

@@ -155,7 +155,7 @@ static void hand_begin_if_ready(struct member *member, uint16_t place) {
     } else if (node->reconnect_due_ms == 0 ||
                member->now_ms >= node->reconnect_due_ms + RECONNECT_MS) {
         /* A deadline that passed long ago belongs to an earlier command. */
-        node->reconnect_due_ms = member->now_ms + RECONNECT_MS;
+        node->reconnect_due_ms = member->now_ms + RECONNECT_MS + member->timing.extra_ms;
     } else if (member->now_ms >= node->reconnect_due_ms) {
         node->reconnect_due_ms = 0;
         make_way_answer(member, &node->id, member->epoch, NO_LINK);

@@ -151,7 +151,8 @@ static void put_in_sync(struct member *member, uint16_t node, enum map_change_ki
 
 /* ---- members that leave ---- */
 
-/* It lacks some of the log, and has come to hold no more of it for a while. */
+/* Whether the replica is behind, and has acknowledged nothing for a while. Part of a large write
+ * does not count here, because the lease or a migration may be waiting for this replica. */
 static bool is_stuck(const struct member *member, const struct member_node *node) {
     uint64_t since_ms = node->moved_ms > member->woke_ms ? node->moved_ms : member->woke_ms;
     return node->position < member->replication.position &&

@@ -37,8 +37,8 @@ uint64_t link_candidates_extra_ms(const struct node *node) {
     return node->cluster == NULL ? 0 : node->cluster->link_extra_ms;
 }
 
-/* Whether the candidate has missed its deadline. The first request needs no round trip, so only the
- * rest of the greeting gets extra time. */
+/* Whether the candidate has missed its deadline. Without TLS the first request needs no round trip,
+ * so only the rest of the greeting gets extra time. */
 static bool is_overdue(const struct connection *connection) {
     const struct link_candidate *candidate = connection->candidate;
     const bool is_crowded = link_candidates_are_crowded(connection->home->node, candidate->budget);
@@ -46,8 +46,8 @@ static bool is_overdue(const struct connection *connection) {
         return is_crowded && candidate->age_ms >= GREETING_MS;
     }
     const uint32_t limit_ms = candidate->has_greeted ? GREETING_MS : SILENT_MS;
-    const uint64_t extra_ms =
-        candidate->has_greeted ? link_candidates_extra_ms(connection->home->node) : 0;
+    const bool needs_trips = candidate->has_greeted || transport_is_tls(&connection->transport);
+    const uint64_t extra_ms = needs_trips ? link_candidates_extra_ms(connection->home->node) : 0;
     return candidate->age_ms >= (is_crowded ? limit_ms / CROWDED_DIVISOR : limit_ms + extra_ms);
 }
 

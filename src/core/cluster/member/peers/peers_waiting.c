@@ -271,7 +271,8 @@ static void create(struct member *member, struct map_listing own) {
     }
     wait_for(member, "the first peer to create the cluster");
     if (own.position == 0 && !member_is_saving(member) &&
-        member->now_ms - member->peers.first_query_ms >= CREATE_DELAY_MS) {
+        member->now_ms - member->peers.first_query_ms >=
+            CREATE_DELAY_MS + member->timing.dial_extra_ms) {
         add_peers(member, own);
     }
 }
@@ -345,8 +346,9 @@ void peers_waiting_beat(struct member *member) {
     query_peers(member);
     struct survey survey = survey_peers(member);
     member->peers.needs_all_answers |= survey.sponsor != NULL;
-    const bool needs_remote = !member->plan.peers.may_create || member->peers.needs_all_answers ||
-                              member->now_ms - member->peers.first_query_ms < REMOTE_DELAY_MS;
+    const bool needs_remote =
+        !member->plan.peers.may_create || member->peers.needs_all_answers ||
+        member->now_ms - member->peers.first_query_ms < REMOTE_DELAY_MS + member->timing.extra_ms;
     if (survey.sponsor == NULL && survey.silent == NULL && needs_remote) {
         survey.silent = survey.silent_remote;
     }
