@@ -287,6 +287,8 @@ START_TEST(writes_whose_log_records_lack_memory_are_refused) {
     EXPECT(client, ":0", "EXISTS k");
     queue_large_transaction(client, "EVAL_RO return(#ARGV[1]) 0 %020000d");
     EXPECT_PART(client, ":20000", "EXEC");
+    queue_large_transaction(client, "EVAL #!lua\tflags=no-writes\nreturn(#ARGV[1]) 0 %020000d");
+    EXPECT_PART(client, ":20000", "EXEC");
     redisFree(client);
     server_stop(&server);
     mock_groups_remove(root);

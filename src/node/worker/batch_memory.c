@@ -37,10 +37,11 @@ static void add_arguments(struct batch_size *size, const struct queued_command *
     }
 }
 
-/* Returns whether the command can add log records. */
-static bool may_write(const struct command *command) {
-    return (command->flags & COMMAND_WRITE) != 0 ||
-           ((command->rules & RULE_RUNS_SCRIPT) != 0 && (command->flags & COMMAND_READONLY) == 0);
+/* Returns whether the command can add log records. A script can, unless it declares otherwise. */
+static bool may_write(const struct worker *worker, const struct queued_command *queued) {
+    const unsigned flags = queued_command_flags(worker, queued);
+    const bool is_script = (queued->command->command->rules & RULE_RUNS_SCRIPT) != 0;
+    return (flags & COMMAND_WRITE) != 0 || (is_script && (flags & COMMAND_MAY_REPLICATE) != 0);
 }
 
 bool batch_memory_reserve(struct worker *worker, const struct transaction *transaction) {
@@ -51,7 +52,7 @@ bool batch_memory_reserve(struct worker *worker, const struct transaction *trans
     struct batch_size size = size_of(worker);
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
-        if (may_write(queued->command->command)) {
+        if (may_write(worker, queued)) {
             add_arguments(&size, queued);
         }
     }

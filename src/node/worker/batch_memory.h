@@ -4,7 +4,7 @@
  *
  * The checks apply between batch_memory_begin() and batch_memory_end(). A transaction and its
  * scripts share one allowance. After a refusal, all later writes of the request are refused too.
- * Writes that have succeeded elsewhere must run without checks. Thread: the worker's.
+ * Writes that have succeeded elsewhere must bypass batch_memory_admit(). Thread: the worker's.
  */
 #ifndef TARN_WORKER_BATCH_MEMORY_H
 #define TARN_WORKER_BATCH_MEMORY_H
