@@ -103,7 +103,7 @@ static uint16_t small(int64_t number) {
     return (uint16_t)(number > UINT16_MAX ? UINT16_MAX : number);
 }
 
-/* The next link is to be tried before the last one counts as failed. */
+/* Derives the settings of the cluster bus from the options. */
 static void links_read(const struct options *options, struct cluster_links_settings *settings) {
     int64_t timeout_ms = options->cluster.node_timeout_ms;
     int64_t waiting_max = options->cluster.link_sendbuf_limit;
@@ -119,6 +119,8 @@ static void links_read(const struct options *options, struct cluster_links_setti
         .waiting_bytes_max = waiting_max == 0 ? LINKS_WAITING_BYTES_MAX : (size_t)waiting_max,
     };
     snprintf(settings->secret, sizeof(settings->secret), "%s", options->cluster.secret);
+    snprintf(settings->alternate_secret, sizeof(settings->alternate_secret), "%s",
+             options->cluster.alternate_secret);
     snprintf(settings->source_ip, sizeof(settings->source_ip), "%s",
              options->server.bind_source_addr);
 }

@@ -211,6 +211,7 @@ static struct link *link_new(struct cluster_links *links, int fd,
     return link;
 }
 
+/* Starts the bus handshake on a connected socket. */
 static void bus_begin(struct link *link) {
     struct cluster_links *links = link->links;
     struct bus_link_plan plan = {
@@ -218,6 +219,7 @@ static void bus_begin(struct link *link) {
         .self = links->self,
         .wanted = link->wanted,
         .secret = span_of_string(links->settings.secret),
+        .alternate_secret = span_of_string(links->settings.alternate_secret),
     };
     random_seed_bytes(plan.nonce, sizeof(plan.nonce));
     network_set_no_delay(link->stream.transport.fd);

@@ -63,9 +63,10 @@ struct cluster_links_outlet {
 
 struct cluster_links_settings {
     char secret[LINKS_SECRET_BYTES]; /* "": there is none */
-    bool allows_anybody;             /* without a secret, too */
-    struct tls *tls;                 /* NULL: this node does not speak TLS */
-    bool wants_tls;                  /* tls-cluster */
+    char alternate_secret[LINKS_SECRET_BYTES];
+    bool allows_anybody; /* without a secret, too */
+    struct tls *tls;     /* NULL: this node does not speak TLS */
+    bool wants_tls;      /* tls-cluster */
     bool has_tls_port;
     uint64_t silence_ms;
     uint64_t extra_ms; /* added to LINKS_PROOF_MS; see struct member_timing */

@@ -271,8 +271,13 @@ static const struct option rows[] = {
     {ROW("cluster-secret", secret, OPTION_SENSITIVE, "",
          "Shared secret that cluster nodes use to authenticate each other. It must be the same on "
          "all nodes, and makes masterauth unnecessary. Changing it does not close existing "
-         "connections, so it can be changed one node at a time. If it is empty, only nodes on the "
+         "connections; rotate it with cluster-alternate-secret. If it is empty, only nodes on the "
          "same machine (127.0.0.1 or ::1) are accepted."),
+     .type = OPTION_STRING, .settle = settle_secret},
+    {ROW("cluster-alternate-secret", alternate_secret, OPTION_SENSITIVE, "",
+         "Second secret that this node accepts from other nodes while cluster-secret is being "
+         "rotated. Outgoing connections always use cluster-secret. It has no effect if "
+         "cluster-secret is empty."),
      .type = OPTION_STRING, .settle = settle_secret},
     BOOL("cluster-allow-unauthenticated-nodes", allow_unauthenticated_nodes, 0, "no",
          "Accepts nodes from other machines when cluster-secret is not set. Anyone who can reach "

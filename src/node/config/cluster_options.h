@@ -23,6 +23,7 @@ struct cluster_options {
     struct option_list sharded_databases;
     int64_t port; /* for the other nodes; 0: CLUSTER_BUS_PORT_DISTANCE above the clients' */
     char *secret; /* "": there is none */
+    char *alternate_secret; /* accepted in addition to `secret`; "": there is none */
     bool allow_unauthenticated_nodes;
     int64_t link_sendbuf_limit; /* 0: LINKS_WAITING_BYTES_MAX */
     char *announce_ip;          /* "": what others see */

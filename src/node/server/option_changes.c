@@ -342,6 +342,7 @@ void option_changes_register(struct server *server) {
         {"cluster-node-timeout", change_node_timeout},
         {"cluster-voters", change_cluster},
         {"cluster-secret", change_cluster},
+        {"cluster-alternate-secret", change_cluster},
         {"cluster-allow-unauthenticated-nodes", change_cluster},
         {"cluster-link-sendbuf-limit", change_cluster},
         {"cluster-announce-ip", change_cluster},

@@ -29,7 +29,8 @@ struct bus_link {
     enum stage stage;
     struct raft_id wanted;
     struct raft_id peer;
-    struct hmac *secret; /* NULL once it is proved */
+    struct hmac *secret;           /* NULL once it is proved */
+    struct hmac *alternate_secret; /* of an acceptor, or NULL */
     char hellos[ENDS][BUS_HELLO_BYTES];
     struct way ways[ENDS]; /* by who sends */
     struct buffer input;
@@ -135,14 +136,27 @@ static enum bus_event hello_next(struct bus_link *link, struct buffer *out) {
     return BUS_NOTHING;
 }
 
+/* Whether the peer made its proof with the link's current secret. */
+static bool proof_matches(const struct bus_link *link, const char *proof) {
+    unsigned char expected[HMAC_BYTES];
+    code_of(link, proof_labels[other(link->end)], expected);
+    return hmac_equal(proof, expected, HMAC_BYTES);
+}
+
+/* Authenticates the peer once its proof has arrived, and derives the keys for frames. */
 static enum bus_event proof_next(struct bus_link *link, struct buffer *out) {
     const char *proof = take(link, HMAC_BYTES);
     if (proof == NULL) {
         return BUS_NOTHING;
     }
-    unsigned char expected[HMAC_BYTES];
-    code_of(link, proof_labels[other(link->end)], expected);
-    if (!hmac_equal(proof, expected, HMAC_BYTES)) {
+    if (link->alternate_secret != NULL && !proof_matches(link, proof)) {
+        hmac_free(link->secret);
+        link->secret = link->alternate_secret;
+    } else {
+        hmac_free(link->alternate_secret);
+    }
+    link->alternate_secret = NULL;
+    if (!proof_matches(link, proof)) {
         return refuse(link, "authentication failed: the peer has a different cluster-secret");
     }
     if (link->end == ACCEPTOR) {
@@ -210,6 +224,8 @@ struct bus_link *bus_link_new(const struct bus_link_plan *plan, struct buffer *o
     hello_write(plan, link->hellos[link->end]);
     if (link->end == CONNECTOR) {
         buffer_append(out, link->hellos[CONNECTOR], BUS_HELLO_BYTES);
+    } else if (plan->secret.length != 0 && plan->alternate_secret.length != 0) {
+        link->alternate_secret = hmac_new(plan->alternate_secret);
     }
     return link;
 }
@@ -219,6 +235,7 @@ void bus_link_free(struct bus_link *link) {
         return;
     }
     hmac_free(link->secret);
+    hmac_free(link->alternate_secret);
     hmac_free(link->ways[CONNECTOR].key);
     hmac_free(link->ways[ACCEPTOR].key);
     buffer_free(&link->input);

@@ -18,6 +18,7 @@
  *  3. A frame's code is of its number on the link, too: what is repeated, left out or turned round
  *     is no frame.
  *  4. Of who has not proved anything at most a hello is kept, besides what was read in one go.
+ *  5. The acceptor also accepts its alternate secret, and then uses that one for the whole link.
  *
  * Without a secret a public key is in its place: then all this shows that bytes are whole and that
  * both ends speak this protocol, and no more. Nothing is hidden from who listens.
@@ -70,6 +71,7 @@ struct bus_link_plan {
     struct raft_id self;
     struct raft_id wanted;                /* of a connector: who is to be there; none: whoever is */
     struct span secret;                   /* empty: there is none */
+    struct span alternate_secret;         /* empty: there is none. Ignored without a secret */
     unsigned char nonce[BUS_NONCE_BYTES]; /* random */
 };
 

@@ -74,15 +74,28 @@ static void take_nonce(struct session *session) {
     reply_status(session->reply, words->own_nonce);
 }
 
-/* Each nonce is good for one try. */
+/* Returns the secret with which the peer made its proof, or an empty span if neither matches. */
+static struct span matching_secret(struct session *session, const struct node_proof *proof) {
+    const struct span secrets[] = {
+        secret_of(session),
+        span_of_string(session_server(session)->options->cluster.alternate_secret),
+    };
+    for (size_t i = 0; i < sizeof(secrets) / sizeof(secrets[0]) && secrets[i].length > 0; i++) {
+        if (node_proof_holds(proof, NODE_PROOF_OF_REPLICA, secrets[i], session->args[2])) {
+            return secrets[i];
+        }
+    }
+    return span_of_string("");
+}
+
+/* Authenticates a node, and answers with the secret that it used. A nonce allows one attempt. */
 static void take_proof(struct session *session) {
     struct replica_words *words = words_of(session);
-    struct span secret = secret_of(session);
     struct node_proof proof = {.of_replica = span_of_string(words->nonce),
                                .of_primary = span_of_string(words->own_nonce)};
     replication_name(session_server(session)->replication, proof.primary.bytes);
-    bool holds = secret.length > 0 && words->nonce[0] != '\0' &&
-                 node_proof_holds(&proof, NODE_PROOF_OF_REPLICA, secret, session->args[2]);
+    const struct span secret = matching_secret(session, &proof);
+    bool holds = secret.length > 0 && words->nonce[0] != '\0';
     char digits[NODE_PROOF_DIGITS + 1];
     if (holds) {
         node_proof_make(&proof, NODE_PROOF_OF_PRIMARY, secret, digits);

@@ -120,6 +120,33 @@ START_TEST(another_secret_is_refused_by_the_acceptor_which_proves_nothing) {
 }
 END_TEST
 
+START_TEST(an_acceptor_with_a_secret_also_accepts_its_alternate_secret) {
+    static const struct {
+        const char *offered, *secret, *alternate;
+        enum bus_event outcome;
+    } cases[] = {
+        {"old", "old", "new", BUS_PROVED},    {"new", "old", "new", BUS_PROVED},
+        {"other", "old", "new", BUS_REFUSED}, {"", "old", "new", BUS_REFUSED},
+        {"new", "", "new", BUS_REFUSED},
+    };
+    const struct bus_link_plan connector = plan_of(true, cases[_i].offered);
+    struct bus_link_plan acceptor = plan_of(false, cases[_i].secret);
+    acceptor.alternate_secret = span_of_string(cases[_i].alternate);
+    struct ends ends = ends_of(&connector, &acceptor);
+    enum bus_event acceptor_event;
+    enum bus_event connector_event;
+    prove(&ends, &acceptor_event, &connector_event);
+    ck_assert_int_eq(acceptor_event, cases[_i].outcome);
+    if (acceptor_event == BUS_PROVED) {
+        ck_assert_int_eq(connector_event, BUS_PROVED);
+        bus_link_send(ends.connector, BUS_PING, span_of(NULL, 0), &ends.to_acceptor);
+        ck_assert_int_eq(carry(ends.acceptor, &ends.to_acceptor, NULL, &ends.to_connector),
+                         BUS_FRAME);
+    }
+    ends_free(&ends);
+}
+END_TEST
+
 START_TEST(an_acceptor_with_another_secret_is_refused) {
     const struct bus_link_plan connector = plan_of(true, "s");
     const struct bus_link_plan acceptor = plan_of(false, "s");
@@ -284,6 +311,7 @@ int main(void) {
     tcase_add_test(tcase, frames_arrive_in_order_however_they_are_cut);
     tcase_add_loop_test(tcase, another_secret_is_refused_by_the_acceptor_which_proves_nothing, 0,
                         2);
+    tcase_add_loop_test(tcase, an_acceptor_with_a_secret_also_accepts_its_alternate_secret, 0, 5);
     tcase_add_test(tcase, an_acceptor_with_another_secret_is_refused);
     tcase_add_test(tcase, a_proof_of_another_link_is_refused);
     tcase_add_loop_test(tcase, frames_that_are_changed_repeated_or_left_out_are_refused, 0, 6);
