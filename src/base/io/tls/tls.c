@@ -28,6 +28,7 @@ struct tls {
     /* `contexts` changes under both mutexes, so one of them is enough to read it. */
     struct mutex swapping;
     struct tls_contexts contexts;
+    uint64_t loads; /* changes with `contexts` */
 };
 
 static const char *const option_of_use[TLS_CERTIFICATE_USES] = {
@@ -156,6 +157,39 @@ static void stamp_files(struct tls_options *options, struct buffer *stamps) {
     stamp_revocation_lists(options->ca_cert_dir, stamps);
 }
 
+/* Whether servers with these contexts can open the links that the options enable, in both
+ * directions. If not, appends the reason. */
+static bool can_link(const struct tls_contexts *one, const struct tls_contexts *other,
+                     const struct tls_options *options, struct buffer *reason) {
+    /* The bus checks everything that the client port does. */
+    const enum tls_side side = options->cluster ? TLS_ACCEPTS_NODE : TLS_ACCEPTS_CLIENT;
+    return tls_contexts_try(one, side, other, reason) &&
+           (one == other || tls_contexts_try(other, side, one, reason));
+}
+
+/* Warns if a server with the new or the previous settings could not link with this one. The real
+ * peers may have other settings, so this is no reason to refuse the files. */
+static void warn_of_rejection(const struct tls_contexts *old, const struct tls_contexts *fresh,
+                              const struct tls_options *options) {
+    if (!options->cluster && !options->replication) {
+        return;
+    }
+    struct buffer reason = BUFFER_EMPTY;
+    const char *which = NULL;
+    if (!can_link(fresh, fresh, options, &reason)) {
+        which = "same";
+    } else if (old->sides[TLS_CONNECTS] != NULL && !can_link(old, fresh, options, &reason) &&
+               can_link(old, old, options, &reason)) {
+        which = "previous";
+    }
+    if (which != NULL) {
+        log_warning("TLS: this server cannot link with servers that have the %s certificates and "
+                    "TLS options: %.*s. The next restart or failover may fail.",
+                    which, (int)reason.length, reason.bytes);
+    }
+    buffer_free(&reason);
+}
+
 /* Loads new contexts and puts them in the place of the old ones. With the mutex `loading`. */
 static bool replace_contexts(struct tls *tls, struct attempt *attempt) {
     ASSERT_HELD(&tls->loading);
@@ -168,7 +202,9 @@ static bool replace_contexts(struct tls *tls, struct attempt *attempt) {
     }
     mutex_lock(&tls->swapping);
     tls->contexts = fresh;
+    tls->loads++;
     mutex_unlock(&tls->swapping);
+    warn_of_rejection(&old, &fresh, attempt->options);
     tls_contexts_free(&old);
     warn_of_expiry(tls, attempt->wall_ms);
     return true;
@@ -260,6 +296,18 @@ void tls_begin(struct tls *tls, struct transport *transport, enum tls_side side)
 void tls_dial(struct tls *tls, struct transport *transport, const char *host) {
     tls_begin(tls, transport, TLS_CONNECTS);
     tls_transport_name_server(transport, host);
+}
+
+uint64_t tls_version(struct tls *tls, int64_t wall_ms) {
+    mutex_lock(&tls->swapping);
+    uint64_t version = tls->loads;
+    for (int use = 0; use < TLS_CERTIFICATE_USES; use++) {
+        const int64_t expires_ms = tls->contexts.certificates[use].expires_ms;
+        version = version << 1 | (wall_ms > expires_ms);
+        version = version << 1 | (wall_ms > expires_ms + CLOCK_SKEW_MS);
+    }
+    mutex_unlock(&tls->swapping);
+    return version;
 }
 
 struct tls_certificate tls_certificate(struct tls *tls, enum tls_certificate_use use) {

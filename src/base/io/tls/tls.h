@@ -10,6 +10,7 @@
  *  1. If loading fails, the contexts from before stay.
  *  2. Connections that exist keep their context and their keys.
  *  3. tls_begin() and tls_dial() never wait for a file.
+ *  4. Files that other servers are likely to reject are loaded with a warning.
  *
  * Any thread may call anything between new and free.
  */
@@ -41,6 +42,10 @@ void tls_check_files(struct tls *tls, int64_t wall_ms);
 void tls_begin(struct tls *tls, struct transport *transport, enum tls_side side);
 /* tls_begin() for a connection to `host`. A host name is sent to the server (SNI). */
 void tls_dial(struct tls *tls, struct transport *transport, const char *host);
+
+/* Returns a number that changes whenever new connections may fare differently: after each load,
+ * when a certificate expires, and again when it has also expired for peers with a slower clock. */
+uint64_t tls_version(struct tls *tls, int64_t wall_ms);
 
 struct tls_certificate tls_certificate(struct tls *tls, enum tls_certificate_use use);
 

@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 
 #define SESSION_CONTEXT "tarn"
+/* Enough turns for a handshake in memory, also if long chains fill the buffers repeatedly. */
+#define HANDSHAKE_TURNS 32
 
 /* ---- errors ---- */
 
@@ -374,6 +376,42 @@ bool tls_contexts_load_for_tool(struct tls_contexts *contexts, const struct tls_
         SSL_CTX_set_default_verify_paths(contexts->sides[TLS_CONNECTS]);
     }
     return true;
+}
+
+/* Continues a handshake in memory. If it fails, appends the reason and returns false. */
+static bool take_turn(SSL *ssl, struct buffer *reason) {
+    if (SSL_get_error(ssl, SSL_do_handshake(ssl)) != SSL_ERROR_SSL) {
+        return true;
+    }
+    const long verdict = SSL_get_verify_result(ssl);
+    tls_append_reason(reason);
+    if (verdict != X509_V_OK) {
+        buffer_format(reason, " in %s authentication: %s", SSL_is_server(ssl) ? "client" : "server",
+                      X509_verify_cert_error_string(verdict));
+    }
+    return false;
+}
+
+bool tls_contexts_try(const struct tls_contexts *acceptor, enum tls_side side,
+                      const struct tls_contexts *connector, struct buffer *reason) {
+    SSL *client = SSL_new(connector->sides[TLS_CONNECTS]);
+    SSL *server = SSL_new(acceptor->sides[side]);
+    BIO *client_end = NULL;
+    BIO *server_end = NULL;
+    const bool has_pair = BIO_new_bio_pair(&client_end, 0, &server_end, 0) == 1;
+    ASSERT(has_pair && client != NULL && server != NULL); /* as memory_alloc() */
+    SSL_set_bio(client, client_end, client_end);
+    SSL_set_bio(server, server_end, server_end);
+    SSL_set_connect_state(client);
+    SSL_set_accept_state(server);
+    bool is_accepted = true;
+    for (int turn = 0; is_accepted && turn < HANDSHAKE_TURNS; turn++) {
+        is_accepted = take_turn(turn % 2 == 0 ? client : server, reason);
+    }
+    SSL_free(client);
+    SSL_free(server);
+    ERR_clear_error();
+    return is_accepted;
 }
 
 void tls_contexts_free(struct tls_contexts *contexts) {

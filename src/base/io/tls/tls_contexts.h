@@ -44,6 +44,11 @@ bool tls_contexts_load_for_tool(struct tls_contexts *contexts, const struct tls_
                                 struct buffer *error);
 void tls_contexts_free(struct tls_contexts *contexts);
 
+/* Performs a handshake in memory between one side of ACCEPTOR and CONNECTOR. If either rejects the
+ * other, appends the reason and returns false. */
+bool tls_contexts_try(const struct tls_contexts *acceptor, enum tls_side side,
+                      const struct tls_contexts *connector, struct buffer *reason);
+
 /* Appends why OpenSSL's last call on this thread failed, and empties its queue of errors. */
 void tls_append_reason(struct buffer *text);
 

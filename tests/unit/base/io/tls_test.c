@@ -465,6 +465,50 @@ START_TEST(the_log_warns_once_a_day_from_30_days_before_the_expiry) {
 }
 END_TEST
 
+START_TEST(files_that_other_servers_would_reject_load_with_a_warning) {
+    static const struct {
+        const char *identity, *ca, *name, *warning;
+    } steps[] = {
+        {"early", "ca.crt", "", "not yet valid"},
+        {"good", "ca.crt", "localhost", NULL},
+        {"misnamed", "ca.crt", "localhost", "hostname mismatch"},
+        {"stranger", "ca.crt", "", "unable to get local issuer"},
+        {"good", "ca.crt", "", NULL},
+        {"second", "ca.crt", "", NULL},
+        {"stranger", "other-ca.crt", "", "the previous certificates"},
+    };
+    begin();
+    set("tls-replication", "yes");
+    struct tls *tls = tls_new();
+    size_t warnings = 0;
+    for (size_t i = 0; i < UNIT_COUNT(steps); i++) {
+        set_identity(steps[i].identity);
+        set("tls-ca-cert-file", steps[i].ca);
+        set("tls-expected-peer-name", steps[i].name);
+        ck_assert(tls_configure(tls, &options, &error));
+        warnings += steps[i].warning != NULL;
+        ck_assert_uint_eq(count_in_log("cannot link"), warnings);
+        ck_assert(steps[i].warning == NULL || count_in_log(steps[i].warning) == 1);
+    }
+    tls_free(tls);
+    end();
+}
+END_TEST
+
+START_TEST(the_version_changes_with_a_load_and_with_an_expiry) {
+    begin();
+    struct tls *tls = configured();
+    const int64_t expires_ms = tls_certificate(tls, TLS_OF_SERVER).expires_ms;
+    const uint64_t version = tls_version(tls, clock_wall_ms());
+    ck_assert_uint_eq(tls_version(tls, expires_ms - PATIENCE_MS), version);
+    ck_assert_uint_ne(tls_version(tls, expires_ms + 1), version);
+    ck_assert(tls_configure(tls, &options, &error));
+    ck_assert_uint_ne(tls_version(tls, clock_wall_ms()), version);
+    tls_free(tls);
+    end();
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         bytes_arrive_whole_through_a_socket_that_is_full_again_and_again,
@@ -478,6 +522,8 @@ int main(void) {
         changed_files_are_loaded_once_they_stand_still_and_fit_together,
         a_certificate_that_is_not_valid_yet_is_loaded_once_it_is,
         the_log_warns_once_a_day_from_30_days_before_the_expiry,
+        files_that_other_servers_would_reject_load_with_a_warning,
+        the_version_changes_with_a_load_and_with_an_expiry,
     };
     return unit_run(unit_suite("tls", tests, UNIT_COUNT(tests)));
 }
