@@ -29,10 +29,12 @@ FOUND_HERE = ("The data has a single copy", "The loss of one zone", "The loss of
               "The disk is full", "The disk fails", "Slots are half moved", "Most of the voters are in")
 # Likewise of_settings(), if our user may read the settings of all nodes.
 FOUND_IN_SETTINGS = "Some nodes have other"
+# The warning of src/node/cluster/link_trials.c. Each node reports only its own connections.
+CANNOT_RECONNECT = "New connections between nodes fail"
 # Health warnings that `status` quotes, and for which `check` has findings of its own.
 ADVISED_HERE = ("The node is joining a cluster", "The cluster was re-created", "No majority of the voters",
                 "A primary has failed", "The write quorum cannot", "The disk is nearly full", "Fewer than three voters",
-                FOUND_IN_SETTINGS, *SITE_WARNINGS)
+                FOUND_IN_SETTINGS, CANNOT_RECONNECT, *SITE_WARNINGS)
 LINK_SECONDS_MAX = 10           # a replica that is new, or moves to another primary, needs a moment
 CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
 
@@ -390,6 +392,11 @@ def _of_warnings(cluster: Cluster) -> Iterator[Finding]:
             yield Finding(Trouble.DISK_HANGS, text, "check its server log and its disk")
     for text in _warnings(cluster, "The disk is nearly full"):
         yield Finding(Trouble.DISK_LOW, text, "free up disk space on the node")
+    for text in _warnings(cluster, CANNOT_RECONNECT):
+        nodes = [node.address for node in cluster.nodes.values() if text in node.info.get("tarn_cluster_weakness", "")]
+        yield Finding(Trouble.CANNOT_RECONNECT, text.replace("this node", named(nodes), 1),
+                      "before any node restarts, fix the certificates, TLS options, cluster-secret, passwords or "
+                      "masterauth of these nodes, or revert their last change")
     for text in _warnings(cluster, "Fewer than three voters"):
         is_limited = any(0 < int((node.options or {}).get("cluster-voters", 0)) < VOTERS_LEAST
                          for node in cluster.nodes.values())

@@ -64,6 +64,7 @@ class Trouble(str, enum.Enum):
     # Configuration and the standalone port
     SETTING_DIFFERS = "setting_differs"
     UNREADABLE_SETTING_DIFFERS = "unreadable_setting_differs"
+    CANNOT_RECONNECT = "cannot_reconnect"
     PORT_MISSING = "port_missing"
     FORWARDING_REFUSED = "forwarding_refused"
     TRANSACTION_STUCK = "transaction_stuck"

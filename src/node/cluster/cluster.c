@@ -153,6 +153,7 @@ void cluster_settings_read(const struct cluster_seat *seat, struct cluster_setti
     map_site_name_set(settings->member.site, span_of_string(options->site));
     facts_read(seat, &settings->facts);
     links_read(seat->server->options, &settings->links);
+    settings->links.trials = seat->trials;
     settings->links.tls =
         tls_options_are_on(&seat->server->options->tls) ? seat->server->node.tls : NULL;
 }
@@ -619,6 +620,7 @@ void cluster_set_peers(struct cluster_seat *seat, const struct map *map,
 void cluster_set_figures(struct cluster_seat *seat, const struct cluster_figures *figures) {
     mutex_lock(&seat->mutex);
     seat->figures = *figures;
+    link_trials_report(seat->trials, &seat->figures);
     mutex_unlock(&seat->mutex);
 }
 
@@ -722,6 +724,7 @@ static void thread_main(void *context) {
             seat->has_notes_mark = has_file(seat, NOTES_MARK, true); /* Losing it is safe. */
         }
         cluster_member_step(seat->member);
+        link_trials_step(seat->trials);
         record_removal(seat);
         cluster_published(seat);
     }
@@ -786,6 +789,7 @@ int cluster_open(struct server *server) {
     }
     /* The data of a new node may come from another cluster, whose deciders it will never meet. */
     seat->drops_records = !has_file(seat, MEMBER_FILE_NAME, false);
+    seat->trials = link_trials_new(seat);
     code = cluster_member_open(seat);
     if (code != 0) {
         goto fail_after_loop;
@@ -807,6 +811,7 @@ int cluster_open(struct server *server) {
     return 0;
 
 fail_after_loop:
+    link_trials_free(seat->trials);
     loop_free(seat->loop);
 fail_after_disk:
     disk_close(&seat->disk);
@@ -910,6 +915,7 @@ void cluster_close(struct server *server) {
     inbox_drop(&seat->inbox);
     map_return(seat->publication.map);
     cluster_member_close(seat->member);
+    link_trials_free(seat->trials);
     cluster_publications_free(seat->publications);
     cluster_role_free(seat->role);
     read_leases_free(seat->face.read_leases);

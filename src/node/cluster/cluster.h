@@ -44,7 +44,7 @@
 /* Names of nodes that were forgotten: the first FORGET does it for all, the others are told so. */
 #define CLUSTER_FORGOTTEN_KEPT 64
 #define CLUSTER_WEAKNESS_BYTES 8192
-#define CLUSTER_WEAKNESSES_BYTES 384
+#define CLUSTER_WEAKNESSES_BYTES 512
 /* How often the workers are told what is known of the other nodes, if nothing happens. */
 #define CLUSTER_PEERS_PERIOD_MS 500
 
@@ -180,6 +180,7 @@ struct cluster_seat {
     atomic_int stop_risk;       /* enum stop_risk, likewise */
     struct cluster_member *member;
     struct cluster_role *role;
+    struct link_trials *trials;
     struct cluster_publication publication;
     struct cluster_traffic traffic;
     struct cluster_profile profile;

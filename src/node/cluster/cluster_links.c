@@ -52,6 +52,7 @@ struct link {
     bool is_ending;
     bool is_told; /* why is for the log */
     const char *why;
+    struct trial_peer trial; /* while it is up */
 };
 
 struct cluster_links {
@@ -131,6 +132,7 @@ static struct link *find(const struct cluster_links *links, const struct raft_id
                : NULL;
 }
 
+/* Makes this the one link to its peer. */
 static void up_add(struct cluster_links *links, struct link *link) {
     size_t place = place_of(links, &link->peer);
     memmove(&links->up[place + 1], &links->up[place],
@@ -139,8 +141,11 @@ static void up_add(struct cluster_links *links, struct link *link) {
     links->up_count++;
     link->is_up = true;
     link->up_ms = links->now_ms;
+    link->trial = (struct trial_peer){.self = links->self, .id = link->peer};
+    link_trials_add(links->settings.trials, &link->trial);
 }
 
+/* Reverses up_add(). */
 static void up_remove(struct cluster_links *links, struct link *link) {
     size_t place = place_of(links, &link->peer);
     ASSERT(links->up[place] == link);
@@ -148,6 +153,7 @@ static void up_remove(struct cluster_links *links, struct link *link) {
     memmove(&links->up[place], &links->up[place + 1],
             (links->up_count - place) * sizeof(links->up[0]));
     link->is_up = false;
+    link_trials_remove(links->settings.trials, &link->trial);
 }
 
 /* ---- begin and end ---- */
@@ -484,10 +490,13 @@ static void link_proved(struct link *link) {
 
 /* ---- bytes ---- */
 
-/* Counts a received frame and passes it on, unless it is a ping. */
+/* Counts a received frame and passes it on, unless it is a ping, which may request a trial. */
 static void link_frame(struct link *link, const struct bus_frame *frame) {
     struct cluster_links *links = link->links;
     if (frame->kind == BUS_PING) {
+        if (link->is_up && span_is(frame->body, BUS_PING_TRIAL)) {
+            link_trials_request(links->settings.trials, &link->trial);
+        }
         return;
     }
     cluster_traffic_count(links->traffic->received, frame->kind, frame->body);
@@ -601,7 +610,7 @@ void cluster_links_send(struct cluster_links *links, const struct raft_id *id, e
 
 /* ---- time ---- */
 
-/* Ends a link that has missed its deadline, and pings an idle one. */
+/* Ends a link that has missed its deadline, requests a due trial, and pings an idle link. */
 static void link_check(struct link *link) {
     struct cluster_links *links = link->links;
     uint64_t now_ms = links->now_ms;
@@ -613,6 +622,9 @@ static void link_check(struct link *link) {
         }
     } else if (now_ms - link->heard_ms >= links->settings.silence_ms) {
         link_end(link, "the node is not responding", true);
+    } else if (link->trial.owes_request) {
+        link->trial.owes_request = false;
+        frame_send(link, BUS_PING, span_of_string(BUS_PING_TRIAL));
     } else if (now_ms - link->sent_ms >= links->settings.silence_ms / 4) {
         frame_send(link, BUS_PING, span_of(NULL, 0));
     }

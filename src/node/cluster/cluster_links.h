@@ -34,6 +34,7 @@
 #include "core/cluster/member/bus_link.h"
 #include "node/cluster/cluster_listeners.h"
 #include "node/cluster/cluster_traffic.h"
+#include "node/cluster/link_trials.h"
 #include "node/config/cluster_options.h"
 
 #define LINKS_PROVING_MAX 64
@@ -68,6 +69,7 @@ struct cluster_links_settings {
     struct tls *tls;     /* NULL: this node does not speak TLS */
     bool wants_tls;      /* tls-cluster */
     bool has_tls_port;
+    struct link_trials *trials; /* never changes */
     uint64_t silence_ms;
     uint64_t extra_ms; /* added to LINKS_PROOF_MS; see struct member_timing */
     uint64_t dial_extra_ms;

@@ -55,6 +55,7 @@ void cluster_profile_changed(struct server *server) {
     atomic_store(&server->web_users_are_stale, true);
     if (server->seat != NULL) {
         struct cluster_profile source = cluster_profile_read(server);
+        link_trials_configure(server->seat->trials);
         inbox_send(&server->seat->inbox, changed_run, &source, sizeof(source));
     }
 }

@@ -21,7 +21,7 @@ struct cluster_profile {
 };
 
 /* Call after a change of options or users, under a stop. Notifies the web UI, and renews the
- * profile if the node is in a cluster. */
+ * profile and the credentials for link trials if the node is in a cluster. */
 void cluster_profile_changed(struct server *server);
 
 /* Reads the options. Under a stop. */

@@ -55,7 +55,7 @@ _Static_assert(BUS_BODY_BYTES_MAX >= MEMBER_MESSAGE_BYTES_MAX, "a message is one
 
 /* Permanent. */
 enum bus_kind {
-    BUS_PING = 1,               /* nothing: this end is there */
+    BUS_PING = 1,               /* empty, or BUS_PING_TRIAL: this end is there */
     BUS_MEMBER = 2,             /* a message of member_bus.h */
     BUS_PUBLICATION = 3,        /* a message for subscribers, or a piece of one: the server's */
     BUS_PAGE = 4,               /* a message of node/server/page/page_message.h */
@@ -63,6 +63,9 @@ enum bus_kind {
     BUS_PUBLICATION_NUMBER = 6, /* bus_order.h; earlier versions skip it */
     BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h; needs FEATURES_SHARDING */
 };
+
+/* The body of a ping that asks the peer for a test connection. Earlier versions ignore it. */
+#define BUS_PING_TRIAL "trial"
 
 struct bus_link;
 
