@@ -88,7 +88,7 @@ class EntrypointTest(unittest.TestCase):
     def test_the_server_takes_the_place_of_the_script_and_its_secrets_stay_text(self) -> None:
         (self.data / "of-root").touch()
         (self.data / "link").symlink_to(self.file("outside", b""))
-        env = {**self.env, "TARN_CLUSTER_SECRET": "of the nodes",
+        env = {**self.env, "TARN_CLUSTER_SECRET": "of the nodes", "TARN_CLUSTER_ALTERNATE_SECRET": "next",
                "TARN_PASSWORD_FILE": self.file("password", b"\xef\xbb\xbf" + AWKWARD + b"\r\n", 0o400)}
         with subprocess.Popen([ENTRYPOINT, "--port", "0", "--unixsocket", "socket", "--set-proc-title", "no"],
                               env=env, cwd=self.data, stdout=subprocess.DEVNULL, umask=0o022) as server:
@@ -97,6 +97,7 @@ class EntrypointTest(unittest.TestCase):
                 self.assertEqual(client.info("server")["process_id"], server.pid)
                 self.assertEqual(client.config_get("requirepass", "cluster-secret"),
                                  {"requirepass": AWKWARD.decode(), "cluster-secret": "of the nodes"})
+                self.assertEqual(client.config_get("cluster-alternate-secret"), {"cluster-alternate-secret": "next"})
                 self.assertEqual(Path(f"/proc/{server.pid}/cmdline").read_bytes(),
                                  b"tarn-server\0--port\x000\0--unixsocket\0socket\0--set-proc-title\0no\0-\0")
                 client.set("key", "value")

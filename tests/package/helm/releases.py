@@ -314,6 +314,17 @@ class Releases(unittest.TestCase):
             self.wait_for_rollout()
             self.assertEqual(self.pod(0).ask(*options, "-p", "6380", "exists", *map(str, written)), str(len(written)))
 
+    def test_lifecycle_with_rotated_credentials(self) -> None:
+        self.upgrade(auth={"password": PASSWORD, "clusterSecret": "old"})
+        with self.writer():
+            self.upgrade(auth={"password": PASSWORD, "alternatePassword": "next",
+                               "clusterSecret": "old", "alternateClusterSecret": "new"})
+            self.upgrade(auth={"password": "next", "alternatePassword": PASSWORD,
+                               "clusterSecret": "new", "alternateClusterSecret": "old"})
+        self.upgrade(auth={"password": "next", "clusterSecret": "new"})
+        self.assertIn("WRONGPASS", self.pod(0).ask("auth", PASSWORD))
+        self.wait_for_shards(1, 3)
+
     def test_lifecycle_of_a_single_node(self) -> None:
         self.upgrade(architecture="standalone", auth={"enabled": False}, backup={"enabled": True})
         wait("the Service answers", lambda: self.pod(0).ask("-h", "tarn", "set", "key", "value") == "OK")

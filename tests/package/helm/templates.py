@@ -1,5 +1,7 @@
 """The chart passes helm lint, and renders valid objects."""
 
+import base64
+import hashlib
 import json
 import os
 import re
@@ -87,11 +89,31 @@ class Templates(unittest.TestCase):
         self.assertEqual(first, same)
         self.assertNotEqual(first["StatefulSet/tarn"], changed["StatefulSet/tarn"])
 
+    def test_alternate_credentials_reach_the_server(self) -> None:
+        found = self.render("--set", "auth.existingSecret=mine,auth.existingSecretAlternatePasswordKey=next,"
+                            "auth.alternateClusterSecret=second,auth.acl.users[0].username=app,"
+                            "auth.acl.users[0].password=old,auth.acl.users[0].alternatePassword=new")
+        secrets = {"mine": {"redis-password": b"old", "next": b"new\n"},
+                   "tarn": {key: base64.b64decode(text) for key, text in found["Secret/tarn"]["data"].items()}}
+        for source in found["StatefulSet/tarn"]["spec"]["template"]["spec"]["volumes"][1]["projected"]["sources"]:
+            item = source["secret"]["items"][0]
+            (self.work / item["path"]).write_bytes(secrets[source["secret"]["name"]][item["key"]])
+        files = found["ConfigMap/tarn"]["data"]
+        (self.work / "users").write_text(files["users"])
+        script = re.sub("/secret/|/config/", "./", files["start.sh"])
+        script = re.sub("exec tarn-entrypoint .* - <<", 'cat "$TARN_CLUSTER_ALTERNATE_SECRET_FILE" - <<', script)
+        output = subprocess.check_output(["sh", "-c", script], cwd=self.work, text=True)
+        hashes = " ".join(f"#{hashlib.sha256(password).hexdigest()}" for password in (b"old", b"new"))
+        self.assertEqual(output.replace('"', "").splitlines(),
+                         ["second", *(f"user {name} {hashes} on ~* &* +@all" for name in ("app", "default"))])
+
     def test_bad_values_are_refused_by_name(self) -> None:
         for values, cause in {
                 "shards=0": "shards", "persistance.size=1Gi": "persistance", "persistence.size=8GB": "size",
                 "replica.replicaCount=1": "three pods", "writeQuorum=4": "writeQuorum", "tls.enabled=true": "tls.existingSecret",
                 "architecture=standalone,shards=2": "architecture=replication", "shards=100": "300 pods.*255",
+                "auth.existingSecretAlternateClusterKey=next": "requires auth.existingSecret",
+                "auth.alternatePassword=a,commonConfiguration=user default off": "replace the default user",
                 "shardedDatabases=all": "shardedDatabases", "shardedDatabases=10-9": "lower number",
                 "sentinel.enabled=true,service.ports.sentinel=6379": "must differ",
                 "backup.enabled=true,backup.schedule=daily": "not a cron schedule",

@@ -58,10 +58,17 @@ auth:
   clusterSecret: ""
   # Read the cluster secret from this key of existingSecret instead.
   existingSecretClusterKey: ""
+  # A second password and cluster secret that the pods accept during a rotation; see the README.
+  alternatePassword: ""
+  alternateClusterSecret: ""
+  # Read them from these keys of existingSecret instead.
+  existingSecretAlternatePasswordKey: ""
+  existingSecretAlternateClusterKey: ""
   acl:
     # Create the users below.
     enabled: true
     # Example: {username: app, password: secret, commands: "+@all -@dangerous", keys: "~*", channels: "&*"}
+    # During a rotation, add alternatePassword, or alternatePasswordKey for a key of userSecret.
     users: []
     # Secret with one key per username, for users without a password above. The name can be a template.
     userSecret: ""

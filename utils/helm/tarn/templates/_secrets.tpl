@@ -19,7 +19,32 @@
     {{- $_ := set $files $file (dict "name" (tpl $auth.acl.userSecret $) "key" .username) }}
   {{- end }}
 {{- end }}
+{{- range $file, $source := include "tarn.alternates" . | fromYaml }}
+  {{- if $source.key }}
+    {{- $_ := set $files $file (pick $source "name" "key") }}
+  {{- else if $source.value }}
+    {{- /* The last step of a rotation deletes this key while pods of the previous revision still refer to it. */}}
+    {{- $_ := set $files $file (dict "name" $own "key" $file "optional" true) }}
+  {{- end }}
+{{- end }}
 {{- toYaml $files }}
+{{- end }}
+
+{{/* The second credentials of a rotation, by file in /secret. Each has a key of the user's Secret, a value, or neither. */}}
+{{- define "tarn.alternates" -}}
+{{- $auth := .Values.auth }}
+{{- $existing := tpl $auth.existingSecret . }}
+{{- $all := dict }}
+{{- if $auth.enabled }}
+  {{- $_ := set $all "alternate-password" (dict "name" $existing "key" $auth.existingSecretAlternatePasswordKey "value" $auth.alternatePassword) }}
+{{- end }}
+{{- if include "tarn.isCluster" . }}
+  {{- $_ := set $all "alternate-cluster-secret" (dict "name" $existing "key" $auth.existingSecretAlternateClusterKey "value" $auth.alternateClusterSecret) }}
+{{- end }}
+{{- range ternary $auth.acl.users list $auth.acl.enabled }}
+  {{- $_ := set $all (print "alternate-user-" .username) (dict "name" (tpl $auth.acl.userSecret $) "key" .alternatePasswordKey "value" .alternatePassword) }}
+{{- end }}
+{{- toYaml $all }}
 {{- end }}
 
 {{/* The name of the chart's own Secret, which must not be that of a Secret that the user supplies. */}}
@@ -53,8 +78,8 @@
 {{/* A secret salt for the pods' checksum, which would otherwise allow guessing the passwords in the values.
      A supplied auth.clusterSecret is in the checksum and serves as the salt, so "helm template" stays repeatable. */}}
 {{- define "tarn.salt" -}}
-{{- $password := .Values.auth.password }}
-{{- range .Values.auth.acl.users }}{{ $password = or $password .password }}{{ end }}
+{{- $password := or .Values.auth.password .Values.auth.alternatePassword .Values.auth.alternateClusterSecret }}
+{{- range .Values.auth.acl.users }}{{ $password = or $password .password .alternatePassword }}{{ end }}
 {{- if and $password (not .Values.auth.clusterSecret) }}{{ include "tarn.generated" (list . "checksum-salt") }}{{ end }}
 {{- end }}
 

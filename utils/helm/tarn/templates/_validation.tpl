@@ -58,6 +58,14 @@
 {{- if and $auth.existingSecretClusterKey (not $auth.existingSecret) }}
   {{- fail "auth.existingSecretClusterKey requires auth.existingSecret." }}
 {{- end }}
+{{- range include "tarn.alternates" . | fromYaml }}
+  {{- if and .key (not .name) }}
+    {{- fail (printf "The alternate key %s requires auth.existingSecret, or auth.acl.userSecret for a user." .key) }}
+  {{- end }}
+{{- end }}
+{{- if and (hasKey (include "tarn.secretFiles" . | fromYaml) "alternate-password") (include "tarn.config" . | regexMatch `(?im)^\s*(aclfile|user\s+["']?default["']?)\s`) }}
+  {{- fail "An alternate password would replace the default user that commonConfiguration defines. Add the password to that definition instead." }}
+{{- end }}
 {{- $users := list "default" }}
 {{- range ternary $auth.acl.users list $auth.acl.enabled }}
   {{- if has .username $users }}

@@ -10,6 +10,9 @@
 {{- range ternary $auth.acl.users list $auth.acl.enabled }}
   {{- if .password }}{{ $_ := set $data (print "user-" .username) .password }}{{ end }}
 {{- end }}
+{{- range $file, $source := include "tarn.alternates" . | fromYaml }}
+  {{- if and $source.value (not $source.key) }}{{ $_ := set $data $file $source.value }}{{ end }}
+{{- end }}
 {{- with include "tarn.salt" . }}
   {{- $_ := set $data "checksum-salt" . }}
 {{- end }}

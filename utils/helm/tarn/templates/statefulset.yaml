@@ -113,7 +113,7 @@ spec:
           projected:
             sources:
               {{- range $path, $source := $secretFiles }}
-              - secret: {name: {{ quote $source.name }}, items: [{key: {{ quote $source.key }}, path: {{ $path }}}]}
+              - secret: {name: {{ quote $source.name }}, items: [{key: {{ quote $source.key }}, path: {{ $path }}}]{{ if $source.optional }}, optional: true{{ end }}}
               {{- end }}
         {{- end }}
         {{- if .Values.tls.enabled }}
