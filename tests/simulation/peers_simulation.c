@@ -527,6 +527,7 @@ static bool run_world(uint64_t seed, struct totals *totals, void (*scenario)(str
     struct world *world = world_new(seed, count);
     struct run run = {.world = world, .totals = totals};
     world->quorum = 2;
+    world->migrates_replicas = seed % 5 != 0;
     world->voters = scenario == destroy ? 0 : 3;
     world->network.keeps_order = true;
     world->ends_silent_links = true;

@@ -175,6 +175,7 @@ struct sites *sites_new(uint64_t seed, struct sites_totals *totals) {
     sites->totals = totals;
     world->quorum = copies[0] > 1 && copies[1] > 1 ? (uint16_t)(1 + world_below(world, 2)) : 1;
     world->ends_silent_links = world_below(world, 4) != 0;
+    world->migrates_replicas = seed % 5 != 0;
     world->is_split = true; /* The checks of sites_protocol.c tell the generations apart. */
     FOR_NODES(sites, node) {
         world->network.zones[node->number] = node->number >= SITES_SHARDS * copies[0];

@@ -80,6 +80,7 @@ static uint64_t lose_zone(struct world *world) {
 static bool run_limit(uint64_t seed, struct limit *limit) {
     struct world *world = world_new(seed, (size_t)SHARDS * ZONES);
     world->quorum = 2;
+    world->migrates_replicas = true;
     world->node_timeout_ms = limit->node_timeout_ms;
     world->network.round_trip_ms = limit->round_trip_ms;
     world->network.jitter_ms = limit->round_trip_ms / 10;

@@ -89,13 +89,28 @@ static uint32_t place_after(const struct map *map, uint16_t replica, uint16_t to
            together(map, (struct group){from, MAP_NOBODY, MAP_NOBODY, replica, site});
 }
 
-/* Whether the replica is in the site, and a promotion of that site would not depend on it. */
+bool placement_keeps_quorum(const struct map *map, uint16_t replica) {
+    const uint16_t shard = map->nodes[replica].shard;
+    const uint32_t quorum = map->shards[shard].quorum;
+    if (map_is_remote(map, replica) || (quorum <= 1 && map->nodes[replica].listing.copies == 0)) {
+        return true;
+    }
+    uint32_t copies = 0;
+    MAP_FOR_SHARD(map, shard, i) {
+        copies += i != replica && map->nodes[i].is_in_sync && !map->nodes[i].has_failed;
+    }
+    return copies >= quorum && copies >= 2;
+}
+
+/* Whether the replica is in the site, and neither its shard's quorum nor a promotion of that site
+ * depends on it. */
 static bool is_movable(const struct map *map, uint16_t replica, unsigned site) {
     const struct map_node *node = &map->nodes[replica];
     const uint16_t head = map_shard_head(map, node->shard);
     const bool has_complete_head =
         head != MAP_NOBODY && map->nodes[head].is_complete && !map->nodes[head].has_failed;
-    return node->site == site && !node->is_head && (!node->is_complete || has_complete_head);
+    return node->site == site && !node->is_head && (!node->is_complete || has_complete_head) &&
+           placement_keeps_quorum(map, replica);
 }
 
 uint16_t placement_spare(const struct map *map, uint16_t to, unsigned site, uint32_t barrier) {

@@ -21,6 +21,10 @@ uint32_t placement_nearness(const struct map_facts *a, const struct map_facts *b
 /* How many replicas of the shard are in the site and have not failed. */
 uint32_t placement_replicas(const struct map *map, uint16_t shard, unsigned site);
 
+/* Whether the shard has enough reachable in-sync copies for its write quorum without the replica.
+ * With cluster-peers, it needs at least two. No automatic placement may violate this. */
+bool placement_keeps_quorum(const struct map *map, uint16_t replica);
+
 /* The replica that is to move to the shard `to`, which has lost its own. It is of a shard with more
  * than `barrier` replicas, and with two at least. Rather than in one zone, or else on one host, it
  * leaves the copies of both shards apart. MAP_NOBODY: there is none to spare. Only nodes of

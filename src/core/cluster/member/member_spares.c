@@ -7,6 +7,8 @@
  *     that never had one is left as it is, as in Redis.
  *   - With cluster-rebalance auto, each shard gets one that has two fewer than another shard. So a
  *     shard also replaces one of several replicas, and a new shard gets its first.
+ *   - With cluster-peers, a shard below cluster-copies gets one from a shard above it. So a shard
+ *     that has given a replica away gets one back once the missing nodes have returned.
  *   - Replicas are counted and moved within each site. In the standby site, a shard that never had
  *     a replica gets one too, because a promotion needs every shard. Nothing moves in a switchover.
  *
@@ -105,7 +107,10 @@ static bool lacks_replica(const struct member *member, const struct replica_coun
     const bool needs_one = counts->site == map->sites.home
                                ? counts->all[shard] > 0 || is_bereft(member, place->id)
                                : counts->living_max > 0;
-    return (needs_one && counts->living[shard] == 0) ||
+    const unsigned copies = map->nodes[place->primary].listing.copies;
+    const bool is_owed_one = counts->site == map->sites.home && counts->all[shard] + 1U < copies &&
+                             counts->living_max + 1U > copies;
+    return (needs_one && counts->living[shard] == 0) || is_owed_one ||
            (member_balance_is_auto(member) && counts->living[shard] + 2 <= counts->living_max);
 }
 
@@ -161,6 +166,7 @@ static bool give_in_site(struct member *member, unsigned site, struct map_change
     if (spare == MAP_NOBODY) {
         return false;
     }
+    ASSERT(placement_keeps_quorum(map, spare));
     *change = (struct map_change){.kind = MAP_REPLICATE};
     memcpy(change->node, map->nodes[spare].id, MAP_ID_BYTES);
     memcpy(change->peer, map->nodes[map->shards[to].primary].id, MAP_ID_BYTES);
