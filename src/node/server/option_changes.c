@@ -2,6 +2,7 @@
 
 #include "base/io/tls/tls.h"
 #include "base/logger.h"
+#include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/member.h"
 #include "node/cluster/cluster.h"
 #include "node/config/process.h"
@@ -244,6 +245,21 @@ static bool change_cluster(void *context, struct buffer *error) {
     return true;
 }
 
+/* Refuses a cluster-site that the node would not propose to its cluster. */
+static bool change_site(void *context, struct buffer *error) {
+    const struct server *server = context;
+    const struct cluster *cluster = server->node.cluster;
+    char name[MAP_SITE_BYTES];
+    map_site_name_set(name, span_of_string(server->options->cluster.site));
+    const char *objection =
+        cluster == NULL ? NULL : map_site_objection(cluster->map, cluster->myself, name);
+    if (objection != NULL) {
+        buffer_append_string(error, objection);
+        return false;
+    }
+    return change_cluster(context, error);
+}
+
 /* The timeout also sets the deadlines of replication links. */
 static bool change_node_timeout(void *context, struct buffer *error) {
     replication_configure(context);
@@ -358,7 +374,7 @@ void option_changes_register(struct server *server) {
         {"cluster-announce-hostname", change_cluster},
         {"cluster-announce-human-nodename", change_cluster},
         {"availability-zone", change_cluster},
-        {"cluster-site", change_cluster},
+        {"cluster-site", change_site},
         {"cluster-preferred-endpoint-type", change_cluster},
         {"cluster-migration-barrier", change_cluster},
         {"cluster-allow-replica-migration", change_cluster},

@@ -6,6 +6,8 @@
 
 /* A cut-off home site keeps raising its epochs. A promotion skips ahead of them by this much. */
 #define PROMOTION_EPOCH_GAP 1000000
+/* A smaller site has only one voter. */
+#define FAILOVER_NODES_MIN 3
 
 __attribute__((format(printf, 2, 3))) static bool refuse(struct buffer *report, const char *format,
                                                          ...) {
@@ -34,17 +36,43 @@ static bool has_marks(const struct map *map) {
     return false;
 }
 
-/* Puts a node into the named site. A member that gains a name gives it to its unnamed site, so an
- * existing cluster can be labeled node by node. */
+/* Whether the name leaves the node in its site. A member that gains a name gives it to its unnamed
+ * site, so an existing cluster can be labeled node by node. */
+static bool keeps_site(const struct map *map, uint16_t node, const char *name, bool is_newcomer) {
+    const unsigned site = map->nodes[node].site;
+    const char *own_name = map->sites.names[site];
+    const bool may_rename = map_site_nodes(map, site) == 1 || (own_name[0] == '\0' && !is_newcomer);
+    return strcmp(own_name, name) == 0 || (may_rename && !is_named(map, !site, name));
+}
+
+const char *map_site_objection(const struct map *map, uint16_t node, const char *name) {
+    const struct map_node *place = &map->nodes[node];
+    if (name[0] == '\0' || keeps_site(map, node, name, false) || map_is_standby(map, node)) {
+        return NULL;
+    }
+    if (place->listing.peers > 0 && !is_named(map, !place->site, name)) {
+        return "a site cannot be renamed, and all cluster-peers must be in one site";
+    }
+    const struct map_shard *shard = &map->shards[place->shard];
+    uint32_t copies = 0;
+    MAP_FOR_SHARD(map, place->shard, i) {
+        copies += i != node && map->nodes[i].is_in_sync && map_same_site(map, i, node);
+    }
+    const bool is_needed = map_is_primary(map, node) || copies <= shard->quorum ||
+                           map_site_nodes(map, place->site) <= FAILOVER_NODES_MIN;
+    return shard->slots > 0 && is_needed
+               ? "a site cannot be renamed, and the home site needs this node for failover"
+               : NULL;
+}
+
+/* Puts a node into the named site, or names its site. */
 static bool apply_node_site(struct map *map, uint16_t node, const struct map_change *change,
                             struct buffer *report) {
     struct map_node *place = &map->nodes[node];
     const uint8_t other = !place->site;
     char *own_name = map->sites.names[place->site];
     const bool names_other = is_named(map, other, change->site);
-    const bool may_rename =
-        map_site_nodes(map, place->site) == 1 || (own_name[0] == '\0' && !change->flag);
-    if (strcmp(own_name, change->site) == 0 || (may_rename && !names_other)) {
+    if (keeps_site(map, node, change->site, change->flag)) {
         memcpy(own_name, change->site, MAP_SITE_BYTES);
         return true;
     }

@@ -106,4 +106,8 @@ bool map_site_name_read(struct span *bytes, char name[MAP_SITE_BYTES]);
 void map_generation_write(const struct map_generation *generation, struct buffer *out);
 bool map_generation_read(struct span *bytes, struct map_generation *generation);
 
+/* Returns why a member must not take this cluster-site, or NULL. A new name moves only that member,
+ * to the standby site. The proposer checks this, because all versions must apply a change alike. */
+const char *map_site_objection(const struct map *map, uint16_t node, const char *name);
+
 #endif

@@ -151,17 +151,20 @@ static void measure_lag(struct member *member, const struct member_node *primary
 
 /* ---- this node's site ---- */
 
-/* Logs why the cluster has rejected this node's cluster-site. */
-static void propose_name_done(struct member *member, uint64_t ticket, const char *error) {
-    (void)ticket;
-    member->sites.name_due_ms = error == NULL ? 0 : member->now_ms + NAME_RETRY_MS;
-    if (error != NULL) {
+/* Logs why the cluster has rejected this node's cluster-site. If the topology has changed since the
+ * proposal, the node decides again at once. */
+static void propose_name_done(struct member *member, uint64_t map_index, const char *error) {
+    const bool is_rejected =
+        error != NULL && member->state.map != NULL && member->state.map->index == map_index;
+    member->sites.name_due_ms = is_rejected ? member->now_ms + NAME_RETRY_MS : 0;
+    if (is_rejected) {
         member_say(member, MEMBER_WARNING, "The cluster rejected this node's cluster-site: %s.",
                    error);
     }
 }
 
-/* Brings cluster-site into the topology. A node without the option stays in its site. */
+/* Brings cluster-site into the topology. A node without the option stays in its site, and so does
+ * one that the home site needs. */
 static void propose_name(struct member *member, uint16_t me) {
     const struct map *map = member->state.map;
     const char *name = member->plan.settings.site;
@@ -173,13 +176,21 @@ static void propose_name(struct member *member, uint16_t me) {
         member_features_propose(member, FEATURES_SITES);
         return;
     }
-    struct map_change change = {.kind = MAP_NODE_SITE};
+    const char *objection = map_site_objection(map, me, name);
+    if (objection != NULL) {
+        propose_name_done(member, map->index, objection);
+        return;
+    }
+    struct map_change change = {.kind = MAP_EXPECT, .epoch = map->index};
     struct buffer changes = BUFFER_EMPTY;
+    memcpy(change.peer, map->group, MAP_ID_BYTES);
+    map_change_write(&change, &changes);
+    change.kind = MAP_NODE_SITE;
     memcpy(change.node, member->file.id.bytes, MAP_ID_BYTES);
     memcpy(change.site, name, MAP_SITE_BYTES);
     map_change_write(&change, &changes);
     member->sites.name_due_ms = UINT64_MAX;
-    member_propose_changes(member, &changes, propose_name_done, 0);
+    member_propose_changes(member, &changes, propose_name_done, map->index);
 }
 
 /* ---- the leader during a switchover ---- */
