@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "core/cluster/member/identity/duplicate.h"
 #include "node/cluster/cluster_dials.h"
 #include "node/cluster/cluster_link_rows.h"
 
@@ -53,12 +54,15 @@ struct link {
     bool is_told; /* why is for the log */
     const char *why;
     struct trial_peer trial; /* while it is up */
+    struct duplicate_watch duplicate;
 };
 
 struct cluster_links {
     struct loop *loop;
     struct cluster_traffic *traffic;
     struct raft_id self;
+    uint64_t process; /* see struct bus_link_plan */
+    bool has_withdrawn;
     struct cluster_links_outlet outlet;
     struct cluster_links_settings settings;
     uint64_t now_ms;
@@ -223,6 +227,7 @@ static void bus_begin(struct link *link) {
     struct bus_link_plan plan = {
         .is_connector = link->is_connector,
         .self = links->self,
+        .process = links->process,
         .wanted = link->wanted,
         .secret = span_of_string(links->settings.secret),
         .alternate_secret = span_of_string(links->settings.alternate_secret),
@@ -311,7 +316,12 @@ static void make_room(struct cluster_links *links) {
     }
 }
 
+/* Begins a link on an accepted socket, or closes the socket. */
 static void link_accept(struct cluster_links *links, int fd) {
+    if (links->has_withdrawn) {
+        network_close(fd);
+        return;
+    }
     if (links->settings.secret[0] == '\0' && !links->settings.allows_anybody &&
         !network_peer_is_local(fd)) {
         char name[NETWORK_ADDRESS_BYTES];
@@ -398,8 +408,9 @@ static void connect_to(struct cluster_links *links, struct dial *dial) {
     snprintf(link->ip, sizeof(link->ip), "%s", address.ip);
 }
 
+/* Whether the target is to be dialed. */
 static bool lacks_link(const struct cluster_links *links, const struct member_target *target) {
-    return target->bus_port != 0 && target->host[0] != '\0' &&
+    return !links->has_withdrawn && target->bus_port != 0 && target->host[0] != '\0' &&
            !raft_id_equal(&target->id, &links->self) &&
            (raft_id_is_none(&target->id) || find(links, &target->id) == NULL);
 }
@@ -454,6 +465,29 @@ static bool stays(const struct link *old, const struct link *young) {
     return raft_id_compare(connector_of(old), connector_of(young)) < 0;
 }
 
+/* Refuses the young link if it comes from another process than the old one. The ping ends the old
+ * link at once if its host has rebooted. */
+static bool refuse_duplicate(struct link *old, struct link *young) {
+    struct cluster_links *links = old->links;
+    const struct duplicate_claim claim = {.process = young->duplicate.process,
+                                          .now_ms = links->now_ms,
+                                          .heard_ms = old->heard_ms,
+                                          .drain_ms = links->settings.silence_ms};
+    const uint8_t flags = (uint8_t)duplicate_judge(&old->duplicate, &claim);
+    if (flags == 0) {
+        return false;
+    }
+    cluster_links_send(links, &old->peer, BUS_PING, span_of(NULL, 0));
+    bus_link_send(young->bus, BUS_DUPLICATE, span_of(&flags, 1), &young->stream.out);
+    link_end(young, "", false);
+    if ((flags & DUPLICATE_IS_CERTAIN) != 0) {
+        char name[NETWORK_ADDRESS_BYTES];
+        tell_refusal(links, young->is_connector, name_of(young, name),
+                     "another running node has the same ID, so a data directory was copied");
+    }
+    return true;
+}
+
 /* Adopts an authenticated link, unless the node already has one that takes precedence. */
 static void link_proved(struct link *link) {
     struct cluster_links *links = link->links;
@@ -465,6 +499,10 @@ static void link_proved(struct link *link) {
         links->accepted_proving--;
     }
     struct link *old = find(links, &link->peer);
+    link->duplicate.process = bus_link_peer_process(link->bus);
+    if (old != NULL && !old->is_ending && refuse_duplicate(old, link)) {
+        return;
+    }
     bool is_self = raft_id_equal(&link->peer, &links->self);
     if (is_self || (old != NULL && stays(old, link))) {
         link_end(link, "", false);
@@ -753,6 +791,11 @@ static void end_all(struct cluster_links *links) {
     }
 }
 
+void cluster_links_withdraw(struct cluster_links *links) {
+    links->has_withdrawn = true;
+    end_all(links);
+}
+
 void cluster_links_rename(struct cluster_links *links, const struct raft_id *self) {
     links->self = *self;
     links->dials_ms = 0;
@@ -786,6 +829,7 @@ struct cluster_links *cluster_links_new(const struct cluster_links_plan *plan) {
     links->loop = plan->loop;
     links->traffic = plan->traffic;
     links->self = plan->self;
+    links->process = (uint64_t)clock_wall_us();
     links->outlet = plan->outlet;
     links->settings = *plan->settings;
     list_init(&links->all);

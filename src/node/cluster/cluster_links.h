@@ -6,7 +6,8 @@
  *                        \---- refused: a line in the log
  *
  * A pair of nodes has one link. Where both have connected, the one that the node with the smaller
- * id began stays; of two that one node began, the younger: both ends decide alike.
+ * id began stays; of two that one node began, the younger: both ends decide alike. A link is
+ * not replaced by one from another process (core/cluster/member/identity/duplicate.h).
  *
  * Bounds
  *   proving    LINKS_PROVING_MAX that were accepted, or one for each target if these are more; the
@@ -86,6 +87,8 @@ struct cluster_links_plan {
 };
 
 struct cluster_links *cluster_links_new(const struct cluster_links_plan *plan);
+/* Ends all links, and allows no new ones. May be called from the outlet. */
+void cluster_links_withdraw(struct cluster_links *links);
 void cluster_links_free(struct cluster_links *links);
 /* As cluster_listeners_take(). */
 void cluster_links_listen(struct cluster_links *links, const struct cluster_sockets *sockets);

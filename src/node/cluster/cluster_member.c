@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/site_scope.h"
+#include "core/cluster/member/identity/member_identity.h"
 #include "core/cluster/member/member_stop.h"
 #include "core/cluster/member/weakness.h"
 #include "node/cluster/cluster_balance.h"
@@ -315,6 +316,11 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
             connectivity_receive(part->seat->face.connectivity, id, body, now_ms(part));
         }
         return true;
+    case BUS_DUPLICATE:
+        if (body.length > 0 && member_duplicate_told(part->member, (uint8_t)body.bytes[0])) {
+            cluster_links_withdraw(part->links);
+        }
+        return true;
     default:
         part->unknown_messages++;
         return true;
@@ -363,14 +369,16 @@ static void loss_tell(struct cluster_member *part, atomic_bool *seen, bool is_la
     part->has_map |= atomic_exchange(seen, is_lacking) != is_lacking;
 }
 
-/* Whether this node must serve no data, because its site has been or may have been replaced. */
+/* Whether this node must serve no data, because its history or its site has been replaced, or its
+ * site may have been. */
 static bool is_fenced(const struct cluster_member *part) {
     struct member_site_status sites;
     member_site_status_read(part->member, &sites);
     const struct map *map = member_map(part->member);
     const uint16_t myself = map_find(map, part->self.bytes);
-    return sites.is_fenced || (sites.awaits_other_site && myself != MAP_NOBODY &&
-                               !site_scope_reads_locally(map, myself));
+    return member_fence(part->member) != NULL || sites.is_fenced ||
+           (sites.awaits_other_site && myself != MAP_NOBODY &&
+            !site_scope_reads_locally(map, myself));
 }
 
 /* Decides again whether this node can serve the clients of its standalone port. */
@@ -509,6 +517,7 @@ static void figures_show(struct cluster_member *part) {
     struct cluster_figures figures = {
         .is_leader = status.is_leader,
         .is_voter = status.is_voter,
+        .is_refilled = status.is_refilled,
         .voters = status.voters,
         .quorum = status.quorum,
         .links = cluster_links_count(part->links),

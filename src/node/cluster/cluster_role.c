@@ -229,6 +229,8 @@ void cluster_role_take(struct cluster_seat *seat, const struct member_role *told
     struct cluster_role *role = seat->role;
     peers_set(role, told);
     heirs_set(role, told);
+    replication_withhold(role->server->replication,
+                         span_of(told->withheld, told->withheld_count * sizeof(*told->withheld)));
     mutex_lock(&role->mutex);
     if (told->kind == MEMBER_PRIMARY && told->peer_count != role->step.peer_count) {
         log_notice("In sync with this primary: %zu replicas.", told->peer_count);

@@ -19,6 +19,7 @@ void replication_init(struct replication *replication) {
 
 void replication_destroy(struct replication *replication) {
     map_return(replication->topology);
+    buffer_free(&replication->withheld);
     mutex_destroy(&replication->mutex);
 }
 
@@ -64,11 +65,22 @@ void replication_set_topology(struct replication *replication, struct map *map) 
     map_return(previous);
 }
 
+void replication_withhold(struct replication *replication, struct span node_ids) {
+    mutex_lock(&replication->mutex);
+    buffer_clear(&replication->withheld);
+    buffer_append_span(&replication->withheld, node_ids);
+    mutex_unlock(&replication->mutex);
+}
+
 struct map_link replication_link_to(struct replication *replication,
                                     const unsigned char node_id[MESSAGE_NODE_ID_BYTES]) {
     mutex_lock(&replication->mutex);
     const struct map_link_ends ends = {.source = replication->cluster_id, .replica = node_id};
-    const struct map_link link = map_link_of(replication->topology, ends);
+    struct map_link link = map_link_of(replication->topology, ends);
+    for (size_t at = 0; at < replication->withheld.length; at += MESSAGE_NODE_ID_BYTES) {
+        link.is_forbidden |=
+            memcmp(replication->withheld.bytes + at, node_id, MESSAGE_NODE_ID_BYTES) == 0;
+    }
     mutex_unlock(&replication->mutex);
     return link;
 }

@@ -102,7 +102,8 @@ struct replication {
     /* In a cluster, the node's name there, by which its links know it. */
     unsigned char cluster_id[MESSAGE_NODE_ID_BYTES];
     bool is_in_cluster;
-    struct map *topology; /* the cluster thread's latest; or NULL */
+    struct map *topology;   /* the cluster thread's latest; or NULL */
+    struct buffer withheld; /* see replication_withhold() */
     /* Output to the other site, before and after compression. Used without the mutex. */
     atomic_uint_least64_t site_plain_bytes;
     atomic_uint_least64_t site_sent_bytes;
@@ -122,6 +123,8 @@ void replication_set_cluster_id(struct replication *replication,
 
 /* Borrows the topology. The cluster thread calls this before anything else acts on it. */
 void replication_set_topology(struct replication *replication, struct map *map);
+/* Forbids links to these nodes, in place of those of the last call. The bytes are their IDs. */
+void replication_withhold(struct replication *replication, struct span node_ids);
 /* Classifies a link from this node to the given one, by the latest topology. */
 struct map_link replication_link_to(struct replication *replication,
                                     const unsigned char node_id[MESSAGE_NODE_ID_BYTES]);

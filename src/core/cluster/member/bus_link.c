@@ -5,6 +5,7 @@
 #include "core/cluster/raft/fields.h"
 
 #define FRAME_HEAD_BYTES 5
+#define NONCE_OFFSET (BUS_HELLO_BYTES - BUS_NONCE_BYTES)
 /* What is left of a large frame's room is given back. */
 #define INPUT_KEPT_BYTES ((size_t)64 * 1024)
 
@@ -44,6 +45,7 @@ static enum end other(enum end end) {
 
 /* ---- hello and proof ---- */
 
+/* Encodes the hello. Earlier versions take the process for a part of the nonce. */
 static void hello_write(const struct bus_link_plan *plan, char hello[BUS_HELLO_BYTES]) {
     struct buffer bytes = BUFFER_EMPTY;
     buffer_append(&bytes, magic, sizeof(magic));
@@ -54,6 +56,10 @@ static void hello_write(const struct bus_link_plan *plan, char hello[BUS_HELLO_B
     ASSERT(bytes.length == BUS_HELLO_BYTES);
     memcpy(hello, bytes.bytes, BUS_HELLO_BYTES);
     buffer_free(&bytes);
+    if (plan->process != 0) {
+        memcpy(hello + NONCE_OFFSET, magic, sizeof(magic));
+        bytes_store_u64(hello + NONCE_OFFSET + sizeof(magic), plan->process);
+    }
 }
 
 static void code_of(const struct bus_link *link, const char *label,
@@ -289,6 +295,11 @@ bool bus_link_is_proved(const struct bus_link *link) {
 
 const struct raft_id *bus_link_peer(const struct bus_link *link) {
     return &link->peer;
+}
+
+uint64_t bus_link_peer_process(const struct bus_link *link) {
+    const char *nonce = link->hellos[other(link->end)] + NONCE_OFFSET;
+    return memcmp(nonce, magic, sizeof(magic)) == 0 ? bytes_load_u64(nonce + sizeof(magic)) : 0;
 }
 
 const char *bus_link_refusal(const struct bus_link *link) {

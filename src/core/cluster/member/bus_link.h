@@ -29,7 +29,7 @@
  *   8       2     lowest version that it speaks
  *   10      2     highest: both speak the highest one that both know
  *   12      20    id of the node
- *   32      32    nonce
+ *   32      32    nonce. From 0.4.0 on: the magic again, the sender's process 8, random 16
  * Proof: 32 bytes, HMAC-SHA256 by the secret, of a label for the end, and both hellos.
  * Frame
  *   0       4     length of the body, at most BUS_BODY_BYTES_MAX
@@ -62,6 +62,7 @@ enum bus_kind {
     BUS_FORWARDING = 5,         /* a message of reachability.h; earlier versions skip it */
     BUS_PUBLICATION_NUMBER = 6, /* bus_order.h; earlier versions skip it */
     BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h; needs FEATURES_SHARDING */
+    BUS_DUPLICATE = 8, /* flags 1 of identity/duplicate.h; then the sender closes the link */
 };
 
 /* The body of a ping that asks the peer for a test connection. Earlier versions ignore it. */
@@ -76,6 +77,7 @@ struct bus_link_plan {
     struct span secret;                   /* empty: there is none */
     struct span alternate_secret;         /* empty: there is none. Ignored without a secret */
     unsigned char nonce[BUS_NONCE_BYTES]; /* random */
+    uint64_t process; /* when this process started, by the wall clock; 0: it does not tell */
 };
 
 /* What is to be sent is appended to out, here and below. */
@@ -103,6 +105,8 @@ void bus_link_send(struct bus_link *link, enum bus_kind kind, struct span body, 
 bool bus_link_is_proved(const struct bus_link *link);
 /* Who the other end says to be, once it has greeted; and is, once it has proved it. */
 const struct raft_id *bus_link_peer(const struct bus_link *link);
+/* Returns the `process` in the plan of an authenticated peer, or 0 for an earlier version. */
+uint64_t bus_link_peer_process(const struct bus_link *link);
 /* Behind "refused: ". NULL: it is not. */
 const char *bus_link_refusal(const struct bus_link *link);
 /* What the link holds. */

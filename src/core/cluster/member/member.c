@@ -52,10 +52,17 @@ void member_say(struct member *member, enum member_weight weight, const char *fo
     buffer_free(&text);
 }
 
+/* Whether a message from or to the node must be dropped, because of its version or its history. */
+static bool is_excluded(const struct member *member, const struct member_node *node,
+                        enum member_message_kind kind) {
+    return member_features_exclude(member, node, kind) ||
+           (node->identity.has_diverged && kind != MEMBER_HELLO);
+}
+
 void member_send_direct(struct member *member, const struct raft_id *target,
                         struct member_message *message) {
     const struct member_node *node = member_node_find(member, target);
-    if (node == NULL || !node->is_linked || member_features_exclude(member, node, message->kind) ||
+    if (node == NULL || !node->is_linked || is_excluded(member, node, message->kind) ||
         (member_has_withdrawn(member) && message->kind != MEMBER_HELLO)) {
         return;
     }
@@ -184,6 +191,7 @@ void member_settle(struct member *member) {
     member->settle_ms = 0;
     for (int round = 0; round < ROUNDS_MAX; round++) {
         bool is_moving = member_group_settle(member);
+        member_identity_settle(member);
         map_settle(member);
         is_moving |= member_role_settle(member);
         is_moving |= member_sync_settle(member);
@@ -263,6 +271,8 @@ static void facts_set(struct member *member, const struct map_facts *facts) {
     }
 }
 
+/* Loads or creates the member file, and begins a session. The clock keeps a restored file from
+ * repeating a session, whose old answers would be taken for those of new proposals. */
 static enum raft_store_status file_open(struct member *member, struct buffer *report) {
     int status = member_file_load(member->plan.disk, &member->file);
     if (status == -ENOENT) {
@@ -281,7 +291,8 @@ static enum raft_store_status file_open(struct member *member, struct buffer *re
         buffer_format(report, "Cannot read " MEMBER_FILE_NAME ": %s.", strerror(-status));
         return RAFT_STORE_FAILED;
     }
-    member->file.starts++;
+    const uint64_t wall_ms = member->plan.outlet.wall_ms(member->plan.outlet.context);
+    member->file.starts = wall_ms > member->file.starts ? wall_ms : member->file.starts + 1;
     uint64_t promise_ms = member_promise_ms(member);
     if (member->file.promise_ms < promise_ms) {
         member->file.promise_ms = promise_ms;
@@ -312,6 +323,7 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     member_peers_open(member);
     plan->outlet.draw(plan->outlet.context, member->start.bytes, RAFT_ID_BYTES);
     enum raft_store_status status = file_open(member, report);
+    const bool has_log = member->file.phase == MEMBER_KEEPS;
     member_lease_open(member);
     member->nodes[0] = (struct member_node){.id = member->file.id};
     member->node_count = 1;
@@ -324,6 +336,9 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
         return status;
     }
     *opened = member;
+    if (has_log) {
+        member_identity_open(member);
+    }
     member_settle(member);
     if (member->map == NULL) {
         member->map = member_group_placeholder(member);
@@ -375,6 +390,7 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member->beats++;
         member->is_beating = true;
         member_routes_beat(member);
+        member_identity_beat(member);
         member_profiles_beat(member);
         member_weakness_beat(member);
         member_addresses_beat(member);
@@ -529,7 +545,8 @@ static bool is_routine(const struct member *member, const struct raft_id *source
 }
 
 /* Takes in a frame that has come through relays. A frame that makes no sense is dropped: the
- * relay's link is not to blame. Of a hello only the version counts; the rest is about a link. */
+ * relay's link is not to blame. Of a hello only the version and the timeline count; the rest is
+ * about a link. */
 static void relayed_received(struct member *member, const struct member_node *sender,
                              struct member_node *source, struct member_message *message) {
     const struct member_outlet *outlet = &member->plan.outlet;
@@ -548,7 +565,8 @@ static void relayed_received(struct member *member, const struct member_node *se
     uint64_t mark = consensus_mark(member);
     if (message->kind == MEMBER_HELLO) {
         member_features_told(member, source, &message->hello);
-    } else {
+        member_identity_compare(member, source, &message->hello.timeline);
+    } else if (!source->identity.has_diverged) {
         own_received(member, source, message);
     }
     settle_news(member, is_routine(member, &source->id, message, mark));
@@ -585,8 +603,7 @@ bool member_receive(struct member *member, const struct raft_id *source, struct 
     struct member_node *node = member_node_find(member, source);
     struct member_message *message = memory_alloc(sizeof(*message));
     bool is_known = member_message_read(bytes, message);
-    if (is_known && node != NULL && node->is_linked &&
-        !member_features_exclude(member, node, message->kind)) {
+    if (is_known && node != NULL && node->is_linked && !is_excluded(member, node, message->kind)) {
         direct_received(member, node, message);
     } else {
         member_settle(member);
@@ -727,6 +744,7 @@ void member_status_read(const struct member *member, struct member_status *statu
         .leader = member_leader(member),
         .is_leader = log.role == RAFT_LEADER && !member_has_withdrawn(member),
         .is_voter = raft_config_has_voter(log.config, &member->file.id),
+        .is_refilled = member->identity.is_refilled,
         .lacks_leader = lacks_leader,
         .lacks_primary = lacks_leader && misses_primary(member),
         .lacks_owner = lacks_leader && misses_owner(member),
@@ -736,7 +754,7 @@ void member_status_read(const struct member *member, struct member_status *statu
         .applied = log.applied,
         .lease_until_ms = member->lease_until_ms,
         .unknown_messages = member->unknown_messages,
-        .problem = member->problem.length == 0 ? NULL : member->problem.bytes,
+        .problem = member->problem.length == 0 ? member_fence(member) : member->problem.bytes,
         .quorum = shard == NULL ? 0 : shard->quorum,
         .weakness = member->weakness_text.length <= 1 ? NULL : member->weakness_text.bytes,
         .weakness_counts = member->weakness_counts.length == 0 ? "" : member->weakness_counts.bytes,

@@ -9,6 +9,7 @@
  *
  * What is where
  *   member_state       what the log's entries lead to: map, tickets, a merge that is under way
+ *   member_notes       numbers in that state that earlier versions keep without reading them
  *   member_file        the node's name, and which group's log it keeps
  *   member_bus         the messages, byte by byte
  *   member_proposals   changes on their way into the log
@@ -30,6 +31,7 @@
  *   member_moves       whether a new node is known everywhere; moves whose source is gone
  *   member_spares      shards that lack a replica, and who gives them one
  *   peers/             forming and repairing a cluster from cluster-peers
+ *   identity/          noticing a restored or cloned disk
  *   sites/             a standby site: its copies, switchover, promotion and fencing
  *   balance/           figures of slots, and moves that the leader begins by itself
  *   member_profiles    which nodes have other users or options than the rest
@@ -112,6 +114,9 @@ struct member_role {
      * or joining the in-sync set. All of them must have a slot before it moves here. */
     const struct raft_id *heirs;
     size_t heir_count;
+    /* Of a primary: replicas that must get none of its WAL, because their data may be newer. */
+    const struct raft_id *withheld;
+    size_t withheld_count;
     /* Every node that has not failed has this one in its map, or its shard has slots already. */
     bool is_known;
 };
@@ -414,6 +419,7 @@ struct member_status {
     struct raft_id leader; /* none: nobody is known to lead */
     bool is_leader;
     bool is_voter;
+    bool is_refilled;   /* its Raft log has caught up with a leader since startup */
     bool lacks_leader;  /* for cluster-node-timeout: this is no election, but a loss ... */
     bool lacks_primary; /* ... and this replica's primary is silent, too */
     bool lacks_owner;   /* ... and a primary of another shard with slots is */

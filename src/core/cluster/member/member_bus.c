@@ -31,8 +31,12 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
         fields_put_u32(out, hello->databases.least);
         fields_put_u32(out, hello->databases.needed);
     }
-    if (hello->generation.cluster != 0) {
+    if (hello->generation.cluster != 0 || hello->features.known >= FEATURES_AGING) {
         map_generation_write(&hello->generation, out);
+    }
+    if (hello->features.known >= FEATURES_AGING) {
+        timeline_write(&hello->timeline, out);
+        fields_put_u8(out, hello->is_provisional);
     }
 }
 
@@ -201,6 +205,10 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
     }
     if (hello->features.known >= FEATURES_SITES) {
         (void)map_generation_read(&fields->rest, &hello->generation);
+    }
+    if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
+        timeline_take(fields, &hello->timeline);
+        hello->is_provisional = fields_take_u8(fields) != 0;
     }
 }
 

@@ -14,7 +14,9 @@
  *                        version 2 on levels of core/store/features.h: what the sender knows 2,
  *                        what all nodes of its group know 2, what the group writes 2; from a
  *                        sender that knows FEATURES_ONE_SERVER, struct member_databases: 4, 4, 4;
- *                        from a cluster that has had two sites, map_generation_write()
+ *                        from a cluster that has had two sites, map_generation_write(). A sender
+ *                        that knows FEATURES_AGING always has that, and then timeline_write() and
+ *                        whether its cluster is provisional 1
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
  *                        granted: sent 8
@@ -68,6 +70,7 @@
 #ifndef TARN_MEMBER_MEMBER_BUS_H
 #define TARN_MEMBER_MEMBER_BUS_H
 
+#include "core/cluster/member/identity/timeline.h"
 #include "core/cluster/member/member.h"
 #include "core/cluster/member/member_state.h"
 #include "core/cluster/member/profile.h"
@@ -116,6 +119,8 @@ struct member_hello {
     struct member_features features; /* 0: it is of version 0.1.0 */
     struct member_databases databases;
     struct map_generation generation;
+    struct timeline timeline;
+    bool is_provisional; /* peers/peers_provisional.c */
 };
 
 enum member_pulse_flag {

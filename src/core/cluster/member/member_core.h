@@ -8,6 +8,7 @@
 
 #include "core/cluster/map/map_change.h"
 #include "core/cluster/member/balance/member_balance.h"
+#include "core/cluster/member/identity/member_identity.h"
 #include "core/cluster/member/member.h"
 #include "core/cluster/member/member_bus.h"
 #include "core/cluster/member/member_deletions.h"
@@ -102,6 +103,7 @@ struct member_node {
     uint64_t overrides_awaited; /* it waits for this node to apply that version; 0: it does not */
     struct deletions_peer deletions;
     struct peer_contact contact;
+    struct identity_peer identity;
     struct member_scripts_sent scripts_sent;
     struct site_message site_answer; /* to this node's promotion */
     /* As a member of the own shard, while this node is its primary. */
@@ -300,6 +302,7 @@ struct member {
     struct member_overrides overrides;
     struct member_deletions deletions;
     struct member_peers peers;
+    struct member_identity identity;
     struct member_sites sites;
     struct member_wish promotion;
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
@@ -437,6 +440,9 @@ void member_propose_changes(struct member *member, struct buffer *changes, membe
                             uint64_t ticket);
 /* By the leader, with nobody who waits. */
 void member_lead_changes(struct member *member, struct buffer *changes);
+/* Appends the entry if this node leads, or else sends it to the leader, where it may be lost.
+ * Returns true if it was appended. */
+bool member_submit(struct member *member, const struct member_entry *entry);
 void member_forward_received(struct member *member, struct span bytes);
 bool member_proposals_settle(struct member *member);
 /* Those that would tell this one are not asked for any more, and tell nobody. */
@@ -690,6 +696,8 @@ void member_profile_received(struct member *member, struct member_node *node, st
 
 /* Notes that this read has succeeded. */
 void member_overrides_confirmed(struct member *member);
+/* Has the next leader confirm the overrides again, even if its version of them is lower. */
+void member_overrides_doubt(struct member *member);
 /* Whether the node has put this version of its group's overrides, or a later one, into effect. */
 bool member_overrides_has_applied(struct member *member, uint64_t version);
 /* Takes a MEMBER_OVERRIDES message. */
@@ -709,7 +717,7 @@ void member_weakness_beat(struct member *member);
 /* ---- member_join.c ---- */
 
 void member_hello_send(struct member *member, struct member_node *node);
-/* Sends the hello through relays, to a node of this group. */
+/* Sends the hello to a node of this group, through relays if its link is broken. */
 void member_hello_relay(struct member *member, const struct member_node *node);
 void member_foreign_received(struct member *member, struct member_node *node,
                              const struct member_message *message);

@@ -141,7 +141,8 @@ static unsigned flags_of(struct member *member) {
     bool refuses = member->epoch != 0 && member->file.refused_epoch == member->epoch;
     const struct member_replication *replication = &member->replication;
     bool reports = waits && member->epoch != 0 && replication->is_loaded && replication->is_whole &&
-                   replication->is_stopped && replication->role_epoch == member->epoch;
+                   replication->is_stopped && replication->role_epoch == member->epoch &&
+                   member_fence(member) == NULL;
     return (serves_nothing ? (unsigned)MEMBER_PULSE_WAITS : 0) |
            (refuses ? (unsigned)MEMBER_PULSE_REFUSES : 0) |
            (member_yields(member) ? (unsigned)MEMBER_PULSE_YIELDS : 0) |
@@ -230,6 +231,9 @@ void member_pulse_received(struct member *member, struct member_node *node,
     node->is_dead = false;
     node->heard_ms = member->now_ms;
     bool has_new_epoch = node->pulse.epoch != pulse->epoch;
+    if (node->route.is_used && !raft_id_equal(&node->pulse.start, &pulse->start)) {
+        member_hello_relay(member, node); /* No link brings the new process a hello. */
+    }
     node->pulse = *pulse;
     node->is_pulse_stale = false;
     stop_received(member, node, pulse);

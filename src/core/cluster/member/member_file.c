@@ -16,10 +16,18 @@ void member_file_free(struct member_file *file) {
 /* ---- bytes ---- */
 
 #define REFUSAL_BYTES (2 * sizeof(uint64_t))
+#define OUTDATED_BYTES (MAP_GENERATION_BYTES + sizeof(uint64_t))
 
 /* Writes the variable part. A node that refuses an epoch has a topology, which has the
- * generation. */
+ * generation. An outdated node reports in no election, so its refusal need not last. */
 static void put_state(const struct member_file *file, struct buffer *out) {
+    if (file->outdated_index != 0) {
+        ASSERT(file->phase != MEMBER_FOUNDS);
+        fields_put_u32(out, OUTDATED_BYTES);
+        map_generation_write(&file->generation, out);
+        fields_put_u64(out, file->outdated_index);
+        return;
+    }
     if (file->phase != MEMBER_FOUNDS && file->refused_epoch == 0 && file->generation.number != 0) {
         fields_put_u32(out, MAP_GENERATION_BYTES);
         map_generation_write(&file->generation, out);
@@ -49,7 +57,11 @@ static void take_state(struct member_file *file, struct span state) {
     if (file->phase != MEMBER_FOUNDS && state.length == MAP_GENERATION_BYTES) {
         map_generation_read(&generation, &file->generation);
     }
-    if (file->refused_epoch == 0 && file->generation.number == 0) {
+    const bool is_outdated = file->phase != MEMBER_FOUNDS && state.length == OUTDATED_BYTES;
+    file->outdated_index = is_outdated ? bytes_load_u64(state.bytes + MAP_GENERATION_BYTES) : 0;
+    if (file->outdated_index != 0) {
+        map_generation_read(&generation, &file->generation);
+    } else if (file->refused_epoch == 0 && file->generation.number == 0) {
         buffer_append_span(&file->state, state);
     }
 }

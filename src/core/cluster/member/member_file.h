@@ -15,13 +15,14 @@
  *   12      4     phase: enum member_phase, permanent
  *   16      20    id of the node
  *   36      20    id of the group
- *   56      8     starts so far
+ *   56      8     session of its proposals, which rises with each start
  *   64      8     the longest promise of its that may stand, in milliseconds (member_lease.c)
  *   72      4     length of the state
  *   76      ...   of a node that FOUNDS: the state that the group begins with (member_state.h);
  *                 of one that KEEPS: the epoch that it refuses (member_failover.c), and the index
  *                 of the map that said so, 8 bytes each; otherwise the generation for which the
- *                 node was fenced (map_generation_write()); or nothing
+ *                 node was fenced (map_generation_write()); or nothing. An outdated node
+ *                 (identity/member_identity.h) has its generation and then outdated_index 8
  *   ...     8     checksum of all before it: XXH3, 64 bits
  * The file is written as member.temporary and renamed. Blocks.
  */
@@ -50,6 +51,8 @@ struct member_file {
     uint64_t refused_epoch; /* 0: none */
     uint64_t refused_index;
     struct map_generation generation; /* known before the group's topology is; number 0: none */
+    uint64_t
+        outdated_index; /* that the log of an outdated node must reach; 0: it is not outdated */
     struct buffer state;
 };
 

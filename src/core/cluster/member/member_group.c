@@ -214,12 +214,14 @@ void member_group_leave(struct member *member) {
 
 /* ---- going over ---- */
 
+/* An outdated node stays so in a group that replaces its own, but the indexes there are new. */
 void member_group_join(struct member *member, const struct raft_id *group) {
     member_file_free(&member->next);
     member->next = (struct member_file){.phase = MEMBER_JOINS,
                                         .id = member->file.id,
                                         .group = *group,
-                                        .starts = member->file.starts};
+                                        .starts = member->file.starts,
+                                        .outdated_index = member->file.outdated_index != 0 ? 1 : 0};
 }
 
 void member_group_found(struct member *member, const struct raft_id *id, struct buffer *state) {
@@ -308,12 +310,14 @@ static void forget_group(struct member *member) {
         node->missing_epoch = 0;
         node->proposed_ms = 0;
         node->census_ms = 0;
+        node->identity = (struct identity_peer){.position = 0};
         node->verdict = (struct profile_verdict){.lacks_user = false};
         node->route = (struct member_route){.heard_ms = member->now_ms};
     }
     member_self(member)->id = member->file.id;
     member_nodes_index(member);
     member->profiles = (struct member_profiles){.is_compared = false};
+    member->identity = (struct member_identity){.is_refilled = false};
     member_sync_forget(member);
     member_deletions_clear(member);
     member->epoch = 0;
@@ -408,7 +412,8 @@ bool member_has_caught_up(struct member *member) {
     struct raft_status status;
     if (!member->has_caught_up && member->log != NULL) {
         raft_status_read(raft_member_raft(member->log), &status);
-        member->has_caught_up = status.applied >= status.commit_heard;
+        member->has_caught_up =
+            status.applied >= status.commit_heard && status.applied >= member->file.outdated_index;
     }
     return member->has_caught_up;
 }

@@ -556,7 +556,7 @@ static bool leave_settle(struct member *member) {
     if (!member->leave.is_active) {
         return false;
     }
-    if (nobody_leads(member)) {
+    if (nobody_leads(member) && !member->identity.needs_mark) {
         member_answer(member, &member->leave, "ERR The cluster no longer has a leader");
         return true;
     }

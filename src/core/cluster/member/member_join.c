@@ -50,6 +50,8 @@ static struct member_message hello_of(const struct member *member) {
     message.hello.features = member_features(member);
     message.hello.databases = member_databases(member);
     message.hello.generation = site_generation(member);
+    message.hello.timeline = member_timeline(member);
+    message.hello.is_provisional = peers_are_provisional(member);
     return message;
 }
 
@@ -98,12 +100,12 @@ static void begin_propose(struct member *member, const struct raft_id *group,
 }
 
 /* Its group stands still for this merge, as far as it knows, or it is behind and will never know:
- * the others have gone. */
+ * the others have gone. An override calls only a group that has no leader, and will get none. */
 static bool is_called(const struct member *member, const struct member_absorbed *absorbed) {
     const struct raft_id leader = member_leader(member);
     struct raft_status status = {.applied = 0};
     if (absorbed->number == 0) {
-        return raft_id_is_none(&leader);
+        return raft_id_is_none(&leader) && !member->identity.needs_mark;
     }
     if (member->log != NULL) {
         raft_status_read(raft_member_raft(member->log), &status);
@@ -180,6 +182,13 @@ static void hello_received(struct member *member, struct member_node *node,
     node->facts = hello->facts;
     member_features_told(member, node, hello);
     site_fence_if_superseded(member, message);
+    member_duplicate_review(member, node);
+    node->contact.is_provisional = hello->is_provisional;
+    if (raft_id_equal(&message->group, &member->file.group)) {
+        member_identity_compare(member, node, &hello->timeline);
+    } else {
+        node->identity = (struct identity_peer){.position = 0};
+    }
     if (hello->facts.bus_port != 0) {
         node->bus_port = hello->facts.bus_port;
     }
@@ -804,6 +813,7 @@ static void hellos_settle(struct member *member) {
     hash = XXH3_64bits_withSeed(&features, sizeof(features), hash);
     const struct member_databases databases = member_databases(member);
     hash = XXH3_64bits_withSeed(&databases, sizeof(databases), hash);
+    hash += member->peers.count > 0 && peers_are_provisional(member);
     if (hash == member->hello_hash) {
         return;
     }
@@ -830,7 +840,8 @@ bool member_join_settle(struct member *member) {
         leave_group(member, "This node has left its cluster.");
         return true;
     }
-    member->was_in_map = is_in_map;
+    /* An outdated node replays the whole log, in which it may have left and joined again. */
+    member->was_in_map = is_in_map && member->file.outdated_index == 0;
     member->has_gone_over = member->has_gone_over && !is_in_map;
     if (member->is_beating) {
         tell_strangers(member);

@@ -67,7 +67,7 @@ void member_lease_asked(struct member *member, struct member_node *node,
     uint64_t promise_ms = promise_of(pulse->lease_ms);
     member_pulse_own(member);
     message.pulse = member_self(member)->pulse;
-    if (member->file.refused_epoch != shard->epoch && !is_forcing &&
+    if (member->file.refused_epoch != shard->epoch && !is_forcing && member_fence(member) == NULL &&
         promise_keep(member, promise_ms)) {
         uint64_t until = member->now_ms + promise_ms;
         member->promised_until_ms =

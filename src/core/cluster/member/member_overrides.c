@@ -37,6 +37,11 @@ void member_overrides_confirmed(struct member *member) {
     member->overrides.confirmed_group = member->file.group;
 }
 
+void member_overrides_doubt(struct member *member) {
+    member->overrides.confirmed_group = RAFT_ID_NONE;
+    member->overrides.view_group = RAFT_ID_NONE;
+}
+
 /* Whether a Raft read has completed since this node started or entered its current group. */
 static bool is_confirmed(const struct member *member) {
     return raft_id_equal(&member->overrides.confirmed_group, &member->file.group);
@@ -73,12 +78,13 @@ static void update_view(struct member *member) {
     }
 }
 
-/* Whether a starting node has waited long enough for confirmation. */
+/* Whether a starting node has waited long enough for confirmation. A node that has yet to write its
+ * mark is about to be the leader. */
 static bool is_confirmation_overdue(const struct member *member) {
     const uint64_t waited_ms = member->now_ms - member->overrides.joined_ms;
     return waited_ms >= OVERRIDES_CONFIRM_MS_MAX ||
            (waited_ms >= OVERRIDES_CONFIRM_MS_MIN && waited_ms >= member->timing.failed_ms &&
-            !has_leader(member));
+            !has_leader(member) && !member->identity.needs_mark);
 }
 
 /* Advances the view towards OVERRIDES_USABLE, which is final. */

@@ -73,6 +73,21 @@ void member_lead_changes(struct member *member, struct buffer *changes) {
     buffer_free(changes);
 }
 
+bool member_submit(struct member *member, const struct member_entry *entry) {
+    struct buffer bytes = BUFFER_EMPTY;
+    member_entry_write(entry, &bytes);
+    bool is_appended = false;
+    if (member_leads(member)) {
+        is_appended = lead_propose(member, buffer_span(&bytes));
+    } else {
+        const struct raft_id leader = member_leader(member);
+        member_send(member, &leader,
+                    &(struct member_message){.kind = MEMBER_FORWARD, .bytes = buffer_span(&bytes)});
+    }
+    buffer_free(&bytes);
+    return is_appended;
+}
+
 void member_forward_received(struct member *member, struct span bytes) {
     struct member_entry entry;
     if (member_leads(member) && member_entry_read(bytes, &entry) &&
@@ -170,8 +185,22 @@ static bool settle_first(struct member *member) {
     return false;
 }
 
+/* Takes a session above the one in the log, which would discard this node's proposals as repeats.
+ * That happens after a restore of the disk if the clock has also gone back. */
+static void renew_session(struct member *member) {
+    const struct member_ticket *ticket = member_state_ticket(&member->state, &member->file.id);
+    if (ticket != NULL && ticket->session > member->file.starts) {
+        member->file.starts = ticket->session + 1;
+        (void)member_file_save(member->plan.disk, &member->file);
+    }
+}
+
+/* Answers the proposals that have ended, and sends the next. Returns true if any has ended. */
 bool member_proposals_settle(struct member *member) {
     bool has_ended = false;
+    if (member->proposals != NULL) {
+        renew_session(member);
+    }
     while (member->proposals != NULL && settle_first(member)) {
         has_ended = true;
     }

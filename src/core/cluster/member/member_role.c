@@ -18,7 +18,7 @@ static void epoch_set(struct member *member, uint64_t epoch) {
 
 /* Returns the role that the topology gives this node. A fenced node has none. */
 static enum member_role_kind role_of(const struct member *member) {
-    if (member->next.generation.number != 0) {
+    if (member->next.generation.number != 0 || member_fence(member) != NULL) {
         return MEMBER_WAITS;
     }
     const struct map_shard *shard = member_shard(member);
@@ -61,6 +61,18 @@ static size_t list_heirs(struct member *member, struct raft_id *heirs) {
     return count;
 }
 
+/* Lists the replicas to which a primary must not send its WAL yet. */
+static size_t list_withheld(struct member *member, struct raft_id *withheld) {
+    size_t count = 0;
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = member_node_at(member, i);
+        if (member->role == MEMBER_PRIMARY && member_withholds_wal(member, node)) {
+            withheld[count++] = node->id;
+        }
+    }
+    return count;
+}
+
 /* Describes the role, except for its lists of nodes. */
 static void role_fill(const struct member *member, struct member_role *role) {
     const struct map *map = member->state.map;
@@ -80,19 +92,22 @@ static void role_fill(const struct member *member, struct member_role *role) {
 
 /* Tells the role if anything of it has changed, and returns whether it has. */
 static bool role_tell(struct member *member) {
-    struct raft_id *peers = memory_alloc((size_t)2 * MAP_NODES_MAX * sizeof(*peers));
+    struct raft_id *peers = memory_alloc((size_t)3 * MAP_NODES_MAX * sizeof(*peers));
     struct member_role *role = memory_alloc(sizeof(*role));
     role_fill(member, role);
     size_t count = list_peers(member, peers);
     role->heir_count = list_heirs(member, peers + count);
+    role->withheld_count = list_withheld(member, peers + count + role->heir_count);
+    const size_t total = count + role->heir_count + role->withheld_count;
     uint64_t hash = XXH3_64bits(role, sizeof(*role));
-    hash = XXH3_64bits_withSeed(peers, (count + role->heir_count) * sizeof(*peers), hash) | 1;
+    hash = XXH3_64bits_withSeed(peers, total * sizeof(*peers), hash) | 1;
     bool is_new = hash != member->role_hash;
     if (is_new) {
         member->role_hash = hash;
         role->peers = peers;
         role->peer_count = count;
         role->heirs = peers + count;
+        role->withheld = role->heirs + role->heir_count;
         member->plan.outlet.role(member->plan.outlet.context, role);
     }
     memory_free(role);
@@ -128,6 +143,10 @@ bool member_role_settle(struct member *member) {
         epoch_set(member, shard->epoch);
     }
     member_refusal_settle(member);
+    if (member->role == MEMBER_PRIMARY && member_fence(member) != NULL) {
+        /* As after a restart, only an election can make this node a primary again. */
+        member->plan.outlet.draw(member->plan.outlet.context, member->start.bytes, RAFT_ID_BYTES);
+    }
     enum member_role_kind role = role_of(member);
     bool is_new = role != member->role || is_new_epoch;
     if (is_new && member->lease_until_ms != 0) {
@@ -138,7 +157,7 @@ bool member_role_settle(struct member *member) {
         member->replication.is_stopped = false; /* until the replication says so in this role */
     }
     member->role = role;
-    if (is_new) {
+    if (is_new && member_fence(member) == NULL) {
         say_role(member);
     }
     bool is_told = role_tell(member);

@@ -96,6 +96,10 @@ void raft_saved_free(struct raft_saved *saved);
 struct raft *raft_new(const struct raft_plan *plan, struct raft_saved *saved, uint64_t now_ms);
 void raft_free(struct raft *raft);
 
+/* Tells the node that its group has committed this index. It then neither campaigns with a shorter
+ * log nor votes for one. A later call replaces the index. Causes no output, so any time is fine. */
+void raft_set_floor(struct raft *raft, uint64_t index);
+
 /* ---- events ---- */
 
 /* Time that goes back stands still. */

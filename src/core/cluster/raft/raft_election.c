@@ -27,6 +27,20 @@ void raft_election_tick(struct raft *raft) {
     }
 }
 
+/* ---- logs that have lost entries ---- */
+
+bool raft_is_too_short(const struct raft *raft, uint64_t last_index) {
+    return last_index < raft->commit_heard || last_index < raft->floor;
+}
+
+void raft_set_floor(struct raft *raft, uint64_t index) {
+    const bool was_barred = raft_log_last_index(&raft->log) < raft->floor;
+    raft->floor = index;
+    if (was_barred != (raft_log_last_index(&raft->log) < index)) {
+        raft_deadline_set(raft);
+    }
+}
+
 /* ---- following ---- */
 
 void raft_follow(struct raft *raft, uint64_t term, const struct raft_id *leader) {
@@ -48,8 +62,9 @@ void raft_follow(struct raft *raft, uint64_t term, const struct raft_id *leader)
 
 /* ---- campaigns ---- */
 
+/* Whether the campaign has a majority. The floor may have risen since it began. */
 static bool is_elected(const struct raft *raft) {
-    return raft->granted_count >= raft_config_majority(&raft->config);
+    return raft->granted_count >= raft_config_majority(&raft->config) && raft_is_electable(raft);
 }
 
 /* Of voters alone, and once of each. */
@@ -124,8 +139,10 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_vote *vote)
            (vote->last_term == last_term && vote->last_index >= raft_log_last_index(&raft->log));
 }
 
+/* Decides on a vote. This node's own log proves nothing if its disk was restored, so the candidate
+ * must also have every entry that is known to be committed. */
 static bool is_vote_granted(const struct raft *raft, const struct raft_message *message) {
-    if (!is_up_to_date(raft, &message->vote)) {
+    if (!is_up_to_date(raft, &message->vote) || raft_is_too_short(raft, message->vote.last_index)) {
         return false;
     }
     if (message->vote.is_pre) {

@@ -47,6 +47,7 @@ struct raft {
     uint64_t deadline_ms;
     uint64_t heard_ms;     /* of the leader */
     uint64_t commit_heard; /* ... and the most that one was said to have committed */
+    uint64_t floor;        /* raft_set_floor() */
     struct raft_id granted[RAFT_VOTERS_MAX];
     size_t granted_count;
     struct raft_incoming incoming;
@@ -92,6 +93,8 @@ void raft_entries_changed(struct raft *raft, uint64_t from);
 /* ---- raft_election.c ---- */
 
 void raft_deadline_set(struct raft *raft);
+/* Whether a log that ends at this index lacks entries that are known to be committed. */
+bool raft_is_too_short(const struct raft *raft, uint64_t last_index);
 /* A term that is higher than ours forgets the vote. The leader may be none. */
 void raft_follow(struct raft *raft, uint64_t term, const struct raft_id *leader);
 void raft_election_tick(struct raft *raft);

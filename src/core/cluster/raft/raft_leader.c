@@ -273,12 +273,11 @@ static bool is_refusal(const struct raft_progress *progress,
     return false;
 }
 
-/* A learner may have left the group, and come back with an empty log, before the configuration told
- * of it: it holds less than it had said. A voter never does. */
+/* Whether the member lacks entries that it has acknowledged. Its disk may have been restored, or it
+ * may have left the group and returned with an empty log. A mistake here only repeats entries. */
 static bool has_begun_anew(const struct raft_progress *progress,
                            const struct raft_append_answer *answer) {
-    return !progress->is_voter && answer->round == progress->round &&
-           answer->hint_index < progress->match;
+    return answer->round == progress->round && answer->hint_index < progress->match;
 }
 
 /* Goes back to where both logs may agree, and always some way. */

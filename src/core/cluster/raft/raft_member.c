@@ -259,6 +259,10 @@ enum raft_answer raft_member_read(struct raft_member *member, uint64_t id) {
     return answer;
 }
 
+void raft_member_set_floor(struct raft_member *member, uint64_t index) {
+    raft_set_floor(member->raft, index);
+}
+
 void raft_member_resume(struct raft_member *member) {
     if (member->is_saving && member->machine.has_saved(member->machine.context, false)) {
         member->is_saving = false;

@@ -84,6 +84,9 @@ enum raft_answer raft_member_transfer(struct raft_member *member, const struct r
 /* machine.read tells when what is applied may be read. */
 enum raft_answer raft_member_read(struct raft_member *member, uint64_t id);
 
+/* See raft_set_floor(). Also works during a save. */
+void raft_member_set_floor(struct raft_member *member, uint64_t index);
+
 /* Continues the interrupted event if its save has finished. That may start another save. */
 void raft_member_resume(struct raft_member *member);
 

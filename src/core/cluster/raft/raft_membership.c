@@ -57,7 +57,7 @@ static bool was_voter_at(const struct raft *raft, uint64_t index) {
 /* Who has come back without its log may, on its way through the leader's, read of a time when it
  * was the only voter: it elects nobody until it holds what it knows to be committed. */
 bool raft_is_electable(const struct raft *raft) {
-    if (raft_log_last_index(&raft->log) < raft->commit_heard) {
+    if (raft_is_too_short(raft, raft_log_last_index(&raft->log))) {
         return false;
     }
     if (raft_is_voter(raft)) {

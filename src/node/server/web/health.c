@@ -43,7 +43,7 @@ static const char *const sentences[] = {
     [WITHOUT_LEADER] = "The node is a replica that hears no leader of the cluster.",
     [REPLICA] = "The node is a replica in sync.",
     [STANDBY] = "The node is a standby replica that serves reads.",
-    [FENCED] = "The node is fenced until it hears from the other site.",
+    [FENCED] = "The node is fenced, because its data may be out of date. See its server log.",
     [WITHOUT_CLUSTER] = "The node is in no cluster that has slots.",
     [WITHOUT_LEASE] = "The node is a primary without a lease.",
     [WITHOUT_SLOTS] = "The node is a primary without slots.",
@@ -61,6 +61,9 @@ static const char *const sentences[] = {
 static enum condition condition_in_sync(struct cluster_seat *seat) {
     struct cluster_figures figures;
     cluster_figures_read(seat, &figures);
+    if (figures.leader[0] != '\0' && !figures.is_refilled) {
+        return CATCHING_UP;
+    }
     const bool survives = connectivity_state(seat->face.connectivity) == ENTRY_SURVIVING;
     return figures.leader[0] != '\0' || survives ? REPLICA : WITHOUT_LEADER;
 }

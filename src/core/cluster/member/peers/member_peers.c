@@ -53,12 +53,57 @@ void member_peer_found(struct member *member, uint64_t name, const struct raft_i
     }
 }
 
-/* Whether the node at the entry claims another entry as its own. A member checks only itself,
- * because a new dial can replace a working link. A remote entry may be any name of a node. */
+struct member_node *member_peers_node_at(const struct member *member,
+                                         const struct listed_peer *peer) {
+    struct member_node *node = member_node_find(member, &peer->id);
+    return node != NULL && node->is_linked && node->has_current_features ? node : NULL;
+}
+
+bool member_peers_is_stranger(const struct member *member, const struct member_node *node) {
+    const struct member_peering *status = &node->contact.status;
+    if (status->condition < PEER_JOINING || status->listing.peers == 0 ||
+        status->receiver_name != 0 || !raft_id_is_none(&status->cluster)) {
+        return false;
+    }
+    for (size_t i = 0; i < member->peers.count; i++) {
+        const struct listed_peer *peer = &member->peers.list[i];
+        if (peer->address.name == status->listing.name ||
+            (peer->is_remote && raft_id_equal(&peer->id, &node->id))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+const struct peer_contact *member_peers_contact_at(const struct member *member,
+                                                   const struct listed_peer *peer) {
+    const struct member_node *node = member_peers_node_at(member, peer);
+    const bool is_recent = node != NULL && node->contact.status_ms != 0 &&
+                           member->now_ms - node->contact.status_ms < member->timing.failed_ms;
+    return is_recent && !member_peers_is_stranger(member, node) ? &node->contact : NULL;
+}
+
+void member_peers_query(struct member *member, const struct listed_peer *peer,
+                        struct raft_id cluster) {
+    const struct member_node *node = member_peers_node_at(member, peer);
+    if (node != NULL && node->features.known >= FEATURES_PEERS) {
+        struct member_message message = {.kind = MEMBER_PEER_QUERY,
+                                         .peering = member_peers_describe(member, &peer->id)};
+        message.peering.cluster = cluster;
+        member_send_direct(member, &peer->id, &message);
+    }
+}
+
+/* Whether the node at the entry claims another entry as its own. A member checks only itself and
+ * strangers, because a new dial can replace a working link. A remote entry may be any name of a
+ * node. */
 static bool is_contradicted(const struct member *member, const struct listed_peer *peer) {
     const struct member_node *node = member_node_find(member, &peer->id);
     if (node == member_self(member)) {
         return entry_of(member, &peer->id) != peer;
+    }
+    if (node != NULL && member_peers_is_stranger(member, node)) {
+        return !raft_id_equal(&node->group, &member->file.group);
     }
     if (peer->is_remote) {
         return node != NULL && map_is_vacant(member->map) && entry_of(member, &peer->id) != NULL;
@@ -194,6 +239,7 @@ void member_peers_beat(struct member *member) {
     if (member_peers_state(member) == MEMBER_PEERS_WAITING) {
         peers_waiting_beat(member);
     }
+    peers_provisional_beat(member);
     if (member_me(member) != MAP_NOBODY && !map_is_vacant(member->state.map) &&
         member->state.merge.number == 0) {
         peers_upkeep_beat(member);

@@ -1,8 +1,9 @@
 /* The part of a member that forms and repairs a cluster from cluster-peers.
  *
- *   member_peers.c    the list, and which node answers at each entry
- *   peers_waiting.c   an empty node joins the cluster of its peers, creates one, or waits
- *   peers_upkeep.c    members admit empty nodes, and the leader places them (map_peers.h)
+ *   member_peers.c        the list, and which node answers at each entry
+ *   peers_waiting.c       an empty node joins the cluster of its peers, creates one, or waits
+ *   peers_provisional.c   a cluster that a node with keys has created, until its peers have joined
+ *   peers_upkeep.c        members admit empty nodes, and the leader places them (map_peers.h)
  *
  *   empty node -- query, to each peer --> any node
  *              <-- status: empty, or a member of some cluster --
@@ -20,6 +21,7 @@
  *  2. A new cluster gets slots only after every listed peer has joined it. None of these reports
  *     itself as empty again, so no second cluster forms while any of them keeps its disk.
  *  3. An empty disk means a new node ID, so a node inherits no vote and no promise.
+ *  4. A node joins by itself only if it is on its own list, and never through a stranger.
  */
 #ifndef TARN_PEERS_MEMBER_PEERS_H
 #define TARN_PEERS_MEMBER_PEERS_H
@@ -42,6 +44,7 @@ struct peer_contact {
     struct raft_id group;    /* the node's cluster at that time */
     uint64_t status_ms;      /* when it arrived; 0: never */
     uint64_t first_asked_ms; /* when the node first asked to be admitted; 0: never */
+    bool is_provisional;     /* its cluster, by its last hello */
 };
 
 struct member_peers {
@@ -51,6 +54,7 @@ struct member_peers {
     uint64_t first_query_ms; /* 0: none was sent */
     bool needs_all_answers;  /* this node has met another that may have data */
     bool may_claim;          /* see struct member_status */
+    bool is_superseded;      /* its provisional cluster has met another one */
     char waiting_for[MEMBER_WAITING_BYTES];
     uint64_t waiting_hash;    /* of that text */
     uint64_t log_ms;          /* when it is logged next */
@@ -78,6 +82,18 @@ bool member_peers_forbid_merge(const struct member *member, const struct member_
     "See CLUSTER INFO"
 /* Whether this node has to dial the entry, to find out which node is there. */
 bool member_peers_dials(const struct member *member, const struct listed_peer *peer);
+/* Returns the other node at the entry if it is linked and has sent its hello, or else NULL. */
+struct member_node *member_peers_node_at(const struct member *member,
+                                         const struct listed_peer *peer);
+/* Whether the node belongs to a cluster with an unrelated list: neither node lists the other's name.
+ * A stale DNS record can lead to such a node. */
+bool member_peers_is_stranger(const struct member *member, const struct member_node *node);
+/* Returns the peer's status if that is recent and not a stranger's, or else NULL. */
+const struct peer_contact *member_peers_contact_at(const struct member *member,
+                                                   const struct listed_peer *peer);
+/* Asks for the peer's status, and to be admitted to `cluster` unless that is none. */
+void member_peers_query(struct member *member, const struct listed_peer *peer,
+                        struct raft_id cluster);
 /* Returns what this node tells the receiver about itself. */
 struct member_peering member_peers_describe(const struct member *member,
                                             const struct raft_id *receiver);
@@ -88,6 +104,23 @@ struct map_node member_peers_newcomer(const struct member_node *node);
 
 /* Takes the next step of a node in the state MEMBER_PEERS_WAITING. */
 void peers_waiting_beat(struct member *member);
+
+/* ---- peers_provisional.c ---- */
+
+#define PEERS_CHOOSE_DATA                                                                          \
+    "Decide which data to keep (see INFO keyspace). Stop the nodes with the other data, move "     \
+    "their data directories away, and start them again"
+/* utils/tarn_cluster/node.py recognizes the beginning of this text. */
+#define PEERS_SUPERSEDED                                                                           \
+    "This node's cluster was created without its cluster-peers, and one of them has another "      \
+    "cluster. It serves no requests until all of them have joined it. " PEERS_CHOOSE_DATA
+
+/* Records that this node's own cluster is provisional. Returns true once that is durable. */
+bool peers_provisional_begin(struct member *member);
+/* Whether this node's cluster has yet to be established. */
+bool peers_are_provisional(const struct member *member);
+/* Looks for another cluster among the peers, and establishes this one once all have joined. */
+void peers_provisional_beat(struct member *member);
 
 /* ---- peers_upkeep.c ---- */
 

@@ -36,32 +36,6 @@ __attribute__((format(printf, 2, 3))) static void wait_for(struct member *member
 
 /* ---- asking the peers ---- */
 
-/* Returns the other node at the entry if it is linked and has sent its hello, or else NULL. */
-static struct member_node *node_at(const struct member *member, const struct listed_peer *peer) {
-    struct member_node *node = member_node_find(member, &peer->id);
-    return node != NULL && node->is_linked && node->has_current_features ? node : NULL;
-}
-
-/* Returns the peer's status if that is recent, or else NULL. */
-static const struct peer_contact *contact_at(const struct member *member,
-                                             const struct listed_peer *peer) {
-    const struct member_node *node = node_at(member, peer);
-    const bool is_recent = node != NULL && node->contact.status_ms != 0 &&
-                           member->now_ms - node->contact.status_ms < member->timing.failed_ms;
-    return is_recent ? &node->contact : NULL;
-}
-
-/* Asks for the peer's status, and to be admitted to `cluster` unless that is none. */
-static void query(struct member *member, const struct listed_peer *peer, struct raft_id cluster) {
-    const struct member_node *node = node_at(member, peer);
-    if (node != NULL && node->features.known >= FEATURES_PEERS) {
-        struct member_message message = {.kind = MEMBER_PEER_QUERY,
-                                         .peering = member_peers_describe(member, &peer->id)};
-        message.peering.cluster = cluster;
-        member_send_direct(member, &peer->id, &message);
-    }
-}
-
 /* Queries the peers in turn. Forgets those without a link, because they may return elsewhere. */
 static void query_peers(struct member *member) {
     if (member->peers.first_query_ms == 0) {
@@ -73,7 +47,7 @@ static void query_peers(struct member *member) {
         if (member_peers_dials(member, peer)) {
             peer->id = RAFT_ID_NONE;
         } else if ((i + member->beats) % rounds == 0) {
-            query(member, peer, RAFT_ID_NONE);
+            member_peers_query(member, peer, RAFT_ID_NONE);
         }
     }
 }
@@ -93,7 +67,7 @@ static struct survey survey_peers(const struct member *member) {
     const struct peer_contact *sponsor = NULL;
     for (size_t i = 0; i < member->peers.count; i++) {
         const struct listed_peer *peer = &member->peers.list[i];
-        const struct peer_contact *contact = contact_at(member, peer);
+        const struct peer_contact *contact = member_peers_contact_at(member, peer);
         const struct listed_peer **silent =
             peer->is_remote ? &survey.silent_remote : &survey.silent;
         if (contact == NULL && *silent == NULL && !raft_id_equal(&peer->id, &member->file.id)) {
@@ -121,17 +95,24 @@ static struct survey survey_peers(const struct member *member) {
 static const struct member_node *linked_member(const struct member *member) {
     for (size_t i = 1; i < member->node_count; i++) {
         const struct member_node *node = &member->nodes[i];
-        if (node->is_linked && node->is_greeted && node->group_nodes > 1) {
+        if (node->is_linked && node->is_greeted && node->group_nodes > 1 &&
+            !member_peers_is_stranger(member, node)) {
             return node;
         }
     }
     return NULL;
 }
 
+/* Explains why the entry has given no usable status. */
 static void wait_for_silent(struct member *member, const struct listed_peer *peer) {
-    const struct member_node *node = node_at(member, peer);
+    const struct member_node *node = member_peers_node_at(member, peer);
     if (node != NULL && node->features.known < FEATURES_PEERS) {
         wait_for(member, "peer %s to be upgraded: its version lacks cluster-peers", peer->text);
+    } else if (node != NULL && member_peers_is_stranger(member, node)) {
+        wait_for(member,
+                 "peer %s. The node at its address has other cluster-peers, which list neither "
+                 "that name nor this node. Check the DNS record and the lists",
+                 peer->text);
     } else {
         wait_for(member, "peer %s to answer on cluster bus port %u with the same cluster-secret",
                  peer->text, peer->address.bus_port);
@@ -142,7 +123,7 @@ static void wait_for_silent(struct member *member, const struct listed_peer *pee
 
 /* Joins the sponsor's cluster, or asks to be admitted to it. */
 static void join(struct member *member, const struct survey *survey, bool is_listed) {
-    const struct member_node *node = node_at(member, survey->sponsor);
+    const struct member_node *node = member_peers_node_at(member, survey->sponsor);
     const char *sponsor = survey->sponsor->text;
     const bool has_just_started =
         member->now_ms - member->peers.first_query_ms < member->timing.failed_ms;
@@ -156,6 +137,9 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
     } else if (survey->silent != NULL && (!is_listed || has_just_started)) {
         /* The silent entry may be this node's own, or may belong to another cluster. */
         wait_for_silent(member, survey->silent);
+    } else if (!is_listed) {
+        wait_for(member, "cluster-peers to list this node. Every entry leads to another node. To "
+                         "join their cluster without an entry, use tarn-cluster add");
     } else if (node->contact.status.condition == PEER_JOINING) {
         wait_for(member,
                  "peer %s to finish joining its cluster. If that cluster is gone, restart that "
@@ -186,7 +170,7 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
                  sponsor);
     } else {
         wait_for(member, "the cluster of peer %s to admit this node", sponsor);
-        query(member, survey->sponsor, node->contact.group);
+        member_peers_query(member, survey->sponsor, node->contact.group);
     }
 }
 
@@ -205,9 +189,9 @@ static const char *remote_objection_of(const struct peer_contact *contact) {
 /* Returns why the peer at this position prevents a new cluster, or NULL. */
 static const char *objection_of(const struct member *member, size_t position) {
     const struct listed_peer *peer = &member->peers.list[position];
-    const struct member_node *node = node_at(member, peer);
+    const struct member_node *node = member_peers_node_at(member, peer);
     if (peer->is_remote) {
-        return remote_objection_of(contact_at(member, peer));
+        return remote_objection_of(member_peers_contact_at(member, peer));
     }
     const struct member_peering status =
         node == NULL ? member_peers_describe(member, &peer->id) : node->contact.status;
@@ -243,7 +227,8 @@ static void add_peers(struct member *member, struct map_listing own) {
     own.is_initial = true;
     map_peers_relist(member->state.map, member_me(member), own, &changes);
     for (size_t i = 1; i < member->plan.peers.count; i++) {
-        struct map_node newcomer = member_peers_newcomer(node_at(member, &member->peers.list[i]));
+        struct map_node newcomer =
+            member_peers_newcomer(member_peers_node_at(member, &member->peers.list[i]));
         newcomer.site = member->state.map->sites.home;
         map_peers_admit(member->state.map, &newcomer, member->plan.settings.site, &changes);
     }
@@ -282,15 +267,15 @@ static void create(struct member *member, struct map_listing own) {
 /* Whether this node may claim the slots of its keys, which makes it a cluster. Peers that never
  * answer delay that by one node timeout only, so that a single server can be converted first. */
 static bool may_claim(struct member *member, const struct survey *survey) {
-    const char *remedy = "To join a cluster, restart this node with an empty data directory";
     struct member_peers *peers = &member->peers;
     const struct member_node *node = linked_member(member);
     peers->needs_all_answers |= node != NULL || survey->undecided != NULL;
     if (survey->sponsor != NULL || node != NULL) {
         wait_for(member, "an operator: this node has keys, but peer %s already has a cluster. %s",
-                 survey->sponsor != NULL ? survey->sponsor->text : node->ip, remedy);
+                 survey->sponsor != NULL ? survey->sponsor->text : node->ip, PEERS_CHOOSE_DATA);
     } else if (!member->plan.peers.may_create) {
-        wait_for(member, "an operator: this node has keys and cluster-bootstrap no. %s", remedy);
+        wait_for(member, "an operator: this node has keys and cluster-bootstrap no. To join a "
+                         "cluster, restart this node with an empty data directory");
     } else if (survey->undecided != NULL) {
         wait_for(member,
                  "peer %s, which is still starting, or has keys like this node. Only one "
@@ -353,7 +338,7 @@ void peers_waiting_beat(struct member *member) {
         survey.silent = survey.silent_remote;
     }
     if (has_keys) {
-        member->peers.may_claim = may_claim(member, &survey);
+        member->peers.may_claim = may_claim(member, &survey) && peers_provisional_begin(member);
     } else if (survey.sponsor != NULL) {
         join(member, &survey, own.listing.name != 0);
     } else if (survey.silent != NULL) {

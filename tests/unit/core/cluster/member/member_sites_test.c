@@ -107,7 +107,7 @@ START_TEST(the_member_file_keeps_a_generation_or_a_refusal) {
 END_TEST
 
 START_TEST(a_hello_has_a_generation_only_with_sites) {
-    struct member_message hello = {.kind = MEMBER_HELLO, .hello.features.known = FEATURES_KNOWN};
+    struct member_message hello = {.kind = MEMBER_HELLO, .hello.features.known = FEATURES_SITES};
     struct member_message read;
     struct buffer bytes = BUFFER_EMPTY;
     member_message_write(&hello, &bytes);

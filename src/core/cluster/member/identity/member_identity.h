@@ -1,0 +1,69 @@
+/* The part of a member that notices a copied disk. Raft assumes that a disk never goes back in
+ * time, but operators restore snapshots. Every hello carries the sender's timeline (timeline.h).
+ *
+ *   a node that starts as the only voter
+ *     -> waits for the hellos of the other members, for up to a node timeout
+ *     -> leads, and writes a mark
+ *   a node whose timeline yields, then or later
+ *     -> is outdated: it stops serving, and joins its group again with an empty Raft log
+ *     -> becomes a replica once the leader has refilled the log. Replication saves its own writes
+ *        in a divergence file
+ *
+ * Invariants
+ *  1. A starting node elects no log that lacks what a reachable member has applied.
+ *  2. Nodes whose timelines have diverged exchange only hellos.
+ *  3. A node that started as the only voter feeds a replica only after comparing their timelines.
+ *  4. An outdated node gives no promise and reports in no election until it has left the in-sync
+ *     set, also after a restart. Its WAL may be longer than the others, and yet lack their writes.
+ */
+#ifndef TARN_IDENTITY_MEMBER_IDENTITY_H
+#define TARN_IDENTITY_MEMBER_IDENTITY_H
+
+#include "core/cluster/member/identity/timeline.h"
+
+struct member;
+struct member_node;
+
+/* The result of another node's last hello in this group. */
+struct identity_peer {
+    bool has_same_history;
+    bool has_diverged;
+    uint64_t position; /* of its timeline, if it has the same history */
+};
+
+struct member_identity {
+    bool is_duplicate;  /* the members are linked with another process that has this ID */
+    bool is_refilled;   /* the log has caught up with a leader since startup */
+    bool started_alone; /* as the only voter */
+    bool is_asking;     /* it is waiting for the hellos */
+    uint64_t began_ms;  /* of the first heartbeat in this group; 0: there was none */
+    bool needs_mark;    /* it has yet to commit its mark */
+    bool is_mark_proposed;
+    uint64_t floor;     /* the highest position of a reachable member, until it is refilled */
+    bool has_explained; /* why the floor prevents an election */
+};
+
+/* Call after opening an existing Raft log at startup. */
+void member_identity_open(struct member *member);
+/* Returns this node's timeline, for a hello. */
+struct timeline member_timeline(const struct member *member);
+/* Compares the timeline in a hello of this group. This node may become outdated. */
+void member_identity_compare(struct member *member, struct member_node *node,
+                             const struct timeline *timeline);
+/* Runs with each heartbeat. */
+void member_identity_beat(struct member *member);
+/* Runs before any other part can propose an entry. */
+void member_identity_settle(struct member *member);
+
+/* Takes the flags of a BUS_DUPLICATE (duplicate.h). Returns true if this process must leave the bus
+ * until it is restarted. If each process is linked with some members, the younger one leaves. */
+bool member_duplicate_told(struct member *member, unsigned flags);
+/* Call after a hello on a link, which shows that its sender has accepted this process. */
+void member_duplicate_review(struct member *member, const struct member_node *node);
+
+/* Whether the primary must not send its WAL to this node yet. */
+bool member_withholds_wal(const struct member *member, const struct member_node *node);
+/* Returns why this node must serve nothing, as sentences for the operator, or NULL. */
+const char *member_fence(const struct member *member);
+
+#endif
