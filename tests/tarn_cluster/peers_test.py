@@ -115,6 +115,7 @@ class Formation(PeersCase):
         third.start()
         wait_until("the other peer is a replica", lambda: third.info().get("master_link_status") == "up")
         self.assertEqual([peer.ask("DBSIZE") for peer in (first, third)], [1, 1])
+        wait_until("all slots have an owner", lambda: second.info().get("cluster_slots_assigned") == "16384")
 
         third.stop(is_graceful=True)
         shutil.rmtree(os.path.join(third.directory, "cluster"))

@@ -23,9 +23,10 @@ def restart_empty(node: Node) -> str:
 
 
 def discard_stray(cluster: Cluster, node: Node) -> str:
-    """Returns the advice for a peer that was started with keys of its own."""
+    """Returns the advice for a peer that was started with keys of its own. Only the operator knows which data is real."""
     return either("if you need its keys, save them: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"),
-                  restart_empty(node))
+                  "if the cluster has the right data, " + restart_empty(node),
+                  f"if {node.address} has it, stop the other peers, move their data directories away, and start them again")
 
 
 def of_membership(cluster: Cluster) -> List[Finding]:
@@ -36,6 +37,10 @@ def of_membership(cluster: Cluster) -> List[Finding]:
 def _find(cluster: Cluster) -> Iterator[Finding]:
     nodes = list(cluster.nodes.values())
     recover = cluster.suggest("recover")
+    for node in nodes:
+        if node.fence:
+            cause, _, advice = node.fence.replace(" tarn-cluster recover", ": " + _recover_elsewhere(cluster)).partition(". ")
+            yield Finding(Trouble.FENCED, cause.replace("This node", str(node.address), 1), advice)
     if cluster.moved_to:
         yield Finding(Trouble.NEW_ADDRESSES,
                       "the nodes have new addresses and cannot reach each other: the cluster topology lists a "
@@ -65,6 +70,12 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
         yield Finding(Trouble.NO_MAJORITY, "No majority of the voters is reachable, so failover is not possible"
                       + (f". Missing nodes: {missing}" if missing else ""),
                       either(*remedies) or "check the server logs, and that each cluster bus port is reachable")
+
+
+def _recover_elsewhere(cluster: Cluster) -> str:
+    """Returns the command that recovers the cluster from a node that is not fenced."""
+    other = next((other for other in cluster.nodes.values() if other.info and not other.fence), None)
+    return suggest(other.address, cluster.access, "tarn-cluster", "recover") if other else "tarn-cluster recover --node MEMBER"
 
 
 def outsider_finding(cluster: Cluster, node: Node) -> Finding:

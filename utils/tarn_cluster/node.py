@@ -16,6 +16,8 @@ from .plan import SLOTS
 STANDALONE = ("cluster-standalone-port", "cluster-standalone-tls-port")
 SENTINEL = ("sentinel-port", "sentinel-tls-port")
 NAMED_MAX = 6                   # addresses in one line
+# The beginnings of the server's texts: see member_fence().
+FENCES = ("This node started from an old copy", "This node has the same ID", "This node's cluster was created without")
 DEFAULT_SITE = "default"        # of a node without cluster-site
 
 
@@ -76,6 +78,12 @@ class Node:  # pylint: disable=too-many-instance-attributes
         """Whether the node reports a health warning of this kind, such as no_majority."""
         counts = dict(pair.partition("=")[::2] for pair in self.info.get("tarn_cluster_weaknesses", "").split(","))
         return counts.get(kind, "0") != "0"
+
+    @property
+    def fence(self) -> str:
+        """Why the node serves nothing although it has data, and what to do; or an empty text."""
+        text = self.info.get("tarn_cluster_weakness", "").partition(" | ")[0]
+        return text if text.startswith(FENCES) else ""
 
     @property
     def peers_state(self) -> str:

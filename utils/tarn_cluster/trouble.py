@@ -17,6 +17,7 @@ class Trouble(str, enum.Enum):
     # Membership
     NO_CLUSTER = "no_cluster"
     WAITING_FOR_PEERS = "waiting_for_peers"
+    FENCED = "fenced"
     NO_TOPOLOGY = "no_topology"
     NEW_ADDRESSES = "new_addresses"
     TWO_CLUSTERS = "two_clusters"

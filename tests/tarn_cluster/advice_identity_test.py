@@ -1,0 +1,74 @@
+"""Restored and cloned data directories, with real servers."""
+
+import os
+import shutil
+from typing import Tuple
+
+import advice
+from advice import Machine, covers, eventually
+from tarn_cluster.link import NodeError
+from tarn_cluster.trouble import Trouble
+
+
+class CopiedDisks(advice.Scenarios):
+    """An operator starts a node from a copy of a data directory."""
+
+    def save(self, node: Machine) -> None:
+        """Copies the node's directory during a restart."""
+        node.kill()
+        shutil.copytree(node.directory, f"{self.folder}/copy")
+        node.start()
+        eventually(lambda: any(each.info("role") == "master" and each.info("connected_slaves") != "0" for each in self.running))
+
+    def start_from_copy(self, node: Machine) -> None:
+        node.kill()
+        shutil.rmtree(node.directory)
+        shutil.copytree(f"{self.folder}/copy", node.directory)
+        node.start()
+
+    def save_the_only_voter(self) -> Tuple[Machine, Machine]:
+        """Creates a cluster of two, copies its primary, and writes more keys."""
+        primary, replica = self.create(2)
+        eventually(lambda: (primary.info("tarn_cluster_is_voter"), primary.info("tarn_cluster_voters")) == ("1", "1"))
+        self.save(primary)
+        eventually(lambda: self.write("later") is None)
+        eventually(self._has_all_data)
+        return primary, replica
+
+    @covers(Trouble.FENCED, nodes=2)
+    def the_only_voter_is_restored(self) -> None:
+        primary, replica = self.save_the_only_voter()
+        self.start_from_copy(primary)
+        self.advice("stop it and run")
+        self.assertRaises(NodeError, primary.ask, "GET", "key:0")
+        self.assertIn("must be stopped", self.tool("recover", "--node", replica, "--yes", status=69))
+        self.follow("stop it and run", primary.kill)
+        self.regrow()
+
+    def test_a_restored_primary_that_ran_alone_saves_its_writes_and_follows(self) -> None:
+        primary, replica = self.save_the_only_voter()
+        self.regrow()
+        self.verify()
+        third = self.machines[-1]
+        self.lose(primary, replica, third)
+        self.start_from_copy(primary)
+        eventually(lambda: primary.ask("SET", "diverged", "x" * 100_000))
+        replica.start()
+        eventually(lambda: "old copy" in primary.log())
+        third.start()
+        self.verify()
+        self.assertTrue(os.listdir(f"{primary.directory}/divergence"))
+
+    def test_a_clone_of_the_only_voter_never_serves(self) -> None:
+        primary, replica = self.save_the_only_voter()
+        clone = self.start()
+        self.start_from_copy(clone)
+        eventually(lambda: "same ID" in clone.log() and "same ID" in replica.log())
+        self.assertRaises(NodeError, clone.ask, "SET", "key:0", 1)
+        self.assertNotIn("is a primary", clone.log().rpartition("is waiting for the cluster")[2])
+        self.assertNotIn(f":{clone.address.port}@".encode(), replica.ask("CLUSTER", "NODES"))
+        self.assertTrue(primary.ask("SET", "key:0", 1))
+
+    def test_a_site_cannot_be_renamed(self) -> None:
+        for node in self.create(3, "cluster-site east"):
+            self.assertRaisesRegex(NodeError, "cannot be renamed", node.ask, "CONFIG", "SET", "cluster-site", "frankfurt")
