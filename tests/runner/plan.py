@@ -133,7 +133,7 @@ class Plan:
                 build = "test"
             job.needs.append(self.programs(build, row.program))
             job.directory = f"build/{build}"
-        elif row.stage == "safeguards" and "--sites" in row.command:
+        elif row.stage == "safeguards" and row.command[1].startswith("--"):
             job.needs.append(self.programs(run.build, "unit-tests"))
         elif row.stage == "safeguards":
             job.needs.append(self.programs(run.build, "tests/simulation/transactions_simulation"))

@@ -68,7 +68,8 @@ static void follow(struct node *node) {
     struct copy *copy = &node->server.copy;
     struct node *primary = find(world, &node->server.follows);
     if (primary == NULL || primary == node || primary->member == NULL ||
-        primary->server.is_replica || world_is_data_cut(world, node->number, primary->number) ||
+        primary->server.is_replica || primary->server.withholds[node->number] ||
+        world_is_data_cut(world, node->number, primary->number) ||
         primary->paused_until > world->now_ms || world_below(world, 8) == 0) {
         return;
     }
@@ -400,6 +401,13 @@ void server_take(struct node *node, const struct member_role *role, bool is_new)
     server->heir_count = role->heir_count;
     memcpy(server->heirs, role->heirs, role->heir_count * sizeof(role->heirs[0]));
     server->is_known = role->is_known;
+    memset(server->withholds, 0, sizeof(server->withholds));
+    for (size_t i = 0; i < role->withheld_count; i++) {
+        const struct node *replica = find(node->world, &role->withheld[i]);
+        if (replica != NULL) {
+            server->withholds[replica->number] = true;
+        }
+    }
     act(server, role_step_take(&server->role, role, world_clock(node)));
     server->has_news = true;
 }

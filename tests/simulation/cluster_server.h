@@ -90,6 +90,7 @@ struct server {
     struct raft_id heirs[NETWORK_NODES_MAX]; /* for whom a move waits */
     size_t heir_count;
     bool is_known;
+    bool withholds[NETWORK_NODES_MAX]; /* its WAL from that node */
     struct standby_progress standby;
     struct upstream upstream;
     struct large_write large;

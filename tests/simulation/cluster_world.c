@@ -70,8 +70,10 @@ static void outlet_send(void *context, const struct raft_id *target, struct span
 static void outlet_map(void *context, struct map *map) {
     struct node *node = context;
     struct world *world = node->world;
-    world_that(world, map_history_add(&world->history, map), "maps of one index are the same");
-    world_that(world, map_history_follows(node->map, map), "a node's map does not go back");
+    if (!node->has_own_history) {
+        world_that(world, map_history_add(&world->history, map), "maps of one index are the same");
+        world_that(world, map_history_follows(node->map, map), "a node's map does not go back");
+    }
     map_return(node->map);
     node->map = map_borrow(map);
 }
@@ -128,7 +130,8 @@ static void outlet_measure(void *context) {
 }
 
 static uint64_t outlet_wall_ms(void *context) {
-    return ((const struct node *)context)->world->now_ms;
+    const struct world *world = ((const struct node *)context)->world;
+    return world->wall_clocks_stand ? 0 : world->now_ms;
 }
 
 /* ---- nodes ---- */
@@ -392,8 +395,11 @@ static void links_make(struct node *node) {
              !raft_id_equal(&targets[i].id, &other->id))) {
             continue;
         }
+        if (other == world->stale_entry && targets[i].peer_name != 0) {
+            other = world->stale_target;
+        }
         member_peer_found(node->member, targets[i].peer_name, &other->id);
-        if (other != node && !node->is_linked[number]) {
+        if (other != node && !node->is_linked[other->number]) {
             link_make(node, other);
         }
     }

@@ -58,6 +58,7 @@ struct node {
     bool is_linked[WORLD_NODES_MAX];
     uint64_t whole_ms[WORLD_NODES_MAX]; /* the link to that node was last seen not to be cut */
     struct map *map;
+    bool has_own_history;       /* it ran from an old disk, so its maps may differ and go back */
     enum member_role_kind role; /* as its member tells */
     uint64_t epoch;
     char warning[512]; /* the last one that it told */
@@ -96,10 +97,14 @@ struct world {
     size_t hosts;                    /* that nodes stand on in turn; 0: each has one of its own */
     bool shares_config;
     bool names_no_zones;
-    bool hides_addresses; /* nodes are told no address of their own */
-    bool is_overridden;   /* there may be two clusters */
-    bool is_split;        /* there are, or were, and both took writes for the same slots */
-    bool is_faulty;       /* threads are held up */
+    bool hides_addresses;   /* nodes are told no address of their own */
+    bool is_overridden;     /* there may be two clusters */
+    bool is_split;          /* there are, or were, and both took writes for the same slots */
+    bool is_faulty;         /* threads are held up */
+    bool wall_clocks_stand; /* at 0 */
+    /* A stale DNS record: the first node's entry in cluster-peers leads to the second. Or NULL. */
+    const struct node *stale_entry;
+    struct node *stale_target;
     struct network network;
     uint64_t messages_per_turn; /* that all nodes together can handle; 0: any number */
     bool is_data_cut[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* from, to: for replication alone */

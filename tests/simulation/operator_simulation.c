@@ -1,0 +1,495 @@
+/* Clusters with cluster-peers, run by an operator who makes mistakes. Each seed runs every scenario
+ * on a new cluster, with the production member (cluster_world.h).
+ *
+ * Besides the checks of each scenario, only one node of a shard may serve, and a read must show
+ * every acknowledged write. Both are suspended only while a second history cannot be noticed,
+ * because its node reaches no other.
+ *
+ * operator_simulation [--seed N] [--seeds COUNT]
+ */
+#include "core/cluster/map/map_sites.h"
+#include "core/cluster/member/member_file.h"
+#include "core/store/features.h"
+#include "tests/simulation/cluster_world.h"
+#include "tests/simulation/seeds.h"
+
+#include <stdio.h>
+#include <sys/uio.h>
+
+#define NODES_MAX 6
+#define COPIES 3
+#define WAIT_MS_MAX 90000
+
+static const char *const file_names[] = {MEMBER_FILE_NAME, RAFT_STORE_NAME};
+
+/* A copy of a node's disk. Its WAL is a list of write numbers. */
+struct image {
+    struct buffer files[2];
+    struct buffer writes;
+    struct history history;
+};
+
+struct run {
+    struct world *world;
+    size_t members; /* the first nodes of the world form the cluster */
+    char texts[NODES_MAX][32];
+    char *list[NODES_MAX];
+    struct image images[NODES_MAX];
+};
+
+/* ---- waiting ---- */
+
+static void pass(struct world *world, uint64_t duration_ms) {
+    for (uint64_t i = 0; world->broken == NULL && i < duration_ms; i += WORLD_TURN_MS) {
+        world_turn(world);
+    }
+}
+
+/* Runs the world until the condition holds. */
+#define AWAIT(world, condition, what)                                                              \
+    for (const uint64_t until_ms = (world)->now_ms + WAIT_MS_MAX;                                  \
+         (world)->broken == NULL && !(condition) &&                                                \
+         world_that((world), (world)->now_ms < until_ms, (what));) {                               \
+        world_turn(world);                                                                         \
+    }
+
+/* Whether these nodes have the same topology, with all slots, copies and votes in place. */
+static bool is_healthy(const struct node *nodes, size_t count) {
+    const struct map *map = nodes[0].map;
+    if (map == NULL || map->nodes_count != count || map->slots_owned != SLOTS) {
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct node *node = &nodes[i];
+        const uint16_t place = map_find(map, node->id.bytes);
+        if (place == MAP_NOBODY || node->map == NULL || node->map->index != map->index) {
+            return false;
+        }
+        const struct map_node *member = &map->nodes[place];
+        if (!member->is_in_sync || member->has_failed || node->role == MEMBER_WAITS ||
+            world_status(node).voters != ((count - 1) | 1) ||
+            map_shard_nodes(map, member->shard) != COPIES ||
+            world_may_serve(node) != map_is_primary(map, place)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Waits for a healthy cluster that takes some writes. */
+static bool recovers(struct run *run, const char *what) {
+    for (int i = 0; i < 2; i++) {
+        pass(run->world, 300);
+        AWAIT(run->world, is_healthy(run->world->nodes, run->members), what);
+    }
+    return run->world->broken == NULL;
+}
+
+/* ---- the operator's actions ---- */
+
+static void restart_soon(struct node *node) {
+    world_stop(node, false);
+    node->down_until = node->world->now_ms + 1 + world_below(node->world, 200);
+}
+
+static void start_with_list(struct node *node, char *const *list, size_t count) {
+    node->peers = (struct member_peers_plan){
+        .addresses = list, .count = count, .copies = COPIES, .may_create = true};
+    restart_soon(node);
+}
+
+static bool forms(struct run *run, size_t count) {
+    run->members = count;
+    for (size_t i = 0; i < count; i++) {
+        start_with_list(&run->world->nodes[i], run->list, count);
+    }
+    return recovers(run, "empty peers form a cluster");
+}
+
+static void save_image(struct run *run, const struct node *node) {
+    struct image *image = &run->images[node->number];
+    for (size_t i = 0; i < 2; i++) {
+        int error = 0;
+        struct disk_file *file = node->disk.open(node->disk.context, file_names[i], false, &error);
+        const size_t size = (size_t)node->disk.size(file);
+        node->disk.read(file, buffer_reserve(&image->files[i], size), size, 0);
+        buffer_commit(&image->files[i], size);
+        node->disk.close(file);
+    }
+    const struct copy *copy = &node->server.copy;
+    buffer_append(&image->writes, copy->writes, copy->count * sizeof(*copy->writes));
+    image->history = copy->history;
+}
+
+/* Stops the node, and gives it the data of its image without the cluster's files. */
+static void restore_data(const struct run *run, struct node *node) {
+    const struct image *image = &run->images[node->number];
+    world_stop(node, false);
+    world_wipe(node);
+    for (size_t at = 0; at < image->writes.length; at += sizeof(uint64_t)) {
+        uint64_t write = 0;
+        memcpy(&write, image->writes.bytes + at, sizeof(write));
+        copy_push(&node->server.copy, write);
+    }
+    node->server.copy.history = image->history;
+}
+
+static void restart_from_image(const struct run *run, struct node *node) {
+    restore_data(run, node);
+    for (size_t i = 0; i < 2; i++) {
+        const struct buffer *bytes = &run->images[node->number].files[i];
+        int error = 0;
+        struct disk_file *file = node->disk.open(node->disk.context, file_names[i], true, &error);
+        node->disk.write(file, &(struct iovec){bytes->bytes, bytes->length}, 1, 0);
+        node->disk.close(file);
+    }
+    restart_soon(node);
+}
+
+static struct node *any_member(const struct run *run) {
+    return &run->world->nodes[world_below(run->world, run->members)];
+}
+
+/* Returns the node of the same shard that is so many places further in the list. */
+static struct node *mate_of(const struct node *node, size_t distance) {
+    return &node->world->nodes[node->number / COPIES * COPIES + (node->number + distance) % COPIES];
+}
+
+static struct node *primary_of(const struct node *node) {
+    const struct map *map = node->map;
+    return world_find(node->world,
+                      map->nodes[map_primary_of(map, map_find(map, node->id.bytes))].id);
+}
+
+/* Has the node add entries to the Raft log, and checks that each answer is true. */
+static void propose(struct node *node, uint64_t count) {
+    struct world *world = node->world;
+    for (uint64_t i = 0; i < count && world->broken == NULL; i++) {
+        const uint64_t index = node->map->index;
+        world_propose(node, NULL, 0, 1);
+        AWAIT(world, world->answers[1].is_there, "a proposal is answered");
+        world_that(world, world->answers[1].error[0] == '\0' && node->map->index > index,
+                   "a node can change the topology");
+    }
+}
+
+/* Makes the images outdated. The node restarts up to twice, and the Raft log may be compacted. */
+static void move_on(struct run *run, struct node *node) {
+    for (uint64_t i = world_below(run->world, 3); i > 0; i--) {
+        restart_soon(node);
+        recovers(run, "a node restarts");
+    }
+    propose(node, world_below(run->world, 8) == 0 ? 330 : 3);
+}
+
+static void set_isolated(struct node *node, bool is_isolated) {
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        node->world->network.is_cut[i][node->number] = is_isolated && i != node->number;
+        node->world->network.is_cut[node->number][i] = is_isolated && i != node->number;
+    }
+}
+
+/* Claims a slot once the member allows it, as a server with keys does. */
+static void claim_slot(struct node *node) {
+    struct world *world = node->world;
+    AWAIT(world, world_status(node).may_claim, "a node with keys may create a cluster");
+    if (world->broken == NULL) {
+        struct map_change change = {.kind = MAP_SLOTS_ADD};
+        memcpy(change.node, node->id.bytes, MAP_ID_BYTES);
+        slot_set_add(&change.slots, 7);
+        world_propose(node, &change, 1, 1);
+        pass(world, 200);
+    }
+}
+
+static void check_failover(struct run *run) {
+    struct world *world = run->world;
+    struct node *primary = primary_of(&world->nodes[0]);
+    world_stop(primary, false);
+    const uint64_t stopped_ms = world->now_ms;
+    AWAIT(world,
+          mate_of(primary, 1)->server.confirmed_ms > stopped_ms ||
+              mate_of(primary, 2)->server.confirmed_ms > stopped_ms,
+          "the cluster survives the loss of a primary");
+}
+
+/* ---- old disks ---- */
+
+static void restore_a_member(struct run *run) {
+    if (!forms(run, COPIES * (1 + world_below(run->world, 2)))) {
+        return;
+    }
+    struct node *node = any_member(run);
+    save_image(run, node);
+    move_on(run, node);
+    run->world->wall_clocks_stand = world_below(run->world, 2) == 0;
+    restart_from_image(run, node);
+    if (recovers(run, "a restored node catches up")) {
+        propose(node, 1);
+    }
+}
+
+static void restore_a_majority(struct run *run) {
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *current = any_member(run);
+    save_image(run, mate_of(current, 1));
+    save_image(run, mate_of(current, 2));
+    move_on(run, current);
+    restart_soon(current);
+    restart_from_image(run, mate_of(current, 1));
+    restart_from_image(run, mate_of(current, 2));
+    recovers(run, "restored voters elect the one with the current log");
+}
+
+/* Stops a replica, and returns the primary once it is the only voter. */
+static struct node *leave_one_voter(struct run *run) {
+    struct node *node = primary_of(any_member(run));
+    world_stop(mate_of(node, 1), false);
+    AWAIT(run->world, world_status(node).voters == 1 && world_status(node).is_leader,
+          "the primary votes alone");
+    pass(run->world, 200);
+    return node;
+}
+
+/* Lets a restored node write its own history, while the others are cut off or down. */
+static void run_alone(struct node *node) {
+    struct world *world = node->world;
+    const bool are_down = world_below(world, 2) == 0;
+    world->is_split = true;
+    node->has_own_history = true;
+    set_isolated(node, true);
+    for (size_t i = 1; are_down && i < COPIES; i++) {
+        world_stop(mate_of(node, i), false);
+    }
+    for (uint64_t i = 1 + world_below(world, 3); i > 0; i--) {
+        restart_soon(node);
+        AWAIT(world, world_may_serve(node), "the only voter serves without the others");
+        propose(node, world_below(world, 40));
+    }
+    set_isolated(node, false);
+    for (size_t i = 1; are_down && i < COPIES; i++) {
+        restart_soon(mate_of(node, i));
+    }
+    AWAIT(world, node->role == MEMBER_WAITS, "a restored node yields at its first contact");
+    world->is_split = false;
+    if (world_below(world, 2) == 0) {
+        pass(world, world_below(world, 300));
+        restart_soon(node);
+    }
+}
+
+static void restore_the_only_voter(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = leave_one_voter(run);
+    save_image(run, node);
+    if (world_below(world, 2) == 0) {
+        restart_soon(node);
+    }
+    restart_soon(mate_of(node, 1));
+    if (recovers(run, "the cluster has three voters again")) {
+        move_on(run, node);
+        restart_from_image(run, node);
+        if (world_below(world, 3) != 0) {
+            run_alone(node);
+        }
+    }
+    if (recovers(run, "the restored voter rejoins")) {
+        check_failover(run);
+    }
+}
+
+/* No disk is restored, so nothing may be taken for a second history. */
+static void restart_the_only_voter(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = leave_one_voter(run);
+    for (uint64_t i = world_below(world, 80); i > 0; i--) {
+        struct node *restarted = mate_of(node, world_below(world, 4) == 0 ? 2 : 0);
+        restarted->disk_latency_ms = world_below(world, 2) * world_below(world, 30);
+        world_stop(restarted, true);
+        restart_soon(restarted);
+        pass(world, world_below(world, 1800));
+        world_greet(world);
+        restarted->disk_latency_ms = 0;
+    }
+    restart_soon(mate_of(node, 1));
+    recovers(run, "the only voter keeps its cluster through restarts");
+}
+
+/* ---- one list, one cluster ---- */
+
+static void delete_the_cluster_directory(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = any_member(run);
+    save_image(run, node);
+    for (size_t i = 0; i < COPIES; i++) {
+        world_stop(&world->nodes[i], true);
+    }
+    restore_data(run, node);
+    restart_soon(node);
+    claim_slot(node);
+    for (size_t i = world_below(world, 2); i < COPIES; i++) {
+        restart_soon(mate_of(node, i));
+    }
+    AWAIT(world, world_may_serve(mate_of(node, 1)) || world_may_serve(mate_of(node, 2)),
+          "the established cluster serves");
+    pass(world, 500);
+    world_that(world, !world_may_serve(node), "a provisional cluster stops beside another one");
+    set_isolated(node, true);
+    restart_soon(node);
+    pass(world, 2000);
+    world_that(world, !world_may_serve(node), "it stays stopped after a restart");
+    set_isolated(node, false);
+    restart_soon(node);
+    world_wipe(node);
+    recovers(run, "the emptied node joins the established cluster");
+}
+
+static void leave_a_key(struct run *run) {
+    run->members = COPIES;
+    struct node *node = any_member(run);
+    const bool starts_alone = world_below(run->world, 2) == 0;
+    server_append(node);
+    for (size_t i = 0; i < COPIES; i++) {
+        start_with_list(mate_of(node, i), run->list, COPIES);
+        if (i == (starts_alone ? 0 : COPIES - 1)) {
+            claim_slot(node);
+        }
+    }
+    recovers(run, "a cluster that began with a key gets all slots");
+}
+
+static void copy_the_configuration(struct run *run) {
+    if (forms(run, COPIES)) {
+        start_with_list(&run->world->nodes[COPIES], run->list, COPIES);
+        pass(run->world, 5000);
+        world_that(run->world, is_healthy(run->world->nodes, COPIES), "an unlisted node stays out");
+    }
+}
+
+static void resolve_a_name_to_another_cluster(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    world->stale_entry = &world->nodes[COPIES + world_below(world, COPIES)];
+    world->stale_target = any_member(run);
+    for (size_t i = COPIES; i < NODES_MAX; i++) {
+        start_with_list(&world->nodes[i], run->list + COPIES, COPIES);
+    }
+    pass(world, 5000);
+    world->stale_entry = NULL;
+    AWAIT(world, is_healthy(world->nodes, COPIES) && is_healthy(world->nodes + COPIES, COPIES),
+          "two lists make two clusters");
+}
+
+/* ---- changes that would cost a quorum ---- */
+
+static void stop_both_replicas(struct run *run) {
+    struct world *world = run->world;
+    world->quorum = world->seed % 4 == 0 ? 2 : 3;
+    if (!forms(run, NODES_MAX)) {
+        return;
+    }
+    const struct node *orphan = primary_of(&world->nodes[0]);
+    const struct node *healthy = primary_of(&world->nodes[COPIES]);
+    world_stop(mate_of(orphan, 1), false);
+    world_stop(mate_of(orphan, 2), false);
+    pass(world, 12000);
+    world_that(world, world->now_ms - healthy->server.confirmed_ms < 1000,
+               "a healthy shard keeps its quorum");
+    restart_soon(mate_of(orphan, 1));
+    restart_soon(mate_of(orphan, 2));
+    recovers(run, "a shard gets its replica back");
+}
+
+static void rename_the_site(struct run *run) {
+    struct world *world = run->world;
+    for (size_t i = 0; i < COPIES; i++) {
+        map_site_name_set(world->nodes[i].site, span_of_string("east"));
+    }
+    forms(run, COPIES);
+    for (size_t i = 0; i < COPIES && world->broken == NULL; i++) {
+        map_site_name_set(world->nodes[i].site, span_of_string("frankfurt"));
+        world->nodes[i].peers.count = world->seed % 2 * COPIES;
+        restart_soon(&world->nodes[i]);
+        recovers(run, "a node with a new cluster-site stays in sync");
+    }
+    if (world->broken == NULL) {
+        check_failover(run);
+    }
+}
+
+/* ---- seeds ---- */
+
+static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
+    struct world *world = world_new(seed, NODES_MAX);
+    struct run run = {.world = world};
+    world->quorum = 2;
+    world->node_timeout_ms = seed % 3 == 0 ? 3000 : 0;
+    world->migrates_replicas = true;
+    world->shares_config = true;
+    world->network.keeps_order = true;
+    world->ends_silent_links = true;
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        world->nodes[i].features = FEATURES_KNOWN;
+        snprintf(run.texts[i], sizeof(run.texts[i]), "tarn-%d:%u", (int)i, world->nodes[i].port);
+        run.list[i] = run.texts[i];
+    }
+    scenario(&run);
+    const bool has_passed = world->broken == NULL;
+    if (!has_passed) {
+        printf("FAILED: %s\n", world->broken);
+        world_print(world);
+    }
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        buffer_free(&run.images[i].files[0]);
+        buffer_free(&run.images[i].files[1]);
+        buffer_free(&run.images[i].writes);
+    }
+    world_free(world);
+    return has_passed;
+}
+
+static bool run_seed(uint64_t seed, void *totals) {
+    static void (*const scenarios[])(struct run * run) = {
+        restore_a_member,
+        restore_a_majority,
+        restore_the_only_voter,
+        restart_the_only_voter,
+        delete_the_cluster_directory,
+        leave_a_key,
+        copy_the_configuration,
+        resolve_a_name_to_another_cluster,
+        stop_both_replicas,
+        rename_the_site,
+    };
+    bool has_passed = true;
+    for (size_t i = 0; i < sizeof(scenarios) / sizeof(*scenarios); i++) {
+        has_passed &= run_world(seed, scenarios[i]);
+        ++*(size_t *)totals;
+    }
+    return has_passed;
+}
+
+static void print_totals(const void *totals) {
+    printf("%zu scenarios run\n", *(const size_t *)totals);
+}
+
+int main(int count, char **arguments) {
+    size_t totals = 0;
+    return seeds_main(
+        count, arguments,
+        &(struct seeds_plan){
+            .count = SEEDS_OF(12), .run = run_seed, .print = print_totals, .totals = &totals});
+}

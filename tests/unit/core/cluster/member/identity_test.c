@@ -1,0 +1,139 @@
+/* Restored and cloned disks. tests/simulation/operator_simulation.c runs whole scenarios. */
+#include "core/cluster/member/identity/duplicate.h"
+#include "core/cluster/member/identity/member_identity.h"
+#include "core/cluster/member/member_file.h"
+#include "tests/unit/core/cluster/member/members.h"
+
+/* Compares in both directions, which must agree. */
+static enum timeline_order compare(struct timeline first, struct timeline second) {
+    static const enum timeline_order opposite[] = {[TIMELINE_SAME] = TIMELINE_SAME,
+                                                   [TIMELINE_PREVAILS] = TIMELINE_YIELDS,
+                                                   [TIMELINE_YIELDS] = TIMELINE_PREVAILS};
+    const enum timeline_order order = timeline_compare(&first, &second);
+    ck_assert_int_eq(timeline_compare(&second, &first), opposite[order]);
+    return order;
+}
+
+START_TEST(the_timeline_that_branched_off_first_yields) {
+    const struct timeline restored = {60, {{51, 900}}, 1};
+    ck_assert_int_eq(compare(restored, restored), TIMELINE_SAME);
+    ck_assert_int_eq(compare(restored, (struct timeline){.position = 50}), TIMELINE_SAME);
+    ck_assert_int_eq(compare(restored, (struct timeline){.position = 51}), TIMELINE_YIELDS);
+    ck_assert_int_eq(compare(restored, (struct timeline){56, {{55, 999}}, 1}), TIMELINE_YIELDS);
+    ck_assert_int_eq(compare(restored, (struct timeline){52, {{51, 800}}, 1}), TIMELINE_YIELDS);
+}
+END_TEST
+
+START_TEST(a_mark_that_was_dropped_is_not_missed) {
+    struct timeline current = {.position = 500};
+    for (; current.count < TIMELINE_MARKS_MAX; current.count++) {
+        current.marks[current.count] = (struct timeline_mark){100 + 2 * current.count, 7};
+    }
+    ck_assert_int_eq(compare((struct timeline){60, {{51, 1}}, 1}, current), TIMELINE_SAME);
+    ck_assert_int_eq(compare((struct timeline){110, {{100, 7}, {101, 9}}, 2}, current),
+                     TIMELINE_YIELDS);
+}
+END_TEST
+
+START_TEST(a_log_that_ends_before_a_mark_has_not_diverged) {
+    begin(1, 1);
+    struct node *node = &world->nodes[0];
+    ck_assert_str_eq(give_slot(node, 0), "");
+    world_stop(node, false);
+    node->disk_latency_ms = 20;
+    world_start(node);
+    AWAIT(world_status(node).is_refilled);
+    const struct timeline before = member_timeline(node->member);
+    ck_assert_uint_eq(before.count, 0);
+    AWAIT(member_timeline(node->member).count == 1);
+    ck_assert_int_eq(compare(member_timeline(node->member), before), TIMELINE_SAME);
+    end();
+}
+END_TEST
+
+START_TEST(a_timeline_with_too_many_marks_is_rejected) {
+    char bytes[1024] = {[8] = TIMELINE_MARKS_MAX + 1};
+    struct fields fields = {.rest = span_of(bytes, sizeof(bytes))};
+    struct timeline timeline;
+    timeline_take(&fields, &timeline);
+    ck_assert(fields.is_bad);
+}
+END_TEST
+
+START_TEST(a_node_stays_outdated_after_a_restart) {
+    struct member_file file = {.phase = MEMBER_KEEPS,
+                               .id.bytes = {1},
+                               .group.bytes = {2},
+                               .refused_epoch = 3,
+                               .generation.cluster = 4,
+                               .outdated_index = 5};
+    struct member_file read = MEMBER_FILE_EMPTY;
+    struct buffer bytes = BUFFER_EMPTY;
+    member_file_write(&file, &bytes);
+    ck_assert(member_file_read(&read, buffer_span(&bytes)));
+    ck_assert_uint_eq(read.outdated_index, 5);
+    ck_assert_uint_eq(read.generation.cluster, 4);
+    member_file_free(&read);
+    buffer_free(&bytes);
+}
+END_TEST
+
+START_TEST(a_duplicate_is_certain_only_if_the_linked_process_lives_on) {
+    struct duplicate_watch watch = {.process = 5};
+    struct duplicate_claim claim = {.now_ms = 100, .heard_ms = 100, .drain_ms = 50};
+    ck_assert_uint_eq(duplicate_judge(&watch, &claim), 0);
+    claim.process = 5;
+    ck_assert_uint_eq(duplicate_judge(&watch, &claim), 0);
+    claim.process = 4;
+    ck_assert_uint_eq(duplicate_judge(&watch, &claim), DUPLICATE_REFUSED);
+    claim.now_ms = 900;
+    claim.heard_ms = 150;
+    ck_assert_uint_eq(duplicate_judge(&watch, &claim), DUPLICATE_REFUSED);
+    claim.heard_ms = 151;
+    ck_assert_uint_eq(duplicate_judge(&watch, &claim), DUPLICATE_REFUSED | DUPLICATE_IS_CERTAIN);
+    claim.process = 6;
+    ck_assert_uint_eq(duplicate_judge(&watch, &claim), DUPLICATE_REFUSED | DUPLICATE_IS_YOUNGER);
+}
+END_TEST
+
+START_TEST(a_refused_process_serves_only_after_a_member_accepts_it) {
+    form_shard_of(2, 2, 1);
+    pass_ms(2000);
+    struct node *voter = world_leader(world);
+    world_stop(voter, false);
+    world->network.is_cut[0][1] = true;
+    world_start(voter);
+    ck_assert(!member_duplicate_told(voter->member, DUPLICATE_REFUSED | DUPLICATE_IS_YOUNGER));
+    pass_ms(5000);
+    ck_assert(!world_may_serve(voter) && !world_status(voter).is_leader);
+    world->network.is_cut[0][1] = false;
+    AWAIT(world_may_serve(voter));
+    end();
+}
+END_TEST
+
+START_TEST(of_two_linked_processes_the_younger_leaves) {
+    form_shard(3, 1);
+    struct node *node = &world->nodes[0];
+    ck_assert(!member_duplicate_told(node->member, DUPLICATE_IS_CERTAIN));
+    ck_assert(!member_duplicate_told(node->member, DUPLICATE_IS_YOUNGER));
+    ck_assert(world_may_serve(node));
+    ck_assert(member_duplicate_told(node->member, DUPLICATE_IS_CERTAIN | DUPLICATE_IS_YOUNGER));
+    ck_assert(!world_may_serve(node));
+    end();
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        the_timeline_that_branched_off_first_yields,
+        a_mark_that_was_dropped_is_not_missed,
+        a_log_that_ends_before_a_mark_has_not_diverged,
+        a_timeline_with_too_many_marks_is_rejected,
+        a_node_stays_outdated_after_a_restart,
+        a_duplicate_is_certain_only_if_the_linked_process_lives_on,
+        a_refused_process_serves_only_after_a_member_accepts_it,
+        of_two_linked_processes_the_younger_leaves,
+    };
+    return unit_run(unit_suite("identity", tests, UNIT_COUNT(tests)));
+}
