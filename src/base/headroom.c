@@ -10,7 +10,7 @@
 /* The reserve is this part of the limit, up to a maximum. */
 #define RESERVE_PART 32
 #define RESERVE_BYTES_MAX ((uint64_t)64 * 1024 * 1024)
-/* A growing buffer leaves its earlier addresses behind, and the allocator never unmaps them. */
+/* A growing buffer leaves its earlier addresses behind, and the allocator unmaps them late. */
 #define ADDRESSES_PER_BYTE 6
 
 /* The first fields of /proc/self/statm. */
@@ -83,7 +83,8 @@ static bool fits(size_t bytes, uint64_t address_max) {
         bytes > left_of(resident_max, minus(anonymous, freed))) {
         return false;
     }
-    if (!has_pages) {
+    const uint64_t unpurged = minus(usage[USAGE_MAPPED], totals.retained);
+    if (!has_pages || bytes > left_of(address_max, unpurged) / ADDRESSES_PER_BYTE) {
         memory_purge();
         read_usage(usage);
     }

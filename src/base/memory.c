@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #ifdef HAVE_JEMALLOC
@@ -50,8 +51,30 @@ const char *__tsan_default_options(void) {
  * up to eight freed blocks of each size up to 2 MiB for itself: a large value that is replaced
  * leaves its pages to the next one. Shared ones were given back to the system while others were
  * asked for. */
-__attribute__((weak)) const char *malloc_conf = "lg_tcache_max:21" BLOCKS_KEPT;
+#define ALLOCATOR_OPTIONS "lg_tcache_max:21" BLOCKS_KEPT
+__attribute__((weak)) const char *malloc_conf = ALLOCATOR_OPTIONS;
+
+/* jemalloc normally keeps the addresses of freed memory for the same arena. Under ulimit -v, a few
+ * large requests would leave none for other threads or sizes, so it must unmap them instead. */
+static void choose_allocator_options(void) {
+    if (memory_address_limit() != 0) {
+        malloc_conf = ALLOCATOR_OPTIONS ",retain:false";
+    }
+}
+
+/* Unlike a constructor, this runs before jemalloc starts. */
+__attribute__((used, section(".preinit_array"))) static void (*const preinit)(void) =
+    choose_allocator_options;
 #endif
+
+uint64_t memory_address_limit(void) {
+    struct rlimit space = {.rlim_cur = RLIM_INFINITY};
+    struct rlimit data = space;
+    (void)getrlimit(RLIMIT_AS, &space);
+    (void)getrlimit(RLIMIT_DATA, &data);
+    const rlim_t bytes = space.rlim_cur < data.rlim_cur ? space.rlim_cur : data.rlim_cur;
+    return bytes == RLIM_INFINITY ? 0 : bytes;
+}
 
 #define TEXT_OF(token) #token
 #define TEXT_OF_VALUE(macro) TEXT_OF(macro)

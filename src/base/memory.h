@@ -90,6 +90,8 @@ static inline int64_t memory_thread_bytes(const struct memory_thread *thread) {
 
 /* Resident set of the process, in bytes, from the kernel (/proc/self/statm). */
 size_t memory_resident_bytes(void);
+/* Returns the lower of the limits on the address space and the data segment, or 0. */
+uint64_t memory_address_limit(void);
 
 /* Has unused pages given back to the system by and by, by a thread of the allocator's. Once, after
  * signals_init(). */

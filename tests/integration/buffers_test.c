@@ -115,8 +115,8 @@ END_TEST
 /* Leaves a server with mock cgroups no available memory, except for swap space. */
 static void exhaust_memory(redisContext *client, const char *root) {
     mock_groups_write(root, (struct mock_file){MOCK_V2 "/memory.max", "1048576\n"});
-    eventually_int(client_ask(client, "SETRANGE probe 5000000 x").bytes[0] == '-' ||
-                       client_ask(client, "DEL probe").bytes[0] != ':',
+    eventually_int(client_ask(client, "SETRANGE {b}probe 5000000 x").bytes[0] == '-' ||
+                       client_ask(client, "DEL {b}probe").bytes[0] != ':',
                    ==, true);
 }
 
@@ -356,6 +356,68 @@ START_TEST(a_limited_address_space_does_not_end_the_server) {
 }
 END_TEST
 
+START_TEST(freed_addresses_are_returned_if_they_are_limited) {
+    if (server_is_sanitized()) {
+        unit_skip("a sanitizer cannot run with little address space");
+        return;
+    }
+    struct rlimit before;
+    ck_assert_int_eq(getrlimit(RLIMIT_AS, &before), 0);
+    ck_assert_int_eq(setrlimit(RLIMIT_AS, &(struct rlimit){4096 * MIB, before.rlim_max}), 0);
+    struct server server = server_start("--workers 1", NO_WAL, NULL);
+    ck_assert_int_eq(setrlimit(RLIMIT_AS, &before), 0);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, ":100000001", "SETRANGE k 100000000 x");
+    const long long mapped = status_bytes(&server, "VmSize:");
+    EXPECT(client, "+OK", "FLUSHALL SYNC");
+    EXPECT(client, "+OK", "MEMORY PURGE");
+    eventually_int(status_bytes(&server, "VmSize:"), <, mapped - 50 * MIB);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(a_transaction_leaves_memory_to_read_its_log_records_back) {
+    if (server_is_sanitized()) {
+        unit_skip("a sanitizer distorts the resident memory");
+        return;
+    }
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/memory.max", "104857600\n"});
+    struct server server =
+        server_start("--workers 1 --appendonly yes", "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "MULTI");
+    for (int i = 0; i < 46; i++) {
+        ck_assert_str_eq(client_ask_with(client, "SET k", MIB).bytes, "+QUEUED");
+    }
+    EXPECT_PART(client, "OOM command not allowed: not enough memory for the log", "EXEC");
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
+START_TEST(a_transaction_is_not_forwarded_without_memory_for_its_copies) {
+    char root[UNIT_FOLDER_BYTES];
+    char options[UNIT_FOLDER_BYTES + 128];
+    unit_folder_make(root);
+    (void)snprintf(options, sizeof(options), NO_WAL " --control-group-root %s", root);
+    struct server nodes[2];
+    faces_start(nodes, 2, options);
+    faces_form(nodes, 2, 2);
+    redisContext *client = standalone_connect(&nodes[0]);
+    exhaust_memory(client, root); /* Its key is in the first shard, and "a" in the second. */
+    queue_large_transaction(client, "SET a %010000d");
+    EXPECT_PART(client, "OOM not enough memory to forward", "EXEC");
+    EXPECT(client, ":0", "EXISTS a");
+    redisFree(client);
+    nodes_stop(nodes, 2);
+    mock_groups_remove(root);
+}
+END_TEST
+
 START_TEST(maxmemory_clients_stops_a_reply_early) {
     struct server server = server_start(NO_WAL, "--maxmemory-clients 2mb", NULL);
     redisContext *client = server_connect(&server);
@@ -499,6 +561,9 @@ int main(void) {
         a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,
         requests_and_unread_replies_stay_within_the_cgroup_limit,
         a_limited_address_space_does_not_end_the_server,
+        freed_addresses_are_returned_if_they_are_limited,
+        a_transaction_leaves_memory_to_read_its_log_records_back,
+        a_transaction_is_not_forwarded_without_memory_for_its_copies,
         maxmemory_clients_stops_a_reply_early,
         an_idle_wal_frees_its_buffers,
         the_copy_limit_is_checked_before_copying,

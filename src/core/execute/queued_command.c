@@ -6,8 +6,7 @@ static bool is_block(const struct queued_command *command, uint32_t i) {
     return command->blocks != NULL && command->blocks[i] != NULL;
 }
 
-/* Of the copy's one allocation: the spans, then the bytes of those that are no blocks. */
-static size_t copied_bytes(const struct queued_command *command) {
+size_t queued_command_copied_bytes(const struct queued_command *command) {
     size_t bytes = command->args_count * sizeof(struct span);
     for (uint32_t i = 0; i < command->args_count; i++) {
         bytes += is_block(command, i) ? 0 : command->args[i].length;
@@ -33,7 +32,7 @@ static void args_copy(struct queued_command *copy, const struct queued_command *
 
 bool queued_command_copy(struct queued_command *copy, const struct queued_command *command) {
     *copy = (struct queued_command){.command = command->command, .args_count = command->args_count};
-    copy->args = memory_try_alloc(copied_bytes(command));
+    copy->args = memory_try_alloc(queued_command_copied_bytes(command));
     if (copy->args == NULL) {
         return false;
     }
@@ -60,7 +59,7 @@ void queued_command_free(struct queued_command *copy) {
 }
 
 size_t queued_command_bytes(const struct queued_command *copy) {
-    size_t bytes = copied_bytes(copy);
+    size_t bytes = queued_command_copied_bytes(copy);
     for (uint32_t i = 0; i < copy->args_count; i++) {
         bytes += is_block(copy, i) ? copy->blocks[i]->length : 0;
     }

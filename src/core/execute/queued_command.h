@@ -27,6 +27,8 @@ static inline unsigned queued_command_flags(const struct worker *worker,
 /* False: no memory. */
 bool queued_command_copy(struct queued_command *copy, const struct queued_command *command);
 void queued_command_free(struct queued_command *copy);
+/* Memory that a copy allocates: its spans, and the arguments that are not shared blocks. */
+size_t queued_command_copied_bytes(const struct queued_command *command);
 /* Memory that a copy takes. */
 size_t queued_command_bytes(const struct queued_command *copy);
 

@@ -621,19 +621,20 @@ static void link_read(struct link *link) {
     }
 }
 
-/* Queues a frame, and ends the link if its send buffer has become too large. */
+/* Queues a frame, and ends the link if its send buffer cannot grow or has become too large. */
 static void frame_send(struct link *link, enum bus_kind kind, struct span body) {
     struct cluster_links *links = link->links;
-    const size_t capacity = link->stream.out.capacity;
+    if (!headroom_fits_append(&link->stream.out, body.length + BUS_FRAME_BYTES)) {
+        atomic_fetch_add(&links->traffic->links_over_limit, 1);
+        link_end(link, "there is not enough memory for its send buffer", true);
+        return;
+    }
     bus_link_send(link->bus, kind, body, &link->stream.out);
     link->sent_ms = links->now_ms;
     activate(link);
     if (stream_waiting_bytes(&link->stream) > links->settings.waiting_bytes_max) {
         atomic_fetch_add(&links->traffic->links_over_limit, 1);
         link_end(link, "the send buffer limit was exceeded", true);
-    } else if (link->stream.out.capacity != capacity && !headroom_fits(capacity)) {
-        atomic_fetch_add(&links->traffic->links_over_limit, 1);
-        link_end(link, "there is not enough memory for its send buffer", true);
     }
 }
 

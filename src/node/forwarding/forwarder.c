@@ -1,5 +1,6 @@
 #include "node/forwarding/forwarder.h"
 
+#include "base/headroom.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/delegation.h"
@@ -662,6 +663,22 @@ static bool may_begin_stretch(const struct connection *connection) {
            connection->commands >= connection->forwarder->pace.resumes_at;
 }
 
+/* Whether there is memory to forward the request, or the transaction that it runs. Arguments that
+ * are not shared blocks are copied twice: into the flight, and then into the tunnel's outbox. */
+static bool can_copy(const struct connection *connection, const struct request *request) {
+    const struct transaction *transaction = is_exec(request) ? connection->transaction : NULL;
+    if (LIKELY((transaction != NULL ? transaction->queued_bytes : request->bytes) <=
+               HEADROOM_SMALL_BYTES)) {
+        return true;
+    }
+    const struct queued_command command = request_command(connection, request);
+    size_t bytes = queued_command_copied_bytes(&command);
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        bytes += queued_command_copied_bytes(&transaction->commands[i]);
+    }
+    return headroom_fits(2 * bytes);
+}
+
 void forwarder_depart(struct connection *connection) {
     struct worker *worker = connection->home;
     const struct remote_operation *operation = connection->remote.operation;
@@ -691,6 +708,10 @@ void forwarder_depart(struct connection *connection) {
     /* A command inside MULTI departs only to be refused. The node has recovered since then. */
     if (UNLIKELY(request_is_queued(connection, request))) {
         forwarder_go_on(connection);
+        return;
+    }
+    if (UNLIKELY(!can_copy(connection, request))) {
+        forwarder_refuse(connection, "OOM not enough memory to forward the request", false);
         return;
     }
     if (UNLIKELY(destination.kind == DESTINATION_FANOUT)) {

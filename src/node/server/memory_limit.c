@@ -3,12 +3,12 @@
 #include "base/headroom.h"
 #include "base/io/control_group.h"
 #include "base/logger.h"
+#include "base/memory.h"
 #include "base/paging.h"
 #include "base/protocol/info_fields.h"
 #include "node/worker/worker.h"
 
 #include <inttypes.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 /* The log warns at each multiple of WARNING_STEP_PERCENT from NEAR_PERCENT on. It begins at
@@ -64,22 +64,12 @@ static uint64_t percent_of(const struct store_options *options) {
     return options->maxmemory_setting < 0 ? (uint64_t)-options->maxmemory_setting : 0;
 }
 
-/* Returns the lower of the limits on the address space and the data segment, or 0. */
-static uint64_t address_limit(void) {
-    struct rlimit space = {.rlim_cur = RLIM_INFINITY};
-    struct rlimit data = space;
-    (void)getrlimit(RLIMIT_AS, &space);
-    (void)getrlimit(RLIMIT_DATA, &data);
-    const rlim_t bytes = space.rlim_cur < data.rlim_cur ? space.rlim_cur : data.rlim_cur;
-    return bytes == RLIM_INFINITY ? 0 : bytes;
-}
-
 /* Sets the limits of base/headroom.h. The kernel kills no process that can still swap. */
 static void set_headroom(const struct memory_limit *limit) {
     const char *root = limit->server->options->server.control_group_root;
     headroom_set_limits(&(struct headroom_limits){
         .resident_bytes = atomic_load(&limit->available_bytes) + control_group_free_swap(root),
-        .address_bytes = address_limit(),
+        .address_bytes = memory_address_limit(),
     });
 }
 

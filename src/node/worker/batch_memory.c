@@ -2,6 +2,8 @@
 
 /* A generous estimate of what a log record adds to each argument of its command. */
 #define ARGUMENT_OVERHEAD_BYTES 16
+/* Two readers need the addresses that headroom_fits() reserves for this part of a batch. */
+#define READER_ADDRESS_DIVISOR 3
 
 /* The size of a batch. */
 struct batch_size {
@@ -16,13 +18,17 @@ static struct batch_size size_of(const struct worker *worker) {
 }
 
 /* Returns whether the worker's batch can reach this size, be logged, and grow until its next check.
- * A growing buffer may be copied, and a WAL in memory copies the blocks too. */
+ * A growing buffer may be copied, and a WAL in memory copies the blocks too. A reader of the WAL
+ * also needs a copy, but does not grow it, and so takes fewer addresses. */
 static bool fits(const struct worker *worker, struct batch_size size) {
     const struct node_state *state = node_state(worker->node);
     const size_t copied_bytes = size.buffer_bytes + (state->log_memory != NULL ? size.bytes : 0);
     const size_t growth_bytes = (size.buffer_bytes - worker->batch.bytes.length) +
                                 (headroom_next_check(size.bytes) - size.bytes);
-    return state->log == NULL || headroom_fits(copied_bytes + growth_bytes + HEADROOM_SMALL_BYTES);
+    return state->log == NULL ||
+           (headroom_fits(copied_bytes + growth_bytes + size.bytes / READER_ADDRESS_DIVISOR +
+                          HEADROOM_SMALL_BYTES) &&
+            headroom_has_pages(size.bytes + growth_bytes));
 }
 
 /* Adds a command's arguments to the size. The log may copy any of them, except for a large value
