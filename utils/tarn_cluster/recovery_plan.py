@@ -69,8 +69,8 @@ def make_plan(found: Survivors) -> RecoveryPlan:
     if found.returned:
         raise NodeError("these old nodes were removed as lost, and cannot rejoin with their data: "
                         f"{', '.join(map(str, found.returned))}. To continue, {EMPTY_OLD_NODES}. Then run the command again")
-    for node in (view.node for view in found.views if view.node.fence):
-        raise NodeError(f"{node.address} must be stopped first. It reports: {node.fence}")
+    if fenced := next((view.node for view in found.views if view.node.fence), None):
+        raise NodeError(f"{fenced.address} must be stopped first. It reports: {fenced.fence}")
     if sum(view.leads for view in found.views) > 1 or any(view.node.warns("two_clusters") for view in found.views):
         raise NodeError("the nodes form two separate clusters. Add the address of a node of each, and check that their "
                         f"cluster bus ports are reachable. If they still cannot be merged, {EMPTY_OLD_NODES}")

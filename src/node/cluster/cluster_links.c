@@ -49,6 +49,7 @@ struct link {
     int64_t began_wall_ms;
     uint64_t up_ms;
     uint64_t heard_ms;
+    uint64_t read_ms; /* like heard_ms, but a change of the settings does not advance it */
     uint64_t sent_ms;
     bool is_ending;
     bool is_told; /* why is for the log */
@@ -471,7 +472,7 @@ static bool refuse_duplicate(struct link *old, struct link *young) {
     struct cluster_links *links = old->links;
     const struct duplicate_claim claim = {.process = young->duplicate.process,
                                           .now_ms = links->now_ms,
-                                          .heard_ms = old->heard_ms,
+                                          .heard_ms = old->read_ms,
                                           .drain_ms = links->settings.silence_ms};
     const uint8_t flags = (uint8_t)duplicate_judge(&old->duplicate, &claim);
     if (flags == 0) {
@@ -615,6 +616,7 @@ static void link_read(struct link *link) {
             return;
         }
         link->heard_ms = links->now_ms;
+        link->read_ms = links->now_ms;
         budget -= result.bytes < budget ? result.bytes : budget;
         bus_link_receive(link->bus, span_of(links->input, result.bytes));
         link_drain(link);
@@ -798,6 +800,7 @@ void cluster_links_withdraw(struct cluster_links *links) {
 }
 
 void cluster_links_rename(struct cluster_links *links, const struct raft_id *self) {
+    links->has_withdrawn &= raft_id_equal(self, &links->self);
     links->self = *self;
     links->dials_ms = 0;
     end_all(links);

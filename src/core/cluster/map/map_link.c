@@ -3,7 +3,7 @@
 #include "core/cluster/map/map_sites.h"
 
 struct map_link map_link_of(const struct map *map, struct map_link_ends ends) {
-    struct map_link link = {.crosses_sites = false};
+    struct map_link link = {.is_unknown = map != NULL && map_find(map, ends.replica) == MAP_NOBODY};
     if (map == NULL || !map_has_standby(map)) {
         return link;
     }

@@ -12,8 +12,9 @@
 
 struct map;
 
-/* All false: the sites do not concern the link. */
+/* All false: no rule concerns the link. */
 struct map_link {
+    bool is_unknown; /* the topology lacks the replica */
     bool crosses_sites;
     bool is_forbidden;   /* the source must send nothing */
     bool is_remote_copy; /* the replica counts for nothing, and nothing may wait for it */

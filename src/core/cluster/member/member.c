@@ -97,6 +97,9 @@ void member_send(struct member *member, const struct raft_id *target,
         member_send_direct(member, target, message);
         return;
     }
+    if (is_excluded(member, member_node_find(member, target), message->kind)) {
+        return;
+    }
     struct buffer bytes = BUFFER_EMPTY;
     message->group = member->file.group;
     member_message_write(message, &bytes);

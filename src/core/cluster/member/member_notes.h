@@ -27,7 +27,7 @@ struct note {
 /* Reads the notes with `count` consecutive keys. The state may be empty. */
 void notes_read(const struct member_state *state, unsigned first_key, struct note *notes,
                 size_t count);
-/* Returns an entry that writes the note. The caller may add topology changes. */
+/* Returns an entry that writes the note. */
 struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note);
 /* Whether the table of tickets is nearly full. All notes are dropped when it overflows, which takes
  * MEMBER_TICKETS_MAX different nodes. */

@@ -274,10 +274,12 @@ static bool is_refusal(const struct raft_progress *progress,
 }
 
 /* Whether the member lacks entries that it has acknowledged. Its disk may have been restored, or it
- * may have left the group and returned with an empty log. A mistake here only repeats entries. */
+ * may have left the group and returned with an empty log. A mistake here only repeats entries, once
+ * per round. */
 static bool has_begun_anew(const struct raft_progress *progress,
                            const struct raft_append_answer *answer) {
-    return answer->round == progress->round && answer->hint_index < progress->match;
+    return answer->round == progress->round && answer->round > progress->reset_round &&
+           answer->hint_index < progress->match;
 }
 
 /* Goes back to where both logs may agree, and always some way. */
@@ -310,6 +312,7 @@ void raft_append_answer_receive(struct raft *raft, const struct raft_message *me
         accepted(progress, answer->index);
     } else if (has_begun_anew(progress, answer)) {
         progress->match = 0;
+        progress->reset_round = answer->round;
         raft_progress_probe(progress);
     } else if (is_refusal(progress, answer)) {
         refused(raft, progress, answer);

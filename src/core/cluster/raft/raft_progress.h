@@ -26,6 +26,7 @@ struct raft_progress {
     bool is_active; /* since the last check of the quorum */
     uint64_t heard_ms;
     uint64_t round;                       /* the last one that it answered */
+    uint64_t reset_round;                 /* in which `match` was last reset */
     uint64_t inflight[RAFT_INFLIGHT_MAX]; /* last index of each append, oldest first */
     size_t inflight_count;
     struct raft_snapshot *snapshot;

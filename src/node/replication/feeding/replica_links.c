@@ -30,9 +30,10 @@ struct link {
     struct replica_links *links;
     uint32_t version; /* of message.h */
     uint64_t seed;
-    unsigned features; /* that the replica knows: core/store/features.h */
-    int64_t read_ms;   /* when it was last looked whether something can be read */
-    struct feed *feed; /* NULL: waits for a log */
+    unsigned features;  /* that the replica knows: core/store/features.h */
+    bool is_of_cluster; /* the replica has authenticated as a cluster node */
+    int64_t read_ms;    /* when it was last looked whether something can be read */
+    struct feed *feed;  /* NULL: waits for a log */
     const struct oplog *fed_from;
     char takes_over[HISTORY_TEXT_BYTES]; /* still to be done; empty: nothing is */
     struct image_queue images;
@@ -178,6 +179,10 @@ static bool source_admits(void *context, const struct message_hello *hello) {
     struct replica *replica = link->links->server->replica;
     const struct map_link site =
         replication_link_to(link->links->server->replication, hello->node_id);
+    /* This node may have started from a disk that is older than the replica's membership. */
+    if (link->is_of_cluster && site.is_unknown) {
+        return false;
+    }
     if (site.is_forbidden || !site.is_remote_copy || !replica_is_on(replica)) {
         return !site.is_forbidden;
     }
@@ -333,6 +338,7 @@ struct arrival {
     uint32_t version; /* of message.h */
     uint64_t seed;
     unsigned features;
+    bool is_of_cluster;
     char takes_over[HISTORY_TEXT_BYTES];
 };
 
@@ -344,6 +350,7 @@ static void link_begin(struct link_arrival *of, uint32_t number) {
     link->version = arrival->version;
     link->seed = arrival->seed;
     link->features = arrival->features;
+    link->is_of_cluster = arrival->is_of_cluster;
     memcpy(link->takes_over, arrival->takes_over, sizeof(link->takes_over));
     image_queue_init(&link->images, &links->cutter);
     link_socket_begin(&link->socket, of, number, &links->links);
@@ -366,6 +373,8 @@ struct detachment *replica_links_offer(struct replicator *replicator,
     arrival->version = offer->version;
     arrival->seed = offer->seed;
     arrival->features = connection->replica_words == NULL ? 0 : connection->replica_words->features;
+    arrival->is_of_cluster =
+        connection->replica_words != NULL && connection->replica_words->own_nonce[0] != '\0';
     ASSERT(offer->takes_over.length < sizeof(arrival->takes_over));
     memcpy(arrival->takes_over, offer->takes_over.bytes, offer->takes_over.length);
     return &arrival->of.detachment;

@@ -22,7 +22,7 @@ enum duplicate_flag {
 /* The state of one link. It begins with only `process` set. */
 struct duplicate_watch {
     uint64_t process;  /* bus_link_peer_process() */
-    uint64_t rival;    /* the last other process that claimed its ID ... */
+    uint64_t rival;    /* another process that has claimed its ID ... */
     uint64_t rival_ms; /* ... and when it first did */
 };
 

@@ -4,11 +4,15 @@
 
 /* Heartbeats between two repeated hellos. */
 #define REPEAT_BEATS 10
+/* A history with this many voters is a cluster of its own. One old node must not take it down. */
+#define ESTABLISHED_VOTERS 3
 
+#define REFUSED "The other nodes are still connected to another process with this node's ID"
 /* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
 #define OUTDATED                                                                                   \
     "This node started from an old copy of its data directory. It serves no requests until the "   \
-    "cluster has taken it back. If that does not happen, stop it and run tarn-cluster recover"
+    "cluster has taken it back. If the cluster has removed it, restart it with an empty data "     \
+    "directory. If the cluster stays down, stop it and run tarn-cluster recover"
 #define DUPLICATE                                                                                  \
     "This node has the same ID as another running node, so its data directory is a copy. It "      \
     "serves no requests. Restart it with an empty data directory, or after stopping the other "    \
@@ -111,7 +115,8 @@ void member_identity_compare(struct member *member, struct member_node *node,
     }
     const bool is_news = !node->identity.has_diverged;
     node->identity = (struct identity_peer){.has_diverged = true};
-    if (order == TIMELINE_YIELDS && member->next.phase == 0 && !was_removed(member, node)) {
+    if (order == TIMELINE_YIELDS && member->next.phase == 0 && !was_removed(member, node) &&
+        raft_config_voters(status_of(member).config) < ESTABLISHED_VOTERS) {
         yield_to(member, node, timeline->position);
     } else if (is_news) {
         char id[MAP_ID_TEXT_BYTES];
@@ -123,8 +128,10 @@ void member_identity_compare(struct member *member, struct member_node *node,
     }
 }
 
+/* A pulse also counts, because it follows the hello, which relays may have lost. */
 bool member_withholds_wal(const struct member *member, const struct member_node *node) {
-    return member->identity.started_alone && !node->identity.has_same_history;
+    return member->identity.started_alone &&
+           (node->identity.has_diverged || !(node->identity.has_same_history || node->is_heard));
 }
 
 /* ---- starting as the only voter ---- */
@@ -179,7 +186,9 @@ static bool accepts(const struct member *member, const struct member_node *node)
 }
 
 void member_duplicate_review(struct member *member, const struct member_node *node) {
-    member->identity.is_duplicate &= !accepts(member, node);
+    if (accepts(member, node)) {
+        member->identity.refused_until_ms = 0;
+    }
 }
 
 bool member_duplicate_told(struct member *member, unsigned flags) {
@@ -189,8 +198,11 @@ bool member_duplicate_told(struct member *member, unsigned flags) {
     }
     const bool must_leave = (flags & DUPLICATE_IS_CERTAIN) != 0 &&
                             (!is_accepted || (flags & DUPLICATE_IS_YOUNGER) != 0);
-    member->identity.is_duplicate |= must_leave || !is_accepted;
+    if (!is_accepted) {
+        member->identity.refused_until_ms = member->now_ms + member_wish_ms(member);
+    }
     if (must_leave) {
+        member->identity.is_duplicate = true;
         member_say(member, MEMBER_WARNING, DUPLICATE ".");
     }
     member_settle(member);
@@ -200,6 +212,9 @@ bool member_duplicate_told(struct member *member, unsigned flags) {
 const char *member_fence(const struct member *member) {
     if (member->identity.is_duplicate) {
         return DUPLICATE;
+    }
+    if (member->now_ms < member->identity.refused_until_ms) {
+        return REFUSED;
     }
     if (member->file.outdated_index != 0 || member->next.outdated_index != 0) {
         return OUTDATED;
@@ -283,7 +298,8 @@ void member_identity_settle(struct member *member) {
                              status.applied >= status.commit_heard &&
                              status.applied >= outdated_index;
     uint64_t floor = identity->floor > outdated_index ? identity->floor : outdated_index;
-    floor = identity->is_asking || identity->is_duplicate || member->next.outdated_index != 0
+    floor = identity->is_asking || identity->is_duplicate ||
+                    member->now_ms < identity->refused_until_ms || member->next.outdated_index != 0
                 ? UINT64_MAX
                 : floor;
     raft_member_set_floor(member->log, identity->is_refilled ? 0 : floor);

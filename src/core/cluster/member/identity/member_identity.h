@@ -32,12 +32,13 @@ struct identity_peer {
 };
 
 struct member_identity {
-    bool is_duplicate;  /* the members are linked with another process that has this ID */
-    bool is_refilled;   /* the log has caught up with a leader since startup */
-    bool started_alone; /* as the only voter */
-    bool is_asking;     /* it is waiting for the hellos */
-    uint64_t began_ms;  /* of the first heartbeat in this group; 0: there was none */
-    bool needs_mark;    /* it has yet to commit its mark */
+    uint64_t refused_until_ms; /* the members are linked with another process of this ID */
+    bool is_duplicate;         /* that process has proved to be alive */
+    bool is_refilled;          /* the log has caught up with a leader since startup */
+    bool started_alone;        /* as the only voter */
+    bool is_asking;            /* it is waiting for the hellos */
+    uint64_t began_ms;         /* of the first heartbeat in this group; 0: there was none */
+    bool needs_mark;           /* it has yet to commit its mark */
     bool is_mark_proposed;
     uint64_t floor;     /* the highest position of a reachable member, until it is refilled */
     bool has_explained; /* why the floor prevents an election */

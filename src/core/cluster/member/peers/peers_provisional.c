@@ -21,11 +21,10 @@ static uint64_t standing_of(const struct member *member) {
     return note.major;
 }
 
-/* Sends the leader a new standing, with topology changes. Callers repeat this until it applies. */
-static void submit(struct member *member, enum standing standing, struct span changes) {
-    struct member_entry entry =
+/* Sends the leader a new standing. Callers repeat this until it applies. */
+static void submit(struct member *member, enum standing standing) {
+    const struct member_entry entry =
         note_entry(&member->state, NOTE_STANDING, (struct note){.major = standing});
-    entry.changes = changes;
     (void)member_submit(member, &entry);
 }
 
@@ -36,16 +35,18 @@ bool peers_are_provisional(const struct member *member) {
 
 bool peers_provisional_begin(struct member *member) {
     if (standing_of(member) == 0 && member->state.map != NULL) {
-        submit(member, PROVISIONAL, span_of(NULL, 0));
+        submit(member, PROVISIONAL);
     }
     return standing_of(member) != 0;
 }
 
 /* Whether the peer has another cluster that takes precedence. Of two provisional clusters, only a
- * larger one continues. */
+ * larger one continues. A lone node does not stop several that an operator has given all slots. */
 static bool has_rival_cluster(const struct member *member, const struct listed_peer *peer) {
     const struct member_node *node = member_peers_node_at(member, peer);
-    if (node == NULL || raft_id_equal(&node->group, &member->file.group)) {
+    const struct map *map = member->state.map;
+    if (node == NULL || raft_id_equal(&node->group, &member->file.group) ||
+        (node->group_nodes == 1 && map->nodes_count > 1 && map->slots_owned == SLOTS)) {
         return false;
     }
     if (node->features.known < FEATURES_PEERS) {
@@ -54,10 +55,10 @@ static bool has_rival_cluster(const struct member *member, const struct listed_p
     const struct peer_contact *contact = member_peers_contact_at(member, peer);
     return contact != NULL && raft_id_equal(&contact->group, &node->group) &&
            contact->status.condition > PEER_JOINING &&
-           (!contact->is_provisional || node->group_nodes >= member->state.map->nodes_count);
+           (!contact->is_provisional || node->group_nodes >= map->nodes_count);
 }
 
-/* Establishes the cluster. If it has only one shard with slots, that shard gets the free slots. */
+/* Establishes the cluster. If it has only one shard with slots, that shard first gets the free slots. */
 static void establish(struct member *member) {
     const struct map *map = member->state.map;
     struct map_change change = {.kind = MAP_SLOTS_ADD};
@@ -68,12 +69,17 @@ static void establish(struct member *member) {
     }
     struct buffer changes = BUFFER_EMPTY;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        if (map->shards[shard].slots == map->slots_owned) {
+        if (map->shards[shard].slots == map->slots_owned && map->slots_owned < SLOTS) {
             memcpy(change.node, map->nodes[map->shards[shard].primary].id, MAP_ID_BYTES);
             map_change_write(&change, &changes);
         }
     }
-    submit(member, ESTABLISHED, buffer_span(&changes));
+    if (changes.length > 0) {
+        (void)member_submit(member, &(struct member_entry){.kind = MEMBER_ENTRY_CHANGES,
+                                                           .changes = buffer_span(&changes)});
+    } else {
+        submit(member, ESTABLISHED);
+    }
     buffer_free(&changes);
 }
 
@@ -90,7 +96,10 @@ void peers_provisional_beat(struct member *member) {
         const struct listed_peer *peer = &peers->list[i];
         if (map_find(member->state.map, peer->id.bytes) == MAP_NOBODY) {
             const bool is_rival = has_rival_cluster(member, peer);
-            have_all_joined &= peer->is_remote && !is_rival;
+            /* A silent remote peer may be the rival that has stopped this cluster. */
+            const struct peer_contact *contact = member_peers_contact_at(member, peer);
+            const bool is_unknown = contact == NULL || contact->status.condition == PEER_UNDECIDED;
+            have_all_joined &= peer->is_remote && !is_rival && !(is_superseded && is_unknown);
             is_superseded |= is_rival;
             member_peers_query(member, peer, RAFT_ID_NONE);
         }
@@ -102,6 +111,6 @@ void peers_provisional_beat(struct member *member) {
     if (have_all_joined) {
         establish(member);
     } else if (peers->is_superseded && standing_of(member) == PROVISIONAL) {
-        submit(member, SUPERSEDED, span_of(NULL, 0));
+        submit(member, SUPERSEDED);
     }
 }

@@ -93,10 +93,15 @@ START_TEST(a_duplicate_is_certain_only_if_the_linked_process_lives_on) {
     ck_assert_uint_eq(duplicate_judge(&watch, &claim), DUPLICATE_REFUSED | DUPLICATE_IS_CERTAIN);
     claim.process = 6;
     ck_assert_uint_eq(duplicate_judge(&watch, &claim), DUPLICATE_REFUSED | DUPLICATE_IS_YOUNGER);
+    claim.now_ms = claim.heard_ms = 960;
+    claim.process = 3;
+    ck_assert_uint_eq(duplicate_judge(&watch, &claim), DUPLICATE_REFUSED);
+    claim.process = 6;
+    ck_assert((duplicate_judge(&watch, &claim) & DUPLICATE_IS_CERTAIN) != 0);
 }
 END_TEST
 
-START_TEST(a_refused_process_serves_only_after_a_member_accepts_it) {
+START_TEST(a_process_does_not_serve_until_the_refusals_end) {
     form_shard_of(2, 2, 1);
     pass_ms(2000);
     struct node *voter = world_leader(world);
@@ -104,9 +109,8 @@ START_TEST(a_refused_process_serves_only_after_a_member_accepts_it) {
     world->network.is_cut[0][1] = true;
     world_start(voter);
     ck_assert(!member_duplicate_told(voter->member, DUPLICATE_REFUSED | DUPLICATE_IS_YOUNGER));
-    pass_ms(5000);
+    pass_ms(4000);
     ck_assert(!world_may_serve(voter) && !world_status(voter).is_leader);
-    world->network.is_cut[0][1] = false;
     AWAIT(world_may_serve(voter));
     end();
 }
@@ -132,7 +136,7 @@ int main(void) {
         a_timeline_with_too_many_marks_is_rejected,
         a_node_stays_outdated_after_a_restart,
         a_duplicate_is_certain_only_if_the_linked_process_lives_on,
-        a_refused_process_serves_only_after_a_member_accepts_it,
+        a_process_does_not_serve_until_the_refusals_end,
         of_two_linked_processes_the_younger_leaves,
     };
     return unit_run(unit_suite("identity", tests, UNIT_COUNT(tests)));
