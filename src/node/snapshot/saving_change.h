@@ -29,7 +29,7 @@ struct saving_change {
     struct slot_set touched; /* by what was cut off, and not rewound */
     uint64_t bytes;          /* that were cut off, and are kept */
     uint64_t effects;
-    uint64_t keys;
+    uint64_t keys; /* an estimate above DISTINCT_EXACT_MAX */
     uint32_t slots;
     bool is_unlisted; /* more was cut off than could be told */
     bool needs_base;  /* the log goes on from no snapshot that is on disk */

@@ -24,6 +24,7 @@
 #include "base/io/memory_disk.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/structures/distinct.h"
 #include "core/commands/effect_codec.h"
 #include "core/oplog/divergence.h"
 #include "core/oplog/segments.h"
@@ -58,44 +59,10 @@ void saving_change_set(struct saving_change *change, const struct message_plan *
 /* Of what is kept: how much it is, and of which keys. */
 struct loss {
     struct saving_change *change;
-    uint64_t *keys; /* hashes */
-    size_t count;
-    size_t capacity;
+    struct distinct keys;
 };
 
-static int compare_keys(const void *a, const void *b) {
-    uint64_t one;
-    uint64_t other;
-    memcpy(&one, a, sizeof(one));
-    memcpy(&other, b, sizeof(other));
-    return (one > other) - (one < other);
-}
-
-/* Removes duplicate hashes, and returns the number of distinct keys. */
-static size_t compact_keys(struct loss *loss) {
-    size_t count = 0;
-    if (loss->count > 0) {
-        qsort(loss->keys, loss->count, sizeof(loss->keys[0]), compare_keys);
-    }
-    for (size_t i = 0; i < loss->count; i++) {
-        if (count == 0 || loss->keys[i] != loss->keys[count - 1]) {
-            loss->keys[count++] = loss->keys[i];
-        }
-    }
-    loss->count = count;
-    return count;
-}
-
-/* Notes a key. Memory grows with the keys and not with the writes, which may span hours. */
-static void loss_add_key(struct loss *loss, const struct effect_record *record) {
-    if (loss->count == loss->capacity) {
-        loss->capacity = compact_keys(loss) * 2 + 1024;
-        loss->keys = memory_realloc(loss->keys, loss->capacity * sizeof(loss->keys[0]));
-    }
-    loss->keys[loss->count++] =
-        XXH3_64bits_withSeed(record->key.bytes, record->key.length, record->database);
-}
-
+/* Counts the log records and keys of a saved record batch, and notes the slots that it touches. */
 static bool frame_is_lost(void *context, const struct history *history,
                           const struct oplog_frame *frame) {
     struct loss *loss = context;
@@ -115,7 +82,8 @@ static bool frame_is_lost(void *context, const struct history *history,
             slot_set_fill(&change->touched);
         } else {
             slot_set_add(&change->touched, record.slot);
-            loss_add_key(loss, &record);
+            distinct_add(&loss->keys, XXH3_64bits_withSeed(record.key.bytes, record.key.length,
+                                                           record.database));
         }
     }
     return true;
@@ -135,17 +103,19 @@ static bool frame_changes_data(const struct oplog_frame *frame) {
     return status != EFFECT_READ_END;
 }
 
+/* Writes a summary of the divergent writes to the server log. */
 static void tell_loss(const struct saving_change *change, const struct divergence_saved *saved) {
     if (saved->report.length > 0) {
         log_warning("Divergence: %.*s", (int)saved->report.length, saved->report.bytes);
     }
     if (change->effects > 0) {
-        log_warning("Divergence: this node had %llu log records for %llu keys in %u slots (%llu "
+        log_warning("Divergence: this node had %llu log records for %s%llu keys in %u slots (%llu "
                     "bytes, starting at WAL offset %llu) that the primary does not have. They were "
                     "saved in the directory " SAVING_DIVERGENCE,
-                    (unsigned long long)change->effects, (unsigned long long)change->keys,
-                    slot_set_count(&change->touched), (unsigned long long)change->bytes,
-                    (unsigned long long)saved->from);
+                    (unsigned long long)change->effects,
+                    change->keys > DISTINCT_EXACT_MAX ? "about " : "",
+                    (unsigned long long)change->keys, slot_set_count(&change->touched),
+                    (unsigned long long)change->bytes, (unsigned long long)saved->from);
     }
     if (change->is_unlisted) {
         log_warning("Divergence: the append-only log no longer includes the point where this node "
@@ -170,8 +140,8 @@ static uint64_t start_without_window(struct saving *saving) {
     return start;
 }
 
-/* Keeps what stands from the position on. Of a log that has nothing in common with the primary's,
- * it leaves out the undo window, which may fill a large part of the disk. */
+/* Saves the WAL from the position on in divergence files. If the WAL has nothing in common with the
+ * primary's, this omits the undo window, which may fill a large part of the disk. */
 static bool save_loss(struct saving *saving, struct saving_change *change, uint64_t position) {
     struct disk kept;
     int error = disk_make_inside(&kept, &saving->home, SAVING_DIVERGENCE);
@@ -194,14 +164,15 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
     bool is_done = divergence_save(&plan, &saved) == OPLOG_DONE;
     if (is_done) {
         change->bytes = saved.bytes;
-        change->keys = compact_keys(&loss);
+        const uint64_t keys = distinct_count(&loss.keys);
+        change->keys = keys < change->effects ? keys : change->effects;
         change->is_unlisted = saved.from > position && saving->end > position;
         change->slots = change->is_unlisted ? SLOTS : slot_set_count(&change->touched);
         tell_loss(change, &saved);
     } else {
         buffer_append_span(&change->report, buffer_span(&saved.report));
     }
-    memory_free(loss.keys);
+    distinct_free(&loss.keys);
     divergence_saved_free(&saved);
     disk_close(&kept);
     return is_done;
