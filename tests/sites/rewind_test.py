@@ -6,6 +6,7 @@ import os
 import subprocess
 import unittest
 from contextlib import closing
+from pathlib import Path
 from typing import Any
 
 from two_sites import TARN_SERVER, Node, TwoSites, wait_until
@@ -79,6 +80,15 @@ def cut_off(cluster: TwoSites) -> None:
     wait_until("west serves", lambda: cluster.west.ask("SET", "promoted", "yes"))
 
 
+def take_peak_mib(node: Node) -> int:
+    """Returns the node's peak resident memory, and resets the peak to the current size."""
+    assert node.process
+    process = Path(f"/proc/{node.process.pid}")
+    peak_kib = int((process / "status").read_text().split("VmHWM:")[1].split()[0])
+    (process / "clear_refs").write_text("5")
+    return peak_kib // 1024
+
+
 class Rewinds(unittest.TestCase):
     """Each test has its own cluster with one shard."""
 
@@ -107,6 +117,20 @@ class Rewinds(unittest.TestCase):
             write_all_types(old, "lost")
             save(old)
             self.fail_back(cluster)
+
+    def test_a_large_key_is_not_in_memory_twice(self) -> None:
+        with TwoSites(config=f"{CONFIG}workers 2\ncluster-node-timeout 1000", round_trip_ms=2) as cluster:
+            cluster.form()
+            old = cluster.east.primary()
+            for _ in range(80):
+                old.ask("RPUSH", "large", *["x" * 1024] * 1024)
+            save(old)
+            cut_off(cluster)
+            old.ask("RPUSH", "large", "lost")
+            take_peak_mib(old)
+            before_mib = take_peak_mib(old)
+            self.fail_back(cluster)
+            self.assertLess(take_peak_mib(old) - before_mib, 40)
 
     def test_traffic_is_bounded_and_lost_writes_can_be_replayed(self) -> None:
         with TwoSites(copies=(2, 1), config=CONFIG) as cluster:

@@ -112,8 +112,35 @@ static bool reject_chunk(const struct rewind *rewind, uint32_t index) {
     return false;
 }
 
-/* Replaces those slots of the range that have no records in later chunks. Doing so early limits the
- * memory for slots that exist twice. */
+/* Whether the chunk may hold a part of a chosen slot's snapshot. */
+static bool has_chosen_slots(const struct rewind *rewind, const struct snapshot_chunk *chunk) {
+    return chunk->kind == SNAPSHOT_IMAGE &&
+           slot_set_next(rewind->slots, chunk->slot_first) <= chunk->slot_last;
+}
+
+/* Deletes the data of the chosen slots to free memory, unless their snapshots are unreadable. */
+static bool empty_slots(struct rewind *rewind, uint32_t chunks) {
+    const struct rewind_plan *plan = rewind->plan;
+    for (uint32_t i = 0; i < chunks; i++) {
+        if (has_chosen_slots(rewind, &rewind->snapshot->chunks[i]) && !read_chunk(rewind, i)) {
+            return false;
+        }
+    }
+    plan->target.await(plan->target.context, rewind->slots);
+    for (uint32_t i = slot_set_next(rewind->slots, 0); i < SLOTS;
+         i = slot_set_next(rewind->slots, i + 1)) {
+        const struct message_slot slot = {.slot = (uint16_t)i};
+        if (!plan->target.slot(plan->target.context, &slot, plan->report)) {
+            return false;
+        }
+    }
+    if (plan->await_freed != NULL) {
+        plan->await_freed(plan->target.context);
+    }
+    return true;
+}
+
+/* Completes those slots of the range that have no records in later chunks. */
 static bool finish_slots(struct rewind *rewind, const struct snapshot_chunk *range,
                          uint32_t chunks_read) {
     const struct follower_target *target = &rewind->plan->target;
@@ -137,8 +164,7 @@ static bool finish_slots(struct rewind *rewind, const struct snapshot_chunk *ran
 static bool replay_image(struct rewind *rewind, uint32_t index) {
     const struct follower_target *target = &rewind->plan->target;
     const struct snapshot_chunk *chunk = &rewind->snapshot->chunks[index];
-    if (chunk->kind != SNAPSHOT_IMAGE ||
-        slot_set_next(rewind->slots, chunk->slot_first) > chunk->slot_last) {
+    if (!has_chosen_slots(rewind, chunk)) {
         return true;
     }
     if (!read_chunk(rewind, index)) {
@@ -227,14 +253,12 @@ static bool replay_log(struct rewind *rewind) {
     return position == plan.to;
 }
 
-/* Makes one pass over the files. */
+/* Empties the chosen slots, and rebuilds them from the snapshot and the WAL. */
 static bool replay_files(struct rewind *rewind) {
-    const struct follower_target *target = &rewind->plan->target;
     const struct snapshot_chunk all = {.slot_last = SLOTS - 1};
     const uint32_t chunks = rewind->snapshot == NULL ? 0 : rewind->snapshot->chunks_count;
     rewind->unfinished = *rewind->slots;
-    target->await(target->context, rewind->slots);
-    bool is_done = finish_slots(rewind, &all, 0);
+    bool is_done = empty_slots(rewind, chunks) && finish_slots(rewind, &all, 0);
     for (uint32_t i = 0; is_done && i < chunks; i++) {
         is_done = replay_image(rewind, i);
     }

@@ -10,6 +10,8 @@
  *     the data from before the rewind or an earlier state, never a mixture.
  *  2. The replay changes no file. It holds one snapshot chunk or record batch at a time.
  *  3. The replay omits published messages, notes and digest requests.
+ *  4. No slot is in memory twice: the replay begins by emptying the slots, but only after their
+ *     snapshot chunks have passed their checksums.
  *
  * Thread: any; blocks. The WAL is closed. A function that returns false appends the reason to the
  * report.
@@ -26,6 +28,8 @@ struct rewind_plan {
     const char *temporary_name;         /* unused in files.home */
     struct follower_target target;      /* only await, image, slot and frame are called */
     struct past_pace pace;              /* called before each chunk and each record batch */
+    /* Waits until the target has freed the data of the emptied slots. May be NULL. */
+    void (*await_freed)(void *target_context);
     struct buffer *report;
 };
 

@@ -9,12 +9,16 @@
 
 #include "base/io/clock.h"
 #include "base/logger.h"
+#include "base/paging.h"
 #include "core/undo/rewind.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/stop.h"
 
 #include <inttypes.h>
 #include <time.h>
+
+/* Each check for unfreed keys stops the workers, so it is repeated only this often. */
+#define FREED_POLL_NS 5000000
 
 static struct applying *applying_borrow(const struct saving *saving) {
     mutex_lock(saving->links.appending);
@@ -79,6 +83,34 @@ static void drain_workers(void *context) {
     applying_return(saving);
 }
 
+struct freed_check {
+    const struct keyspace *keyspace;
+    bool is_freed;
+};
+
+/* Checks whether all stores have freed their deleted keys. Under a stop. */
+static void check_freed(void *context) {
+    struct freed_check *check = context;
+    check->is_freed = true;
+    for (uint32_t i = 0; i < check->keyspace->store_count; i++) {
+        check->is_freed &= list_is_empty(&check->keyspace->stores[i]->graveyard);
+    }
+}
+
+/* Waits until the workers have freed the keys of the emptied slots, or until shutdown. Workers free
+ * keys in small steps, which the replay would outrun. */
+static void await_freed(void *context) {
+    struct saving *saving = context;
+    struct freed_check check = {.keyspace = saving->server->node.keyspace};
+    applying_flush(applying_borrow(saving));
+    applying_return(saving);
+    while (!check.is_freed && await_workers(saving, applying_is_idle)) {
+        nanosleep(&(struct timespec){.tv_nsec = FREED_POLL_NS}, NULL);
+        stop_visit(&saving->server->node, check_freed, &check);
+    }
+}
+
+/* Returns a plan that rewinds this node's stores from its data directory. */
 static struct rewind_plan plan_of(struct saving *saving, struct saving_change *change) {
     return (struct rewind_plan){
         .files = {.home = &saving->home,
@@ -93,6 +125,7 @@ static struct rewind_plan plan_of(struct saving *saving, struct saving_change *c
                    .slot = target_slot,
                    .frame = target_frame},
         .pace = {.goes_on = await_room, .context = saving},
+        .await_freed = await_freed,
         .report = &change->report,
     };
 }
@@ -133,7 +166,11 @@ void saving_rewind(struct saving *saving, struct saving_change *change) {
     log_notice("Rewinding %u slots to WAL offset %" PRIu64 " from local files.",
                slot_set_count(&change->touched), change->plan->position);
     node_set_flag(node, NODE_IS_INCOMPLETE, true);
+    /* A chunk or record batch can be as large as a value, and is copied on its way to a worker. */
+    struct paging paging = PAGING_OF_BUFFERS;
+    paging_begin(&paging);
     const bool is_done = rewind_replay(&plan, &change->touched);
+    paging_end(&paging);
     if (!await_workers(saving, applying_is_idle)) {
         stop_visit(node, drain_workers, saving);
     }

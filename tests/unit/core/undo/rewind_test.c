@@ -242,17 +242,35 @@ START_TEST(a_power_loss_at_any_step_leaves_a_snapshot_with_its_wal) {
 }
 END_TEST
 
+/* Overwrites the start of a snapshot's first chunk. */
+static void corrupt_snapshot(const struct disk *disk, const char *name) {
+    int error = 0;
+    struct disk_file *file = disk->open(disk->context, name, false, &error);
+    char garbage[] = "garbage";
+    disk->write(file, &(struct iovec){.iov_base = garbage, .iov_len = sizeof(garbage)}, 1,
+                SNAPSHOT_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER_BYTES);
+    disk->close(file);
+}
+
+START_TEST(a_corrupt_snapshot_leaves_the_data_in_memory) {
+    struct fixture *fixture = fixture_new(1, 20);
+    const uint64_t digest = digest_of(fixture);
+    ck_assert(change_files(fixture));
+    corrupt_snapshot(&fixture->node->home, WRITTEN_SNAPSHOT);
+    slot_set_fill(&fixture->touched);
+    ck_assert(!rewind_replay(&fixture->plan, &fixture->touched));
+    ck_assert_uint_eq(digest_of(fixture), digest);
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(a_corrupt_snapshot_is_not_restored) {
     struct fixture *fixture = fixture_new(3, 20);
     struct bases bases;
     struct disk kept;
-    int error = disk_open_inside(&kept, &fixture->node->home, BASES_FOLDER);
+    ck_assert_int_eq(disk_open_inside(&kept, &fixture->node->home, BASES_FOLDER), 0);
     ck_assert(bases_list(&fixture->plan.files, &bases, fixture->plan.report));
-    struct disk_file *file = kept.open(kept.context, bases.list[1].name, false, &error);
-    char garbage[] = "garbage";
-    kept.write(file, &(struct iovec){.iov_base = garbage, .iov_len = sizeof(garbage)}, 1,
-               SNAPSHOT_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER_BYTES);
-    kept.close(file);
+    corrupt_snapshot(&kept, bases.list[1].name);
     disk_close(&kept);
     bases_free(&bases);
     expect_rewind(fixture);
@@ -265,6 +283,7 @@ int main(void) {
     const TTest *tests[] = {
         a_rewind_restores_the_data_at_the_fork,
         a_power_loss_at_any_step_leaves_a_snapshot_with_its_wal,
+        a_corrupt_snapshot_leaves_the_data_in_memory,
         a_corrupt_snapshot_is_not_restored,
     };
     return unit_run(unit_suite("rewind", tests, UNIT_COUNT(tests)));
