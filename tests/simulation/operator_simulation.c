@@ -237,6 +237,9 @@ static void restore_a_majority(struct run *run) {
     save_image(run, mate_of(current, 1));
     save_image(run, mate_of(current, 2));
     move_on(run, current);
+    /* A write that only the other two disks have would be destroyed with them. */
+    AWAIT(run->world, current->server.copy.count == primary_of(current)->server.copy.count,
+          "the node has all writes");
     restart_soon(current);
     restart_from_image(run, mate_of(current, 1));
     restart_from_image(run, mate_of(current, 2));
