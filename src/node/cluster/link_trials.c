@@ -28,7 +28,8 @@ struct credentials {
     bool has_tls_cluster;
     bool has_tls_port;
     bool can_hide_failure;
-    uint64_t digest; /* of the secrets, or of the login that replaces them */
+    bool is_confined; /* to its own host, for lack of a cluster-secret */
+    uint64_t digest;  /* of the secrets, or of the login that replaces them */
 };
 
 enum stage { STAGE_BUS, STAGE_REPLICATION };
@@ -104,6 +105,8 @@ void link_trials_configure(struct link_trials *trials) {
         .has_tls_cluster = options->tls.cluster,
         .has_tls_port = options->tls.port != 0,
         .can_hide_failure = has_tls || (options->cluster.secret[0] == '\0' && needs_login),
+        .is_confined =
+            options->cluster.secret[0] == '\0' && !options->cluster.allow_unauthenticated_nodes,
         .digest = login_digest(options, users),
     };
     set_pending(trials, fresh);
@@ -117,6 +120,7 @@ static bool refresh_credentials(struct link_trials *trials) {
     struct credentials *fresh = atomic_exchange(&trials->pending, NULL);
     if (fresh != NULL) {
         has_changed |= fresh->digest != trials->credentials.digest ||
+                       fresh->is_confined != trials->credentials.is_confined ||
                        fresh->identity.has_tls != trials->credentials.identity.has_tls;
         credentials_clear(&trials->credentials);
         trials->credentials = *fresh;
@@ -217,6 +221,9 @@ static enum outcome continue_stage(struct link_trials *trials) {
         const char *failure = node_dial_poll(&trials->dial);
         if (!stream_is_open(stream)) {
             return failure == NULL ? OUTCOME_PENDING : OUTCOME_UNKNOWN;
+        }
+        if (trials->credentials.is_confined && !network_peer_is_local(stream->transport.fd)) {
+            return reject(trials, span_of_string("no cluster-secret is set"));
         }
         greet(trials);
     }
