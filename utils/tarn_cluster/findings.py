@@ -94,7 +94,8 @@ def _start_peers(cluster: Cluster) -> str:
     home = [node for node in cluster.nodes.values() if not node.is_standby]
     listed = max(len(parse_peers((node.options or {}).get("cluster-peers", ""))) for node in home)
     return "" if listed <= len(home) else (
-        "start or restart the cluster-peers that are not members with empty data directories; they join by themselves")
+        "start the cluster-peers that are not members; those with empty data directories join by themselves. If one has "
+        "keys, run `check` there before you change anything, because it may have the real data")
 
 
 def _add_replica(cluster: Cluster) -> str:
@@ -122,7 +123,8 @@ def _of_slots(cluster: Cluster) -> Iterator[Finding]:
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
     if free:
         yield Finding(Trouble.UNOWNED_SLOTS, f"{count_text(len(free), 'slot')} without an owner: {brief_ranges(free)}",
-                      either(cluster.suggest("heal"), *([LONE_NODE_WARNING] if len(cluster.nodes) == 1 else [])))
+                      either(*filter(None, [_start_peers(cluster)]), cluster.suggest("heal"),
+                             *([LONE_NODE_WARNING] if len(cluster.nodes) == 1 else [])))
     opened = sorted({slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)})
     if opened:
         yield Finding(Trouble.MIGRATION_UNFINISHED, f"{count_text(len(opened), 'slot')} moved only in part: "
@@ -197,7 +199,8 @@ def _replacement(cluster: Cluster, node: Node, needs_recovery: bool) -> Optional
     """Returns the description and the advice if a node with another ID has replaced this one."""
     text, new = f"{node.address} has lost its data, and now has a different node ID", node.occupant
     if new and new.peers_state and (new.keys or new.slots):
-        return f"{text}. It has keys or slots outside this cluster, so it cannot join", discard_stray(cluster, node)
+        return (f"{text}. It has keys or slots outside this cluster, so it cannot join",
+                discard_stray(cluster, node, can_sync=not new.fence))
     if not node.successor_id:
         return None
     advice = cluster.suggest("replace", node.address, node.address)

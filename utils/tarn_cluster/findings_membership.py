@@ -22,9 +22,10 @@ def restart_empty(node: Node) -> str:
     return f"restart {node.address} with an empty data directory, and keep the old one as a backup"
 
 
-def discard_stray(cluster: Cluster, node: Node) -> str:
+def discard_stray(cluster: Cluster, node: Node, can_sync: bool = True) -> str:
     """Returns the advice for a peer that was started with keys of its own. Only the operator knows which data is real."""
-    return either("if you need its keys, save them: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"),
+    save = "if you need its keys, save them: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE")
+    return either(*([save] if can_sync and not node.fence else []),
                   "if the cluster has the right data, " + restart_empty(node),
                   f"if {node.address} has it, stop the other peers, move their data directories away, and start them again")
 
