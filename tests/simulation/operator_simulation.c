@@ -246,6 +246,30 @@ static void restore_a_majority(struct run *run) {
     recovers(run, "restored voters elect the one with the current log");
 }
 
+/* The later writes are lost, but the node that has them must not stay stale. */
+static void restore_a_majority_without_the_rest(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *absent = any_member(run);
+    save_image(run, mate_of(absent, 1));
+    save_image(run, mate_of(absent, 2));
+    propose(absent, 1 + world_below(world, 20));
+    world_stop(absent, false);
+    world->is_split = true;
+    for (size_t i = 0; i < COPIES; i++) {
+        world->nodes[i].has_own_history = true;
+    }
+    restart_from_image(run, mate_of(absent, 1));
+    restart_from_image(run, mate_of(absent, 2));
+    AWAIT(world, world_may_serve(mate_of(absent, 1)) || world_may_serve(mate_of(absent, 2)),
+          "a restored majority serves");
+    pass(world, world_below(world, 6000));
+    restart_soon(absent);
+    recovers(run, "a node with a lost history rejoins");
+}
+
 /* Stops a replica, and returns the primary once it is the only voter. */
 static struct node *leave_one_voter(struct run *run) {
     struct node *node = primary_of(any_member(run));
@@ -468,6 +492,7 @@ static bool run_seed(uint64_t seed, void *totals) {
     static void (*const scenarios[])(struct run * run) = {
         restore_a_member,
         restore_a_majority,
+        restore_a_majority_without_the_rest,
         restore_the_only_voter,
         restart_the_only_voter,
         delete_the_cluster_directory,

@@ -419,7 +419,7 @@ struct member_status {
     struct raft_id leader; /* none: nobody is known to lead */
     bool is_leader;
     bool is_voter;
-    bool is_refilled;   /* its Raft log has caught up with a leader since startup */
+    bool is_refilled;   /* its Raft log has caught up since startup, and agrees with the leader */
     bool lacks_leader;  /* for cluster-node-timeout: this is no election, but a loss ... */
     bool lacks_primary; /* ... and this replica's primary is silent, too */
     bool lacks_owner;   /* ... and a primary of another shard with slots is */

@@ -391,6 +391,7 @@ void raft_status_read(const struct raft *raft, struct raft_status *status) {
     *status = (struct raft_status){
         .role = raft->role,
         .is_current = raft->role == RAFT_LEADER && raft->applied >= raft->term_start,
+        .is_contradicted = raft->term != 0 && raft->contradicted_term == raft->term,
         .term = raft->term,
         .vote = raft->vote,
         .leader = raft->leader,

@@ -65,27 +65,37 @@ static void entries_take(struct raft *raft, const struct raft_append *append, si
     }
 }
 
-/* The entry that is committed last here. False: whoever sends this is no leader of this group. */
-static bool is_committed_same(const struct raft *raft, const struct raft_entry *entry) {
-    uint64_t term = 0;
-    raft_log_term(&raft->log, raft->commit, &term);
-    return term == entry->term;
+/* Whether the append contradicts an entry that is committed here. Its last entry up to the commit
+ * index decides. The terms of compacted entries are at most that of the base. */
+static bool contradicts_commit(const struct raft *raft, const struct raft_append *append) {
+    if (append->previous_index > raft->commit) {
+        return false;
+    }
+    const uint64_t known = raft->commit - append->previous_index;
+    const uint64_t count = known < append->count ? known : append->count;
+    const uint64_t theirs = count == 0 ? append->previous_term : append->entries[count - 1].term;
+    uint64_t ours = 0;
+    return raft_log_term(&raft->log, append->previous_index + count, &ours)
+               ? theirs != ours
+               : theirs > raft->log.base_term;
 }
 
+/* Takes the leader's entries if they continue this log, and answers. */
 void raft_append_receive(struct raft *raft, const struct raft_message *message) {
     const struct raft_append *append = &message->append;
     if (!leader_heard(raft, &message->source)) {
         return;
     }
     raft->commit_heard = append->commit > raft->commit_heard ? append->commit : raft->commit_heard;
+    if (contradicts_commit(raft, append)) {
+        raft->contradicted_term = raft->term;
+        return;
+    }
     /* What is committed here is the same there, even if it is in no log any more. */
     uint64_t known =
         append->previous_index < raft->commit ? raft->commit - append->previous_index : 0;
     if (known > append->count) {
         accept(raft, &message->source, raft->commit, append->round);
-        return;
-    }
-    if (known > 0 && !is_committed_same(raft, &append->entries[known - 1])) {
         return;
     }
     uint64_t term;

@@ -10,9 +10,10 @@
 #define REFUSED "The other nodes are still connected to another process with this node's ID"
 /* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
 #define OUTDATED                                                                                   \
-    "This node started from an old copy of its data directory. It serves no requests until the "   \
-    "cluster has taken it back. If the cluster has removed it, restart it with an empty data "     \
-    "directory. If the cluster stays down, stop it and run tarn-cluster recover"
+    "This node has another history than its cluster, because some node started from an old copy "  \
+    "of its data directory. It serves no requests until the cluster has taken it back. If the "    \
+    "cluster has removed it, restart it with an empty data directory. If the cluster stays down, " \
+    "stop it and run tarn-cluster recover"
 #define DUPLICATE                                                                                  \
     "This node has the same ID as another running node, so its data directory is a copy. It "      \
     "serves no requests. Restart it with an empty data directory, or after stopping the other "    \
@@ -75,7 +76,7 @@ static bool propose_mark(struct member *member) {
 /* Stops serving, and prepares to take the Raft log of the node's history. */
 static void yield_to(struct member *member, const struct member_node *node, uint64_t position) {
     char id[MAP_ID_TEXT_BYTES];
-    member_say(member, MEMBER_WARNING, "Node %s has a newer cluster topology. " OUTDATED ".",
+    member_say(member, MEMBER_WARNING, "Yielding to node %s. " OUTDATED ".",
                map_id_format(id, node->id.bytes));
     member_group_join(member, &member->file.group);
     member->next.generation = site_generation(member);
@@ -128,6 +129,16 @@ void member_identity_compare(struct member *member, struct member_node *node,
     }
 }
 
+/* Yields to a leader that restored voters have elected while this node was down. A node whose log
+ * has grown since startup is part of a working cluster, and an earlier version has no timeline. */
+static void settle_contradiction(struct member *member, const struct raft_status *status) {
+    const struct member_node *leader = member_node_find(member, &status->leader);
+    if (status->last_index == member->identity.start_index && member->next.phase == 0 &&
+        leader != NULL && leader->identity.position != 0) {
+        yield_to(member, leader, leader->identity.position);
+    }
+}
+
 /* A pulse also counts, because it follows the hello, which relays may have lost. */
 bool member_withholds_wal(const struct member *member, const struct member_node *node) {
     return member->identity.started_alone &&
@@ -141,6 +152,7 @@ void member_identity_open(struct member *member) {
         member->identity =
             (struct member_identity){.started_alone = true, .is_asking = true, .needs_mark = true};
     }
+    member->identity.start_index = status_of(member).last_index;
 }
 
 /* Whether a member may still send its hello. One that refuses connections gets only the default
@@ -257,13 +269,13 @@ static void renew_floor(struct member *member) {
     }
     identity->floor = newest->identity.position;
     if (identity->floor > status_of(member).last_index && !identity->has_explained &&
-        member->now_ms - identity->began_ms >= member_wish_ms(member)) {
+        member->lost_ms != 0 && member->now_ms - member->lost_ms >= member_wish_ms(member)) {
         char id[MAP_ID_TEXT_BYTES];
         identity->has_explained = true;
         member_say(member, MEMBER_WARNING,
-                   "Node %s has a newer cluster topology, which no leader has sent to this node. "
-                   "If the voters were restored from old copies, either stop them and run "
-                   "tarn-cluster recover, or stop that node and empty its data directory.",
+                   "There is no leader, and node %s has a newer cluster topology than this node. "
+                   "If the voters were restored from old copies, stop them and run tarn-cluster "
+                   "recover, or site promote if that node is in the standby site.",
                    map_id_format(id, newest->id.bytes));
     }
 }
@@ -293,6 +305,9 @@ void member_identity_settle(struct member *member) {
         settle_mark(member);
     }
     const struct raft_status status = status_of(member);
+    if (status.is_contradicted) {
+        settle_contradiction(member, &status);
+    }
     const uint64_t outdated_index = member->file.outdated_index;
     identity->is_refilled |= (status.is_current || status.commit_heard != 0) &&
                              status.applied >= status.commit_heard &&

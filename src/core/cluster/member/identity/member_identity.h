@@ -4,7 +4,7 @@
  *   a node that starts as the only voter
  *     -> waits for the hellos of the other members, for up to a node timeout
  *     -> leads, and writes a mark
- *   a node whose timeline yields, then or later
+ *   a node whose timeline yields, then or later, or whose log the leader contradicts at startup
  *     -> is outdated: it stops serving, and joins its group again with an empty Raft log
  *     -> becomes a replica once the leader has refilled the log. Replication saves its own writes
  *        in a divergence file
@@ -40,8 +40,9 @@ struct member_identity {
     uint64_t began_ms;         /* of the first heartbeat in this group; 0: there was none */
     bool needs_mark;           /* it has yet to commit its mark */
     bool is_mark_proposed;
-    uint64_t floor;     /* the highest position of a reachable member, until it is refilled */
-    bool has_explained; /* why the floor prevents an election */
+    uint64_t start_index; /* where the log ended at startup */
+    uint64_t floor;       /* the highest position of a reachable member, until it is refilled */
+    bool has_explained;   /* why the floor prevents an election */
 };
 
 /* Call after opening an existing Raft log at startup. */
