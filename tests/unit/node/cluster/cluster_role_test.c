@@ -5,6 +5,7 @@
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
 #include "node/replication/replicator.h"
+#include "node/snapshot/replication.h"
 #include "node/snapshot/write_pause.h"
 #include "node/worker/hot/read_leases.h"
 #include "tests/unit/core/cluster/map/maps.h"
@@ -19,6 +20,7 @@ struct bench {
     struct store_options store_options;
     struct write_pause write_pause;
     struct replica replica;
+    struct replication replication;
 };
 
 /* Inboxes want their own place in memory. */
@@ -32,6 +34,8 @@ static struct bench *bench_new(void) {
     replica_init(&bench->replica, server);
     bench->write_pause.node = &server->node;
     server->replica = &bench->replica;
+    replication_init(&bench->replication);
+    server->replication = &bench->replication;
     server->write_pause = &bench->write_pause;
     server->replicator = &replicator;
     replicator.loop = loop_new();
@@ -58,6 +62,7 @@ static void bench_free(struct bench *bench) {
     loop_free(seat.loop);
     loop_free(replicator.loop);
     replica_destroy(&bench->replica);
+    replication_destroy(&bench->replication);
     workers_end(&server->node, &bench->options, &bench->store_options);
     memory_free(bench);
 }
