@@ -270,6 +270,36 @@ static void restore_a_majority_without_the_rest(struct run *run) {
     recovers(run, "a node with a lost history rejoins");
 }
 
+/* A shard whose copies all gave up their Raft logs could never elect a primary. */
+static void restore_a_majority_of_two_shards(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, NODES_MAX)) {
+        return;
+    }
+    const size_t restored = NODES_MAX - 2;
+    struct node *absent = &world->nodes[restored];
+    for (size_t i = 0; i < restored; i++) {
+        save_image(run, &world->nodes[i]);
+    }
+    propose(absent, 1 + world_below(world, 20));
+    world->is_split = true;
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        world->nodes[i].has_own_history = true;
+        world_stop(&world->nodes[i], false);
+        if (i < restored) {
+            restart_from_image(run, &world->nodes[i]);
+        }
+    }
+    pass(world, 6000);
+    restart_soon(absent);
+    pass(world, 300);
+    AWAIT(world, world_status(absent).problem != NULL, "a contradicted node reports a problem");
+    world_that(world,
+               world->broken != NULL ||
+                   strstr(world_status(absent).problem, "The leader lacks") != NULL,
+               "it keeps its Raft log, and leaves the choice to the operator");
+}
+
 /* Stops a replica, and returns the primary once it is the only voter. */
 static struct node *leave_one_voter(struct run *run) {
     struct node *node = primary_of(any_member(run));
@@ -493,6 +523,7 @@ static bool run_seed(uint64_t seed, void *totals) {
         restore_a_member,
         restore_a_majority,
         restore_a_majority_without_the_rest,
+        restore_a_majority_of_two_shards,
         restore_the_only_voter,
         restart_the_only_voter,
         delete_the_cluster_directory,

@@ -2,7 +2,7 @@
 
 /* A generous estimate of what a log record adds to each argument of its command. */
 #define ARGUMENT_OVERHEAD_BYTES 16
-/* Two readers need the addresses that headroom_fits() reserves for this part of a batch. */
+/* headroom_fits() reserves six addresses for each byte, and two readers of a batch need two. */
 #define READER_ADDRESS_DIVISOR 3
 
 /* The size of a batch. */
@@ -18,8 +18,8 @@ static struct batch_size size_of(const struct worker *worker) {
 }
 
 /* Returns whether the worker's batch can reach this size, be logged, and grow until its next check.
- * A growing buffer may be copied, and a WAL in memory copies the blocks too. A reader of the WAL
- * also needs a copy, but does not grow it, and so takes fewer addresses. */
+ * A growing buffer may be copied, and a WAL in memory copies the blocks too. A reader of the WAL,
+ * such as a replica's link or the replay at startup, also needs a copy, but does not grow it. */
 static bool fits(const struct worker *worker, struct batch_size size) {
     const struct node_state *state = node_state(worker->node);
     const size_t copied_bytes = size.buffer_bytes + (state->log_memory != NULL ? size.bytes : 0);

@@ -757,7 +757,8 @@ void member_status_read(const struct member *member, struct member_status *statu
         .applied = log.applied,
         .lease_until_ms = member->lease_until_ms,
         .unknown_messages = member->unknown_messages,
-        .problem = member->problem.length == 0 ? member_fence(member) : member->problem.bytes,
+        .problem =
+            member->problem.length == 0 ? member_identity_problem(member) : member->problem.bytes,
         .quorum = shard == NULL ? 0 : shard->quorum,
         .weakness = member->weakness_text.length <= 1 ? NULL : member->weakness_text.bytes,
         .weakness_counts = member->weakness_counts.length == 0 ? "" : member->weakness_counts.bytes,

@@ -7,8 +7,8 @@
  *     that never had one is left as it is, as in Redis.
  *   - With cluster-rebalance auto, each shard gets one that has two fewer than another shard. So a
  *     shard also replaces one of several replicas, and a new shard gets its first.
- *   - With cluster-peers, a shard below cluster-copies gets one while another is above it. So a shard
- *     that has given a replica away gets one back once the missing nodes have returned.
+ *   - With cluster-peers, a shard below cluster-copies gets one while another is above it. So a
+ *     shard that has given a replica away gets one back once the missing nodes have returned.
  *   - Replicas are counted and moved within each site. In the standby site, a shard that never had
  *     a replica gets one too, because a promotion needs every shard. Nothing moves in a switchover.
  *

@@ -8,6 +8,10 @@
 #define ESTABLISHED_VOTERS 3
 
 #define REFUSED "The other nodes are still connected to another process with this node's ID"
+#define CONTRADICTED                                                                               \
+    "The leader lacks topology changes that this node has, so most voters started from old "       \
+    "copies of their data directories. To keep this node's data, stop those voters and run "       \
+    "tarn-cluster recover. To discard it, restart this node with an empty data directory"
 /* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
 #define OUTDATED                                                                                   \
     "This node has another history than its cluster, because some node started from an old copy "  \
@@ -129,13 +133,22 @@ void member_identity_compare(struct member *member, struct member_node *node,
     }
 }
 
-/* Yields to a leader that restored voters have elected while this node was down. A node whose log
- * has grown since startup is part of a working cluster, and an earlier version has no timeline. */
+/* Handles a leader that restored voters have elected. The node yields only if it has been part of
+ * no working cluster since startup. With several shards, all copies of one could yield, and none
+ * could then be elected. A leader of an earlier version has no timeline. */
 static void settle_contradiction(struct member *member, const struct raft_status *status) {
+    struct member_identity *identity = &member->identity;
     const struct member_node *leader = member_node_find(member, &status->leader);
-    if (status->last_index == member->identity.start_index && member->next.phase == 0 &&
-        leader != NULL && leader->identity.position != 0) {
+    if (member->next.phase != 0 || leader == NULL) {
+        return;
+    }
+    if (!identity->has_agreed && member->state.map != NULL &&
+        member->state.map->shards_count == 1 && leader->identity.position != 0 &&
+        !was_removed(member, leader)) {
         yield_to(member, leader, leader->identity.position);
+    } else if (identity->warned_term != status->term) {
+        identity->warned_term = status->term;
+        member_say(member, MEMBER_WARNING, CONTRADICTED ".");
     }
 }
 
@@ -152,7 +165,6 @@ void member_identity_open(struct member *member) {
         member->identity =
             (struct member_identity){.started_alone = true, .is_asking = true, .needs_mark = true};
     }
-    member->identity.start_index = status_of(member).last_index;
 }
 
 /* Whether a member may still send its hello. One that refuses connections gets only the default
@@ -234,6 +246,12 @@ const char *member_fence(const struct member *member) {
     return member->peers.is_superseded ? PEERS_SUPERSEDED : NULL;
 }
 
+const char *member_identity_problem(const struct member *member) {
+    const char *fence = member_fence(member);
+    return fence == NULL && member->log != NULL && status_of(member).is_contradicted ? CONTRADICTED
+                                                                                     : fence;
+}
+
 /* Whether an election could prefer this node's data to that of another node. */
 static bool has_rival_copy(const struct member *member) {
     const struct map_node *nodes = member->state.map->nodes;
@@ -245,7 +263,7 @@ static bool has_rival_copy(const struct member *member) {
            (nodes[member_me(member)].is_in_sync || nodes[member_me(member)].is_reserve);
 }
 
-/* Lifts the fence when that is safe. If the file cannot be written, the next startup repeats this. */
+/* Lifts the fence when that is safe. If the file cannot be written, a restart repeats this. */
 static void settle_outdated(struct member *member) {
     if (member->file.outdated_index != 0 && member->identity.is_refilled &&
         member_me(member) != MAP_NOBODY && !has_rival_copy(member)) {
@@ -307,6 +325,9 @@ void member_identity_settle(struct member *member) {
     const struct raft_status status = status_of(member);
     if (status.is_contradicted) {
         settle_contradiction(member, &status);
+    } else if (!raft_id_is_none(&status.leader) &&
+               raft_log_last_term(raft_log_of(raft_member_raft(member->log))) == status.term) {
+        identity->has_agreed = true;
     }
     const uint64_t outdated_index = member->file.outdated_index;
     identity->is_refilled |= (status.is_current || status.commit_heard != 0) &&

@@ -12,7 +12,8 @@
  * Invariants
  *  1. A starting node elects no log that lacks what a reachable member has applied.
  *  2. Nodes whose timelines have diverged exchange only hellos.
- *  3. A node that started as the only voter feeds a replica only after comparing their timelines.
+ *  3. A node that started as the only voter feeds a replica only after hearing from it on the bus,
+ *     and never once their timelines are known to have diverged.
  *  4. An outdated node gives no promise and reports in no election until it has left the in-sync
  *     set, also after a restart. Its WAL may be longer than the others, and yet lack their writes.
  */
@@ -40,7 +41,8 @@ struct member_identity {
     uint64_t began_ms;         /* of the first heartbeat in this group; 0: there was none */
     bool needs_mark;           /* it has yet to commit its mark */
     bool is_mark_proposed;
-    uint64_t start_index; /* where the log ended at startup */
+    bool has_agreed;      /* it has followed a leader, or led, since startup */
+    uint64_t warned_term; /* whose leader was reported to contradict this log */
     uint64_t floor;       /* the highest position of a reachable member, until it is refilled */
     bool has_explained;   /* why the floor prevents an election */
 };
@@ -67,5 +69,7 @@ void member_duplicate_review(struct member *member, const struct member_node *no
 bool member_withholds_wal(const struct member *member, const struct member_node *node);
 /* Returns why this node must serve nothing, as sentences for the operator, or NULL. */
 const char *member_fence(const struct member *member);
+/* Returns that text, or why this node does not follow the leader, or NULL. */
+const char *member_identity_problem(const struct member *member);
 
 #endif

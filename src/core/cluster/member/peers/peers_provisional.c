@@ -58,7 +58,7 @@ static bool has_rival_cluster(const struct member *member, const struct listed_p
            (!contact->is_provisional || node->group_nodes >= map->nodes_count);
 }
 
-/* Establishes the cluster. If it has only one shard with slots, that shard first gets the free slots. */
+/* Establishes the cluster. If only one shard has slots, that shard first gets the free slots. */
 static void establish(struct member *member) {
     const struct map *map = member->state.map;
     struct map_change change = {.kind = MAP_SLOTS_ADD};
