@@ -10,6 +10,7 @@ from advice import TARN_SERVER, TOP, Machine, eventually
 from compat.server import REDIS_SERVER, port_pick
 from site_scenarios import EAST, WEST, SiteScenarios
 from tarn_cluster import cluster
+from tarn_cluster.link import NodeError
 
 sys.path.append(os.path.join(TOP, "tests", "page"))
 from browser import Browser, find_chromium
@@ -53,14 +54,16 @@ class Sites(SiteScenarios):
         self.fill()
         east.ask("CONFIG", "SET", *EAST.split())
         eventually(lambda: self.sites(west)["home"] == "east")
-        east.ask("CONFIG", "SET", *WEST.split())
+        self.assertRaisesRegex(NodeError, "cannot be renamed", east.ask, "CONFIG", "SET", *WEST.split())
+        east.start(WEST)
+        eventually(lambda: east.ask("SET", "restarted", "yes") and self.sites(west)["promotable"])
         self.assertIn("has cluster-site west, but is in site east", self.check(east)[0])
         west.kill()
         east.ask("SET", "lost", "write")
         east.kill()
         west.start()
         self.site(west, "promote")
-        east.start()
+        east.start(EAST)
         eventually(lambda: self.sites(west)["promotable"])
         self.assertIn(f"divergence files: {east}", self.check(west)[0])
         self.assertIn(f"divergence files: {east}", self.site(west, "switch", "east", "--force", "--dry-run"))

@@ -1,5 +1,5 @@
 /* Notes: a few numbers in a group's replicated state, which every released version stores and
- * passes on without understanding them. So a note needs no feature level, and prevents no downgrade.
+ * passes on without understanding them. So a note needs no feature level, and allows downgrades.
  *
  * A note is the ticket (member_state.h) of a node that does not exist. That node's ID is derived
  * from the group's, so a group that is created from this state begins without notes. As with any

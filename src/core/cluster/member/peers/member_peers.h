@@ -85,8 +85,8 @@ bool member_peers_dials(const struct member *member, const struct listed_peer *p
 /* Returns the other node at the entry if it is linked and has sent its hello, or else NULL. */
 struct member_node *member_peers_node_at(const struct member *member,
                                          const struct listed_peer *peer);
-/* Whether the node belongs to a cluster with an unrelated list: neither node lists the other's name.
- * A stale DNS record can lead to such a node. */
+/* Whether the node belongs to a cluster with an unrelated list: neither node lists the other's
+ * name. A stale DNS record can lead to such a node. */
 bool member_peers_is_stranger(const struct member *member, const struct member_node *node);
 /* Returns the peer's status if that is recent and not a stranger's, or else NULL. */
 const struct peer_contact *member_peers_contact_at(const struct member *member,
