@@ -69,6 +69,13 @@ class Sites(SiteScenarios):
         self.assertIn(f"divergence files: {east}", self.site(west, "switch", "east", "--force", "--dry-run"))
         self.assertNotIn("Next steps", self.site(west, "promote", status=69))
 
+    def test_info_names_the_site_of_the_current_topology(self) -> None:
+        (node,), _ = self.create_sites(1, 1)
+        for name in ("north", "south", "east"):
+            node.ask("CONFIG", "SET", "cluster-site", name)
+            eventually(lambda name=name: self.sites(node)["home"] == name)
+            self.assertEqual(node.info("tarn_site_home"), name)
+
     def test_a_forced_promotion_says_how_to_regain_the_quorum(self) -> None:
         east, west = self.create_sites(2, 2, "write-quorum 2")
         self.lose(*east, west[1])

@@ -401,6 +401,10 @@ static void publish(struct cluster_member *part) {
     }
     atomic_store(&part->seat->is_fenced, is_fenced(part));
     judge_connectivity(part);
+    /* INFO must name the sites of this topology at once, because tools place nodes by them. */
+    struct member_site_status sites;
+    member_site_status_read(part->member, &sites);
+    cluster_set_sites(part->seat, &sites);
     cluster_publish(part->seat, member_map(part->member), status.id.bytes);
 }
 
@@ -834,10 +838,6 @@ int cluster_member_open(struct cluster_seat *seat) {
     cluster_member_listen(part, &seat->sockets);
     seat->profile = cluster_profile_read(seat->server);
     (void)cluster_overrides_offer(seat, part->member);
-    /* INFO must name the site before the cluster thread first runs: tools place nodes by it. */
-    struct cluster_figures figures = {.voters = 0};
-    member_site_status_read(part->member, &figures.sites);
-    cluster_set_figures(seat, &figures);
     publish(part);
     return 0;
 }
