@@ -240,7 +240,7 @@ static void plan_head(struct member *member, struct buffer *changes) {
 
 /* Takes a node one step toward being complete, and returns whether it has arrived. Migrations first
  * begin to wait for the node. It then needs the WAL up to the next reading, which covers all
- * migrations that did not wait. */
+ * migrations that did not wait. A report from before the site was detached does not count. */
 static bool advance_to_complete(const struct member *member, struct site_copy *copy) {
     if (!is_present(member, copy) || !has_prefix(member, &copy->report) ||
         !keeps_up(member, copy)) {
@@ -255,7 +255,8 @@ static bool advance_to_complete(const struct member *member, struct site_copy *c
         copy->has_mark = true;
         copy->mark = member->replication.position;
     }
-    return copy->has_mark && copy->report.synced >= copy->mark;
+    return copy->has_mark && copy->report.synced >= copy->mark &&
+           copy->report.map_index >= member->sites.epoch.shard_index;
 }
 
 /* Whether another complete node has continued for a while since this one stopped. */
