@@ -176,10 +176,11 @@ class RecoveryRun(Run):
             cluster = read_cluster(guide.address, self.access, counts_slots=False)
             for name, slots in heal.free_slots(cluster).items():
                 self._ask(cluster.nodes[name], "CLUSTER", "ADDSLOTS", *slots)
-        if lowered := plan.options.get("write-quorum"):
+        if "write-quorum" in plan.options:
+            quorum = plan.options["write-quorum"][1]
             # Until the topology has the new value, a write waits for the old quorum.
             wait_until("all shards use the new write-quorum", lambda: all(
-                node.quorum <= lowered[1] for node in read_cluster(guide.address, self.access, False).nodes.values() if node.slots))
+                node.quorum <= quorum for node in read_cluster(guide.address, self.access, False).nodes.values() if node.slots))
         wait_until("all shards serve their slots", lambda: _serves(read_cluster(guide.address, self.access, False)))
 
     def _include_skipped(self, found: Survivors, plan: RecoveryPlan) -> RecoveryPlan:
