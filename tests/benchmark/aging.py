@@ -20,6 +20,7 @@ from server import Server, store_start, tick_figures
 MIB = 1 << 20
 MEMORY_MIB, TURNS = 256, 50
 QUICK_MEMORY_MIB, QUICK_TURNS = 64, 10
+TURN_SLICES = 32  # as in aging_load.c
 FIXED_BYTES = 32 * MIB
 SERVER_CORES, LOAD_CORES = {min(os.sched_getaffinity(0))}, {max(os.sched_getaffinity(0))}
 # By default, Redis and Valkey ignore the first 100 MB of waste, and begin with 1% of the CPU time.
@@ -30,7 +31,7 @@ WAIT_SECONDS_MAX = 300
 
 
 class Cache:
-    """A server and its client. The server is stopped between its turns, so that it has no idle time to catch up."""
+    """A server and its client. The server is stopped between slices, so that it has no idle time to catch up."""
 
     def __init__(self, stack: ExitStack, name: str, server: Server, client: list[str]) -> None:
         self.name, self.server = name, stack.enter_context(server)
@@ -42,11 +43,11 @@ class Cache:
                 [client[0], str(connection.fileno()), str(server.pid), *client[1:]], pass_fds=[connection.fileno()],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         os.sched_setaffinity(self.client.pid, LOAD_CORES)
-        self.requests = self.refused = 0
+        self.requests = self.refused = self.slices = 0
         self.resident: list[float] = []
 
-    def turn(self, maxmemory: int) -> None:
-        """Replaces the cache's content once, and records the peak."""
+    def write_slice(self, maxmemory: int) -> None:
+        """Replaces a part of the cache's content, and records the peak of the current turnover."""
         self.server.process.send_signal(signal.SIGCONT)
         print(file=self.client.stdin, flush=True)
         result = self.client.stdout.readline().split()
@@ -54,7 +55,10 @@ class Cache:
             raise RuntimeError(f"the load on {self.name} has failed")
         self.server.process.send_signal(signal.SIGSTOP)
         self.requests, self.refused, peak = map(int, result)
-        self.resident.append((peak - FIXED_BYTES) / maxmemory)
+        if self.slices % TURN_SLICES == 0:
+            self.resident.append(0)
+        self.resident[-1] = max(self.resident[-1], (peak - FIXED_BYTES) / maxmemory)
+        self.slices += 1
 
     def cpu_us(self) -> float:
         return self.server.cpu_seconds() / self.requests * 1e6
@@ -85,8 +89,21 @@ def judged(bench: Bench, name: str, result: float, target: float) -> None:
     print(f"{name}: {result:.3f}, target {target:.2f} {bench.judge(name, round(result, 3), target)}", flush=True)
 
 
+def age(drifting: list[Cache], steady: Cache, maxmemory: int, turns: int) -> None:
+    """Interleaves the loads. Small values make up most requests of a drifting load, so the steady load keeps pace by
+    requests, not by bytes. Otherwise the two would use their CPU time under different noise."""
+    for turn in range(turns):
+        for index in range(TURN_SLICES):
+            for cache in in_turns(drifting, index):
+                cache.write_slice(maxmemory)
+                while steady.requests < drifting[0].requests:
+                    steady.write_slice(maxmemory)
+        print(f"turnover {turn + 1} of {turns}: peak {drifting[0].resident[-1]:.3f}, "
+              f"CPU ratio so far {drifting[0].cpu_us() / steady.cpu_us():.3f}", flush=True)
+
+
 def turnover(bench: Bench) -> None:
-    """Runs the same load on all servers, one turn at a time."""
+    """Runs the same load on all servers, and compares them."""
     maxmemory = (bench.options.maxmemory or (QUICK_MEMORY_MIB if bench.quick else MEMORY_MIB)) * MIB
     client = [bench.compile("aging_load", "program", "replies"), str(maxmemory)]
     options = ("--bind", "127.0.0.1", "--maxmemory", str(maxmemory), "--maxmemory-policy", "allkeys-lfu")
@@ -103,9 +120,8 @@ def turnover(bench: Bench) -> None:
             except RuntimeError:
                 print(f"{peer.name} does not start with activedefrag")
         caches = [tarn, steady, start("Tarn, activedefrag no", bench.tarn, ("--activedefrag", "no")), *peers]
-        for turn in range(QUICK_TURNS if bench.quick else TURNS):
-            for cache in in_turns(caches, turn):
-                cache.turn(maxmemory)
+        age([cache for cache in caches if cache is not steady], steady, maxmemory,
+            QUICK_TURNS if bench.quick else TURNS)
         print(f"\n{'aging':<32}{'peak resident':>14}{'CPU us/request':>16}{'requests':>12}{'OOM errors':>12}")
         for cache in caches:
             print(f"{cache.name:<32}{max(cache.resident):>14.3f}{cache.cpu_us():>16.2f}{cache.requests:>12}"

@@ -1,8 +1,8 @@
 /* The client of `utils/benchmark aging`: aging_load SOCKET_FD PID TURN_BYTES drifting|steady
  *
- * For each line of input, it writes TURN_BYTES of new keys. It then prints the requests and OOM
- * errors so far, and the peak anonymous resident memory of process PID, which it reads after each
- * pipeline.
+ * For each line of input, it writes one of the TURN_SLICES parts of a turn, which is TURN_BYTES of
+ * new keys. It then prints the requests and OOM errors so far, and the slice's peak anonymous
+ * resident memory of process PID, which it reads after each pipeline.
  *
  * A key's size, type and TTL depend on a phase. In a drifting load the phase advances with time. In
  * a steady load the phase is drawn at random, so both loads send the same mix of requests. Some
@@ -24,6 +24,7 @@
 
 enum {
     CYCLE_TURNS = 10, /* the sizes rise and fall once in this many turns */
+    TURN_SLICES = 32, /* as in aging.py */
     SIZE_MIN_BYTES = 200,
     SIZE_DOUBLINGS = 6,
     ELEMENTS = 4,
@@ -138,13 +139,14 @@ static size_t visit(struct load *load, double phase) {
     return size_bytes;
 }
 
-/* Writes one turn. Phases are drawn for equal amounts of bytes, as in a drifting load. */
-static void turn_run(struct load *load, unsigned turn, size_t turn_bytes, bool drifts) {
+/* Writes one slice. Phases are drawn for equal amounts of bytes, as in a drifting load. */
+static void slice_run(struct load *load, unsigned slice, size_t slice_bytes, bool drifts) {
     const size_t stretch_bytes = (size_t)64 * 1024;
     size_t written = 0;
-    for (size_t end = stretch_bytes; end <= turn_bytes; end += stretch_bytes) {
-        const double time = turn % CYCLE_TURNS + (double)written / (double)turn_bytes;
-        const double phase = drifts ? time / CYCLE_TURNS : drand48();
+    for (size_t end = stretch_bytes; end <= slice_bytes; end += stretch_bytes) {
+        const double time =
+            slice % (CYCLE_TURNS * TURN_SLICES) + (double)written / (double)slice_bytes;
+        const double phase = drifts ? time / (CYCLE_TURNS * TURN_SLICES) : drand48();
         while (written < end) {
             written += visit(load, phase);
         }
@@ -173,9 +175,9 @@ int main(int count, char **arguments) {
     for (size_t i = 0; i < sizeof(load->value); i++) {
         load->value[i] = (char)('a' + i % 26);
     }
-    for (unsigned turn = 0; getchar() == '\n'; turn++) {
+    for (unsigned slice = 0; getchar() == '\n'; slice++) {
         load->peak_bytes = 0;
-        turn_run(load, turn, turn_bytes, strcmp(arguments[4], "drifting") == 0);
+        slice_run(load, slice, turn_bytes / TURN_SLICES, strcmp(arguments[4], "drifting") == 0);
         printf("%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", load->requests, load->replies.oom_errors,
                load->peak_bytes);
         fflush(stdout);
