@@ -241,8 +241,8 @@ nobase_dist_doc_DATA = \
 	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
 	src/core/cluster/map/README.md src/core/cluster/member/README.md \
-	src/core/cluster/member/identity/README.md src/core/cluster/member/peers/README.md \
-	src/core/cluster/member/sites/README.md \
+	src/core/cluster/member/decisions/identity/README.md src/core/cluster/member/decisions/peers/README.md \
+	src/core/cluster/member/decisions/sites/README.md \
 	src/core/cluster/raft/README.md src/core/commands/README.md src/core/execute/README.md \
 	src/core/transactions/README.md src/node/transactions/README.md \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \

@@ -2,7 +2,7 @@
  * figures that are read lead to a report that can be read.
  *
  * The input: kind 1 (0: a report, 1: figures), bytes. */
-#include "core/cluster/member/balance/balancer.h"
+#include "core/cluster/member/decisions/balance/balancer.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -7,10 +7,10 @@
  *
  * Frames are kind 1, length 2 and body each. Another end proves itself and sends them, since no
  * changed frame has the right code. What carries them passes them on as the server does. */
-#include "core/cluster/member/bus_link.h"
+#include "core/cluster/member/bus/bus_link.h"
 #include "base/bytes.h"
-#include "core/cluster/member/bus_publication.h"
-#include "core/cluster/member/member_bus.h"
+#include "core/cluster/member/bus/bus_publication.h"
+#include "core/cluster/member/formats/member_bus.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -2,7 +2,7 @@
  * is written and read again as the same.
  *
  * The input: frames, each: source 1, length of the body 2, body. */
-#include "core/cluster/member/bus_publication.h"
+#include "core/cluster/member/bus/bus_publication.h"
 #include "base/bytes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);

@@ -6,10 +6,10 @@
  * checksum, 3: a file with it), bytes. */
 #include "base/bytes.h"
 #include "base/hash/hash.h"
-#include "core/cluster/member/member_bus.h"
-#include "core/cluster/member/member_deletions.h"
-#include "core/cluster/member/member_file.h"
-#include "core/cluster/member/sites/member_sites.h"
+#include "core/cluster/member/decisions/config/member_deletions.h"
+#include "core/cluster/member/decisions/sites/member_sites.h"
+#include "core/cluster/member/formats/member_bus.h"
+#include "core/cluster/member/formats/member_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

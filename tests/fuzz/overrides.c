@@ -1,6 +1,6 @@
 /* A set of overrides, followed by a batch of changes. A rejected batch changes nothing, and every
  * resulting set survives a round trip. */
-#include "core/cluster/member/overrides.h"
+#include "core/cluster/member/formats/overrides.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -1,5 +1,5 @@
 /* An entry of cluster-peers is refused, or names the same peer when it is written out in full. */
-#include "core/cluster/member/peers/peer_address.h"
+#include "core/cluster/member/formats/peer_address.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -1,9 +1,9 @@
 /* What a node sends to the leader: its profile, and its unsafe scripts. Both survive a round trip,
  * and a profile equals itself. */
-#include "core/cluster/member/profile.h"
+#include "core/cluster/member/formats/profile.h"
 
 #include "base/memory.h"
-#include "core/cluster/member/unsafe_scripts.h"
+#include "core/cluster/member/formats/unsafe_scripts.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -1,6 +1,6 @@
 /* Nodes of a cluster find each other over their bus, agree, and let no stranger in. */
-#include "core/cluster/member/bus_link.h"
-#include "core/cluster/member/member_bus.h"
+#include "core/cluster/member/bus/bus_link.h"
+#include "core/cluster/member/formats/member_bus.h"
 
 #include "tests/integration/nodes.h"
 

@@ -1,7 +1,7 @@
 #include "tests/simulation/cluster_balancing.h"
 
 #include "base/memory.h"
-#include "core/cluster/member/balance/balancer.h"
+#include "core/cluster/member/decisions/balance/balancer.h"
 #include "core/store/features.h"
 
 #define RATE_MAX 100000000

@@ -7,7 +7,7 @@
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_BALANCING_H
 #define TARN_TESTS_SIMULATION_CLUSTER_BALANCING_H
 
-#include "core/cluster/member/balance/member_balance.h"
+#include "core/cluster/member/decisions/balance/member_balance.h"
 #include "tests/simulation/cluster_world.h"
 
 #define BALANCING_PERIOD_MS 250

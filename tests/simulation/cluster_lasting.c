@@ -1,6 +1,7 @@
 #include "tests/simulation/cluster_lasting.h"
 
-#include "core/cluster/member/member_core.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/shard/member_shard.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -161,7 +162,7 @@ static bool is_leaving(const struct node *node) {
         const struct member *member = world->nodes[i].member;
         const struct member_node *known =
             member == NULL ? NULL : member_node_find(member, &node->id);
-        is |= known != NULL && known->is_leaving;
+        is |= known != NULL && known->mate->is_leaving;
     }
     return is;
 }
@@ -200,7 +201,7 @@ static uint64_t pause_allowed_ms(const struct world *world, const struct map *ma
         members++;
         is_settled &=
             node->member == NULL || (node->member->file.refused_epoch < map->shards[shard].epoch &&
-                                     !node->member->fail_over.is_active);
+                                     !node->member->handover->fail_over.is_active);
         if (map_is_primary(map, place)) {
             primary_has_quorum = node->role == MEMBER_PRIMARY && has_quorum(node, map, core);
         } else if (core->has[i]) {

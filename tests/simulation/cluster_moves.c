@@ -1,7 +1,8 @@
 #include "tests/simulation/cluster_moves.h"
 
 #include "base/memory.h"
-#include "core/cluster/member/member_core.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/group/member_group.h"
 #include "tests/simulation/cluster_movers.h"
 
 #define RUNNING_MAX 3
@@ -294,7 +295,7 @@ static bool is_quiet(const struct moves *moves) {
     size_t serving = 0;
     for (size_t i = 0; i < world->count; i++) {
         const struct node *node = &world->nodes[i];
-        if (node->member == NULL || node->member->proposals != NULL || node->map == NULL ||
+        if (node->member == NULL || node->member->queue->proposals != NULL || node->map == NULL ||
             node->map->index != map->index) {
             return false;
         }

@@ -1,7 +1,9 @@
 #include "tests/simulation/cluster_world.h"
 
 #include "base/memory.h"
-#include "core/cluster/member/member_core.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/joining/member_join.h"
+#include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/store/features.h"
 
 #include <stdio.h>
@@ -52,8 +54,8 @@ static void outlet_send(void *context, const struct raft_id *target, struct span
     const struct node *to = world_find(node->world, target->bytes);
     const struct member *member = node->member;
     world_that(node->world,
-               member == NULL || !member->hand.is_active || !member->hand.is_done ||
-                   node->server.lease.until_ms == 0,
+               member == NULL || !member->handover->hand.is_active ||
+                   !member->handover->hand.is_done || node->server.lease.until_ms == 0,
                "a primary's lease ends before anybody hears of its successor");
     bool is_about_routes = bytes.bytes[1] >= MEMBER_PROBE;
     node->world->route_messages += is_about_routes;
@@ -97,7 +99,7 @@ static void outlet_role(void *context, const struct member_role *role) {
 
 static void outlet_lease(void *context, uint64_t until_ms) {
     struct node *node = context;
-    server_lease(node, until_ms, node->member != NULL && node->member->hand.is_active);
+    server_lease(node, until_ms, node->member != NULL && node->member->handover->hand.is_active);
 }
 
 static void outlet_standby(void *context, const struct standby_progress *progress) {

@@ -8,7 +8,7 @@
  * operator_simulation [--seed N] [--seeds COUNT]
  */
 #include "core/cluster/map/map_sites.h"
-#include "core/cluster/member/member_file.h"
+#include "core/cluster/member/formats/member_file.h"
 #include "core/store/features.h"
 #include "tests/simulation/cluster_world.h"
 #include "tests/simulation/seeds.h"

@@ -11,7 +11,7 @@
  *   - the leader's messages and bytes grow no faster than the number of nodes
  */
 #include "base/numbers.h"
-#include "core/cluster/member/balance/member_balance.h"
+#include "core/cluster/member/decisions/balance/member_balance.h"
 #include "tests/simulation/scale_world.h"
 #include "tests/simulation/seeds.h"
 

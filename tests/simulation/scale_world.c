@@ -4,10 +4,10 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/cluster/map/map_moves.h"
-#include "core/cluster/member/balance/member_balance.h"
-#include "core/cluster/member/bus_link.h"
-#include "core/cluster/member/member_file.h"
-#include "core/cluster/member/member_state.h"
+#include "core/cluster/member/bus/bus_link.h"
+#include "core/cluster/member/decisions/balance/member_balance.h"
+#include "core/cluster/member/formats/member_file.h"
+#include "core/cluster/member/formats/member_state.h"
 #include "core/store/features.h"
 
 #include <stdio.h>

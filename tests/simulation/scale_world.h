@@ -5,7 +5,7 @@
  * The cluster begins as one that has been running and was just started: each shard has a primary
  * and a replica, and all nodes have the same map on their disks. Further nodes begin alone.
  *
- * Traffic is counted as the bus would carry it: in frames (core/cluster/member/bus_link.h), and
+ * Traffic is counted as the bus would carry it: in frames (core/cluster/member/bus/bus_link.h), and
  * with the pings of idle links. One thread.
  */
 #ifndef TARN_TESTS_SIMULATION_SCALE_WORLD_H

@@ -1,5 +1,6 @@
 /* Checks of the data that a promotion keeps. After a real promotion, the clients of cluster_slots.h
  * expect every durable value. In between, each turn checks what a promotion would find. */
+#include "core/cluster/member/decisions/sites/member_sites.h"
 #include "tests/simulation/sites_world.h"
 
 /* The value with which a slot came to its owner. */
@@ -64,8 +65,8 @@ static bool is_safe(const struct sites *sites, const struct node *promoter,
     bool have_all_answered = true;
     FOR_NODES(sites, node) {
         const struct map_node *known = &before->nodes[map_find(before, node->id.bytes)];
-        const struct site_message *answer = &member_node_find(member, &node->id)->site_answer;
-        if (answer->attempt == member->sites.attempt) {
+        const struct site_message *answer = &member_node_find(member, &node->id)->site->site_answer;
+        if (answer->attempt == member->sites->attempt) {
             has_candidate[known->shard] |=
                 (known->is_complete || known->is_in_sync) && (answer->flags & SITE_IS_WHOLE) != 0;
         } else if (site_of(node) == site_of(promoter)) {
@@ -78,7 +79,7 @@ static bool is_safe(const struct sites *sites, const struct node *promoter,
         }
     }
     return is_same_group(before, sites->slots.newest) &&
-           (!member->sites.is_forced ||
+           (!member->sites->is_forced ||
             (have_all_answered && has_candidate[0] && has_candidate[1]));
 }
 

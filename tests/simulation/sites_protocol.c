@@ -1,4 +1,5 @@
 /* Checks of the members of a cluster in two sites, after each turn and for each message. */
+#include "core/cluster/member/decisions/sites/member_sites.h"
 #include "tests/simulation/sites_world.h"
 
 #define BOUND_MS 25000 /* an answer to a promotion binds a node for longer than this */
@@ -11,8 +12,8 @@
 static bool was_refused(const struct sites *sites, uint64_t attempt) {
     FOR_NODES(sites, node) {
         const struct member *member = node->member;
-        if (member != NULL && member->sites.attempt == attempt) {
-            return !member->promotion.is_active && !member->promotion.is_done;
+        if (member != NULL && member->sites->attempt == attempt) {
+            return !member->sites->promotion.is_active && !member->sites->promotion.is_done;
         }
     }
     return true;
@@ -133,7 +134,7 @@ static void follow_topology(struct sites *sites, const struct node *node) {
         return;
     }
     if (is_later(&map->sites.generation, &sites->slots.newest->sites.generation) &&
-        node->member->promotion.is_done) {
+        node->member->sites->promotion.is_done) {
         sites_note_promotion(sites, node, observed->map);
     }
     if (is_same_group(observed->map, map)) {

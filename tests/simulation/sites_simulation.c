@@ -8,6 +8,7 @@
  *
  * sites_simulation [--seed N] [--seeds COUNT]; CLUSTER_SIMULATION_LOG=1 prints the server logs.
  */
+#include "core/cluster/member/decisions/sites/member_sites.h"
 #include "tests/simulation/seeds.h"
 #include "tests/simulation/sites_world.h"
 
@@ -53,7 +54,7 @@ static bool has_switched(const struct sites *sites) {
 
 static bool has_no_promotion(const struct sites *sites) {
     FOR_NODES(sites, node) {
-        if (node->member != NULL && node->member->promotion.is_active) {
+        if (node->member != NULL && node->member->sites->promotion.is_active) {
             return false;
         }
     }

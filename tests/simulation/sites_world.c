@@ -1,6 +1,8 @@
 #include "tests/simulation/sites_world.h"
 
 #include "base/memory.h"
+#include "core/cluster/member/decisions/sites/member_sites.h"
+#include "core/cluster/member/group/member_group.h"
 #include "tests/simulation/cluster_distance.h"
 
 #define ROUND_TRIP_MS 80
@@ -70,7 +72,7 @@ void sites_detach(struct sites *sites, struct node *node) {
 
 void sites_promote(struct node *node, bool is_forced) {
     const uint64_t ticket = SITES_PROMOTION_TICKET + node->number;
-    if (slots_node_runs(node) && !node->member->promotion.is_active) {
+    if (slots_node_runs(node) && !node->member->sites->promotion.is_active) {
         node->world->answers[ticket] = (struct answer){.is_there = false};
         member_promote_site(node->member, ticket, is_forced, world_clock(node));
     }
@@ -87,7 +89,7 @@ void sites_migrate(struct sites *sites, uint16_t slot) {
     memcpy(change.peer, sites_primary(sites, !map->slots[slot].owner)->id.bytes, MAP_ID_BYTES);
     movers_name(change.move.id, ++sites->migrations);
     slot_set_add(&change.slots, slot);
-    if (world_may_serve(source) && source->member->proposals == NULL) {
+    if (world_may_serve(source) && source->member->queue->proposals == NULL) {
         propose(source, &change);
     }
 }
@@ -128,8 +130,8 @@ static bool is_healthy(const struct sites *sites, uint16_t place) {
     const struct node *primary = sites_primary(sites, known->shard);
     const struct server *server = &primary->server;
     return is_same_group(node->map, map) && node->map->index == map->index && !known->has_failed &&
-           node->member->proposals == NULL && !node->member->promotion.is_active &&
-           node->member->sites.muted_until_ms <= world_clock(node) &&
+           node->member->queue->proposals == NULL && !node->member->sites->promotion.is_active &&
+           node->member->sites->muted_until_ms <= world_clock(node) &&
            (map_is_standby(map, place) ? known->is_complete && !known->is_in_sync
                                        : known->is_in_sync) &&
            world_may_serve(primary) && server->standby.acknowledged > server->began &&

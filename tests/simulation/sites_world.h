@@ -8,7 +8,7 @@
 #ifndef TARN_TESTS_SIMULATION_SITES_WORLD_H
 #define TARN_TESTS_SIMULATION_SITES_WORLD_H
 
-#include "core/cluster/member/member_core.h"
+#include "core/cluster/member/common/member_core.h"
 #include "tests/simulation/cluster_movers.h"
 
 #define SITES_SHARDS 2

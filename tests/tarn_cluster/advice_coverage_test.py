@@ -38,6 +38,6 @@ class Coverage(unittest.TestCase):
         self.assertCountEqual(kinds, [f"Trouble.{kind.name}" for kind in Trouble])
 
     def test_each_health_warning_has_a_trouble(self) -> None:
-        titles = dict(re.findall(r'\] =\s+\{"(\w+)",\s+"(.*?)"', read("src/core/cluster/member/weakness.c")))
+        titles = dict(re.findall(r'\] =\s+\{"(\w+)",\s+"(.*?)"', read("src/core/cluster/member/safety/weakness.c")))
         self.assertCountEqual(titles, WARNINGS)
         self.assertEqual([title for title in titles.values() if not title.startswith(ADVISED_HERE + FOUND_HERE)], [])

@@ -24,7 +24,7 @@ from .trouble import Finding, Trouble, either
 
 CLOCK_SECONDS_MAX = 0.5
 MEMORY_PART_MAX = 0.9
-# Sentences of src/core/cluster/member/weakness.c: _of_nodes() and _of_copies() find the same.
+# Sentences of src/core/cluster/member/safety/weakness.c: _of_nodes() and _of_copies() find the same.
 FOUND_HERE = ("The data has a single copy", "The loss of one zone", "The loss of one host",
               "The disk is full", "The disk fails", "Slots are half moved", "Most of the voters are in")
 # Likewise of_settings(), if our user may read the settings of all nodes.

@@ -11,7 +11,7 @@ from .site_layout import repairs
 from .sites import LAG_SECONDS_MAX, SiteShard, is_standby_down, standby_shards, suggest_at, switch_progress
 from .trouble import Finding, Trouble, either
 
-# The health warnings of src/core/cluster/member/weakness.c that these findings replace.
+# The health warnings of src/core/cluster/member/safety/weakness.c that these findings replace.
 SITE_WARNINGS = ("The standby site cannot reach", "This site has restarted", "A switchover is unfinished",
                  "The standby site has no complete", "The standby site has too few")
 RESTORE_LINK = "restore the link between the sites"

@@ -19,7 +19,7 @@ SLOTS = 16384
 ANCHOR = SLOTS - 1              # its owner has the whole databases
 ALIKE = (1,) * SLOTS
 NOTHING = (0,) * SLOTS
-LOAD_TOLERANCE = Tolerance(begin=2500, end=1250, floor=100000)  # as src/core/cluster/member/balance/balancer.c has it
+LOAD_TOLERANCE = Tolerance(begin=2500, end=1250, floor=100000)  # as src/core/cluster/member/decisions/balance/balancer.c has it
 
 Units = Dict[str, int]
 Weights = Sequence[float]

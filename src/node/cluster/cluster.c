@@ -11,7 +11,7 @@
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/site_scope.h"
-#include "core/cluster/member/member_file.h"
+#include "core/cluster/member/formats/member_file.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"

@@ -103,7 +103,8 @@ struct cluster_figures {
     uint64_t unknown_messages; /* skipped: a later version's */
     bool has_other_config;     /* than most nodes */
     bool has_weakness;
-    char weakness[CLUSTER_WEAKNESS_BYTES];     /* sentences of core/cluster/member/weakness.h ... */
+    char weakness
+        [CLUSTER_WEAKNESS_BYTES]; /* sentences of core/cluster/member/safety/weakness.h ... */
     char weaknesses[CLUSTER_WEAKNESSES_BYTES]; /* ... and how many there are of each kind */
     char waiting_for[MEMBER_WAITING_BYTES];    /* see struct member_status */
     struct member_site_status sites;

@@ -1,7 +1,7 @@
 #include "node/cluster/cluster_balance.h"
 
 #include "base/memory.h"
-#include "core/cluster/member/balance/member_balance.h"
+#include "core/cluster/member/decisions/balance/member_balance.h"
 #include "node/config/parts.h"
 #include "node/worker/slots/slot_load.h"
 

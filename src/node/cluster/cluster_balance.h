@@ -1,6 +1,6 @@
-/* Cluster balance: what the balancer (core/cluster/member/balance/member_balance.h) needs of the
- * server. It reads the figures of this shard's slots in a stop of the workers, and answers CLUSTER
- * REBALANCE from the leader's last report.
+/* Cluster balance: what the balancer (core/cluster/member/decisions/balance/member_balance.h) needs
+ * of the server. It reads the figures of this shard's slots in a stop of the workers, and answers
+ * CLUSTER REBALANCE from the leader's last report.
  *
  * Thread: the cluster's, but for the reply.
  */

@@ -2,8 +2,8 @@
  * (core/cluster/map/map_databases.h).
  *
  * The options cluster-sharded-databases and cluster-databases give a new cluster its set. After
- * that the map's set applies (see core/cluster/member/member_databases.c), and CONFIG GET reports
- * it, because valkey-cli migrates the keys of the databases below cluster-databases.
+ * that the map's set applies (see core/cluster/member/group/member_databases.c), and CONFIG GET
+ * reports it, because valkey-cli migrates the keys of the databases below cluster-databases.
  *
  * Thread: under a stop of all workers.
  */

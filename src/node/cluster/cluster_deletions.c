@@ -3,7 +3,8 @@
 #include "base/io/offload.h"
 #include "base/logger.h"
 #include "base/memory.h"
-#include "core/cluster/member/member_deletions.h"
+#include "core/cluster/member/decisions/config/member_deletions.h"
+#include "core/cluster/member/member.h"
 #include "node/config/config_users.h"
 #include "node/config/parts.h"
 

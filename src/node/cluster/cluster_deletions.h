@@ -1,4 +1,5 @@
-/* Checks which deleted users this node still defines (core/cluster/member/member_deletions.h).
+/* Checks which deleted users this node still defines
+ * (core/cluster/member/decisions/config/member_deletions.h).
  *
  * A node defines a user if a restart, SIGHUP, ACL LOAD or a reset of the override would create it,
  * or if the user exists now. A node that cannot read its files, or that ignores the overrides,

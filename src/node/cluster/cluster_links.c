@@ -8,7 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "core/cluster/member/identity/duplicate.h"
+#include "core/cluster/member/bus/duplicate.h"
 #include "node/cluster/cluster_dials.h"
 #include "node/cluster/cluster_link_rows.h"
 

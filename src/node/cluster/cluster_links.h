@@ -1,5 +1,5 @@
 /* Cluster links: this node's links to other nodes: sockets, the proof of the secret
- * (core/cluster/member/bus_link.h), and who is to be connected.
+ * (core/cluster/member/bus/bus_link.h), and who is to be connected.
  *
  *   accepted  ----\                           /---> up() ... receive() ... down()
  *   connected -----> [proving] --- proved ---/
@@ -7,7 +7,7 @@
  *
  * A pair of nodes has one link. Where both have connected, the one that the node with the smaller
  * id began stays; of two that one node began, the younger: both ends decide alike. A link is
- * not replaced by one from another process (core/cluster/member/identity/duplicate.h).
+ * not replaced by one from another process (core/cluster/member/bus/duplicate.h).
  *
  * Bounds
  *   proving    LINKS_PROVING_MAX that were accepted, or one for each target if these are more; the
@@ -32,7 +32,7 @@
 
 #include "base/io/tls/tls.h"
 #include "base/protocol/reply.h"
-#include "core/cluster/member/bus_link.h"
+#include "core/cluster/member/bus/bus_link.h"
 #include "node/cluster/cluster_listeners.h"
 #include "node/cluster/cluster_traffic.h"
 #include "node/cluster/link_trials.h"

@@ -67,7 +67,7 @@ size_t cluster_member_reply_links(struct cluster_member *part, struct reply *rep
  * next heartbeat. */
 void cluster_member_replication_changed(struct cluster_seat *seat);
 
-/* These pass events to core/cluster/member/member_overrides.h. */
+/* These pass events to core/cluster/member/decisions/config/member_overrides.h. */
 void cluster_member_change_overrides(struct cluster_member *part, struct span changes,
                                      uint64_t ticket);
 void cluster_member_overrides_applied(struct cluster_member *part, uint64_t version);

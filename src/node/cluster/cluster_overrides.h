@@ -7,7 +7,7 @@
 #ifndef TARN_CLUSTER_CLUSTER_OVERRIDES_H
 #define TARN_CLUSTER_CLUSTER_OVERRIDES_H
 
-#include "core/cluster/member/member_overrides.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
 
 struct cluster_seat;
 struct server;

@@ -1,4 +1,4 @@
-/* This node's profile (core/cluster/member/profile.h), made from its options and users.
+/* This node's profile (core/cluster/member/formats/profile.h), made from its options and users.
  *
  * The options are read in the stop that has changed them. The cluster's thread reads the users
  * later, with the users' mutex. So a burst of ACL SETUSER does not read all users each time.
@@ -7,7 +7,7 @@
 #define TARN_CLUSTER_CLUSTER_PROFILE_H
 
 #include "base/hash/sha256.h"
-#include "core/cluster/member/profile.h"
+#include "core/cluster/member/formats/profile.h"
 
 struct member;
 struct server;

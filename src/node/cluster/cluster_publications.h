@@ -6,7 +6,7 @@
  *
  * Who publishes does not wait for that, and is told of the receivers on its own node, as with
  * Redis. What one worker publishes arrives in order, or not at all
- * (core/cluster/member/bus_order.h).
+ * (core/cluster/member/bus/bus_order.h).
  *
  * Bounds: PUBLICATIONS_BYTES_MAX wait for the thread, and as many for a worker; a message is no
  * larger than BUS_PUBLICATION_BYTES_MAX. What is beyond that is lost for the other nodes; the log

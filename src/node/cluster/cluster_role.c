@@ -7,7 +7,7 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_sites.h"
-#include "core/cluster/member/weakness.h"
+#include "core/cluster/member/safety/weakness.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/role_step.h"
 #include "node/config/parts.h"

@@ -6,7 +6,7 @@
 #include "base/io/own_file.h"
 #include "base/logger.h"
 #include "base/memory.h"
-#include "core/cluster/member/member_scripts.h"
+#include "core/cluster/member/decisions/config/member_scripts.h"
 #include "core/cluster/raft/fields.h"
 #include "node/config/parts.h"
 #include "node/worker/script_evidence.h"

@@ -1,12 +1,13 @@
 /* Connects the workers' evidence of unsafe scripts (node/worker/script_evidence.h) to the other
- * nodes (core/cluster/member/member_scripts.h), to a file, and to CLUSTER UNSAFE-SCRIPTS.
+ * nodes (core/cluster/member/decisions/config/member_scripts.h), to a file, and to CLUSTER
+ * UNSAFE-SCRIPTS.
  *
  * The file is advisory: a node that cannot read or write it logs a warning and continues. A helper
  * thread writes it, so a slow disk delays no heartbeat.
  *   OFFSET  SIZE  MEANING
  *   0       8     "TARNSCR1"
  *   8       8     checksum of the rest
- *   16      ...   the table (core/cluster/member/unsafe_scripts.h)
+ *   16      ...   the table (core/cluster/member/formats/unsafe_scripts.h)
  *
  * Thread: the cluster thread, except for opening, closing and the command.
  */

@@ -14,7 +14,7 @@
 #define TARN_CLUSTER_CLUSTER_TRAFFIC_H
 
 #include "base/buffer.h"
-#include "core/cluster/member/bus_link.h"
+#include "core/cluster/member/bus/bus_link.h"
 
 #include <stdatomic.h>
 

@@ -5,7 +5,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "core/cluster/member/weakness.h"
+#include "core/cluster/member/safety/weakness.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
 #include "node/dial/node_greeting.h"

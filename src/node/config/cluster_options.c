@@ -3,8 +3,8 @@
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/map_view.h"
-#include "core/cluster/member/balance/balance_settings.h"
-#include "core/cluster/member/peers/peer_address.h"
+#include "core/cluster/member/formats/balance_settings.h"
+#include "core/cluster/member/formats/peer_address.h"
 #include "core/store/store.h"
 
 #define DNS_NAME_BYTES 254 /* the longest name, with its zero */

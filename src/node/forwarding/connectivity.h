@@ -1,6 +1,6 @@
 /* Connectivity: the state that the workers, which have the forwarding links, share with the cluster
- * thread, which has the bus. It holds the node's core/cluster/member/reachability.h, and two queues
- * of BUS_FORWARDING messages. Both sides poll the queues.
+ * thread, which has the bus. It holds the node's core/cluster/member/bus/reachability.h, and two
+ * queues of BUS_FORWARDING messages. Both sides poll the queues.
  *
  * Thread: any.
  */
@@ -9,7 +9,7 @@
 
 #include "base/io/mutex.h"
 #include "base/list.h"
-#include "core/cluster/member/reachability.h"
+#include "core/cluster/member/bus/reachability.h"
 
 #include <stdatomic.h>
 

@@ -1,6 +1,6 @@
 /* Dismissal: disconnects the standalone and Sentinel clients that this node cannot serve, so that
- * they reconnect to another node. core/cluster/member/reachability.h determines the node's state.
- * Each state also disconnects the clients of the rows above it.
+ * they reconnect to another node. core/cluster/member/bus/reachability.h determines the node's
+ * state. Each state also disconnects the clients of the rows above it.
  *
  *   STATE        DISCONNECTED CLIENTS
  *   degraded     those whose request needs a broken link, and those that expect messages from every

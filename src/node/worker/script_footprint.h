@@ -9,7 +9,7 @@
 #ifndef TARN_WORKER_SCRIPT_FOOTPRINT_H
 #define TARN_WORKER_SCRIPT_FOOTPRINT_H
 
-#include "core/cluster/member/unsafe_scripts.h"
+#include "core/cluster/member/formats/unsafe_scripts.h"
 #include "node/worker/cluster.h"
 
 /* Unsafe accesses to further databases in the same run are not recorded. */

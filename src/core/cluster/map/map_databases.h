@@ -2,7 +2,7 @@
  *
  * Each database that is not in map.sharded lies whole on the owner of SLOT_ANCHOR. The map is
  * anchored while such a database has keys. The anchor's primary proposes both this and its end
- * (core/cluster/member/member_databases.c).
+ * (core/cluster/member/group/member_databases.c).
  *
  * Invariants
  *  1. map.sharded changes only while no key of another shard can be affected.
@@ -11,7 +11,7 @@
  *     keys for long.
  *
  * map_databases_level() gives the feature level that these fields need. They are stored after the
- * map's bytes, in the group's state (core/cluster/member/member_state.h).
+ * map's bytes, in the group's state (core/cluster/member/formats/member_state.h).
  */
 #ifndef TARN_MAP_MAP_DATABASES_H
 #define TARN_MAP_MAP_DATABASES_H

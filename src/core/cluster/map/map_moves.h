@@ -15,7 +15,7 @@
  *  3. Committed slots stay with the target, however the move ends.
  *
  * Moves need the level FEATURES_MOVES. They are not in the map's bytes; the group's state has them
- * behind those (core/cluster/member/member_state.h).
+ * behind those (core/cluster/member/formats/member_state.h).
  */
 #ifndef TARN_MAP_MAP_MOVES_H
 #define TARN_MAP_MAP_MOVES_H

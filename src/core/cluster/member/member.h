@@ -7,39 +7,7 @@
  *   member_tick() / member_receive() / member_link_up() / member_propose() / ...
  *   member_close()
  *
- * What is where
- *   member_state       what the log's entries lead to: map, tickets, a merge that is under way
- *   member_notes       numbers in that state that earlier versions keep without reading them
- *   member_file        the node's name, and which group's log it keeps
- *   member_bus         the messages, byte by byte
- *   member_proposals   changes on their way into the log
- *   member_join        MEET, merging of groups, leaving, the override
- *   member_rejoin      whose data stays when an overridden cluster comes back
- *   member_detector    who is heard
- *   member_routes      messages go through other nodes where a link is broken
- *   member_lease       promises, until when a primary may serve
- *   member_failover    reports of candidates; who succeeds; hand-over
- *   member_sync        the in-sync set of this node's shard
- *   member_yield       a primary without replication links, or with a hung disk, makes way
- *   member_progress    hung disks and stalled replicas
- *   member_backlog     what waits while the Raft log is written to a slow disk
- *   member_voters      who votes
- *   member_addresses   whom to be linked with; finding voters that have new addresses
- *   member_facts       addresses and names of nodes, for the map
- *   member_databases   how many databases the nodes have, and whether whole ones have keys
- *   member_features    what nodes of earlier versions must know before it is written
- *   member_moves       whether a new node is known everywhere; moves whose source is gone
- *   member_spares      shards that lack a replica, and who gives them one
- *   peers/             forming and repairing a cluster from cluster-peers
- *   identity/          noticing a restored or cloned disk
- *   sites/             a standby site: its copies, switchover, promotion and fencing
- *   balance/           figures of slots, and moves that the leader begins by itself
- *   member_profiles    which nodes have other users or options than the rest
- *   member_overrides   users and options that the cluster stores
- *   member_deletions   purging deleted users from those overrides
- *   member_scripts     which scripts are unsafe to shard
- *   member_stop        whether the cluster can do without this node
- *   member_weakness    tells what the cluster could not survive
+ * README.md describes the layers of the implementation.
  *
  * Invariants
  *  1. Each acknowledged write is held by at least min(quorum, members) of its shard's in-sync set.
@@ -67,8 +35,8 @@
 
 #include "base/io/disk_watch.h"
 #include "core/cluster/map/map.h"
-#include "core/cluster/member/balance/balance_settings.h"
-#include "core/cluster/member/peers/peer_address.h"
+#include "core/cluster/member/formats/balance_settings.h"
+#include "core/cluster/member/formats/peer_address.h"
 #include "core/cluster/raft/raft_store.h"
 #include "core/oplog/history.h"
 #include "core/replication/standby_progress.h"
@@ -260,6 +228,10 @@ void member_link_up(struct member *member, const struct raft_id *id, const char 
 void member_link_down(struct member *member, const struct raft_id *id, bool is_dead,
                       uint64_t now_ms);
 
+/* Takes the flags of a BUS_DUPLICATE (duplicate.h). Returns true if this process must leave the bus
+ * until it is restarted. If each process is linked with some members, the younger one leaves. */
+bool member_duplicate_told(struct member *member, unsigned flags);
+
 /* The node, which may be this one, has answered at the target with this peer_name. Precedes
  * member_link_up(). */
 void member_peer_found(struct member *member, uint64_t name, const struct raft_id *id);
@@ -396,6 +368,16 @@ void member_override(struct member *member, uint64_t ticket, uint64_t now_ms);
  * shard loses the writes that have not arrived. Unless forced, the promotion is rejected if the
  * other site has a leader, or if older data could be lost. */
 void member_promote_site(struct member *member, uint64_t ticket, bool is_forced, uint64_t now_ms);
+
+/* Commits a batch of changes to the overrides, and answers the ticket. Only one change may be
+ * active. */
+void member_overrides_change(struct member *member, uint64_t ticket, struct span changes,
+                             uint64_t now_ms);
+/* Reports that the node has put this version of the overrides into effect. */
+void member_overrides_applied(struct member *member, uint64_t version, uint64_t now_ms);
+/* Ends the check of member_deletions_take_check(). NEEDED is the part of the batch whose users the
+ * node defines, or may define. */
+void member_deletions_checked(struct member *member, struct span needed, uint64_t now_ms);
 
 /* A command needs this level of core/store/features.h: if all nodes of the map know it, the group
  * is asked to agree on it. Ask again until member_features() says that it is used. */

@@ -1,4 +1,4 @@
-/* Puts the cluster's overrides into effect on this node (core/cluster/member/overrides.h).
+/* Puts the cluster's overrides into effect on this node (core/cluster/member/formats/overrides.h).
  *
  *   file and command line -> overrides -> local changes at `port`
  *
@@ -11,7 +11,7 @@
 #ifndef TARN_SERVER_SERVER_OVERRIDES_H
 #define TARN_SERVER_SERVER_OVERRIDES_H
 
-#include "core/cluster/member/overrides.h"
+#include "core/cluster/member/formats/overrides.h"
 #include "node/config/parts.h"
 
 /* Applies the stored overrides. Call it once the cluster is open, before clients are served. */

@@ -6,7 +6,7 @@
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"
 #include "base/protocol/http.h"
-#include "core/cluster/member/member_stop.h"
+#include "core/cluster/member/safety/member_stop.h"
 #include "node/cluster/cluster.h"
 #include "node/forwarding/connectivity.h"
 #include "node/server/web/web.h"

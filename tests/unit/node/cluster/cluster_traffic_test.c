@@ -1,7 +1,7 @@
 #include "node/cluster/cluster_traffic.h"
 
-#include "core/cluster/member/bus_publication.h"
-#include "core/cluster/member/member_bus.h"
+#include "core/cluster/member/bus/bus_publication.h"
+#include "core/cluster/member/formats/member_bus.h"
 
 #include "tests/unit/unit.h"
 

@@ -17,7 +17,7 @@ const NAMES_MAX = 8;
 const SCRIPTS_MAX = 3;
 const LEVELS = ["danger", "warning", "note", "good"];
 
-// The weaknesses of core/cluster/member/weakness.h that harm clients already.
+// The weaknesses of core/cluster/member/safety/weakness.h that harm clients already.
 const DANGERS = ["no_map", "two_clusters", "no_majority", "shard_down", "no_quorum", "disk_full", "disk_fails",
     "home_unreachable", "site_awaits_contact"];
 

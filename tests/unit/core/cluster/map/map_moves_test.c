@@ -1,5 +1,5 @@
 #include "core/cluster/map/map_merge.h"
-#include "core/cluster/member/member_state.h"
+#include "core/cluster/member/formats/member_state.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/map/maps.h"
 

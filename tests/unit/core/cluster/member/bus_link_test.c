@@ -1,4 +1,4 @@
-#include "core/cluster/member/bus_link.h"
+#include "core/cluster/member/bus/bus_link.h"
 
 #include "base/bytes.h"
 

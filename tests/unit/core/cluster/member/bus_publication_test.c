@@ -1,7 +1,7 @@
-#include "core/cluster/member/bus_publication.h"
+#include "core/cluster/member/bus/bus_publication.h"
 
 #include "base/bytes.h"
-#include "core/cluster/member/bus_order.h"
+#include "core/cluster/member/bus/bus_order.h"
 #include "tests/unit/unit.h"
 
 static const struct raft_id source = {.bytes = {1}};

@@ -1,7 +1,7 @@
 /* Restored and cloned disks. tests/simulation/operator_simulation.c runs whole scenarios. */
-#include "core/cluster/member/identity/duplicate.h"
-#include "core/cluster/member/identity/member_identity.h"
-#include "core/cluster/member/member_file.h"
+#include "core/cluster/member/bus/duplicate.h"
+#include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/formats/member_file.h"
 #include "tests/unit/core/cluster/member/members.h"
 
 /* Compares in both directions, which must agree. */

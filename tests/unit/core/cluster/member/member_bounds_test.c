@@ -1,7 +1,7 @@
 /* Messages between nodes of a cluster, and a node's file, under a right checksum: each length and
  * number at its bound. */
-#include "core/cluster/member/member_bus.h"
-#include "core/cluster/member/member_file.h"
+#include "core/cluster/member/formats/member_bus.h"
+#include "core/cluster/member/formats/member_file.h"
 
 #include "base/hash/hash.h"
 

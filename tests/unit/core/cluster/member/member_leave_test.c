@@ -1,6 +1,7 @@
 /* Nodes that are told to stop, one soon after the other, in a cluster without other faults
  * (tests/simulation/cluster_world.h). */
-#include "core/cluster/member/member_core.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/group/member_group.h"
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/cluster/member/members.h"
 

@@ -1,5 +1,7 @@
 /* Links that stay broken: relays, reserves, and a primary that yields. */
-#include "core/cluster/member/member_core.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/shard/member_shard.h"
+#include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 
@@ -304,8 +306,8 @@ static void leave_primary_useless_replicas(void) {
 START_TEST(relayed_replicas_stay_in_sync_if_the_others_have_no_replication_link) {
     leave_primary_useless_replicas();
     at(0)->server.holds_writes = false;
-    AWAIT(at(0)->member->yield.lacks_ms != 0);
-    at(0)->member->yield.doublings = 1;
+    AWAIT(at(0)->member->yield->lacks_ms != 0);
+    at(0)->member->yield->doublings = 1;
     AWAIT(confirms(at(3)) || confirms(at(4)));
     end();
 }
@@ -325,7 +327,7 @@ START_TEST(briefly_silent_replicas_stay_in_sync_if_the_others_have_no_replicatio
     at(0)->server.follower_heard[3] = 0;
     at(0)->server.follower_heard[4] = 0;
     cut_relays(true);
-    AWAIT(member_node_find(at(0)->member, &at(3)->id)->is_leaving);
+    AWAIT(member_node_find(at(0)->member, &at(3)->id)->mate->is_leaving);
     pass_ms(50);
     cut_relays(false);
     at(0)->server.holds_writes = false;

@@ -1,7 +1,8 @@
 /* The cluster's overrides in simulated clusters: single scenarios, and a property under faults. */
-#include "core/cluster/member/member_overrides.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
 
-#include "core/cluster/member/member_core.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/config/member_deletions.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 
@@ -440,7 +441,7 @@ START_TEST(an_answer_counts_only_for_its_own_round) {
     form();
     start_slow_round();
     struct member *leader = world_leader(world)->member;
-    const uint64_t current = leader->deletions.round.number;
+    const uint64_t current = leader->deletions->round.number;
     for (uint64_t number = current - 1; number <= current; number++) {
         struct buffer answer = BUFFER_EMPTY;
         fields_put_u8(&answer, DELETIONS_ANSWER);
@@ -508,7 +509,7 @@ static size_t check_purges(const struct node *node, struct overrides *before) {
 static void disturb(struct node *node) {
     const uint64_t choice = world_below(world, 3000);
     const size_t user = world_below(world, LONG_NAMES);
-    if (choice < 20 && !node->member->overrides.wish.is_active) {
+    if (choice < 20 && !node->member->overrides->wish.is_active) {
         submit(node, choice < 2 ? OVERRIDE_SET : OVERRIDE_DELETE, long_name(user));
     } else if (choice == 20) {
         files[node->number].users = 1U << user;

@@ -1,6 +1,6 @@
 /* What a group does for Sentinel ports: the ports in its map, and a hand-over that any node asks
  * for. */
-#include "core/cluster/member/member_state.h"
+#include "core/cluster/member/formats/member_state.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 

@@ -1,6 +1,6 @@
 /* What the entries about levels of core/store/features.h do to a group's state, whoever came into
  * the map since they were written. */
-#include "core/cluster/member/member_state.h"
+#include "core/cluster/member/formats/member_state.h"
 
 #include "tests/unit/core/cluster/map/maps.h"
 

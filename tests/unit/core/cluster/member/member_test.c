@@ -1,7 +1,7 @@
 /* One behaviour of a node's part in the cluster each, in a cluster without faults but those that a
  * test makes (tests/simulation/cluster_world.h). */
-#include "core/cluster/member/member_bus.h"
-#include "core/cluster/member/member_file.h"
+#include "core/cluster/member/formats/member_bus.h"
+#include "core/cluster/member/formats/member_file.h"
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/cluster/member/members.h"
 

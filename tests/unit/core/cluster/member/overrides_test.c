@@ -1,4 +1,4 @@
-#include "core/cluster/member/overrides.h"
+#include "core/cluster/member/formats/overrides.h"
 
 #include "base/memory.h"
 #include "tests/unit/unit.h"

@@ -1,4 +1,4 @@
-#include "core/cluster/member/profile.h"
+#include "core/cluster/member/formats/profile.h"
 
 #include "base/memory.h"
 #include "core/access/users.h"

@@ -1,6 +1,6 @@
 /* Four simulated entry nodes exchange real messages. A and B are primaries, C is a replica of A,
  * and D has no slots. */
-#include "core/cluster/member/reachability.h"
+#include "core/cluster/member/bus/reachability.h"
 
 #include "tests/unit/core/cluster/map/maps.h"
 

@@ -1,4 +1,4 @@
-#include "core/cluster/member/unsafe_scripts.h"
+#include "core/cluster/member/formats/unsafe_scripts.h"
 
 #include "tests/unit/unit.h"
 

@@ -1,6 +1,6 @@
 /* What a cluster could not survive, as INFO and the log tell it. Maps:
  * tests/unit/core/cluster/map/maps.h. */
-#include "core/cluster/member/weakness.h"
+#include "core/cluster/member/safety/weakness.h"
 #include "tests/unit/core/cluster/map/maps.h"
 
 #define ROOM 32

@@ -1,0 +1,85 @@
+#include "core/cluster/member/bus/member_links.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/store/features.h"
+
+/* Finds nodes whose addresses have changed.
+ *
+ * A new address gets into the map by an entry of the group's log. That needs a leader, and a leader
+ * needs links between the voters. If these have all moved, the map is of no use to them. So:
+ *
+ *   a node that knows no leader -- where --> a node that it is linked with
+ *                               <-- addresses -- of the voters that this one is linked with
+ *   it dials these, too -> the voters elect a leader -> each node proposes its own address
+ *
+ * So one node that all others reach is enough: one that has stayed, one with a name, or one that
+ * was sent CLUSTER MEET with their new addresses.
+ */
+
+/* Between two questions. */
+#define ASK_BEATS 10
+
+static bool is_of_group(const struct member *member, const struct member_node *node) {
+    return node->is_linked && node->is_greeted && raft_id_equal(&node->group, &member->file.group);
+}
+
+/* The nodes are asked in turn. An election is over sooner than the first question is due. */
+void member_addresses_beat(struct member *member) {
+    if (member->lost_ms == 0) {
+        member->search->addresses.count = 0;
+        return;
+    }
+    if (member->now_ms - member->lost_ms < member->timing.failed_ms ||
+        member->beats % ASK_BEATS != 0 || member->plan.features < FEATURES_MOVES) {
+        return;
+    }
+    for (size_t i = 1; i <= member->node_count; i++) {
+        size_t place = (member->search->addresses_asked + i) % member->node_count;
+        const struct member_node *node = &member->nodes[place];
+        if (is_of_group(member, node) && node->features.known >= FEATURES_MOVES) {
+            member->search->addresses_asked = place;
+            member_send(member, &node->id, &(struct member_message){.kind = MEMBER_WHERE});
+            return;
+        }
+    }
+}
+
+/* A voter is where its hello says, or else where its link comes from. */
+static void answer(struct member *member, const struct member_node *asker) {
+    struct member_message message = {.kind = MEMBER_ADDRESSES};
+    struct member_addresses *addresses = &message.addresses;
+    for (size_t i = 1; i < member->node_count && addresses->count < RAFT_VOTERS_MAX; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (node != asker && is_of_group(member, node) && member_is_voter(member, &node->id)) {
+            struct member_contact *voter = &addresses->voters[addresses->count++];
+            *voter = (struct member_contact){.id = node->id, .bus_port = node->bus_port};
+            memcpy(voter->ip, node->facts.ip[0] != '\0' ? node->facts.ip : node->ip, MAP_IP_BYTES);
+        }
+    }
+    if (addresses->count > 0) {
+        member_send(member, &asker->id, &message);
+    }
+}
+
+/* The new address takes the place of the voter's last one. A full list begins anew. */
+static void remember(struct member_addresses *addresses, const struct member_contact *voter) {
+    size_t place = 0;
+    while (place < addresses->count && !raft_id_equal(&addresses->voters[place].id, &voter->id)) {
+        place++;
+    }
+    if (place == RAFT_VOTERS_MAX) {
+        place = addresses->count = 0;
+    }
+    addresses->voters[place] = *voter;
+    addresses->count += place == addresses->count;
+}
+
+void member_addresses_received(struct member *member, const struct member_node *node,
+                               const struct member_message *message) {
+    if (message->kind == MEMBER_WHERE) {
+        answer(member, node);
+        return;
+    }
+    for (size_t i = 0; i < message->addresses.count; i++) {
+        remember(&member->search->addresses, &message->addresses.voters[i]);
+    }
+}

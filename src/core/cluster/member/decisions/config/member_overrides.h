@@ -1,0 +1,88 @@
+/* A member's part in the cluster's overrides (overrides.h): which ones the node uses, whether they
+ * are recent enough to authenticate clients, and how a change reaches all nodes.
+ *
+ * After startup
+ *   MISSING -> UNCONFIRMED   the node has joined its cluster
+ *   UNCONFIRMED -> USABLE    a Raft read has completed, or no leader has answered in time
+ *
+ * A change
+ *   wait for a leader and the feature level -> commit -> wait until the nodes report it as applied
+ * A change that does not fit is retried after a purge of deletions (member_deletions.h).
+ *
+ * Invariants
+ *  1. The overrides in use never go back to an older version, unless a leader has confirmed them.
+ *     That happens only after CLUSTER OVERRIDE.
+ *  2. When a change succeeds, every node has applied it, except nodes that are down or that did not
+ *     respond within the node timeout.
+ *
+ * MEMBER_OVERRIDES on the bus: is a question (1), version (8). The receiver of a question answers
+ * once it has applied that version. Only clusters at FEATURES_OVERRIDES send this message.
+ *
+ * Thread: the member's.
+ */
+#ifndef TARN_MEMBER_MEMBER_OVERRIDES_H
+#define TARN_MEMBER_MEMBER_OVERRIDES_H
+
+#include "core/cluster/member/common/member_wish.h"
+#include "core/cluster/member/formats/overrides.h"
+
+struct member_node;
+
+/* A starting node waits for a leader for cluster-node-timeout, within these bounds. */
+#define OVERRIDES_CONFIRM_MS_MIN 3000
+#define OVERRIDES_CONFIRM_MS_MAX 10000
+
+enum overrides_freshness { OVERRIDES_MISSING, OVERRIDES_UNCONFIRMED, OVERRIDES_USABLE };
+
+/* The overrides that a node must put into effect. */
+struct overrides_view {
+    struct overrides set;
+    enum overrides_freshness freshness;
+    uint64_t serial; /* increases whenever the other fields change */
+};
+
+/* Returns the current view, which is valid until the next event. */
+const struct overrides_view *member_overrides(const struct member *member);
+
+/* ---- for the other parts of the member ---- */
+
+struct member_overrides {
+    struct overrides_view view;
+    struct raft_id view_group;      /* the last confirmed group whose overrides the view took */
+    struct raft_id confirmed_group; /* the group in which a Raft read last completed */
+    uint64_t joined_ms;             /* when the wait for the first such read began */
+    uint64_t read_due_ms;
+    struct member_wish wish; /* the active change; is_done once it is committed */
+    struct buffer changes;   /* its batch */
+    bool is_proposed;
+    bool lacks_space;       /* it waits for a purge of deletions */
+    uint64_t tried_version; /* the last version into which it did not fit */
+    uint64_t committed;     /* the version that the nodes must apply */
+    uint64_t ask_due_ms;
+};
+
+struct config_peer {
+    uint64_t overrides_applied; /* the version that the node has reported */
+    uint64_t overrides_awaited; /* it waits for this node to apply that version; 0: it does not */
+};
+
+/* The id of the Raft read that confirms a node's overrides. */
+#define MEMBER_READ_OVERRIDES (UINT64_C(1) << 62)
+
+/* Notes that this read has succeeded. */
+void member_overrides_confirmed(struct member *member);
+/* Has the next leader confirm the overrides again, even if its version of them is lower. */
+void member_overrides_doubt(struct member *member);
+/* Whether the node has put this version of its group's overrides, or a later one, into effect. */
+bool member_overrides_has_applied(struct member *member, uint64_t version);
+/* Takes a MEMBER_OVERRIDES message. */
+void member_overrides_received(struct member *member, struct member_node *node, struct span bytes);
+/* Updates the view, and advances the active change. */
+void member_overrides_settle(struct member *member);
+void member_overrides_free(struct member *member);
+/* Starts member_overrides_change(). */
+void member_overrides_change_begin(struct member *member, uint64_t ticket, struct span changes);
+/* Implements member_overrides_applied(). */
+void member_overrides_note_applied(struct member *member, uint64_t version);
+
+#endif

@@ -1,0 +1,367 @@
+#include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/bus/duplicate.h"
+#include "core/cluster/member/bus/member_links.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/peers/member_peers.h"
+#include "core/cluster/member/formats/member_notes.h"
+#include "core/cluster/member/group/member_group.h"
+
+/* Heartbeats between two repeated hellos. */
+#define REPEAT_BEATS 10
+/* A history with this many voters is a cluster of its own. One old node must not take it down. */
+#define ESTABLISHED_VOTERS 3
+
+#define REFUSED "The other nodes are still connected to another process with this node's ID"
+#define CONTRADICTED                                                                               \
+    "The leader lacks topology changes that this node has, so most voters started from old "       \
+    "copies of their data directories. To keep this node's data, stop those voters and run "       \
+    "tarn-cluster recover. To discard it, restart this node with an empty data directory"
+/* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
+#define OUTDATED                                                                                   \
+    "This node has another history than its cluster, because some node started from an old copy "  \
+    "of its data directory. It serves no requests until the cluster has taken it back. If the "    \
+    "cluster has removed it, restart it with an empty data directory. If the cluster stays down, " \
+    "stop it and run tarn-cluster recover"
+#define DUPLICATE                                                                                  \
+    "This node has the same ID as another running node, so its data directory is a copy. It "      \
+    "serves no requests. Restart it with an empty data directory, or after stopping the other "    \
+    "node"
+
+/* ---- this node's timeline ---- */
+
+/* Returns the state of the open Raft log. */
+static struct raft_status status_of(const struct member *member) {
+    struct raft_status status;
+    raft_status_read(raft_member_raft(member->log), &status);
+    return status;
+}
+
+/* Returns the kind of the entry at this index, or `fallback` if it has been compacted. */
+static enum raft_entry_kind kind_at(const struct member *member, uint64_t index,
+                                    enum raft_entry_kind fallback) {
+    const struct raft_log *log = raft_log_of(raft_member_raft(member->log));
+    return index > log->base_index ? raft_log_entry(log, index)->kind : fallback;
+}
+
+/* A mark takes the index of the no-op before it, because the history branches there. So a log that
+ * ends with a no-op may not have that mark yet, and its position is one less. */
+struct timeline member_timeline(const struct member *member) {
+    struct timeline timeline = {.position = 0};
+    if (member->log == NULL || member->state.map == NULL || notes_may_vanish(&member->state)) {
+        return timeline;
+    }
+    const uint64_t applied = status_of(member).applied;
+    timeline.position = applied - (kind_at(member, applied, RAFT_ENTRY_NO_OP) == RAFT_ENTRY_NO_OP);
+    struct note notes[TIMELINE_MARKS_MAX];
+    notes_read(&member->state, NOTE_TIMELINE, notes, TIMELINE_MARKS_MAX);
+    for (size_t i = 0; i < TIMELINE_MARKS_MAX; i++) {
+        if (notes[i].major != 0) {
+            timeline.marks[timeline.count++] =
+                (struct timeline_mark){.index = notes[i].major, .wall_ms = notes[i].minor};
+        }
+    }
+    return timeline;
+}
+
+/* Appends a mark in place of the oldest one. Returns false if the log cannot take it now. */
+static bool propose_mark(struct member *member) {
+    struct note notes[TIMELINE_MARKS_MAX];
+    notes_read(&member->state, NOTE_TIMELINE, notes, TIMELINE_MARKS_MAX);
+    unsigned oldest = 0;
+    for (unsigned i = 1; i < TIMELINE_MARKS_MAX; i++) {
+        oldest = notes[i].major < notes[oldest].major ? i : oldest;
+    }
+    const uint64_t last = status_of(member).last_index;
+    const struct note mark = {
+        .major = last + (kind_at(member, last, RAFT_ENTRY_NORMAL) != RAFT_ENTRY_NO_OP),
+        .minor = member->plan.outlet.wall_ms(member->plan.outlet.context)};
+    const struct member_entry entry = note_entry(&member->state, NOTE_TIMELINE + oldest, mark);
+    return member_submit(member, &entry);
+}
+
+/* ---- comparing ---- */
+
+/* Stops serving, and prepares to take the Raft log of the node's history. */
+static void yield_to(struct member *member, const struct member_node *node, uint64_t position) {
+    ASSERT(member->next.phase == 0);
+    char id[MAP_ID_TEXT_BYTES];
+    member_say(member, MEMBER_WARNING, "Yielding to node %s. " OUTDATED ".",
+               map_id_format(id, node->id.bytes));
+    member_group_join(member, &member->file.group);
+    member->next.generation = site_generation(member);
+    member->next.outdated_index = position;
+    member_proposals_end(member);
+}
+
+/* Whether this node's history has removed the node. An operator has then given up its data. */
+static bool was_removed(const struct member *member, const struct member_node *node) {
+    const struct map *map = member->state.map;
+    for (uint16_t i = 0; map != NULL && i < map->removed_count; i++) {
+        if (memcmp(map->removed[i], node->id.bytes, MAP_ID_BYTES) == 0) {
+            return map_find(map, node->id.bytes) == MAP_NOBODY;
+        }
+    }
+    return false;
+}
+
+enum identity_result member_identity_compare(struct member *member, struct member_node *node,
+                                             const struct timeline *timeline) {
+    struct member_identity *identity = member->identity;
+    const struct timeline own = member_timeline(member);
+    enum timeline_order order = timeline_compare(&own, timeline);
+    /* No entry is committed without the only voter, so its log had all of them at startup. */
+    if (order == TIMELINE_SAME && identity->needs_mark && member->log != NULL &&
+        timeline->position > status_of(member).last_index) {
+        order = TIMELINE_YIELDS;
+    }
+    if (order == TIMELINE_SAME) {
+        node->has_diverged = false;
+        *node->identity =
+            (struct identity_peer){.has_same_history = true, .position = timeline->position};
+        identity->floor =
+            timeline->position > identity->floor ? timeline->position : identity->floor;
+        return IDENTITY_NO_NEWS;
+    }
+    const bool is_news = !node->has_diverged;
+    member_identity_forget_node(node);
+    node->has_diverged = true;
+    if (order == TIMELINE_YIELDS && member->next.phase == 0 && !was_removed(member, node) &&
+        raft_config_voters(status_of(member).config) < ESTABLISHED_VOTERS) {
+        yield_to(member, node, timeline->position);
+        return IDENTITY_YIELDED;
+    }
+    if (is_news) {
+        char id[MAP_ID_TEXT_BYTES];
+        member_say(member, MEMBER_WARNING,
+                   "Ignoring node %s, which has another history of this cluster. A data directory "
+                   "was restored or copied.",
+                   map_id_format(id, node->id.bytes));
+    }
+    return is_news ? IDENTITY_PREVAILED : IDENTITY_NO_NEWS;
+}
+
+/* Handles a leader that restored voters have elected. The node yields only if it has been part of
+ * no working cluster since startup. With several shards, all copies of one could yield, and none
+ * could then be elected. A leader of an earlier version has no timeline. Returns true if this node
+ * has yielded. */
+static bool settle_contradiction(struct member *member, const struct raft_status *status) {
+    struct member_identity *identity = member->identity;
+    const struct member_node *leader = member_node_find(member, &status->leader);
+    if (member->next.phase != 0 || leader == NULL) {
+        return false;
+    }
+    if (!identity->has_agreed && member->state.map != NULL &&
+        member->state.map->shards_count == 1 && leader->identity->position != 0 &&
+        !was_removed(member, leader)) {
+        yield_to(member, leader, leader->identity->position);
+        return true;
+    }
+    if (identity->warned_term != status->term) {
+        identity->warned_term = status->term;
+        member_say(member, MEMBER_WARNING, CONTRADICTED ".");
+    }
+    return false;
+}
+
+/* A pulse also counts, because it follows the hello, which relays may have lost. */
+bool member_withholds_wal(const struct member *member, const struct member_node *node) {
+    return member->identity->started_alone &&
+           (node->has_diverged || !(node->identity->has_same_history || node->is_heard));
+}
+
+/* ---- starting as the only voter ---- */
+
+void member_identity_open(struct member *member) {
+    if (member_votes_with(member) == 1 && member->file.outdated_index == 0) {
+        *member->identity =
+            (struct member_identity){.started_alone = true, .is_asking = true, .needs_mark = true};
+    }
+}
+
+/* Whether a member may still send its hello. One that refuses connections gets only the default
+ * timeout, which lets it dial from a new address. */
+static bool awaits_hello(const struct member *member) {
+    const uint64_t began_ms = member->identity->began_ms;
+    const uint64_t waited_ms = began_ms == 0 ? 0 : member->now_ms - began_ms;
+    const struct raft_config *config = status_of(member).config;
+    for (size_t i = 0; waited_ms < member->timing.failed_ms && i < config->count; i++) {
+        const struct member_node *node = member_node_find(member, &config->members[i].id);
+        if (node == NULL || (node != member_self(member) && !node->is_greeted &&
+                             !(node->is_dead && waited_ms >= MEMBER_NODE_TIMEOUT_MS))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Writes the mark once this node leads. If another node leads, there was a real election. */
+static void settle_mark(struct member *member) {
+    struct member_identity *identity = member->identity;
+    if (status_of(member).is_current && !identity->is_mark_proposed) {
+        identity->is_mark_proposed = propose_mark(member);
+    }
+    const struct raft_status status = status_of(member);
+    if (identity->is_mark_proposed
+            ? status.applied == status.last_index
+            : !raft_id_is_none(&status.leader) && status.role != RAFT_LEADER) {
+        identity->needs_mark = false;
+    }
+    identity->is_asking = identity->is_asking && identity->needs_mark && awaits_hello(member);
+}
+
+/* ---- a node that must not serve ---- */
+
+/* Whether the node has greeted this process, and its word counts. For a member of a cluster, that
+ * of a node outside does not. */
+static bool accepts(const struct member *member, const struct member_node *node) {
+    const struct map *map = member->state.map;
+    return node->is_greeted &&
+           (map == NULL || map->nodes_count == 1 || map_find(map, node->id.bytes) != MAP_NOBODY ||
+            raft_id_equal(&node->group, &member->file.group));
+}
+
+void member_duplicate_review(struct member *member, const struct member_node *node) {
+    if (accepts(member, node)) {
+        member->identity->refused_until_ms = 0;
+    }
+}
+
+bool member_duplicate_note(struct member *member, unsigned flags) {
+    bool is_accepted = false;
+    for (size_t i = 1; i < member->node_count; i++) {
+        is_accepted |= accepts(member, &member->nodes[i]);
+    }
+    const bool must_leave = (flags & DUPLICATE_IS_CERTAIN) != 0 &&
+                            (!is_accepted || (flags & DUPLICATE_IS_YOUNGER) != 0);
+    if (!is_accepted) {
+        member->identity->refused_until_ms = member->now_ms + member_wish_ms(member);
+    }
+    if (must_leave) {
+        member->identity->is_duplicate = true;
+        member_say(member, MEMBER_WARNING, DUPLICATE ".");
+    }
+    return must_leave;
+}
+
+const char *member_fence(const struct member *member) {
+    if (member->identity->is_duplicate) {
+        return DUPLICATE;
+    }
+    if (member->now_ms < member->identity->refused_until_ms) {
+        return REFUSED;
+    }
+    if (member->file.outdated_index != 0 || member->next.outdated_index != 0) {
+        return OUTDATED;
+    }
+    return member->peers->is_superseded ? PEERS_SUPERSEDED : NULL;
+}
+
+const char *member_identity_problem(const struct member *member) {
+    const char *fence = member_fence(member);
+    return fence == NULL && member->log != NULL && status_of(member).is_contradicted ? CONTRADICTED
+                                                                                     : fence;
+}
+
+/* Whether an election could prefer this node's data to that of another node. */
+static bool has_rival_copy(const struct member *member) {
+    const struct map_node *nodes = member->state.map->nodes;
+    bool has_rival = false;
+    MEMBER_FOR_MATES(member, i) {
+        has_rival |= nodes[i].is_in_sync || nodes[i].is_reserve;
+    }
+    return has_rival &&
+           (nodes[member_me(member)].is_in_sync || nodes[member_me(member)].is_reserve);
+}
+
+/* Lifts the fence when that is safe. If the file cannot be written, a restart repeats this. */
+static void settle_outdated(struct member *member) {
+    if (member->file.outdated_index != 0 && member->identity->is_refilled &&
+        member_me(member) != MAP_NOBODY && !has_rival_copy(member)) {
+        member->file.outdated_index = 0;
+        (void)member_file_save(member->plan.disk, &member->file);
+        member_say(member, MEMBER_NOTICE, "This node has the current cluster topology again.");
+    }
+}
+
+/* ---- events ---- */
+
+/* Computes the floor from the reachable members, so that stopping one withdraws its claim. */
+static void renew_floor(struct member *member) {
+    struct member_identity *identity = member->identity;
+    const struct member_node *newest = member_self(member);
+    for (size_t i = 1; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (member_reaches(node) && node->identity->position > newest->identity->position) {
+            newest = node;
+        }
+    }
+    identity->floor = newest->identity->position;
+    if (identity->floor > status_of(member).last_index && !identity->has_explained &&
+        member->lost_ms != 0 && member->now_ms - member->lost_ms >= member_wish_ms(member)) {
+        char id[MAP_ID_TEXT_BYTES];
+        identity->has_explained = true;
+        member_say(member, MEMBER_WARNING,
+                   "There is no leader, and node %s has a newer cluster topology than this node. "
+                   "If the voters were restored from old copies, stop them and run tarn-cluster "
+                   "recover, or site promote if that node is in the standby site.",
+                   map_id_format(id, newest->id.bytes));
+    }
+}
+
+const struct member_node *member_identity_beat(struct member *member) {
+    struct member_identity *identity = member->identity;
+    if (identity->began_ms == 0) {
+        identity->began_ms = member->now_ms;
+    }
+    if (member->log != NULL && !identity->is_refilled) {
+        renew_floor(member);
+    }
+    /* A member that was behind at its last hello may have caught up with another leader. */
+    if (identity->started_alone && member->beats % REPEAT_BEATS == 0) {
+        return &member->nodes[member->beats / REPEAT_BEATS % member->node_count];
+    }
+    return NULL;
+}
+
+bool member_identity_settle(struct member *member) {
+    struct member_identity *identity = member->identity;
+    if (member->log == NULL) {
+        identity->is_mark_proposed = false;
+        return false;
+    }
+    if (identity->needs_mark) {
+        settle_mark(member);
+    }
+    const struct raft_status status = status_of(member);
+    bool has_yielded = false;
+    if (status.is_contradicted) {
+        has_yielded = settle_contradiction(member, &status);
+    } else if (!raft_id_is_none(&status.leader) &&
+               raft_log_last_term(raft_log_of(raft_member_raft(member->log))) == status.term) {
+        identity->has_agreed = true;
+    }
+    const uint64_t outdated_index = member->file.outdated_index;
+    identity->is_refilled |= (status.is_current || status.commit_heard != 0) &&
+                             status.applied >= status.commit_heard &&
+                             status.applied >= outdated_index;
+    uint64_t floor = identity->floor > outdated_index ? identity->floor : outdated_index;
+    floor = identity->is_asking || identity->is_duplicate ||
+                    member->now_ms < identity->refused_until_ms || member->next.outdated_index != 0
+                ? UINT64_MAX
+                : floor;
+    raft_member_set_floor(member->log, identity->is_refilled ? 0 : floor);
+    settle_outdated(member);
+    return has_yielded;
+}
+
+void member_identity_forget_node(struct member_node *node) {
+    *node->identity = (struct identity_peer){.position = 0};
+    node->has_diverged = false;
+}
+
+void member_identity_forget(struct member *member) {
+    for (size_t i = 0; i < member->node_count; i++) {
+        member_identity_forget_node(&member->nodes[i]);
+    }
+    *member->identity = (struct member_identity){.is_refilled = false};
+}

@@ -1,0 +1,182 @@
+#include "base/hash/hash.h"
+#include "base/memory.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/moves/member_moves.h"
+#include "core/cluster/member/decisions/shard/member_shard.h"
+
+/* ---- another epoch, another primary: what was promised and granted in the last one is over
+ * ---- */
+
+static void epoch_set(struct member *member, uint64_t epoch) {
+    member->epoch = epoch;
+    member->lease->asks_since_ms = 0;
+    member->lease->voters_until_ms = 0;
+    member->lease->voters_ask_ms = 0;
+    if (member->handover->hand.is_active) {
+        member->handover->hand.is_active = false; /* it was done, or somebody else was faster */
+    }
+    member_sync_forget(member);
+}
+
+/* Returns the role that the topology gives this node. A fenced node has none. */
+static enum member_role_kind role_of(const struct member *member) {
+    if (member->next.generation.number != 0 || member_fence(member) != NULL) {
+        return MEMBER_WAITS;
+    }
+    const struct map_shard *shard = member_shard(member);
+    bool refuses = member->file.refused_epoch == shard->epoch;
+    if (shard->primary == member_me(member)) {
+        bool is_granted = memcmp(shard->granted, member->start.bytes, MAP_ID_BYTES) == 0;
+        return is_granted && !refuses ? MEMBER_PRIMARY : MEMBER_WAITS;
+    }
+    return refuses ? MEMBER_WAITS : MEMBER_REPLICA;
+}
+
+/* ---- telling ---- */
+
+/* A former primary has none: writes that still wait there may be missing at its successor, also if
+ * members of the successor's in-sync set had them. */
+static size_t list_peers(const struct member *member, struct raft_id *peers) {
+    const struct map *map = member->state.map;
+    size_t count = 0;
+    MEMBER_FOR_MATES(member, i) {
+        if (member->role == MEMBER_PRIMARY && map->nodes[i].is_in_sync &&
+            !member_node_at((struct member *)member, i)->mate->is_leaving) {
+            memcpy(peers[count++].bytes, map->nodes[i].id, MAP_ID_BYTES);
+        }
+    }
+    return count;
+}
+
+/* Lists the replicas that an election could choose, now or once they have joined the set. */
+static size_t list_heirs(struct member *member, struct raft_id *heirs) {
+    const struct map *map = member->state.map;
+    bool has_heirs = member->role == MEMBER_PRIMARY && member_may_move(member);
+    size_t count = 0;
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = member_node_at(member, i);
+        if (has_heirs &&
+            (map->nodes[i].is_in_sync || node->mate->is_joining || node->mate->heir_reading != 0)) {
+            heirs[count++] = node->id;
+        }
+    }
+    return count;
+}
+
+/* Lists the replicas to which a primary must not send its WAL yet. */
+static size_t list_withheld(struct member *member, struct raft_id *withheld) {
+    size_t count = 0;
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = member_node_at(member, i);
+        if (member->role == MEMBER_PRIMARY && member_withholds_wal(member, node)) {
+            withheld[count++] = node->id;
+        }
+    }
+    return count;
+}
+
+/* Describes the role, except for its lists of nodes. */
+static void role_fill(const struct member *member, struct member_role *role) {
+    const struct map *map = member->state.map;
+    const struct map_shard *shard = member_shard(member);
+    memset(role, 0, sizeof(*role)); /* so that equal ones have equal bytes */
+    role->kind = member->role;
+    role->epoch = shard->epoch;
+    role->is_paused = member->handover->hand.is_active;
+    role->quorum = shard->quorum;
+    role->is_known = member_may_move(member) && member_is_known(member);
+    if (member->role == MEMBER_REPLICA) {
+        const struct map_node *source = &map->nodes[map_source_of(map, member_me(member))];
+        memcpy(role->primary.bytes, source->id, MAP_ID_BYTES);
+        role->facts = source->facts;
+    }
+}
+
+/* Tells the role if anything of it has changed, and returns whether it has. */
+static bool role_tell(struct member *member) {
+    struct raft_id *peers = memory_alloc((size_t)3 * MAP_NODES_MAX * sizeof(*peers));
+    struct member_role *role = memory_alloc(sizeof(*role));
+    role_fill(member, role);
+    size_t count = list_peers(member, peers);
+    role->heir_count = list_heirs(member, peers + count);
+    role->withheld_count = list_withheld(member, peers + count + role->heir_count);
+    const size_t total = count + role->heir_count + role->withheld_count;
+    uint64_t hash = XXH3_64bits(role, sizeof(*role));
+    hash = XXH3_64bits_withSeed(peers, total * sizeof(*peers), hash) | 1;
+    bool is_new = hash != member->told->role_hash;
+    if (is_new) {
+        member->told->role_hash = hash;
+        role->peers = peers;
+        role->peer_count = count;
+        role->heirs = peers + count;
+        role->withheld = role->heirs + role->heir_count;
+        member->plan.outlet.role(member->plan.outlet.context, role);
+    }
+    memory_free(role);
+    memory_free(peers);
+    return is_new;
+}
+
+static void say_role(const struct member *member) {
+    static const char *const words[] = {
+        [MEMBER_WAITS] = "is waiting for the cluster to elect a primary for its shard",
+        [MEMBER_PRIMARY] = "is a primary",
+        [MEMBER_REPLICA] = "is a replica",
+    };
+    member_say((struct member *)member, MEMBER_NOTICE, "This node %s, epoch %llu.",
+               words[member->role], (unsigned long long)member->epoch);
+}
+
+/* Whether this node is fenced, and its workers still route by the topology of the old
+ * generation. */
+static bool shows_old_generation(const struct member *member) {
+    return member->role == MEMBER_WAITS && member->map != NULL &&
+           map_generation_supersedes(&member->state.map->sites.generation,
+                                     &member->map->sites.generation);
+}
+
+bool member_role_settle(struct member *member) {
+    const struct map_shard *shard = member_shard(member);
+    if (shard == NULL || shows_old_generation(member)) {
+        return false;
+    }
+    bool is_new_epoch = shard->epoch != member->epoch;
+    if (is_new_epoch) {
+        epoch_set(member, shard->epoch);
+    }
+    member_refusal_settle(member);
+    if (member->role == MEMBER_PRIMARY && member_fence(member) != NULL) {
+        /* As after a restart, only an election can make this node a primary again. */
+        member->plan.outlet.draw(member->plan.outlet.context, member->start.bytes, RAFT_ID_BYTES);
+    }
+    enum member_role_kind role = role_of(member);
+    bool is_new = role != member->role || is_new_epoch;
+    if (is_new && member->lease->lease_until_ms != 0) {
+        member->lease->lease_until_ms = 0;
+        member->plan.outlet.lease(member->plan.outlet.context, 0);
+    }
+    if (role != member->role) {
+        member->replication.is_stopped = false; /* until the replication says so in this role */
+    }
+    ASSERT(role == MEMBER_WAITS || member_fence(member) == NULL);
+    ASSERT(role == MEMBER_PRIMARY || member->lease->lease_until_ms == 0);
+    member->role = role;
+    if (is_new && member_fence(member) == NULL) {
+        say_role(member);
+    }
+    bool is_told = role_tell(member);
+    if (is_new) {
+        member->is_beating = true; /* who is concerned hears of it at once */
+    }
+    return is_told;
+}
+
+void member_shard_forget(struct member *member) {
+    for (size_t i = 0; i < member->node_count; i++) {
+        member->nodes[i].election->missing_epoch = 0;
+        member->nodes[i].election->proposed_ms = 0;
+    }
+    member_sync_forget(member);
+    member->epoch = 0;
+}

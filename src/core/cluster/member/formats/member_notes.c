@@ -1,0 +1,31 @@
+#include "core/cluster/member/formats/member_notes.h"
+
+/* A note's ID is the group's, with the key in its last byte. */
+#define KEY_OFFSET (RAFT_ID_BYTES - 1)
+
+void notes_read(const struct member_state *state, unsigned first_key, struct note *notes,
+                size_t count) {
+    memset(notes, 0, count * sizeof(*notes));
+    for (size_t i = 0; i < state->ticket_count; i++) {
+        const struct member_ticket *ticket = &state->tickets[i];
+        const unsigned key = ticket->node.bytes[KEY_OFFSET];
+        if (key >= first_key && key - first_key < count &&
+            memcmp(ticket->node.bytes, state->map->group, KEY_OFFSET) == 0) {
+            notes[key - first_key] =
+                (struct note){.major = ticket->session, .minor = ticket->number};
+        }
+    }
+}
+
+struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note) {
+    ASSERT(key <= UINT8_MAX);
+    struct member_entry entry = {
+        .kind = MEMBER_ENTRY_CHANGES, .session = note.major, .number = note.minor};
+    memcpy(entry.asker.bytes, state->map->group, KEY_OFFSET);
+    entry.asker.bytes[KEY_OFFSET] = (unsigned char)key;
+    return entry;
+}
+
+bool notes_may_vanish(const struct member_state *state) {
+    return state->ticket_count > (size_t)MEMBER_TICKETS_MAX / 4 * 3;
+}

@@ -1,0 +1,36 @@
+/* Notes: a few numbers in a group's replicated state, which every released version stores and
+ * passes on without understanding them. So a note needs no feature level, and allows downgrades.
+ *
+ * A note is the ticket (member_state.h) of a node that does not exist. That node's ID is derived
+ * from the group's, so a group that is created from this state begins without notes. As with any
+ * ticket, an entry applies only if its numbers are higher than the stored ones.
+ *
+ * Pure functions.
+ */
+#ifndef TARN_MEMBER_MEMBER_NOTES_H
+#define TARN_MEMBER_MEMBER_NOTES_H
+
+#include "core/cluster/member/formats/member_state.h"
+
+/* Permanent. */
+enum note_key {
+    NOTE_STANDING = 0,   /* peers/peers_provisional.c */
+    NOTE_TIMELINE = 128, /* the first of TIMELINE_MARKS_MAX keys: identity/timeline.h */
+};
+
+/* Both numbers are 0 in a note that was never written. */
+struct note {
+    uint64_t major;
+    uint64_t minor;
+};
+
+/* Reads the notes with `count` consecutive keys. The state may be empty. */
+void notes_read(const struct member_state *state, unsigned first_key, struct note *notes,
+                size_t count);
+/* Returns an entry that writes the note. */
+struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note);
+/* Whether the table of tickets is nearly full. All notes are dropped when it overflows, which takes
+ * MEMBER_TICKETS_MAX different nodes. */
+bool notes_may_vanish(const struct member_state *state);
+
+#endif

@@ -1,0 +1,105 @@
+/* The requests of member.h. Each goes to its part, and then all parts settle. */
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/config/member_deletions.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
+#include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/joining/member_join.h"
+#include "core/cluster/member/decisions/shard/member_shard.h"
+#include "core/cluster/member/decisions/sites/member_sites.h"
+#include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/step/member_step.h"
+
+static void advance_clock(struct member *member, uint64_t now_ms) {
+    member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
+}
+
+void member_want_features(struct member *member, uint16_t features, uint64_t now_ms) {
+    member_features_propose(member, features);
+    member_tick(member, now_ms);
+}
+
+void member_databases_tell(struct member *member, uint32_t filled, uint64_t now_ms) {
+    if (member_databases_propose(member, filled, now_ms)) {
+        member_tick(member, now_ms);
+    }
+}
+
+void member_refresh(struct member *member, uint64_t ticket, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_refresh_begin(member, ticket);
+    member_settle(member);
+}
+
+void member_promote_site(struct member *member, uint64_t ticket, bool is_forced, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    if (member_promote_site_begin(member, ticket, is_forced)) {
+        member_settle(member);
+    }
+}
+
+bool member_duplicate_told(struct member *member, unsigned flags) {
+    const bool must_leave = member_duplicate_note(member, flags);
+    member_settle(member);
+    return must_leave;
+}
+
+void member_overrides_change(struct member *member, uint64_t ticket, struct span changes,
+                             uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_overrides_change_begin(member, ticket, changes);
+    member_settle(member);
+}
+
+void member_overrides_applied(struct member *member, uint64_t version, uint64_t now_ms) {
+    member_overrides_note_applied(member, version);
+    member_tick(member, now_ms);
+}
+
+void member_deletions_checked(struct member *member, struct span needed, uint64_t now_ms) {
+    member_deletions_end_check(member, needed);
+    member_tick(member, now_ms);
+}
+
+void member_fail_over(struct member *member, uint64_t ticket, enum member_failover how,
+                      uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_fail_over_begin(member, ticket, how);
+    member_settle(member);
+}
+
+void member_leave(struct member *member, uint64_t ticket, uint64_t timeout_ms, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_leave_begin(member, ticket, timeout_ms);
+    member_settle(member);
+}
+
+void member_stay(struct member *member, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_leave_cancel(member);
+}
+
+void member_step_down(struct member *member, uint64_t ticket, uint16_t slot, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_step_down_begin(member, ticket, slot);
+    member_settle(member);
+}
+
+void member_meet(struct member *member, uint64_t ticket, const struct member_meeting *meeting,
+                 uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_meet_begin(member, ticket, meeting);
+    member_settle(member);
+}
+
+void member_reset(struct member *member, uint64_t ticket, bool is_hard, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    if (member_reset_begin(member, ticket, is_hard)) {
+        member_settle(member);
+    }
+}
+
+void member_override(struct member *member, uint64_t ticket, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    member_override_begin(member, ticket);
+    member_settle(member);
+}
