@@ -14,13 +14,11 @@
 struct balancing *balancing_new(struct world *world) {
     struct balancing *balancing = memory_alloc_zeroed(sizeof(*balancing));
     balancing->world = world;
-    world->balance = (struct balance_settings){.threshold_percent = 10,
-                                               .moves_max = 2,
-                                               .period_ms = BALANCING_PERIOD_MS,
-                                               .rate_max = RATE_MAX};
+    world->balance.moves_max = 2;
+    world->balance.period_ms = BALANCING_PERIOD_MS;
+    world->balance.rate_max = RATE_MAX;
     for (size_t i = 0; i < world->count; i++) {
         world->nodes[i].features = FEATURES_MOVES;
-        world->nodes[i].weight = 100;
     }
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         balancing->bytes[slot] = BALANCING_SLOT_BYTES;

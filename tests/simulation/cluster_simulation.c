@@ -474,14 +474,13 @@ static bool end(struct world *world, struct figures *figures) {
 static bool run(uint64_t seed, struct figures *figures) {
     struct random random;
     random_seed(&random, seed);
-    struct world *world = world_new(seed, 3 + random_below(&random, NODES_MAX - 2));
+    struct world *world = world_new_varied(seed, 3 + random_below(&random, NODES_MAX - 2));
     size_t primaries = 1 + world_below(world, world->count / 2);
     world->network.keeps_order = true; /* as links do */
     world->quorum = (uint16_t)(1 + world_below(world, 2));
     world->voters = (uint16_t[]){0, 3, 5}[world_below(world, 3)];
     world->names_no_zones = world_below(world, 2) == 0;
     world->hosts = world->names_no_zones ? 3 : 0;
-    world->migrates_replicas = seed % 2 == 0;
     meet_all(world, primaries);
     form_shards(world, primaries);
     changes_follow(world, 1, &figures->views_ms);
@@ -539,7 +538,6 @@ static bool run_balancing(uint64_t seed, struct figures *figures) {
     size_t primaries = world->count / 2;
     world->network.keeps_order = true;
     world->quorum = (uint16_t)(1 + world_below(world, 2));
-    world->migrates_replicas = true;
     balancing->noise_percent = 10;
     world->count--;
     meet_all(world, primaries);
@@ -597,7 +595,7 @@ static void move_under_faults(struct world *world, struct figures *figures) {
 
 /* The last node joins while slots move. */
 static bool run_moves(uint64_t seed, struct figures *figures) {
-    struct world *world = world_new(seed, 5 + seed % (NODES_MAX - 4));
+    struct world *world = world_new_varied(seed, 5 + seed % (NODES_MAX - 4));
     for (size_t i = 0; i < world->count; i++) {
         world->nodes[i].features = FEATURES_KNOWN;
     }
@@ -637,7 +635,7 @@ static void faults_before_freeze(struct world *world) {
 }
 
 static bool run_lasting(uint64_t seed, struct figures *figures) {
-    struct world *world = world_new(seed, 3 + seed % (NODES_MAX - 2));
+    struct world *world = world_new_varied(seed, 3 + seed % (NODES_MAX - 2));
     for (size_t i = 0; i < world->count; i++) {
         world->nodes[i].features = FEATURES_KNOWN;
     }
@@ -665,7 +663,7 @@ static bool run_lasting(uint64_t seed, struct figures *figures) {
 /* Breaks one node in an otherwise healthy cluster: see cluster_progress.h. */
 static bool run_progress(uint64_t seed, struct figures *figures) {
     const size_t primaries = 1 + seed % 2;
-    struct world *world = world_new(seed, 3 * primaries);
+    struct world *world = world_new_varied(seed, 3 * primaries);
     for (size_t i = 0; i < world->count; i++) {
         world->nodes[i].features = FEATURES_KNOWN;
     }
@@ -769,7 +767,7 @@ static void large_voters(struct world *world, uint64_t *longest_ms) {
 }
 
 static bool run_large(uint64_t seed, struct figures *figures) {
-    struct world *world = world_new(seed, LARGE_NODES + 1);
+    struct world *world = world_new_varied(seed, LARGE_NODES + 1);
     world->network.keeps_order = true;
     world->quorum = 1;
     world->voters = 3;

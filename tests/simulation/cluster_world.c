@@ -5,6 +5,7 @@
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/store/features.h"
+#include "tests/simulation/cluster_defaults.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -167,12 +168,7 @@ static struct member_plan plan_of(struct node *node) {
         .disk = &node->disk,
         .seed = world->seed * 100000 + node->number * 1000 + node->starts,
         .allocate_bytes = ALLOCATE_BYTES,
-        .settings = {.node_timeout_ms = world->node_timeout_ms,
-                     .voters = world->voters,
-                     .quorum = world->quorum,
-                     .migrates_replicas = world->migrates_replicas,
-                     .migration_barrier = 1,
-                     .balance = world->balance},
+        .settings = world->settings,
         .features = node->features,
         .peers = node->peers,
         .shares_config = world->shares_config,
@@ -191,6 +187,11 @@ static struct member_plan plan_of(struct node *node) {
                    .offload = outlet_offload,
                    .await_offload = outlet_await_offload},
     };
+    plan.settings.node_timeout_ms = world->node_timeout_ms;
+    plan.settings.voters = world->voters;
+    plan.settings.quorum = world->quorum;
+    plan.settings.migrates_replicas = world->migrates_replicas;
+    plan.settings.balance = world->balance;
     plan.settings.balance.weight = node->weight;
     memcpy(plan.settings.site, node->site, MAP_SITE_BYTES);
     if (!world->names_no_zones) {
@@ -297,6 +298,16 @@ void world_wipe(struct node *node) {
     }
 }
 
+/* Makes these the settings of all nodes that start later. */
+static void adopt_settings(struct world *world, struct member_settings settings) {
+    world->settings = settings;
+    world->node_timeout_ms = settings.node_timeout_ms;
+    world->voters = settings.voters;
+    world->quorum = settings.quorum;
+    world->migrates_replicas = settings.migrates_replicas;
+    world->balance = settings.balance;
+}
+
 struct world *world_new(uint64_t seed, size_t count) {
     struct world *world = memory_alloc_zeroed(sizeof(*world));
     world->seed = seed;
@@ -306,10 +317,12 @@ struct world *world_new(uint64_t seed, size_t count) {
     world->nodes = memory_alloc_zeroed(count * sizeof(*world->nodes));
     random_seed(&world->random, seed);
     network_init(&world->network, seed);
+    adopt_settings(world, defaults_read());
     for (size_t i = 0; i < count; i++) {
         struct node *node = &world->nodes[i];
         node->world = world;
         node->number = i;
+        node->weight = world->balance.weight;
         node->port = (uint16_t)(7000 + i);
         node->features = seed % 2 == 0 || i % 3 != 0;
         node->clock_base = world_below(world, 100000);
@@ -317,6 +330,12 @@ struct world *world_new(uint64_t seed, size_t count) {
         node->simulated = simulated_disk_new(seed + i);
         node->disk = simulated_disk_interface(node->simulated);
     }
+    return world;
+}
+
+struct world *world_new_varied(uint64_t seed, size_t count) {
+    struct world *world = world_new(seed, count);
+    adopt_settings(world, defaults_vary(seed));
     return world;
 }
 

@@ -85,7 +85,8 @@ struct world {
     uint64_t now_ms;
     struct node *nodes;
     size_t count;
-    size_t made; /* nodes: those behind `count` take no part */
+    size_t made;                     /* nodes: those behind `count` take no part */
+    struct member_settings settings; /* fields of the same name in the world take precedence */
     uint16_t quorum;
     uint16_t voters;
     uint64_t node_timeout_ms; /* 0: the default */
@@ -124,7 +125,10 @@ struct world {
     uint64_t lost; /* acknowledged by one alone, and gone: allowed */
 };
 
+/* Creates stopped nodes with the server's default settings. */
 struct world *world_new(uint64_t seed, size_t count);
+/* Likewise, but the seed changes some settings: cluster_defaults.h. */
+struct world *world_new_varied(uint64_t seed, size_t count);
 void world_free(struct world *world);
 void world_print(struct world *world);
 bool world_that(struct world *world, bool holds, const char *what);

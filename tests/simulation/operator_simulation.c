@@ -67,7 +67,7 @@ static bool is_healthy(const struct node *nodes, size_t count) {
         }
         const struct map_node *member = &map->nodes[place];
         if (!member->is_in_sync || member->has_failed || node->role == MEMBER_WAITS ||
-            world_status(node).voters != ((count - 1) | 1) ||
+            world_status(node).voters != (node->world->voters == 3 ? 3 : (count - 1) | 1) ||
             map_shard_nodes(map, member->shard) != COPIES ||
             world_may_serve(node) != map_is_primary(map, place)) {
             return false;
@@ -273,6 +273,7 @@ static void restore_a_majority_without_the_rest(struct run *run) {
 /* A shard whose copies all gave up their Raft logs could never elect a primary. */
 static void restore_a_majority_of_two_shards(struct run *run) {
     struct world *world = run->world;
+    world->voters = 0;
     if (!forms(run, NODES_MAX)) {
         return;
     }
@@ -454,6 +455,7 @@ static void resolve_a_name_to_another_cluster(struct run *run) {
 
 static void stop_both_replicas(struct run *run) {
     struct world *world = run->world;
+    world->voters = 0; /* Two of three voters could be among the replicas. */
     world->quorum = world->seed % 4 == 0 ? 2 : 3;
     if (!forms(run, NODES_MAX)) {
         return;
@@ -490,11 +492,10 @@ static void rename_the_site(struct run *run) {
 /* ---- seeds ---- */
 
 static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
-    struct world *world = world_new(seed, NODES_MAX);
+    struct world *world = world_new_varied(seed, NODES_MAX);
     struct run run = {.world = world};
     world->quorum = 2;
     world->node_timeout_ms = seed % 3 == 0 ? 3000 : 0;
-    world->migrates_replicas = true;
     world->shares_config = true;
     world->network.keeps_order = true;
     world->ends_silent_links = true;

@@ -524,11 +524,11 @@ static void use_two_sites(struct run *run) {
 static bool run_world(uint64_t seed, struct totals *totals, void (*scenario)(struct run *run)) {
     const size_t count =
         scenario == use_two_sites ? NODES_MAX : (size_t[]){3, 6, 4, 3, 9, 5}[seed % 6];
-    struct world *world = world_new(seed, count);
+    struct world *world = world_new_varied(seed, count);
     struct run run = {.world = world, .totals = totals};
     world->quorum = 2;
-    world->migrates_replicas = seed % 5 != 0;
     world->voters = scenario == destroy ? 0 : 3;
+    world->shares_config = seed % 7 != 0;
     world->network.keeps_order = true;
     world->ends_silent_links = true;
     for (size_t i = 0; i < world->count; i++) {

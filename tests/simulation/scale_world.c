@@ -9,6 +9,7 @@
 #include "core/cluster/member/formats/member_file.h"
 #include "core/cluster/member/formats/member_state.h"
 #include "core/store/features.h"
+#include "tests/simulation/cluster_defaults.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -164,24 +165,10 @@ static uint64_t outlet_wall_ms(void *context) {
 
 /* ---- slots ---- */
 
-static struct member_settings settings_of(const struct scale_world *world) {
-    return (struct member_settings){
-        .quorum = 1,
-        .migrates_replicas = true,
-        .migration_barrier = 1,
-        .balance = {.mode = world->balance,
-                    .weight = 100,
-                    .threshold_percent = 10,
-                    .moves_max = 8,
-                    .period_ms = 250},
-    };
-}
-
 void scale_balance(struct scale_world *world, enum balance_mode mode) {
-    world->balance = mode;
-    const struct member_settings settings = settings_of(world);
+    world->settings.balance.mode = mode;
     for (uint16_t i = 0; i < world->count; i++) {
-        member_set_settings(world->nodes[i].member, &settings, world->now_ms);
+        member_set_settings(world->nodes[i].member, &world->settings, world->now_ms);
     }
 }
 
@@ -374,7 +361,7 @@ void scale_start(struct scale_node *node) {
         .disk = &node->disk,
         .seed = random_next(&world->random),
         .facts = facts_of(node),
-        .settings = settings_of(world),
+        .settings = world->settings,
         .features = FEATURES_KNOWN,
         .outlet = {.context = node,
                    .send = outlet_send,
@@ -501,6 +488,10 @@ static void fill_disks(struct scale_world *world, uint16_t members) {
 struct scale_world *scale_new(uint64_t seed, uint16_t members, uint16_t count) {
     struct scale_world *world = memory_alloc_zeroed(sizeof(*world));
     world->seed = seed;
+    world->settings = defaults_vary(seed);
+    world->settings.voters = 0; /* as on the prepared disks */
+    world->settings.balance.moves_max = 8;
+    world->settings.balance.period_ms = 250;
     random_seed(&world->random, seed);
     world->now_ms = FIRST_MS;
     world->count = count;

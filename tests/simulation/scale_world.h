@@ -56,7 +56,7 @@ struct scale_world {
     uint64_t now_ms;
     struct scale_node *nodes;
     uint16_t count;
-    enum balance_mode balance;
+    struct member_settings settings;
     uint64_t moves;                                   /* that were committed */
     size_t wishes;                                    /* that wait for their answers */
     bool shows_log;                                   /* CLUSTER_SIMULATION_LOG is set */

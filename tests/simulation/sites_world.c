@@ -171,13 +171,12 @@ struct sites *sites_new(uint64_t seed, struct sites_totals *totals) {
     /* Copies of each shard in the two sites. Four copies give a site the most voters possible. */
     static const size_t layouts[][2] = {{2, 2}, {1, 1}, {2, 2}, {2, 1}, {1, 2}, {2, 3}, {4, 2}};
     const size_t *copies = layouts[seed % (sizeof(layouts) / sizeof(layouts[0]))];
-    struct world *world = world_new(seed, SITES_SHARDS * (copies[0] + copies[1]));
+    struct world *world = world_new_varied(seed, SITES_SHARDS * (copies[0] + copies[1]));
     struct sites *sites = memory_alloc_zeroed(sizeof(*sites));
     sites->world = world;
     sites->totals = totals;
     world->quorum = copies[0] > 1 && copies[1] > 1 ? (uint16_t)(1 + world_below(world, 2)) : 1;
     world->ends_silent_links = world_below(world, 4) != 0;
-    world->migrates_replicas = seed % 5 != 0;
     world->is_split = true; /* The checks of sites_protocol.c tell the generations apart. */
     FOR_NODES(sites, node) {
         world->network.zones[node->number] = node->number >= SITES_SHARDS * copies[0];

@@ -150,7 +150,7 @@ static uint64_t await_recovery(struct run *run) {
 
 static bool run_cluster(uint64_t seed, size_t nodes, struct totals *totals) {
     const enum fault fault = (enum fault)((seed + nodes) % FAULTS);
-    struct world *world = world_new(seed * NODES_MAX + nodes, nodes);
+    struct world *world = world_new_varied(seed * NODES_MAX + nodes, nodes);
     struct run run = {.world = world, .shards = nodes / COPIES};
     world->quorum = 2;
     world->ends_silent_links = true;

@@ -22,6 +22,7 @@
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/cluster/cluster_scripts.h"
+#include "node/cluster/member_options.h"
 #include "node/cluster/sentinel.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
@@ -99,10 +100,6 @@ struct map_ports cluster_announced_ports(const struct options *options) {
     };
 }
 
-static uint16_t small(int64_t number) {
-    return (uint16_t)(number > UINT16_MAX ? UINT16_MAX : number);
-}
-
 /* Derives the settings of the cluster bus from the options. */
 static void links_read(const struct options *options, struct cluster_links_settings *settings) {
     int64_t timeout_ms = options->cluster.node_timeout_ms;
@@ -125,32 +122,11 @@ static void links_read(const struct options *options, struct cluster_links_setti
              options->server.bind_source_addr);
 }
 
-static struct balance_settings balance_read(const struct cluster_options *options) {
-    return (struct balance_settings){
-        .mode = (enum balance_mode)options->rebalance,
-        .weight = small(options->rebalance_weight),
-        .threshold_percent = small(options->rebalance_threshold),
-        .moves_max = small(options->rebalance_moves),
-        .period_ms = (uint32_t)options->rebalance_period_ms,
-        .rate_max = (uint64_t)options->rebalance_rate,
-    };
-}
-
+/* Collects the options that the cluster thread needs. */
 void cluster_settings_read(const struct cluster_seat *seat, struct cluster_settings *settings) {
     ASSERT(node_is_stopped(&seat->server->node));
-    const struct cluster_options *options = &seat->server->options->cluster;
-    int64_t quorum = seat->server->options->worker.write_quorum;
-    *settings = (struct cluster_settings){
-        .member = {.node_timeout_ms = (uint64_t)options->node_timeout_ms,
-                   .voters = small(options->voters),
-                   .quorum = small(quorum < 1 ? 1 : quorum),
-                   .no_failover = options->replica_no_failover,
-                   .migrates_replicas = options->allow_replica_migration,
-                   .migration_barrier = small(options->migration_barrier),
-                   .balance = balance_read(options),
-                   .ports = cluster_announced_ports(seat->server->options)},
-    };
-    map_site_name_set(settings->member.site, span_of_string(options->site));
+    *settings = (struct cluster_settings){.member = member_options_read(seat->server->options)};
+    settings->member.ports = cluster_announced_ports(seat->server->options);
     facts_read(seat, &settings->facts);
     links_read(seat->server->options, &settings->links);
     settings->links.trials = seat->trials;

@@ -1,0 +1,36 @@
+#include "node/cluster/member_options.h"
+
+#include "core/cluster/map/map_sites.h"
+
+/* Clamps an option to 16 bits. */
+static uint16_t small(int64_t number) {
+    return (uint16_t)(number > UINT16_MAX ? UINT16_MAX : number);
+}
+
+/* Returns the balancer's settings. */
+static struct balance_settings balance_read(const struct cluster_options *options) {
+    return (struct balance_settings){
+        .mode = (enum balance_mode)options->rebalance,
+        .weight = small(options->rebalance_weight),
+        .threshold_percent = small(options->rebalance_threshold),
+        .moves_max = small(options->rebalance_moves),
+        .period_ms = (uint32_t)options->rebalance_period_ms,
+        .rate_max = (uint64_t)options->rebalance_rate,
+    };
+}
+
+struct member_settings member_options_read(const struct options *options) {
+    const struct cluster_options *cluster = &options->cluster;
+    const int64_t quorum = options->worker.write_quorum;
+    struct member_settings settings = {
+        .node_timeout_ms = (uint64_t)cluster->node_timeout_ms,
+        .voters = small(cluster->voters),
+        .quorum = small(quorum < 1 ? 1 : quorum),
+        .no_failover = cluster->replica_no_failover,
+        .migrates_replicas = cluster->allow_replica_migration,
+        .migration_barrier = small(cluster->migration_barrier),
+        .balance = balance_read(cluster),
+    };
+    map_site_name_set(settings.site, span_of_string(cluster->site));
+    return settings;
+}
