@@ -1,5 +1,6 @@
 /* Members in two sites: the stored and announced generation, and races that the random faults of
  * sites_simulation rarely produce. The checks of that simulation apply here too. */
+#include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/store/features.h"
 #include "tests/simulation/sites_world.h"
 #include "tests/unit/unit.h"
@@ -49,7 +50,7 @@ static struct member_node *follower_at_primary(void) {
 
 static bool is_follower_dismissed(const struct sites *unused) {
     (void)unused;
-    return follower_at_primary()->copy.is_dismissed;
+    return follower_at_primary()->copy->is_dismissed;
 }
 
 /* Stops the follower, and runs until the primary proposes that it is no longer complete. */
@@ -130,7 +131,7 @@ START_TEST(a_node_acknowledges_nothing_from_its_dismissal_on) {
     ck_assert(known(follower)->is_complete);
     ck_assert(!report_ahead());
     sites_run(sites, WORLD_TURN_MS);
-    follower_at_primary()->copy.report.flags = 0; /* It does not become complete again. */
+    follower_at_primary()->copy->report.flags = 0; /* It does not become complete again. */
     sites_run(sites, 100);
     ck_assert(!known(follower)->is_complete);
     ck_assert(!report_ahead());
