@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from . import sanitizers
 from .manifest import Cost
 from .results import Result, judge
 from .schedule import Job, next_job
@@ -23,12 +24,6 @@ from .schedule import Job, next_job
 LOGS = Path("build/logs")
 SAMPLE_SECONDS = 0.25
 LOW_PRIORITY = 10
-SANITIZER_OPTIONS = {
-    "ASAN_OPTIONS": "allocator_may_return_null=1:detect_stack_use_after_return=1:quarantine_size_mb=16"
-                    ":malloc_context_size=12",
-    "UBSAN_OPTIONS": "print_stacktrace=1",
-    "TSAN_OPTIONS": "allocator_may_return_null=1:second_deadlock_stack=1:allow_addr2line=1",
-}
 
 
 def sessions() -> dict[int, list[int]]:
@@ -59,8 +54,7 @@ class Process:
         self.started = time.monotonic()
         self.servers = 0
         self.is_late = False
-        # Reports go to files, because a test may discard the standard error of its servers.
-        reports = {name: f"log_path='{self.logs}/report':{options}" for name, options in SANITIZER_OPTIONS.items()}
+        reports = sanitizers.environment(self.logs)
         priority = 0 if job.compiles or job.cost.servers > 0 else LOW_PRIORITY
         with open(self.logs / "output", "wb") as output:
             self.child = subprocess.Popen(  # pylint: disable=consider-using-with
@@ -103,8 +97,7 @@ class Process:
         output = (self.logs / "output").read_text(errors="replace")
         if self.is_late:
             output += f"\nkilled after {cost.seconds:.0f} s (PROGRAM_TIMEOUT_SECONDS)\n"
-        reports = [path.read_text(errors="replace") for path in sorted(self.logs.glob("report.*"))]
-        return judge(self.job, cost, self.child.returncode, output, reports)
+        return judge(self.job, cost, self.child.returncode, output, sanitizers.reports(self.logs))
 
 
 def run(jobs: list[Job], cores: int, timeout_seconds: float, report: Callable[[Result], None]) -> None:

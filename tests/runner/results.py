@@ -12,8 +12,6 @@ from .schedule import Job
 CHECK_COUNTS = re.compile(r"^\d+%: Checks: (\d+), Failures: (\d+), Errors: (\d+)$", re.MULTILINE)
 PLAIN_COUNTS = re.compile(r"^(\d+) passed, (\d+) failed$", re.MULTILINE)
 SKIP = re.compile(r"^ *skipped: (.*)", re.MULTILINE)
-# Some tests make an allocation fail on purpose.
-EXPECTED_WARNING = re.compile(r".*WARNING: .*Sanitizer failed to allocate .*\n?")
 OUTPUT_LINES_MAX = 200
 REPORT_LINES_MAX = 60
 
@@ -46,9 +44,8 @@ def judge(job: Job, cost: Cost, status: int, output: str, reports: list[str]) ->
         result.failed = max(result.failed, 1)
     lines = output.splitlines()[-OUTPUT_LINES_MAX:]
     for report in reports:
-        if errors := EXPECTED_WARNING.sub("", report).splitlines():
-            result.failed += 1
-            lines += errors[:REPORT_LINES_MAX]
+        result.failed += 1
+        lines += report.splitlines()[:REPORT_LINES_MAX]
     if result.failed:
         result.details = "\n    | ".join([f"  {job.name}: FAILED in stage {job.stage}, exit status {status}", *lines])
     return result
