@@ -25,6 +25,7 @@ PACKAGES = {
     "scenarios": "servers tls",
     "cluster": "servers cluster tls",
     "sites": "servers cluster tls",
+    "soak": "servers cluster kubernetes tls",
     "monitoring": "servers cluster monitoring tls",
     "applications": "servers clients cluster applications",
     "page": "page",

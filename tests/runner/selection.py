@@ -51,7 +51,7 @@ def of_stage(rows: list[Row], word: str) -> list[Run]:
     sanitizer = word.removesuffix("-all")
     if sanitizer in SANITIZERS:
         return [Run(row, sanitizer, word) for row in rows
-                if sanitizer in MATRICES[row.matrix] or (word != sanitizer and row.stage == "integration")]
+                if sanitizer in MATRICES[row.matrix] or (word != sanitizer and row.stage in ("integration", "cluster"))]
     if word == "all":
         return [plain(row) for row in rows] + of_stage(rows, "thread") + of_stage(rows, "address")
     if word == "rest":
