@@ -95,6 +95,10 @@ bool headroom_fits(size_t bytes) {
     return fits(bytes, atomic_load(&address_limit));
 }
 
+bool headroom_fits_with_spare(size_t bytes, size_t spare_address_bytes) {
+    return headroom_fits(bytes + spare_address_bytes / ADDRESSES_PER_BYTE);
+}
+
 bool headroom_has_pages(size_t bytes) {
     return fits(bytes, 0);
 }

@@ -2,8 +2,8 @@
 
 /* A generous estimate of what a log record adds to each argument of its command. */
 #define ARGUMENT_OVERHEAD_BYTES 16
-/* headroom_fits() reserves six addresses for each byte, and two readers of a batch need two. */
-#define READER_ADDRESS_DIVISOR 3
+/* Address space is left for this many readers of the WAL, each with a copy of the batch. */
+#define READERS 2
 
 /* The size of a batch. */
 struct batch_size {
@@ -26,8 +26,8 @@ static bool fits(const struct worker *worker, struct batch_size size) {
     const size_t growth_bytes = (size.buffer_bytes - worker->batch.bytes.length) +
                                 (headroom_next_check(size.bytes) - size.bytes);
     return state->log == NULL ||
-           (headroom_fits(copied_bytes + growth_bytes + size.bytes / READER_ADDRESS_DIVISOR +
-                          HEADROOM_SMALL_BYTES) &&
+           (headroom_fits_with_spare(copied_bytes + growth_bytes + HEADROOM_SMALL_BYTES,
+                                     READERS * size.bytes) &&
             headroom_has_pages(size.bytes + growth_bytes));
 }
 
