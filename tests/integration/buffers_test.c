@@ -552,6 +552,38 @@ START_TEST(published_messages_evict_no_keys) {
 }
 END_TEST
 
+/* Publishes a message, and returns how many bus links were closed for their send buffers. */
+static long long publish_and_count_closed_links(redisContext *client) {
+    ck_assert_str_eq(client_ask_with(client, "PUBLISH c", MIB).bytes, ":0");
+    redisReply *reply = redisCommand(client, "CLUSTER INFO");
+    const char *field = strstr(reply->str, "total_cluster_links_buffer_limit_exceeded:");
+    ck_assert_ptr_nonnull(field);
+    const long long count = strtoll(strchr(field, ':') + 1, NULL, 10);
+    freeReplyObject(reply);
+    return count;
+}
+
+START_TEST(a_lack_of_memory_closes_the_bus_link_to_a_stopped_node) {
+    char root[UNIT_FOLDER_BYTES];
+    char options[UNIT_FOLDER_BYTES + 128];
+    struct server nodes[2];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/memory.max", "1048576\n"});
+    (void)snprintf(options, sizeof(options),
+                   NO_WAL " --cluster-node-timeout 30000 --control-group-root %s", root);
+    faces_start(nodes, 2, options);
+    faces_form(nodes, 2, 2);
+    redisContext *client = server_connect(&nodes[0]);
+    server_pause(&nodes[1]);
+    eventually_int(publish_and_count_closed_links(client), >, 0);
+    server_expect_log(&nodes[0], "not enough memory for its send buffer");
+    server_resume(&nodes[1]);
+    redisFree(client);
+    nodes_stop(nodes, 2);
+    mock_groups_remove(root);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         maxmemory_bounds_repetitions_but_no_other_result,
@@ -568,6 +600,7 @@ int main(void) {
         an_idle_wal_frees_its_buffers,
         the_copy_limit_is_checked_before_copying,
         published_messages_evict_no_keys,
+        a_lack_of_memory_closes_the_bus_link_to_a_stopped_node,
     };
     return unit_run(unit_suite("buffers", tests, UNIT_COUNT(tests)));
 }
