@@ -132,6 +132,21 @@ class Rewinds(unittest.TestCase):
             self.fail_back(cluster)
             self.assertLess(take_peak_mib(old) - before_mib, 40)
 
+    def test_slots_that_were_large_at_different_times_do_not_add_up(self) -> None:
+        config = f"{CONFIG}workers 2\ncluster-node-timeout 1000\nauto-aof-rewrite-percentage 0"
+        with TwoSites(config=config, round_trip_ms=2) as cluster:
+            cluster.form()
+            old = cluster.east.primary()
+            for key in ("earlier", "later"):
+                old.ask("DEL", "earlier")
+                for _ in range(40):
+                    old.ask("RPUSH", key, *["x" * 1024] * 1024)
+            cut_off(cluster)
+            old.ask("RPUSH", "earlier", "lost")
+            self.fail_back(cluster)
+            self.assertIn("Rewinding 1 slots", old.log())
+            self.assertIn("Rewound 16384 slots", old.log())
+
     def test_traffic_is_bounded_and_lost_writes_can_be_replayed(self) -> None:
         with TwoSites(copies=(2, 1), config=CONFIG) as cluster:
             cluster.form()

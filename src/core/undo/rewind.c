@@ -85,7 +85,8 @@ struct rewind {
     struct snapshot_reader *snapshot; /* NULL: the WAL begins with an empty data set */
     const struct slot_set *slots;
     struct slot_set unfinished; /* slots whose snapshots have not replaced their data yet */
-    bool needs_all_slots;       /* the replay has stopped at a flush or swap */
+    bool needs_all_slots;       /* the replay has stopped at a flush or swap, or for memory */
+    size_t unchecked_bytes;     /* passed on since the last check of the memory */
     struct buffer chunk;
     struct buffer selected; /* the part of a chunk or record batch that the target gets */
 };
@@ -96,6 +97,26 @@ static bool keep_pace(const struct rewind_plan *plan) {
         return true;
     }
     buffer_append_string(plan->report, PAST_GIVEN_UP);
+    return false;
+}
+
+/* Counts the selected records, and returns false if the target lacks the memory for them. */
+static bool check_memory(struct rewind *rewind) {
+    const struct rewind_plan *plan = rewind->plan;
+    rewind->unchecked_bytes += rewind->selected.length;
+    if (plan->has_memory == NULL || rewind->unchecked_bytes < plan->memory_check_bytes) {
+        return true;
+    }
+    rewind->unchecked_bytes = 0;
+    const bool is_partial = slot_set_count(rewind->slots) < SLOTS;
+    if (plan->has_memory(plan->target.context, is_partial)) {
+        return true;
+    }
+    if (is_partial) {
+        rewind->needs_all_slots = true;
+    } else {
+        buffer_append_string(plan->report, "the earlier data does not fit in the available memory");
+    }
     return false;
 }
 
@@ -174,7 +195,8 @@ static bool replay_image(struct rewind *rewind, uint32_t index) {
     if (!image_select_slots(buffer_span(&rewind->chunk), rewind->slots, &rewind->selected)) {
         return reject_chunk(rewind, index);
     }
-    return target->image(target->context, buffer_span(&rewind->selected), rewind->plan->report) &&
+    return check_memory(rewind) &&
+           target->image(target->context, buffer_span(&rewind->selected), rewind->plan->report) &&
            finish_slots(rewind, chunk, index + 1);
 }
 
@@ -213,7 +235,7 @@ static bool replay_batch(struct rewind *rewind, uint64_t position, struct span c
     const struct message_frame frame = {.position = position,
                                         .length = rewind->selected.length,
                                         .part = buffer_span(&rewind->selected)};
-    return keep_pace(plan) &&
+    return keep_pace(plan) && check_memory(rewind) &&
            (frame.length == 0 || plan->target.frame(plan->target.context, &frame, plan->report));
 }
 

@@ -12,6 +12,8 @@
  *  3. The replay omits published messages, notes and digest requests.
  *  4. No slot is in memory twice: the replay begins by emptying the slots, but only after their
  *     snapshot chunks have passed their checksums.
+ *  5. The chosen slots may have been large while the others were small. If they outgrow the memory,
+ *     the replay restarts with all slots, and so passes only through states that the node has had.
  *
  * Thread: any; blocks. The WAL is closed. A function that returns false appends the reason to the
  * report.
@@ -30,6 +32,10 @@ struct rewind_plan {
     struct past_pace pace;              /* called before each chunk and each record batch */
     /* Waits until the target has freed the data of the emptied slots. May be NULL. */
     void (*await_freed)(void *target_context);
+    /* Whether the target has the memory to continue. If not, a partial replay is extended to all
+     * slots, and a replay of all slots fails. May be NULL. */
+    bool (*has_memory)(void *target_context, bool is_partial);
+    size_t memory_check_bytes; /* what the target receives between two calls of has_memory */
     struct buffer *report;
 };
 
@@ -38,8 +44,8 @@ struct rewind_plan {
 bool rewind_restore_base(const struct rewind_plan *plan);
 
 /* Rebuilds the slots from the snapshot, if there is one, and the truncated WAL. A flush or swap of
- * databases in that WAL extends the set to all slots. After a failure, the slots in the set must be
- * copied from the primary. */
+ * databases in that WAL, or a lack of memory, extends the set to all slots. After a failure, the
+ * slots in the set must be copied from the primary. */
 bool rewind_replay(const struct rewind_plan *plan, struct slot_set *slots);
 
 #endif

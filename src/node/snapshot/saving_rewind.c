@@ -7,6 +7,7 @@
 #include "node/snapshot/saving_change.h"
 #include "node/snapshot/saving_parts.h"
 
+#include "base/headroom.h"
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/paging.h"
@@ -19,6 +20,10 @@
 
 /* Each check for unfreed keys stops the workers, so it is repeated only this often. */
 #define FREED_POLL_NS 5000000
+/* A check of the memory also stops them, and is repeated after this many replayed bytes. */
+#define MEMORY_CHECK_BYTES ((size_t)1024 * 1024)
+/* The available memory that the records in the workers' queue may need. */
+#define AVAILABLE_BYTES_MIN ((size_t)32 * 1024 * 1024)
 
 static struct applying *applying_borrow(const struct saving *saving) {
     mutex_lock(saving->links.appending);
@@ -110,6 +115,31 @@ static void await_freed(void *context) {
     }
 }
 
+struct memory_check {
+    struct node *node;
+    bool is_within_limit;
+};
+
+/* Compares the memory in use with the limit of a sync. Under a stop. */
+static void check_memory(void *context) {
+    struct memory_check *check = context;
+    node_refresh_memory(check->node);
+    check->is_within_limit = node_counted_memory(check->node) <=
+                             applying_memory_limit(node_state(check->node)->applying);
+}
+
+/* For rewind_plan.has_memory. The files may be this site's only copy of the data, so a replay of
+ * all slots may exceed maxmemory, as it would at startup, until the available memory runs out. */
+static bool has_memory(void *context, bool is_partial) {
+    const struct saving *saving = context;
+    if (!is_partial && headroom_fits(AVAILABLE_BYTES_MIN)) {
+        return true;
+    }
+    struct memory_check check = {.node = &saving->server->node};
+    stop_visit(check.node, check_memory, &check);
+    return check.is_within_limit;
+}
+
 /* Returns a plan that rewinds this node's stores from its data directory. */
 static struct rewind_plan plan_of(struct saving *saving, struct saving_change *change) {
     return (struct rewind_plan){
@@ -126,6 +156,8 @@ static struct rewind_plan plan_of(struct saving *saving, struct saving_change *c
                    .frame = target_frame},
         .pace = {.goes_on = await_room, .context = saving},
         .await_freed = await_freed,
+        .has_memory = has_memory,
+        .memory_check_bytes = MEMORY_CHECK_BYTES,
         .report = &change->report,
     };
 }

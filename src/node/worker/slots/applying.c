@@ -604,6 +604,13 @@ static void slot_discarded(void *context, uint16_t slot) {
     }
 }
 
+uint64_t applying_memory_limit(const struct applying *applying) {
+    const uint64_t maxmemory = (uint64_t)applying->node->store_options->maxmemory;
+    const uint64_t before = atomic_load(&applying->bytes_before_sync);
+    const uint64_t allowed = before > maxmemory ? before : maxmemory;
+    return allowed + allowed / OVER_MEMORY_SHARE + OVER_MEMORY_BYTES;
+}
+
 /* Returns how much memory must be freed before a chunk of this size is loaded. */
 static size_t shortage_bytes(const struct applying *applying, size_t chunk_bytes) {
     const size_t most = chunk_bytes * DISCARD_FACTOR;
@@ -611,9 +618,7 @@ static size_t shortage_bytes(const struct applying *applying, size_t chunk_bytes
         return most;
     }
     const uint64_t maxmemory = (uint64_t)applying->node->store_options->maxmemory;
-    const uint64_t before = atomic_load(&applying->bytes_before_sync);
-    const uint64_t allowed = before > maxmemory ? before : maxmemory;
-    const uint64_t limit = allowed + allowed / OVER_MEMORY_SHARE + OVER_MEMORY_BYTES;
+    const uint64_t limit = applying_memory_limit(applying);
     const uint64_t needed = node_counted_memory(applying->node) + chunk_bytes;
     if (maxmemory == 0 || needed <= limit || atomic_load(&applying->is_remote)) {
         return 0;

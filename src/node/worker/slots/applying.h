@@ -69,6 +69,9 @@ void applying_on_kept(struct applying *applying,
 /* Whether a sync has deleted old keys before their replacements were complete, since the last
  * applying_forget_discarded(). Any thread. */
 bool applying_has_discarded(const struct applying *applying);
+/* Returns the counted memory that a sync may reach: slightly more than maxmemory, or than the use
+ * before the sync. On a worker, or under a stop. */
+uint64_t applying_memory_limit(const struct applying *applying);
 /* Call when a sync ends. Also resets the baseline of its memory limit. */
 void applying_forget_discarded(struct applying *applying);
 /* Whether the primary is at another site. The old keys may then be this site's only copy, so a sync

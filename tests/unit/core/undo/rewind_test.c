@@ -279,12 +279,41 @@ START_TEST(a_corrupt_snapshot_is_not_restored) {
 }
 END_TEST
 
+static bool has_memory_for_all_slots(void *context, bool is_partial) {
+    (void)context;
+    return !is_partial;
+}
+
+static bool has_no_memory(void *context, bool is_partial) {
+    (void)context;
+    (void)is_partial;
+    return false;
+}
+
+START_TEST(a_lack_of_memory_extends_a_rewind_to_all_slots_and_then_ends_it) {
+    for (uint64_t seed = 2; seed <= 3; seed++) {
+        struct fixture *fixture = fixture_new(seed, 300);
+        expect_rewind(fixture);
+        ck_assert_uint_lt(slot_set_count(&fixture->touched), SLOTS);
+        fixture->plan.has_memory = has_memory_for_all_slots;
+        fixture->plan.memory_check_bytes = 200;
+        expect_rewind(fixture);
+        ck_assert_uint_eq(slot_set_count(&fixture->touched), SLOTS);
+        fixture->plan.has_memory = has_no_memory;
+        ck_assert(!rewind_replay(&fixture->plan, &fixture->touched));
+        ck_assert_ptr_nonnull(strstr(written_node_report(fixture->node), "available memory"));
+        fixture_free(fixture);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_rewind_restores_the_data_at_the_fork,
         a_power_loss_at_any_step_leaves_a_snapshot_with_its_wal,
         a_corrupt_snapshot_leaves_the_data_in_memory,
         a_corrupt_snapshot_is_not_restored,
+        a_lack_of_memory_extends_a_rewind_to_all_slots_and_then_ends_it,
     };
     return unit_run(unit_suite("rewind", tests, UNIT_COUNT(tests)));
 }
