@@ -295,6 +295,56 @@ START_TEST(writes_whose_log_records_lack_memory_are_refused) {
 }
 END_TEST
 
+/* Expects a reply that reports a lack of memory, and frees it. */
+static void expect_no_memory(redisReply *reply) {
+    ck_assert_int_eq(reply->type, REDIS_REPLY_ERROR);
+    ck_assert_msg(strstr(reply->str, "not enough memory") != NULL, "%s", reply->str);
+    freeReplyObject(reply);
+}
+
+/* Loads a library with a variable of this many MiB. */
+static redisReply *load_library(redisContext *client, int mib) {
+    return redisCommand(
+        client, "FUNCTION LOAD %s%d%s",
+        "#!lua name=l\nlocal s, t = 'x', {} for i = 1, 16 do s = s .. s end for i = 1, 16 * ", mib,
+        " do t[i] = i .. s end redis.register_function('f', function() return #t end)");
+}
+
+START_TEST(scripts_and_libraries_are_not_loaded_without_memory) {
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    struct server server = server_start("--workers 3", NO_WAL, "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    /* About 1 MiB of source, which compiles to more than 10 MiB. */
+    redisReply *source = redisCommand(client, "EVAL %s 0", "return ('f=function()end '):rep(7e4)");
+    freeReplyObject(load_library(client, 3));
+    redisReply *dump = redisCommand(client, "FUNCTION DUMP");
+    EXPECT(client, "+OK", "FUNCTION DELETE l");
+    exhaust_memory(client, root);
+    expect_no_memory(redisCommand(client, "EVAL %s 0", source->str));
+    expect_no_memory(redisCommand(client, "SCRIPT LOAD %s", source->str));
+    expect_no_memory(redisCommand(client, "FUNCTION LOAD %s%s", "#!lua name=l\n", source->str));
+    /* This library fits one worker, but not all three. */
+    expect_no_memory(load_library(client, 3));
+    expect_no_memory(redisCommand(client, "FUNCTION RESTORE %b", dump->str, dump->len));
+    freeReplyObject(load_library(client, 0));
+    EXPECT(client, ":0", "FCALL f 0");
+
+    /* Comments take no Lua memory, but their sources add up. */
+    for (int i = 0; i < 3; i++) {
+        freeReplyObject(redisCommand(client, "SCRIPT LOAD --%d%s", i, source->str));
+    }
+    expect_no_memory(redisCommand(client, "SCRIPT LOAD --%s", source->str));
+    expect_no_memory(redisCommand(client, "EVAL --%s 0", source->str));
+    expect_script(client, "small", "return 'small'");
+    freeReplyObject(dump);
+    freeReplyObject(source);
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
 START_TEST(a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory) {
     static const char script[] = "for i = 1, 600 do redis.call('rpush', 'l', ('x'):rep(1e4)) end "
                                  "redis.call('set', 'n', #redis.call('lrange', 'l', 0, -1))";
@@ -590,6 +640,7 @@ int main(void) {
         a_lack_of_memory_refuses_large_requests_and_loses_no_element,
         a_lack_of_memory_shortens_the_backlog_in_memory,
         writes_whose_log_records_lack_memory_are_refused,
+        scripts_and_libraries_are_not_loaded_without_memory,
         a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,
         requests_and_unread_replies_stay_within_the_cgroup_limit,
         a_limited_address_space_does_not_end_the_server,

@@ -49,7 +49,7 @@ static void look_above(struct interpreter *interpreter, size_t bytes) {
  * it and the next step of growth. Asks for a collection if the run has grown by more than the
  * memory that is left. */
 static bool check_headroom(struct interpreter *interpreter, size_t block_bytes) {
-    const size_t needed = block_bytes + GROWTH_HEADROOM_BYTES;
+    const size_t needed = block_bytes + GROWTH_HEADROOM_BYTES + interpreter->spare_bytes;
     const size_t grown = interpreter->used_bytes > interpreter->live_bytes
                              ? interpreter->used_bytes - interpreter->live_bytes
                              : 0;

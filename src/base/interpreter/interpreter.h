@@ -76,6 +76,7 @@ struct interpreter {
     uint64_t idle_runs;         /* `runs` at the last interpreter_idle_step() */
     uint32_t idle_cycles;       /* cycles of the collector that those steps have yet to complete */
     bool is_ending;
+    size_t spare_bytes;   /* set by the owner: the available memory that a checked run must leave */
     bool checks_headroom; /* set by the owner: the available memory limits a run, too */
     bool is_memory_short; /* little memory is available, so garbage must be collected */
     /* Where the last error of a run was raised: "@user_script" and a line; "": unknown. */

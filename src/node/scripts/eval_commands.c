@@ -9,7 +9,12 @@ static struct compiled *compile(struct session *session, struct machine *machine
     struct buffer error = BUFFER_EMPTY;
     const bool is_known = script_store_has(&session_node(session)->scripts->store, sha);
     struct compiled_cache *cache = is_known ? &machine->known_scripts : &machine->new_scripts;
+    if (!is_known && !scripts_admit_source(session, source, false)) {
+        return NULL;
+    }
+    machine_begin_memory_checks(machine, session->connection);
     struct compiled *compiled = machine_compile(machine, cache, sha, source, &error);
+    machine_end_memory_checks(machine);
     if (compiled == NULL) {
         buffer_append_byte(&error, '\0');
         reply_error(session->reply, error.bytes);
@@ -151,8 +156,10 @@ static void text_keep(const struct node *node, struct span text) {
     script_release(script_store_add(&node->scripts->store, sha, text, false));
 }
 
+/* Keeps the source of an EVAL that ran on another node, if memory allows. */
 static void text_note_run(const struct node *node, const struct queued_command *command) {
-    if (command->command->command->find_flags == eval_flags) {
+    if (command->command->command->find_flags == eval_flags &&
+        script_store_fits(&node->scripts->store, command->args[1].length, false)) {
         text_keep(node, command->args[1]);
     }
 }

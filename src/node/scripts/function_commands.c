@@ -1,5 +1,6 @@
 /* FUNCTION and its subcommands. */
 #include "base/glob.h"
+#include "base/headroom.h"
 #include "base/io/clock.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
@@ -8,6 +9,9 @@
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
+
+/* A library's source is copied to the store and to the log. */
+#define SOURCE_COPIES 2
 
 /* Libraries are data, so a reply that shows or changes them waits for the quorum. A node of a
  * cluster is exempt until it has slots: tools give it the libraries before it has replicas. */
@@ -72,6 +76,66 @@ static struct function_library *find_library(const struct machine *machine, stru
     return NULL;
 }
 
+/* Returns whether the request may take this much memory. If not, appends an error. */
+static bool require_memory(const struct session *session, size_t bytes, struct buffer *error) {
+    if (!machine_checks_memory(session->connection) || headroom_fits(bytes)) {
+        return true;
+    }
+    buffer_append_string(error,
+                         "OOM command not allowed: not enough memory for the function libraries");
+    return false;
+}
+
+/* Returns the Lua memory of the machine's libraries, or 0 without a machine. */
+static size_t loaded_bytes(const struct machine *machine) {
+    size_t bytes = 0;
+    if (machine != NULL) {
+        LIST_FOR_EACH(link, &machine->libraries.libraries) {
+            bytes += LIST_ENTRY(link, struct function_library, link)->bytes;
+        }
+    }
+    return bytes;
+}
+
+/* Returns the memory that the other workers still need to load libraries of this total size. They
+ * do so later, when the libraries can no longer be refused. */
+static size_t other_workers_bytes(const struct session *session, size_t total_bytes) {
+    const struct node *node = session_node(session);
+    ASSERT(node_is_stopped(node));
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        const size_t held_bytes = loaded_bytes(node->scripts->machines[i]);
+        if (i != session->worker->index && held_bytes < total_bytes) {
+            bytes += total_bytes - held_bytes;
+        }
+    }
+    return bytes;
+}
+
+/* Like functions_load(), but fails unless the library fits in the available memory on all
+ * workers. */
+static struct function_library *load_within_memory(struct session *session, struct span source,
+                                                   struct span name, struct buffer *error) {
+    struct machine *machine = scripts_machine(session->worker);
+    interpreter_collect(machine->interpreter); /* Garbage would hide the library's size. */
+    machine_begin_memory_checks(machine, session->connection);
+    struct function_library *library = functions_load(machine, source, name, error);
+    machine_end_memory_checks(machine);
+    if (library == NULL) {
+        return NULL;
+    }
+    const struct function_library *replaced = find_library(machine, name);
+    const size_t total_bytes =
+        loaded_bytes(machine) + library->bytes - (replaced == NULL ? 0 : replaced->bytes);
+    const size_t bytes = SOURCE_COPIES * source.length + other_workers_bytes(session, total_bytes);
+    if (!require_memory(session, bytes, error)) {
+        functions_drop(machine, library);
+        machine_limit_garbage(machine);
+        return NULL;
+    }
+    return library;
+}
+
 /* FUNCTION LOAD [REPLACE] source */
 static void load_command(struct session *session) {
     note_libraries(session);
@@ -98,7 +162,7 @@ static void load_command(struct session *session) {
             buffer_format(&error, "ERR Library '%.*s' already exists", (int)name.length,
                           name.bytes);
         } else {
-            library = functions_load(machine, source, name, &error);
+            library = load_within_memory(session, source, name, &error);
         }
     }
     if (library == NULL) {
@@ -231,12 +295,20 @@ static void restore_command(struct session *session) {
     struct libraries wanted;
     struct buffer error = BUFFER_EMPTY;
     libraries_init(&wanted);
-    if (policy != RESTORE_FLUSHES) {
-        copy_libraries(&wanted, scripts_libraries(session_node(session)));
+    const struct libraries *current = scripts_libraries(session_node(session));
+    const bool keeps = policy != RESTORE_FLUSHES;
+    bool is_right = require_memory(session, payload.length + (keeps ? current->bytes : 0), &error);
+    if (is_right && keeps) {
+        copy_libraries(&wanted, current);
     }
-    bool is_right = read_payload(payload, &wanted, policy == RESTORE_REPLACES, &error);
+    is_right = is_right && read_payload(payload, &wanted, policy == RESTORE_REPLACES, &error);
     if (is_right) {
+        machine_begin_memory_checks(machine, session->connection);
         is_right = functions_try(machine, &wanted, &error);
+        machine_end_memory_checks(machine);
+        const size_t bytes = other_workers_bytes(session, loaded_bytes(machine));
+        is_right =
+            is_right && require_memory(session, SOURCE_COPIES * wanted.bytes + bytes, &error);
     }
     if (is_right) {
         emit(session, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});

@@ -245,7 +245,10 @@ static bool run_source(struct machine *machine, struct span source,
     set->loading = library;
     set->loading_began_us = 0;
     set->is_late = false;
+    const size_t before = machine->interpreter->used_bytes;
     int status = interpreter_run(machine->interpreter, set->load_entry, &loading);
+    const size_t after = machine->interpreter->used_bytes;
+    library->bytes = after > before ? after - before : 0;
     set->loading = NULL;
     if (status != 0) {
         buffer_append_string(error, loading.is_compiled ? "ERR Error registering functions: "
@@ -327,6 +330,7 @@ void functions_follow(struct machine *machine, const struct libraries *libraries
         return;
     }
     drop_all(machine);
+    machine_limit_garbage(machine); /* The old variables must not stay beside the new ones. */
     set->is_known = true;
     set->version = libraries->version;
     set->is_following = true;
@@ -349,6 +353,7 @@ void functions_follow(struct machine *machine, const struct libraries *libraries
 bool functions_try(struct machine *machine, const struct libraries *libraries,
                    struct buffer *error) {
     drop_all(machine);
+    interpreter_collect(machine->interpreter);
     machine->libraries.is_known = false; /* It begins anew, whatever comes of this. */
     LIST_FOR_EACH(link, &libraries->list) {
         const struct library *library = LIST_ENTRY(link, struct library, link);

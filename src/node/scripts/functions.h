@@ -34,6 +34,7 @@ struct function_library {
     struct list link;
     char *name;
     struct list functions;
+    size_t bytes; /* the Lua memory that loading took, less any older garbage that it freed */
 };
 
 struct function_set {

@@ -141,6 +141,21 @@ void machine_limit_garbage(struct machine *machine) {
     }
 }
 
+bool machine_checks_memory(const struct connection *connection) {
+    /* An imported script has succeeded at its source, and a cross-shard transaction has committed
+     * on other shards. A failure would drop the script's later writes. */
+    return (connection->flags & CONNECTION_IMPORTS) == 0 &&
+           ((connection->flags & CONNECTION_IN_EXEC) == 0 || !remote_step_of(connection).runs_part);
+}
+
+void machine_begin_memory_checks(struct machine *machine, const struct connection *connection) {
+    machine->interpreter->checks_headroom = machine_checks_memory(connection);
+}
+
+void machine_end_memory_checks(struct machine *machine) {
+    machine->interpreter->checks_headroom = false;
+}
+
 /* Frees the least recently used script of a cache that is not empty. */
 static void evict(struct machine *machine, struct compiled_cache *cache) {
     struct compiled *compiled = LIST_ENTRY(cache->scripts.next, struct compiled, link);
@@ -221,7 +236,10 @@ static struct compilation make_function(struct machine *machine, struct span sou
         return compilation;
     }
     lua_State *lua = machine->interpreter->lua;
-    if (interpreter_run(machine->interpreter, machine->compile_entry, &compilation) != 0) {
+    machine->interpreter->spare_bytes = source.length; /* The caller may store a copy. */
+    const int status = interpreter_run(machine->interpreter, machine->compile_entry, &compilation);
+    machine->interpreter->spare_bytes = 0;
+    if (status != 0) {
         buffer_format(error, "ERR Error compiling script (new function): %s",
                       lua_tostring(lua, -1));
     }
@@ -335,15 +353,12 @@ void machine_run(struct machine *machine, struct script_run *run) {
     if (is_request) {
         run->worker->time_us = 0;
     }
-    /* An imported script has succeeded at its source, and a cross-shard transaction has committed
-     * on other shards. A failure would drop the script's later writes. */
-    interpreter->checks_headroom = (connection->flags & CONNECTION_IMPORTS) == 0 &&
-                                   (is_request || !remote_step_of(connection).runs_part);
+    machine_begin_memory_checks(machine, connection);
     if (is_request) {
         batch_memory_begin(run->worker);
     }
     int status = interpreter_run(interpreter, machine->run_entry, run);
-    interpreter->checks_headroom = false;
+    machine_end_memory_checks(machine);
     if (is_request) {
         batch_memory_end(run->worker);
     }

@@ -130,6 +130,12 @@ static inline void machine_touch(struct compiled *compiled) {
 /* Runs a full collection if there is much garbage. Call it after each use of the interpreter: Lua's
  * own collector ignores what the compiler allocates, and does nothing between runs. */
 void machine_limit_garbage(struct machine *machine);
+/* Whether the connection's script or library may fail for a lack of available memory. */
+bool machine_checks_memory(const struct connection *connection);
+/* Between these calls, the available memory limits what the machine compiles, loads and runs,
+ * if machine_checks_memory() is true. */
+void machine_begin_memory_checks(struct machine *machine, const struct connection *connection);
+void machine_end_memory_checks(struct machine *machine);
 /* Whether the source can be compiled; if not, the error is appended. */
 bool machine_check(struct machine *machine, struct span source, struct buffer *error);
 /* Forgets all functions. */

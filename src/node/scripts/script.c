@@ -1,6 +1,7 @@
 #include "node/scripts/script.h"
 
 #include "base/assertion.h"
+#include "base/headroom.h"
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/store/head_line.h"
@@ -237,6 +238,16 @@ struct script *script_store_add(struct script_store *store, const unsigned char 
     }
     mutex_unlock(&store->mutex);
     return script;
+}
+
+bool script_store_fits(struct script_store *store, size_t length, bool is_loaded) {
+    if (!is_loaded && length <= HEADROOM_SMALL_BYTES / SCRIPTS_EVALUATED_MAX) {
+        return true;
+    }
+    mutex_lock(&store->mutex);
+    const bool is_small = store->bytes + length <= HEADROOM_SMALL_BYTES;
+    mutex_unlock(&store->mutex);
+    return is_small || headroom_fits(length + HEADROOM_SMALL_BYTES);
 }
 
 struct script *script_store_find(struct script_store *store, const unsigned char sha[SHA1_BYTES]) {

@@ -72,6 +72,9 @@ struct script *script_store_add(struct script_store *store, const unsigned char 
 struct script *script_store_find(struct script_store *store, const unsigned char sha[SHA1_BYTES]);
 void script_release(struct script *script);
 bool script_store_has(struct script_store *store, const unsigned char sha[SHA1_BYTES]);
+/* Whether the available memory allows script_store_add() for a new source of this length. A few MiB
+ * of scripts always fit, so that clients can still run scripts that delete keys. */
+bool script_store_fits(struct script_store *store, size_t length, bool is_loaded);
 
 /* The slow half of script_note_call(). */
 void script_store_renew(struct script_store *store, struct script **held);

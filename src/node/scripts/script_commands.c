@@ -3,14 +3,21 @@
 #include "node/scripts/long_runs.h"
 #include "node/scripts/scripts.h"
 
+/* SCRIPT LOAD source */
 static void load_command(struct session *session) {
     struct machine *machine = scripts_machine(session->worker);
     struct span source = session->args[2];
     unsigned char sha[SHA1_BYTES];
     sha1_bytes(source, sha);
+    if (!script_store_has(&session_node(session)->scripts->store, sha) &&
+        !scripts_admit_source(session, source, true)) {
+        return;
+    }
     if (machine_find(machine, sha) == NULL) {
         struct buffer error = BUFFER_EMPTY;
+        machine_begin_memory_checks(machine, session->connection);
         bool is_right = machine_check(machine, source, &error);
+        machine_end_memory_checks(machine);
         buffer_append_byte(&error, '\0');
         if (!is_right) {
             reply_error(session->reply, error.bytes);

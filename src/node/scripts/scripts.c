@@ -47,6 +47,15 @@ void scripts_release_memory(struct worker *worker) {
     machine_limit_garbage(machine);
 }
 
+bool scripts_admit_source(struct session *session, struct span source, bool is_loaded) {
+    if (!machine_checks_memory(session->connection) ||
+        script_store_fits(&session_node(session)->scripts->store, source.length, is_loaded)) {
+        return true;
+    }
+    reply_error(session->reply, "OOM command not allowed: not enough memory for the script");
+    return false;
+}
+
 /* Loads the current libraries into every machine. All other workers must be stopped. */
 static void follow_everywhere(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {

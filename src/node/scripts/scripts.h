@@ -26,6 +26,9 @@ struct machine *scripts_machine(struct worker *worker);
 /* Frees the memory of deleted libraries, and of library variables that functions have cleared. An
  * idle worker would otherwise keep it. Called periodically on the worker's thread. */
 void scripts_release_memory(struct worker *worker);
+/* Checks the available memory before a new script is compiled and stored. If it does not suffice,
+ * replies with an error and returns false. */
+bool scripts_admit_source(struct session *session, struct span source, bool is_loaded);
 /* The command's flags as a script with these (enum script_flag) declares them. */
 unsigned scripts_command_flags(const struct command *command, unsigned script_flags);
 /* The same for a script with this source. */
