@@ -182,7 +182,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/heal.py utils/tarn_cluster/layout.py utils/tarn_cluster/link.py \
 	utils/tarn_cluster/local_server.py utils/tarn_cluster/main.py utils/tarn_cluster/members.py \
 	utils/tarn_cluster/move.py utils/tarn_cluster/move_from_redis.py utils/tarn_cluster/node.py \
-	utils/tarn_cluster/plan.py utils/tarn_cluster/rdb.py utils/tarn_cluster/restore.py \
+	utils/tarn_cluster/placement.py utils/tarn_cluster/plan.py utils/tarn_cluster/rdb.py utils/tarn_cluster/restore.py \
 	utils/tarn_cluster/cluster_fit.py utils/tarn_cluster/cluster_move.py utils/tarn_cluster/comparison.py \
 	utils/tarn_cluster/copier.py utils/tarn_cluster/fence.py utils/tarn_cluster/fingerprint.py \
 	utils/tarn_cluster/follow_copier.py utils/tarn_cluster/key_copier.py utils/tarn_cluster/key_watch.py \
@@ -242,7 +242,7 @@ nobase_dist_doc_DATA = \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
 	src/core/cluster/map/README.md src/core/cluster/member/README.md \
 	src/core/cluster/member/decisions/identity/README.md src/core/cluster/member/decisions/peers/README.md \
-	src/core/cluster/member/decisions/sites/README.md \
+	src/core/cluster/member/decisions/sites/README.md src/core/cluster/member/decisions/placement/README.md \
 	src/core/cluster/raft/README.md src/core/commands/README.md src/core/execute/README.md \
 	src/core/transactions/README.md src/node/transactions/README.md \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \

@@ -7,13 +7,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
-from typing import Callable, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple
+from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple
 
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal
-from .node import (Node, Sites, database_keys, is_replacement, owners_of, parse_info, parse_peers, parse_zones, read_nodes,
-                   read_sites)
+from .node import (Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info, parse_peers, parse_zones,
+                   read_nodes, read_sites)
 from .plan import ANCHOR, SLOTS, Holder
 from .suggestion import suggest
 
@@ -38,6 +38,7 @@ class Cluster:
     is_single: bool = False             # a server without a cluster, and its replicas
     foreign_peer: Optional[Address] = None      # of a lone node: one of its cluster-peers that is in another cluster
     sites: Sites = Sites()
+    placement: Dict[str, Any] = field(default_factory=dict)     # the reply to CLUSTER PLACEMENT, if there is one
 
     def suggest(self, *words: object) -> str:
         """Returns a command line of tarn-cluster for this cluster, which the user can paste."""
@@ -104,6 +105,11 @@ class Cluster:
     def spares(self) -> List[Node]:
         """Nodes with cluster-peers that wait for more nodes to form a shard. They must not receive slots yet."""
         return [node for node in self.nodes.values() if node.number("cluster_peers_spare") and not node.slots]
+
+    @property
+    def idle_nodes(self) -> List[Node]:
+        """Running primaries without slots, keys or replicas."""
+        return [node for node, *replicas in self.shards if not (replicas or node.slots or node.keys or node.failed)]
 
     @property
     def running_jobs(self) -> List[Job]:
@@ -228,7 +234,21 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True,
         cluster.moved_to = address
     if len(nodes) == 1:
         cluster.foreign_peer = find_foreign_peer(nodes[0], access)
+    elif own.is_tarn:
+        cluster.placement = ask_placement(cluster)
     return cluster
+
+
+def ask_placement(cluster: Cluster, busy: Container[str] = ()) -> Dict[str, Any]:
+    """Returns the reply to CLUSTER PLACEMENT, or nothing if the asked node does not give one. Busy nodes, by their IDs,
+    are about to get slots, so they must not become replicas."""
+    words = [*(("IDLE", node.id) for node in cluster.idle_nodes),
+             *(("DOWN", node.id) for node in cluster.nodes.values() if node.failed),
+             *(("DOWN", node.id) for node in cluster.idle_nodes if node.id in busy)]
+    if cluster.asked:
+        with closing(Link(cluster.asked, cluster.access)) as link, suppress(NodeError):
+            return named_fields(link.ask("CLUSTER", "PLACEMENT", *(word for pair in words for word in pair)))
+    return {}
 
 
 def read_peers(link: Link) -> List[Address]:

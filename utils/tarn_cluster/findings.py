@@ -11,11 +11,10 @@ from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_
 from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership
 from .findings_sites import SITE_WARNINGS, of_site_outage, of_standby
 from .forwarding import troubles
-from .heal import spare_replicas
 from .jobs import Job
-from .layout import closeness, moves_apart
 from .members import VOTERS_LEAST
 from .node import Node, brief_ranges, count_text, named, parse_peers
+from .placement import FILL, Safety, reassignments, safety_of
 from .plan import ANCHOR
 from .settings import USER, Setting, differences, is_secret
 from .sites import is_standby_down
@@ -294,40 +293,39 @@ def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _of_copies(cluster: Cluster) -> Iterator[Finding]:
-    """Shards without a replica, or with too many copies in one place."""
-    shards = [[node.place for node in shard] for shard in living_shards(cluster)]
-    moves = moves_apart(shards, [shard[0].quorum for shard in living_shards(cluster)])
-    moved = {place for place, _ in moves} | {shards[target][0] for _, target in moves}
-    has_spare = {primary.id for _, primary in spare_replicas(cluster)}
-    for shard in map(local_nodes, cluster.shards):
-        primary, copies = shard[0], [node for node in shard[1:] if not node.failed]
-        if not primary.slots or primary.failed:
-            continue
+    """Shards that would stop with one node, host or zone."""
+    moves = [move for move in reassignments(cluster) if not move.node.is_standby]
+    filled = {move.primary.id for move in moves if move.reason == FILL}
+    changed = {move.primary.id for move in moves} | {move.node.primary_id for move in moves}
+    incomplete = {node.primary_id for node in cluster.nodes.values() if node.failed and not node.is_standby}
+    safeties = safety_of(cluster)
+    for primary, *copies in living_shards(cluster):
+        safety = safeties[primary.id]
+        add = cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address)
+        more = cluster.suggest("heal") if primary.id in filled else _start_peers(cluster) or add
         if not copies:
-            yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica",
-                          cluster.suggest("heal") if primary.id in has_spare else _start_peers(cluster) or
-                          cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
+            yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica", more)
             continue
-        where = _only_place(cluster, primary, copies)
-        if where:
-            can_heal = any(node.place in moved for node in (primary, *copies))
+        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 == primary.quorum:
+            yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} needs all of its {primary.quorum} "
+                          "nodes for write-quorum, so it would reject writes with any of them down", more)
+        if not safety.has_successor and primary.id not in incomplete:
+            yield Finding(Trouble.NO_SUCCESSOR, f"all replicas of {primary.address} have cluster-replica-no-failover, "
+                          "so none would take over automatically", suggest(
+                              copies[0].address, cluster.access, "redis-cli", "CONFIG", "SET", "cluster-replica-no-failover", "no"))
+        if where := _only_place(cluster, primary, safety):
             yield Finding(Trouble.COPIES_TOGETHER,
                           f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
-                          cluster.suggest("heal") if can_heal else f"start a node outside {where}, then run: "
-                          + cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
+                          cluster.suggest("heal") if primary.id in changed else f"start a node outside {where}, then run: {add}")
 
 
-def _only_place(cluster: Cluster, primary: Node, copies: List[Node]) -> str:
+def _only_place(cluster: Cluster, primary: Node, safety: Safety) -> str:
     """The zone or host without which the shard would stop, though its site has others; or nothing."""
-    members = [node.place for node in (primary, *copies)]
-    close = closeness(members, primary.quorum)
-    zone, host = (Counter(names).most_common(1)[0][0] for names in
-                  ([place.zone for place in members], [place.host for place in members]))
-    if close >= 4 and zone and any(node.zone != zone for node in cluster.site_nodes(primary.site)):
-        return f"zone {zone}"
-    if close % 4 and len({place.zone for place in members}) == 1 \
-            and any(node.address.host != host for node in cluster.site_nodes(primary.site)):
-        return f"host {host}"
+    nodes = cluster.site_nodes(primary.site)
+    if safety.weak_zone and any(node.zone != safety.weak_zone for node in nodes):
+        return f"zone {safety.weak_zone}"
+    if safety.weak_host and any(node.address.host != safety.weak_host for node in nodes):
+        return f"host {safety.weak_host}"
     return ""
 
 

@@ -7,7 +7,7 @@ from typing import Iterator, List
 from .cluster import Cluster
 from .link import NodeError
 from .node import count_text, named
-from .site_layout import repairs
+from .placement import reassignments
 from .sites import LAG_SECONDS_MAX, SiteShard, is_standby_down, standby_shards, suggest_at, switch_progress
 from .trouble import Finding, Trouble, either
 
@@ -93,7 +93,7 @@ def of_standby(cluster: Cluster) -> Iterator[Finding]:
         yield Finding(Trouble.STANDBY_UNREACHABLE, f"the standby site, {standby}, is unreachable and receives no writes",
                       either(*remedies, "if it is permanently lost: " + cluster.suggest("site", "remove", standby)))
     else:
-        healed = {primary.id for _, primary in repairs(cluster)}
+        healed = {move.primary.id for move in reassignments(cluster) if move.node.is_standby}
         for shard in standby_shards(cluster):
             yield from _of_shard(shard, standby, cluster.suggest("heal") if shard.primary.id in healed else
                                  f"start a node with cluster-site {standby}, then run: "

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import closing
 from functools import partial
-from typing import Callable, Container, Dict, List, NamedTuple, Sequence, Set, Tuple
+from typing import Callable, Dict, List, NamedTuple, Sequence, Tuple
 
-from . import plan, site_layout
+from . import plan
 from .cluster import Cluster, living_shards
-from .layout import moves_apart, spare_moves
-from .link import DatabaseLink, NodeError, Refusal
-from .members import replicate
+from .link import DatabaseLink, Link, NodeError, Refusal
+from .members import replicate, wait_until
 from .move import set_slots, spread_with_keys
-from .node import Node, brief_ranges
+from .node import Node, brief_ranges, named_fields
+from .placement import FILL, SPREAD, Reassignment, reassignments
 
 Slots = Dict[str, List[int]]    # by the ID of a node
 
@@ -84,7 +85,7 @@ def count_keys(cluster: Cluster, node: Node, slots: Sequence[int]) -> List[int]:
 def steps(cluster: Cluster, stale: Slots) -> List[Step]:
     """All that can be mended without moving slots."""
     given = free_slots(cluster)
-    placed = _new_replicas(cluster, set(given)) or _replicas_apart(cluster)
+    moves = reassignments(cluster, set(given))
     return [
         *(Step(f"{cluster.nodes[name].address} clears the stale migration state of slots {brief_ranges(slots)}",
                partial(set_slots, cluster.link(cluster.nodes[name]), cluster.nodes[name], slots, "STABLE"))
@@ -92,7 +93,7 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
         *(Step(f"{cluster.nodes[name].address} becomes the owner of {brief_ranges(slots)}",
                partial(cluster.link(cluster.nodes[name]).ask, "CLUSTER", "ADDSLOTS", *slots))
           for name, slots in given.items()),
-        *placed,
+        *(Step(_describe(cluster, move), partial(_reassign, cluster, move, moves[:i])) for i, move in enumerate(moves)),
     ]
 
 
@@ -121,30 +122,34 @@ def free_slots(cluster: Cluster) -> Slots:
     return given
 
 
-def _new_replicas(cluster: Cluster, busy: Set[str]) -> List[Step]:
-    """Primaries that have nothing, and replicas of shards with several, go to shards that lack replicas in their site."""
-    return [Step(f"{node.address} becomes a replica of {primary.address}",
-                 partial(replicate, cluster, node, primary.id))
-            for node, primary in (*spare_replicas(cluster, busy), *site_layout.repairs(cluster))]
+def _describe(cluster: Cluster, move: Reassignment) -> str:
+    """Returns the text of a step, with a warning if the node's shard needs it for its quorum."""
+    text = f"{move.node.address} becomes a replica of {move.primary.address}"
+    if move.reason == FILL:
+        return text
+    text += ", to spread the shards across hosts and zones"
+    if any(shard[0].id == move.node.primary_id and len(shard) <= shard[0].quorum for shard in living_shards(cluster)):
+        text += ". Warning: its shard will reject writes until the new replica has all data"
+    return text
 
 
-def spare_replicas(cluster: Cluster, busy: Container[str] = ()) -> List[Tuple[Node, Node]]:
-    """Nodes that can be spared, each with a primary that has no replica. Busy nodes, by their IDs, stay."""
-    nodes = {node.place: node for node in cluster.nodes.values() if not node.failed}
-    shards = living_shards(cluster)
-    idle = [shard[0].place for shard in cluster.shards if len(shard) == 1 and shard[0].id not in busy
-            and not shard[0].slots and not shard[0].keys and not shard[0].failed and not shard[0].is_standby]
-    return [(nodes[place], shards[target][0])
-            for place, target in spare_moves([[node.place for node in shard] for shard in shards],
-                                             [shard[0].quorum for shard in shards], idle)]
+def _reassign(cluster: Cluster, move: Reassignment, earlier: Sequence[Reassignment]) -> None:
+    """Moves a replica. A swap first waits for the replicas that were moved before, so that no shard lacks two."""
+    if cluster.placement and move.reason == SPREAD:
+        with closing(Link(cluster.asked or move.primary.address, cluster.access)) as link:
+            for node in (other.node for other in earlier):
+                _await_sync(cluster, link, node)
+    replicate(cluster, move.node, move.primary.id)
 
 
-def _replicas_apart(cluster: Cluster) -> List[Step]:
-    """Replicas move, or two change places, where a shard would stop with one zone or host."""
-    nodes = {node.place: node for node in cluster.nodes.values()}
-    shards = living_shards(cluster)
-    return [Step(f"{place.address} becomes a replica of {shards[target][0].address}, to spread the shards across hosts "
-                 "and zones",
-                 partial(replicate, cluster, nodes[place], shards[target][0].id))
-            for place, target in moves_apart([[node.place for node in shard] for shard in shards],
-                                             [shard[0].quorum for shard in shards])]
+def _await_sync(cluster: Cluster, link: Link, node: Node) -> None:
+    """Waits until the topology has the replica in sync. A full sync may take any time while it runs."""
+    def is_in_sync() -> bool:
+        rows = map(named_fields, named_fields(link.ask("CLUSTER", "SITES"))["nodes"])
+        return any(row["id"].decode() == node.id and row["in-sync"] for row in rows)
+
+    with closing(cluster.link(node)) as own:
+        while not is_in_sync():
+            wait_until(f"{node.address} is in sync",
+                       lambda: is_in_sync() or "master_sync_in_progress:1" in own.text("INFO", "replication"))
+            time.sleep(0.1)

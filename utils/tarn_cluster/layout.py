@@ -69,7 +69,7 @@ def closeness(members: Sequence[Place], quorum: int = 1) -> int:
 
 
 def _would_stop(copies: int, lost: int, quorum: int) -> bool:
-    """As src/core/cluster/member/safety/weakness.c has it: behind a write quorum more than one copy must be left."""
+    """As src/core/cluster/member/safety/shard_safety.c has it: behind a write quorum more than one copy must be left."""
     needed = max(quorum, copies - quorum + 1) if 1 < quorum <= copies else quorum
     return copies > 1 and (lost == copies or copies > needed > copies - lost)
 

@@ -255,8 +255,8 @@ def read_sites(link: Link, nodes: Iterable[Node]) -> Sites:
         for node in nodes:
             node.site = info.get("tarn_site", DEFAULT_SITE)
         return Sites(info.get("tarn_site_home", DEFAULT_SITE))
-    reply = _named(link.ask("CLUSTER", "SITES"))
-    rows = {row["id"].decode(): row for row in map(_named, reply["nodes"])}
+    reply = named_fields(link.ask("CLUSTER", "SITES"))
+    rows = {row["id"].decode(): row for row in map(named_fields, reply["nodes"])}
     for node in nodes:
         if row := rows.get(node.id):
             node.site, node.is_standby = row["site"].decode(), row["site"] != reply["home"]
@@ -273,29 +273,30 @@ def parse_zones(shards: Any) -> Dict[str, str]:
     """The zone of each node that has one, from CLUSTER SHARDS. Servers before Redis 7 have no such command."""
     zones = {}
     for shard in [] if isinstance(shards, Refusal) else shards:
-        for member in _named(shard)["nodes"]:
-            facts = _named(member)
+        for member in named_fields(shard)["nodes"]:
+            facts = named_fields(member)
             zones[facts["id"].decode()] = facts.get("availability-zone", b"").decode(errors="replace")
     return zones
 
 
 def are_all_online(shards: Any) -> bool:
     """Whether CLUSTER SHARDS calls each node online. In Tarn these are the members of the in-sync sets."""
-    return all(_named(member)["health"] == b"online" for shard in shards for member in _named(shard)["nodes"])
+    return all(named_fields(member)["health"] == b"online" for shard in shards for member in named_fields(shard)["nodes"])
 
 
 def online_ids(shards: Any) -> Set[str]:
     """Returns the nodes that CLUSTER SHARDS calls online."""
-    members = (_named(member) for shard in shards for member in _named(shard)["nodes"])
+    members = (named_fields(member) for shard in shards for member in named_fields(shard)["nodes"])
     return {member["id"].decode() for member in members if member["health"] == b"online"}
 
 
 def read_libraries(link: Link) -> Dict[bytes, bytes]:
     """The code of each library of functions, by its name."""
-    return {row["library_name"]: row["library_code"] for row in map(_named, link.ask("FUNCTION", "LIST", "WITHCODE"))}
+    return {row["library_name"]: row["library_code"] for row in map(named_fields, link.ask("FUNCTION", "LIST", "WITHCODE"))}
 
 
-def _named(pairs: Sequence[Any]) -> Dict[str, Any]:
+def named_fields(pairs: Sequence[Any]) -> Dict[str, Any]:
+    """Converts a RESP2 map reply."""
     return {name.decode(): value for name, value in zip(pairs[::2], pairs[1::2])}
 
 

@@ -50,6 +50,8 @@ class Trouble(str, enum.Enum):
     COLD_MISSING = "cold_missing"
     # Redundancy
     NO_REPLICA = "no_replica"
+    QUORUM_NEEDS_ALL = "quorum_needs_all"
+    NO_SUCCESSOR = "no_successor"
     COPIES_TOGETHER = "copies_together"
     FEW_VOTERS = "few_voters"
     VOTERS_TOGETHER = "voters_together"

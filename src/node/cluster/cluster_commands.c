@@ -6,6 +6,7 @@
 #include "node/cluster/cluster_answers.h"
 #include "node/cluster/cluster_follow.h"
 #include "node/cluster/cluster_member.h"
+#include "node/cluster/cluster_placement.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/cluster/cluster_scripts.h"
 #include "node/cluster/cluster_sites.h"
@@ -223,6 +224,15 @@ static void links_command(struct session *session) {
     struct reply_mark mark = reply_mark_here(session->reply);
     size_t count = cluster_member_reply_links(seat->member, session->reply);
     reply_array_at(session->reply, mark, count);
+}
+
+/* CLUSTER PLACEMENT. */
+static void placement_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        cluster_placement_reply(seat->face.map, session->args + 2, session->args_count - 2,
+                                session->reply);
+    }
 }
 
 /* CLUSTER SITES. */
@@ -480,6 +490,12 @@ static const struct command cluster_subcommands[] = {
             "Re-creates the cluster from the remaining nodes after a majority of voters is "
             "permanently lost."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_NODES},
+    {MAP_QUESTION(
+         "placement", -2, placement_command,
+         "[IDLE node-id [IDLE node-id ...]] [DOWN node-id [DOWN node-id ...]]", "7.2.4",
+         "Returns what each shard can survive, and the replica moves that would improve it."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE,
+     .complexity = "O(N^2) where N is the number of cluster nodes", .tips = changing_tips},
     {MAP_QUESTION("rebalance", 2, rebalance_command, "", "7.2.4",
                   "Returns the state of the balancer and its planned slot migrations."),
      .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = BY_SLOTS, .tips = changing_tips},

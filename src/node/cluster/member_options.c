@@ -29,6 +29,7 @@ struct member_settings member_options_read(const struct options *options) {
         .no_failover = cluster->replica_no_failover,
         .migrates_replicas = cluster->allow_replica_migration,
         .migration_barrier = small(cluster->migration_barrier),
+        .memory_mib = (uint32_t)(options->store.maxmemory >> 20),
         .balance = balance_read(cluster),
     };
     map_site_name_set(settings.site, span_of_string(cluster->site));

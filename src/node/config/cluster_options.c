@@ -338,9 +338,10 @@ static const struct option rows[] = {
             "Minimum number of replicas that a primary keeps when one of them is automatically "
             "reassigned to another shard. A primary always keeps at least one."),
     BOOL("cluster-allow-replica-migration", allow_replica_migration, 0, "yes",
-         "Allows replicas to be reassigned automatically to a primary that has lost all of its "
-         "replicas. Also makes a primary that loses its last slot a replica of the slot's new "
-         "owner."),
+         "Allows replicas to be reassigned automatically to a shard that lacks one and, with "
+         "cluster-peers, to separate copies that share a zone or host. Both the replica and its "
+         "primary must allow it. Also makes a primary that loses its last slot a replica of the "
+         "slot's new owner."),
     {ROW("cluster-rebalance", rebalance, 0, "off",
          "Controls automatic rebalancing. With auto, the cluster migrates slots to even out data "
          "and load across shards. With suggest, CLUSTER REBALANCE only shows the proposed "

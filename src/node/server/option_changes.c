@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/member.h"
+#include "core/cluster/member/safety/shard_safety.h"
 #include "node/cluster/cluster.h"
 #include "node/config/process.h"
 #include "node/replication/following/replica.h"
@@ -252,7 +253,7 @@ static bool change_site(void *context, struct buffer *error) {
     char name[MAP_SITE_BYTES];
     map_site_name_set(name, span_of_string(server->options->cluster.site));
     const char *objection =
-        cluster == NULL ? NULL : map_site_objection(cluster->map, cluster->myself, name);
+        cluster == NULL ? NULL : shard_safety_site_objection(cluster->map, cluster->myself, name);
     if (objection != NULL) {
         buffer_append_string(error, objection);
         return false;

@@ -1,24 +1,15 @@
-/* Decides where the nodes of cluster-peers belong. Each plan is a list of ordinary topology
- * changes. It begins with MAP_EXPECT, so it is void if the topology has changed in the meantime.
+/* Admits the nodes of cluster-peers. Each plan is a list of ordinary topology changes. It begins
+ * with MAP_EXPECT, so it is void if the topology has changed in the meantime.
  *
  *   empty node -- has the name of a failed member --> replica in that member's shard
- *              -- otherwise --> spare --> replica in a shard that lacks copies
- *                                     --> member of a new shard without slots
- *
- * Invariants
- *  1. A node enters a shard outside the in-sync set, so it is not electable before it has the data.
- *  2. A replaced member leaves a shard with data only after the serving primary has taken it out of
- *     the in-sync set and the reserves. Until then, elections count it as a missing report.
- *  3. Slots are assigned only in a new cluster, and only when all of its nodes are in sync.
- *  4. Copies are counted per site. Only the home site forms shards.
- *  5. A complete standby node is not removed, because slot migrations would stop waiting for it.
+ *              -- otherwise --> spare, which the placement planner puts into a shard
  *
  * Pure functions. Thread: any.
  */
 #ifndef TARN_MAP_MAP_PEERS_H
 #define TARN_MAP_MAP_PEERS_H
 
-#include "core/cluster/map/map.h"
+#include "core/cluster/map/map_change.h"
 
 /* Whether the topology is that of a single node without slots, which counts as no membership. */
 static inline bool map_is_vacant(const struct map *map) {
@@ -53,22 +44,11 @@ void map_peers_admit(const struct map *map, const struct map_node *newcomer, con
 /* Appends the changes that set a member's listing. */
 void map_peers_relist(const struct map *map, uint16_t node, struct map_listing listing,
                       struct buffer *changes);
-
-/* A member's state, as the leader sees it. */
-enum map_presence {
-    MAP_LOST,    /* down for so long that a spare may stand in for it */
-    MAP_ABSENT,  /* down, loading, or waiting for an election */
-    MAP_PRESENT, /* working in its role */
-};
-
-struct map_peers_view {
-    const struct map *map;
-    const enum map_presence *presence; /* of each node */
-    bool expects_more;                 /* further peers are about to join */
-    bool has_voters;                   /* enough nodes vote to survive the loss of one */
-};
-
-/* Appends the changes of the next step, if there is one, and a sentence for the server log. */
-void map_peers_plan(const struct map_peers_view *view, struct buffer *changes, struct buffer *note);
+/* Appends a change that concerns the node. The first change of a plan gets its precondition. */
+void map_peers_put(const struct map *map, const struct map_node *node, struct map_change *change,
+                   struct buffer *changes);
+/* Appends the change that makes the node a replica of the primary. */
+void map_peers_put_replica(const struct map *map, const struct map_node *node, uint16_t primary,
+                           struct buffer *changes);
 
 #endif

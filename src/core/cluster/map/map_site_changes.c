@@ -6,8 +6,6 @@
 
 /* A cut-off home site keeps raising its epochs. A promotion skips ahead of them by this much. */
 #define PROMOTION_EPOCH_GAP 1000000
-/* A smaller site has only one voter. */
-#define FAILOVER_NODES_MIN 3
 
 __attribute__((format(printf, 2, 3))) static bool refuse(struct buffer *report, const char *format,
                                                          ...) {
@@ -45,24 +43,8 @@ static bool keeps_site(const struct map *map, uint16_t node, const char *name, b
     return strcmp(own_name, name) == 0 || (may_rename && !is_named(map, !site, name));
 }
 
-const char *map_site_objection(const struct map *map, uint16_t node, const char *name) {
-    const struct map_node *place = &map->nodes[node];
-    if (name[0] == '\0' || keeps_site(map, node, name, false) || map_is_standby(map, node)) {
-        return NULL;
-    }
-    if (place->listing.peers > 0 && !is_named(map, !place->site, name)) {
-        return "a site cannot be renamed, and all cluster-peers must be in one site";
-    }
-    const struct map_shard *shard = &map->shards[place->shard];
-    uint32_t copies = 0;
-    MAP_FOR_SHARD(map, place->shard, i) {
-        copies += i != node && map->nodes[i].is_in_sync && map_same_site(map, i, node);
-    }
-    const bool is_needed = map_is_primary(map, node) || copies <= shard->quorum ||
-                           map_site_nodes(map, place->site) <= FAILOVER_NODES_MIN;
-    return shard->slots > 0 && is_needed
-               ? "a site cannot be renamed, and the home site needs this node for failover"
-               : NULL;
+bool map_site_is_kept(const struct map *map, uint16_t node, const char *name) {
+    return keeps_site(map, node, name, false);
 }
 
 /* Puts a node into the named site, or names its site. */

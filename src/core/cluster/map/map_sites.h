@@ -55,6 +55,8 @@ bool map_site_name_is_valid(struct span name);
 void map_site_name_set(char stored[MAP_SITE_BYTES], struct span name);
 /* Returns the displayed name of site 0 or 1. */
 const char *map_site_name(const struct map *map, unsigned site);
+/* Whether a member would stay in its site with this cluster-site. */
+bool map_site_is_kept(const struct map *map, uint16_t node, const char *name);
 /* Returns the number of nodes in the site. */
 uint32_t map_site_nodes(const struct map *map, unsigned site);
 
@@ -105,9 +107,5 @@ bool map_sites_read(struct map *map, struct span *bytes);
 bool map_site_name_read(struct span *bytes, char name[MAP_SITE_BYTES]);
 void map_generation_write(const struct map_generation *generation, struct buffer *out);
 bool map_generation_read(struct span *bytes, struct map_generation *generation);
-
-/* Returns why a member must not take this cluster-site, or NULL. A new name moves only that member,
- * to the standby site. The proposer checks this, because all versions must apply a change alike. */
-const char *map_site_objection(const struct map *map, uint16_t node, const char *name);
 
 #endif

@@ -34,6 +34,8 @@ struct member_node {
     struct map_facts facts;
     struct member_features features;   /* of its last hello, on whatever link */
     struct member_databases databases; /* likewise */
+    uint16_t barrier;                  /* likewise; 0: it has announced none */
+    uint32_t memory_mib;               /* likewise */
     bool has_current_features;         /* that hello came after its link was last established */
     bool is_reported_outdated;         /* the server log says that its version is too old */
     uint64_t known_ms;                 /* since then it is in the map */
@@ -59,7 +61,6 @@ struct member_node {
     struct deletions_peer *deletions;
     struct member_scripts_sent *scripts_sent;
     struct config_peer *config;
-    struct placement_peer *placement;
     struct mate_peer *mate;
     struct election_peer *election;
     struct joining_peer *joining;

@@ -37,6 +37,8 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
     if (hello->features.known >= FEATURES_AGING) {
         timeline_write(&hello->timeline, out);
         fields_put_u8(out, hello->is_provisional);
+        fields_put_u16(out, hello->barrier);
+        fields_put_u32(out, hello->memory_mib);
     }
 }
 
@@ -209,6 +211,10 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
     if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
         timeline_take(fields, &hello->timeline);
         hello->is_provisional = fields_take_u8(fields) != 0;
+    }
+    if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
+        hello->barrier = fields_take_u16(fields);
+        hello->memory_mib = fields_take_u32(fields);
     }
 }
 

@@ -68,6 +68,8 @@ void member_features_told(struct member *member, struct member_node *node,
     }
     node->features = hello->features;
     node->databases = hello->databases;
+    node->barrier = hello->barrier;
+    node->memory_mib = hello->memory_mib;
     node->has_current_features = true;
     report_outdated(member, node);
 }

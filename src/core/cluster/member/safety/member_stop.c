@@ -1,6 +1,8 @@
 #include "core/cluster/member/safety/member_stop.h"
 
 #include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/shard_safety.h"
 
 /* A smaller cluster has one voter, which transfers its vote at shutdown. */
 #define MAJORITY_NODES_MIN 3
@@ -20,35 +22,48 @@ static bool is_working(const struct member *member, const struct map_node *node)
            !peer.is_suspected && !peer.is_loading;
 }
 
-/* Whether another node of this shard is in sync and will stay. Only the nodes of a shard always
- * hear of each other's shutdown. */
+/* Whether another node of this shard is in sync, can write, and will stay. Only the nodes of a
+ * shard always hear of each other's shutdown. */
 static bool has_copy(const struct member *member, const struct map_node *node) {
     const struct raft_id id = id_of(node);
-    return node->is_in_sync && is_working(member, node) &&
-           member_node_find(member, &id)->stops_ms == 0;
+    const struct member_node *seen = member_node_find(member, &id);
+    return node->is_in_sync && is_working(member, node) && seen->stops_ms == 0 &&
+           member_disk_of(seen) == MEMBER_DISK_WRITES;
 }
 
-/* Returns what the shard of node ME would lose without that node. */
+/* Returns what the shard of node ME would lose without that node. A loss counts only if waiting for
+ * the shard's other nodes could avoid it. */
 static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
     const struct map *map = member->state.map;
-    const struct map_shard *shard = &map->shards[map->nodes[me].shard];
-    if (shard->slots == 0 || !map->nodes[me].is_in_sync) {
+    const uint16_t shard = map->nodes[me].shard;
+    if (map->shards[shard].slots == 0 ||
+        !(map->nodes[me].is_in_sync || map->nodes[me].is_reserve)) {
         return STOP_RISK_NONE;
     }
-    uint32_t others = 0;
-    uint32_t copies = 0;
-    MAP_FOR_SHARD(map, map->nodes[me].shard, i) {
-        if (i != me && !map_is_remote_copy(map, i)) {
-            others++;
-            copies += has_copy(member, &map->nodes[i]);
+    struct copies others;
+    struct copies working;
+    copies_begin(&others, map, shard);
+    copies_begin(&working, map, shard);
+    MEMBER_FOR_MATES(member, i) {
+        if (!map_is_remote_copy(map, i)) {
+            copies_add(&others, i);
+        }
+        if (has_copy(member, &map->nodes[i])) {
+            copies_add(&working, i);
         }
     }
-    /* A shard without another member has nothing to wait for. */
-    if (copies == 0 && others > 0) {
-        return STOP_RISK_LAST_COPY;
+    if (working.count == others.count) {
+        return STOP_RISK_NONE;
     }
-    /* If the quorum needs every node of the shard, no later time would be better. */
-    return copies < shard->quorum && copies < others ? STOP_RISK_QUORUM : STOP_RISK_NONE;
+    const struct shard_safety safety = shard_safety_of(&working);
+    if (!safety.has_quorum) {
+        return working.count == 0 ? STOP_RISK_LAST_COPY : STOP_RISK_QUORUM;
+    }
+    const bool needs_successor =
+        map_is_primary(map, me) || !has_copy(member, &map->nodes[map->shards[shard].primary]);
+    return needs_successor && !safety.has_successor && shard_safety_of(&others).has_successor
+               ? STOP_RISK_SUCCESSOR
+               : STOP_RISK_NONE;
 }
 
 /* Whether the working voters other than node ME are a majority of all VOTERS. */

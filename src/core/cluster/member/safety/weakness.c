@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/placement.h"
+#include "core/cluster/member/safety/shard_safety.h"
 
 #include <stdio.h>
 
@@ -155,56 +156,6 @@ static bool has_several_zones(const struct map *map) {
     return false;
 }
 
-/* Copies of a shard's data that are whole and there. */
-struct copies {
-    uint32_t count;
-    uint32_t in_one_zone; /* the most that one zone has, if they name their zones ... */
-    uint32_t on_one_host; /* ... and one host */
-    uint16_t nodes[MAP_NODES_MAX];
-};
-
-/* Different zones are different hosts, though a proxy may give them one address. */
-static bool is_one_host(const struct map_facts *a, const struct map_facts *b) {
-    bool are_named = a->zone[0] != '\0' && b->zone[0] != '\0';
-    return placement_is_one_host(a, b) && (!are_named || placement_is_one_zone(a, b));
-}
-
-static void copies_compare(const struct map *map, uint32_t i, struct copies *copies) {
-    const struct map_facts *facts = &map->nodes[copies->nodes[i]].facts;
-    uint32_t in_zone = 0;
-    uint32_t on_host = 0;
-    for (uint32_t j = 0; j < copies->count; j++) {
-        const struct map_facts *other = &map->nodes[copies->nodes[j]].facts;
-        in_zone += facts->zone[0] != '\0' && placement_is_one_zone(facts, other);
-        on_host += is_one_host(facts, other);
-    }
-    copies->in_one_zone = in_zone > copies->in_one_zone ? in_zone : copies->in_one_zone;
-    copies->on_one_host = on_host > copies->on_one_host ? on_host : copies->on_one_host;
-}
-
-static void copies_read(const struct weakness_view *view, uint16_t shard, struct copies *copies) {
-    const struct map *map = view->map;
-    copies->count = 0;
-    copies->in_one_zone = 0;
-    copies->on_one_host = 0;
-    MAP_FOR_SHARD(map, shard, i) {
-        if (map->nodes[i].is_in_sync && !view->nodes[i].is_away) {
-            copies->nodes[copies->count++] = i;
-        }
-    }
-    for (uint32_t i = 0; i < copies->count; i++) {
-        copies_compare(map, i, copies);
-    }
-}
-
-/* The shard goes on without any one of so many copies, but not without so many at once. Behind a
- * write quorum W, W must be left for writes, and all but W - 1 for a failover. */
-static bool would_stop(uint32_t copies, uint32_t lost, uint32_t quorum) {
-    uint32_t needed = quorum > 1 && quorum <= copies ? copies - quorum + 1 : 1;
-    needed = quorum > needed ? quorum : needed;
-    return lost == copies || (copies > needed && copies - lost < needed);
-}
-
 /* Finds what a shard with slots lacks: a primary, its write quorum, or copies that stand apart. */
 static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool has_zones,
                           struct weaknesses *found) {
@@ -217,8 +168,14 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
         return;
     }
     struct copies copies;
-    copies_read(view, shard, &copies);
-    if (copies.count < place->quorum) {
+    copies_begin(&copies, map, shard);
+    MAP_FOR_SHARD(map, shard, i) {
+        if (map->nodes[i].is_in_sync && !view->nodes[i].is_away) {
+            copies_add(&copies, i);
+        }
+    }
+    const struct shard_safety safety = shard_safety_of(&copies);
+    if (!safety.has_quorum) {
         struct weakness *weakness = add_shard(found, WEAKNESS_NO_QUORUM, map, shard);
         size_t length = weakness == NULL ? 0 : strlen(weakness->name);
         if (weakness != NULL) {
@@ -226,14 +183,14 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
                      " has %u of %u members", copies.count, place->quorum);
         }
     }
-    if (copies.count <= 1) {
+    if (!safety.is_redundant) {
         add_shard(found, WEAKNESS_SINGLE_COPY, map, shard);
         return;
     }
-    if (has_zones && would_stop(copies.count, copies.in_one_zone, place->quorum)) {
+    if (has_zones && safety.weak_zone != MAP_NOBODY) {
         add_shard(found, WEAKNESS_ONE_ZONE, map, shard);
     }
-    if (would_stop(copies.count, copies.on_one_host, place->quorum)) {
+    if (safety.weak_host != MAP_NOBODY) {
         add_shard(found, WEAKNESS_ONE_HOST, map, shard);
     }
 }

@@ -10,7 +10,7 @@
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
-#include "core/cluster/member/decisions/placement/member_spares.h"
+#include "core/cluster/member/decisions/placement/member_placement.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
@@ -87,7 +87,7 @@ static void map_settle(struct member *member) {
         }
     }
     member->map_due_ms = 0;
-    member_spares_follow(member, member->map, map);
+    member_placement_follow(member, member->map, map);
     map_return(member->map);
     member->map = map_borrow(map);
     member->plan.outlet.map(member->plan.outlet.context, map);
@@ -298,6 +298,7 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member_addresses_beat(member);
         member_balance_beat(member);
         member_peers_beat(member);
+        member_placement_beat(member);
     }
     member_settle(member);
 }
@@ -539,11 +540,19 @@ void member_set_facts(struct member *member, const struct map_facts *facts, uint
     member_settle(member);
 }
 
-/* The log keeps the times that it was opened with. */
+/* Applies new options, and announces those that placement needs. The Raft log keeps the times that
+ * it was opened with. */
 void member_set_settings(struct member *member, const struct member_settings *settings,
                          uint64_t now_ms) {
     event_begin(member, now_ms);
+    const uint16_t barrier = member_placement_barrier(member);
+    const uint32_t memory_mib = member->plan.settings.memory_mib;
     member->plan.settings = *settings;
+    const bool is_news =
+        barrier != member_placement_barrier(member) || memory_mib != settings->memory_mib;
+    for (size_t i = 1; is_news && i < member->node_count; i++) {
+        member_hello_relay(member, &member->nodes[i]);
+    }
     const struct member_timing timing = member_timing_of(settings->node_timeout_ms);
     if (timing.heartbeat_ms < member->timing.heartbeat_ms) {
         /* The other nodes keep the longer heartbeat interval until they are reconfigured, too. */

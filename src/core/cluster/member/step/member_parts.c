@@ -10,7 +10,7 @@
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/decisions/moves/member_moves.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
-#include "core/cluster/member/decisions/placement/member_spares.h"
+#include "core/cluster/member/decisions/placement/member_placement.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
@@ -32,7 +32,6 @@ struct node_parts {
     struct deletions_peer deletions;
     struct member_scripts_sent scripts_sent;
     struct config_peer config;
-    struct placement_peer placement;
     struct mate_peer mate;
     struct election_peer election;
     struct joining_peer joining;
@@ -52,7 +51,6 @@ static void node_added(struct member_node *node) {
     node->deletions = &parts->deletions;
     node->scripts_sent = &parts->scripts_sent;
     node->config = &parts->config;
-    node->placement = &parts->placement;
     node->mate = &parts->mate;
     node->election = &parts->election;
     node->joining = &parts->joining;

@@ -2,10 +2,11 @@
 
 #include "core/cluster/map/map_change.h"
 #include "core/cluster/map/map_sites.h"
+#include "core/cluster/member/decisions/placement/planner.h"
 #include "tests/unit/unit.h"
 
 static struct map *map;
-static enum map_presence presence[MAP_NODES_MAX];
+static struct planner_node seen[MAP_NODES_MAX];
 
 /* Applies and frees the changes. Returns false if there are none, or if they are refused. */
 static bool apply(struct buffer *changes) {
@@ -30,7 +31,7 @@ static struct map_node peer(uint8_t position, char zone) {
 
 static void admit(struct map_node node) {
     struct buffer changes = BUFFER_EMPTY;
-    presence[map->nodes_count] = MAP_PRESENT;
+    seen[map->nodes_count].presence = PLANNER_PRESENT;
     map_peers_admit(map, &node, "west", &changes);
     ck_assert(apply(&changes));
 }
@@ -40,8 +41,10 @@ static void plan(void) {
     struct buffer changes = BUFFER_EMPTY;
     struct buffer note = BUFFER_EMPTY;
     do {
-        map_peers_plan(
-            &(struct map_peers_view){.map = map, .presence = presence, .has_voters = true},
+        planner_next(
+            &(struct planner){.calm_since_ms = 0},
+            &(struct planner_view){
+                .map = map, .nodes = seen, .now_ms = 1, .donor = MAP_NOBODY, .has_voters = true},
             &changes, &note);
     } while (apply(&changes));
     buffer_free(&note);
@@ -65,7 +68,7 @@ static void form(const char *zones) {
 
 static void lose(uint16_t node) {
     map->nodes[node].has_failed = true;
-    presence[node] = MAP_ABSENT;
+    seen[node].presence = PLANNER_ABSENT;
 }
 
 START_TEST(copies_and_primaries_are_spread_over_zones_in_any_list_order) {
@@ -92,7 +95,7 @@ START_TEST(a_replaced_member_stays_while_an_election_may_count_it) {
     for (int reason = 0; reason <= 3; reason++) {
         map->nodes[1].is_in_sync = reason == 0;
         map->nodes[1].is_reserve = reason == 1;
-        presence[0] = reason == 2 ? MAP_ABSENT : MAP_PRESENT;
+        seen[0].presence = reason == 2 ? PLANNER_ABSENT : PLANNER_PRESENT;
         plan();
         ck_assert_uint_eq(map->nodes_count, reason == 3 ? 3 : 4);
     }
@@ -115,7 +118,7 @@ START_TEST(a_spare_stands_in_only_for_a_member_that_is_lost) {
     lose(1);
     plan();
     ck_assert(map->nodes[3].listing.is_spare);
-    presence[1] = MAP_LOST;
+    seen[1].presence = PLANNER_LOST;
     plan();
     ck_assert_uint_eq(map_primary_of(map, 3), 0);
     ck_assert_uint_eq(map->nodes_count, 4);
@@ -125,7 +128,7 @@ END_TEST
 START_TEST(enough_spares_form_a_shard_although_a_member_is_lost) {
     form("abc");
     lose(1);
-    presence[1] = MAP_LOST;
+    seen[1].presence = PLANNER_LOST;
     for (uint8_t position = 3; position < 6; position++) {
         admit(peer(position, 'd'));
     }

@@ -7,6 +7,7 @@
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
+#include "core/cluster/member/decisions/placement/member_placement.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
@@ -56,6 +57,8 @@ static struct member_message hello_of(const struct member *member) {
     message.hello.nodes = member->state.map == NULL ? 0 : member->state.map->nodes_count;
     message.hello.merge = member->state.merge.number;
     message.hello.facts = member->facts;
+    message.hello.barrier = member_placement_barrier(member);
+    message.hello.memory_mib = member->plan.settings.memory_mib;
     message.hello.features = member_features(member);
     message.hello.databases = member_databases(member);
     message.hello.generation = site_generation(member);

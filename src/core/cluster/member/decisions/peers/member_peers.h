@@ -3,7 +3,7 @@
  *   member_peers.c        the list, and which node answers at each entry
  *   peers_waiting.c       an empty node joins the cluster of its peers, creates one, or waits
  *   peers_provisional.c   a cluster that a node with keys has created, until its peers have joined
- *   peers_upkeep.c        members admit empty nodes, and the leader places them (map_peers.h)
+ *   peers_upkeep.c        members admit empty nodes (map_peers.h)
  *
  *   empty node -- query, to each peer --> any node
  *              <-- status: empty, or a member of some cluster --
@@ -55,13 +55,9 @@ struct member_peers {
     bool may_claim;          /* see struct member_status */
     bool is_superseded;      /* its provisional cluster has met another one */
     char waiting_for[MEMBER_WAITING_BYTES];
-    uint64_t waiting_hash;    /* of that text */
-    uint64_t log_ms;          /* when it is logged next */
-    bool is_proposed;         /* an admission, or this node's listing */
-    uint16_t known_nodes;     /* the size of the cluster ... */
-    uint64_t grown_ms;        /* ... and when it last grew */
-    uint64_t standby_down_ms; /* when the whole standby site was last seen as failed */
-    uint64_t noted_index;     /* of the topology whose plan was logged last */
+    uint64_t waiting_hash; /* of that text */
+    uint64_t log_ms;       /* when it is logged next */
+    bool is_proposed;      /* an admission, or this node's listing */
 };
 
 /* ---- member_peers.c ---- */
@@ -126,7 +122,7 @@ void peers_provisional_beat(struct member *member);
 /* Proposes to add the empty node if its query asks for that, and it is possible by now. The node
  * asks again. Returns false if its site does not fit the topology. */
 bool peers_upkeep_admit(struct member *member, struct member_node *node);
-/* Keeps this node's listing current. The leader also carries out the next step of its plan. */
+/* Keeps this node's listing current. */
 void peers_upkeep_beat(struct member *member);
 
 #endif

@@ -2,13 +2,7 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/cluster/member/observation/member_observation.h"
 #include "core/store/features.h"
-
-/* Spares wait this long for the rest of their list, which allows a better spread over zones. */
-#define GATHER_MS 10000
-/* The smallest number of voters that survives a loss. */
-#define VOTERS_MIN 3
 
 /* Ends a proposal. A change that is still needed is planned again. */
 static void propose_done(struct member *member, uint64_t ticket, const char *error) {
@@ -69,7 +63,7 @@ bool peers_upkeep_admit(struct member *member, struct member_node *node) {
 
 /* Proposes this node's listing after its options have changed. A node that CLUSTER MEET has added
  * becomes a spare if it is empty. */
-static void update_listing(struct member *member) {
+void peers_upkeep_beat(struct member *member) {
     const struct map *map = member->state.map;
     const uint16_t me = member_me(member);
     const struct map_listing *stored = &map->nodes[me].listing;
@@ -86,79 +80,4 @@ static void update_listing(struct member *member) {
     struct buffer changes = BUFFER_EMPTY;
     map_peers_relist(map, me, own, &changes);
     propose(member, &changes, FEATURES_PEERS);
-}
-
-/* ---- the leader ---- */
-
-/* Rates a member. Time in which its whole site was unreachable does not make it lost. */
-static enum map_presence presence_of(struct member *member, uint16_t place) {
-    const struct map *map = member->state.map;
-    const struct member_node *node = member_node_at(member, place);
-    if (map->nodes[place].has_failed) {
-        uint64_t since_ms =
-            node->heard_ms > member->leads_since_ms ? node->heard_ms : member->leads_since_ms;
-        if (map_is_standby(map, place) && since_ms < member->peers->standby_down_ms) {
-            since_ms = member->peers->standby_down_ms;
-        }
-        return member->now_ms - since_ms >= MEMBER_LOST_MS ? MAP_LOST : MAP_ABSENT;
-    }
-    const bool is_working = member_is_heard(member, node) &&
-                            node->pulse.epoch == map->shards[map->nodes[place].shard].epoch &&
-                            (node->pulse.flags & (MEMBER_PULSE_WAITS | MEMBER_PULSE_LOADING)) == 0;
-    return is_working ? MAP_PRESENT : MAP_ABSENT;
-}
-
-/* Proposes the next step of map_peers_plan(). */
-static void lead(struct member *member) {
-    const struct map *map = member->state.map;
-    enum map_presence presence[MAP_NODES_MAX];
-    const uint32_t site_nodes[] = {map_site_nodes(map, 0), map_site_nodes(map, 1)};
-    bool is_incomplete = false;
-    bool is_standby_up = false;
-    for (uint16_t i = 0; i < map->nodes_count; i++) {
-        const struct map_listing *listing = &map->nodes[i].listing;
-        presence[i] = presence_of(member, i);
-        is_incomplete |= listing->is_spare && (listing->peers > site_nodes[map->nodes[i].site] ||
-                                               presence[i] != MAP_PRESENT);
-        is_standby_up |= map_is_standby(map, i) && !map->nodes[i].has_failed;
-    }
-    if (!is_standby_up) {
-        member->peers->standby_down_ms = member->now_ms;
-    }
-    const struct map_peers_view view = {
-        .map = map,
-        .presence = presence,
-        .expects_more = is_incomplete && member->now_ms - member->peers->grown_ms < GATHER_MS,
-        .has_voters =
-            site_nodes[map->sites.home] < VOTERS_MIN || member_votes_with(member) >= VOTERS_MIN,
-    };
-    struct buffer changes = BUFFER_EMPTY;
-    struct buffer note = BUFFER_EMPTY;
-    map_peers_plan(&view, &changes, &note);
-    if (changes.length > 0) {
-        if (member->peers->noted_index != map->index) {
-            member->peers->noted_index = map->index;
-            member_say(member, MEMBER_NOTICE, "%.*s", (int)note.length, note.bytes);
-        }
-        member_lead_changes(member, &changes);
-    }
-    buffer_free(&note);
-}
-
-void peers_upkeep_beat(struct member *member) {
-    if (member->state.map->nodes_count > member->peers->known_nodes) {
-        member->peers->grown_ms = member->now_ms;
-    }
-    member->peers->known_nodes = member->state.map->nodes_count;
-    update_listing(member);
-    if (member->state.features < FEATURES_PEERS || member->leads_since_ms == 0 ||
-        member->log == NULL) {
-        return;
-    }
-    /* An entry that is not applied yet would void the plan. */
-    struct raft_status status;
-    raft_status_read(raft_member_raft(member->log), &status);
-    if (status.applied == status.last_index && !member_is_saving(member)) {
-        lead(member);
-    }
 }

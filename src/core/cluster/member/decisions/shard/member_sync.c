@@ -3,15 +3,13 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/moves/member_moves.h"
-#include "core/cluster/member/decisions/placement/member_spares.h"
+#include "core/cluster/member/decisions/placement/member_placement.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/store/features.h"
-
-#define SPARE_LOOK_NODES 100u
 
 /* What a primary knows of its replicas in this epoch. */
 void member_sync_forget(struct member *member) {
@@ -22,7 +20,6 @@ void member_sync_forget(struct member *member) {
         node->mate->has_mark = false;
         node->mate->heir_reading = 0;
         member_replica_forget(member, node);
-        member_spares_forget(node);
     }
     member->sync->sync_index = 0;
     member->handover->hand_due_ms = 0;
@@ -373,20 +370,6 @@ static void set_quorum(struct member *member, struct buffer *changes) {
     }
 }
 
-/* Gives a spare replica to a shard that lacks one. Each look compares all shards, and nobody is in
- * a hurry. So a large cluster skips a heartbeat for each SPARE_LOOK_NODES. */
-static void give_replica(struct member *member, struct buffer *changes) {
-    uint64_t beats = 1 + member->state.map->nodes_count / SPARE_LOOK_NODES;
-    if (!member->is_beating || member->beats % beats != 0 ||
-        !member->plan.settings.migrates_replicas) {
-        return;
-    }
-    struct map_change change;
-    if (member_spares_give(member, &change)) {
-        put_change(member, &change, changes);
-    }
-}
-
 bool member_sync_settle(struct member *member) {
     if (member->role != MEMBER_PRIMARY || member_me(member) == MAP_NOBODY ||
         member->state.merge.number != 0) {
@@ -412,7 +395,7 @@ bool member_sync_settle(struct member *member) {
         set_quorum(member, &changes);
     }
     if (changes.length == 0) {
-        give_replica(member, &changes);
+        member_placement_give(member, &changes);
     }
     if (changes.length == 0) {
         site_copies_plan(member, &changes);

@@ -4,6 +4,7 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/shard_safety.h"
 #include "core/store/features.h"
 
 #include <stdio.h>
@@ -184,7 +185,7 @@ static void propose_name(struct member *member, uint16_t me) {
         member_features_propose(member, FEATURES_SITES);
         return;
     }
-    const char *objection = map_site_objection(map, me, name);
+    const char *objection = shard_safety_site_objection(map, me, name);
     if (objection != NULL) {
         propose_name_done(member, map->index, objection);
         return;

@@ -1,6 +1,7 @@
 /* Where the cluster puts copies that it moves by itself. */
 #include "base/random.h"
 #include "core/cluster/map/placement.h"
+#include "core/cluster/member/decisions/placement/planner.h"
 #include "tests/unit/core/cluster/map/maps.h"
 
 static void add_node(char name, const char *ip, const char *zone) {
@@ -24,8 +25,11 @@ static void own(char node, uint16_t slot) {
     ck_assert(maps_apply(maps_slots(MAP_SLOTS_ADD, node, slot, slot)));
 }
 
+/* Moves a node. Its former primary confirms the quorum at once. */
 static void replicate(char node, char primary) {
+    const uint16_t former = maps.map->nodes[maps_find(node)].shard;
     ck_assert(maps_apply(maps_pair(MAP_REPLICATE, node, primary, 0)));
+    maps.map->shards[former].lacks_member = false;
 }
 
 static void lose(char node) {
@@ -39,9 +43,44 @@ static char name_of(uint16_t node) {
     return node == MAP_NOBODY ? '-' : (char)maps.map->nodes[node].id[0];
 }
 
-static char spare_for(char primary, uint32_t barrier) {
-    return name_of(
-        placement_spare(maps.map, maps.map->nodes[maps_find(primary)].shard, 0, barrier));
+/* Runs the planner of a shard's primary, or of the leader, until `waited_ms` have passed. Returns
+ * its changes. */
+static struct buffer plan_of(uint16_t donor, const struct planner_node *seen, uint64_t waited_ms) {
+    struct planner planner = {.calm_since_ms = 0};
+    struct planner_view view = {
+        .map = maps.map, .nodes = seen, .now_ms = 1, .donor = donor, .may_swap = true};
+    struct buffer changes = BUFFER_EMPTY;
+    struct buffer note = BUFFER_EMPTY;
+    for (int i = 0; i < 2 && changes.length == 0; i++, view.now_ms += waited_ms) {
+        planner_next(&planner, &view, &changes, &note);
+    }
+    buffer_free(&note);
+    return changes;
+}
+
+/* Returns the first move that any node proposes, as the names of the node and its new primary. */
+static const char *next_move(const struct planner_node *seen, uint64_t waited_ms) {
+    static char move[3];
+    memcpy(move, "--", 3);
+    for (uint16_t donor = MAP_NOBODY; donor != maps.map->shards_count && move[0] == '-'; donor++) {
+        struct buffer changes = plan_of(donor, seen, waited_ms);
+        struct span rest = buffer_span(&changes);
+        for (struct map_change change; map_change_read(&rest, &change);) {
+            move[0] = (char)change.node[0];
+            move[1] = (char)change.peer[0];
+        }
+        buffer_free(&changes);
+    }
+    return move;
+}
+
+/* Returns the replica that goes to a primary whose last replica was removed. */
+static char spare_for(char primary, uint16_t barrier) {
+    struct planner_node seen[MAP_NODES_MAX];
+    for (uint16_t i = 0; i < maps.map->nodes_count; i++) {
+        seen[i] = (struct planner_node){.barrier = barrier, .is_bereft = i == maps_find(primary)};
+    }
+    return next_move(seen, 5000)[0];
 }
 
 START_TEST(a_spare_replica_goes_where_it_stands_apart_and_leaves_the_others_apart) {
@@ -83,9 +122,9 @@ static void join_in_sync(char node, char primary) {
 
 /* The replica of a that goes to b if c, d and e have so much of the log. */
 static char least_for_b(uint64_t c, uint64_t d, uint64_t e) {
-    uint64_t positions[] = {0, 0, c, d, e};
-    uint16_t to = maps.map->nodes[maps_find('b')].shard;
-    return name_of(placement_least(maps.map, placement_spare(maps.map, to, 0, 1), to, positions));
+    const struct planner_node seen[] = {
+        [1] = {.is_bereft = true}, {.position = c}, {.position = d}, {.position = e}};
+    return next_move(seen, 5000)[0];
 }
 
 START_TEST(of_replicas_that_are_placed_equally_well_the_one_that_holds_least_goes) {
@@ -124,16 +163,16 @@ START_TEST(an_emptied_primary_follows_who_has_got_its_slots_if_they_stand_apart)
     own('b', 1);
     own('c', 2);
     own('d', 3);
-    ck_assert_int_eq(name_of(placement_new_primary(maps.map, maps_find('a'), &given)), 'b');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given)), 'b');
     slot_set_clear(&given);
     slot_set_add(&given, 3);
-    ck_assert_int_eq(name_of(placement_new_primary(maps.map, maps_find('a'), &given)), 'b');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given)), 'b');
     replicate('a', 'b'); /* so c has fewer copies, and e is in zone 1, too */
     add_node('e', "10.0.0.9", "1");
-    ck_assert_int_eq(name_of(placement_new_primary(maps.map, maps_find('e'), &given)), 'c');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('e'), &given)), 'c');
     slot_set_clear(&given);
     slot_set_add(&given, 9);
-    ck_assert_int_eq(name_of(placement_new_primary(maps.map, maps_find('e'), &given)), '-');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('e'), &given)), '-');
 }
 END_TEST
 
@@ -146,7 +185,7 @@ START_TEST(where_all_stand_on_one_host_the_receiver_of_the_slots_is_followed) {
     own('b', 1);
     own('c', 2);
     own('d', 3);
-    ck_assert_int_eq(name_of(placement_new_primary(maps.map, maps_find('a'), &given)), 'd');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given)), 'd');
 }
 END_TEST
 
@@ -203,7 +242,7 @@ START_TEST(no_other_choice_would_leave_fewer_shards_in_one_zone) {
         ck_assert_int_ne(chosen, '-');
         uint32_t best = after_move(chosen, 'a');
         for (uint16_t i = PRIMARIES; i < NODES; i++) {
-            if (placement_replicas(maps.map, maps.map->nodes[i].shard, 0) > 1) {
+            if (map_shard_nodes(maps.map, maps.map->nodes[i].shard) > 2) {
                 ck_assert_msg(after_move((char)('a' + i), 'a') >= best, "seed %llu",
                               (unsigned long long)seed);
             }
@@ -220,14 +259,129 @@ START_TEST(a_standby_replica_moves_within_its_site_and_leaves_a_complete_head) {
         replicate(*node, 'a');
     }
     struct map_node *nodes = maps.map->nodes;
-    const uint16_t to = nodes[1].shard;
+    const struct planner_node seen[5] = {{0}};
+    maps.map->sites.has_standby = true;
     nodes[3].site = nodes[4].site = 1;
     nodes[3].is_head = nodes[4].is_complete = true;
     ck_assert_int_eq(spare_for('b', 1), '-');
-    ck_assert_int_eq(name_of(placement_spare(maps.map, to, 1, 1)), '-');
+    ck_assert_str_eq(next_move(seen, 60000), "--");
     nodes[3].is_complete = true;
-    ck_assert_int_eq(name_of(placement_spare(maps.map, to, 1, 1)), 'e');
-    ck_assert_int_eq(name_of(placement_least(maps.map, 4, to, (uint64_t[5]){0})), 'e');
+    ck_assert_str_eq(next_move(seen, 60000), "eb");
+}
+END_TEST
+
+/* ---- with cluster-peers ---- */
+
+#define MINUTE_MS 60000
+
+/* Forms shards of consecutive nodes, all in sync. Leftover nodes are spares. */
+static void form(const char *zones, uint8_t copies, uint16_t quorum) {
+    maps_end();
+    maps_begin();
+    add_in_zones(zones);
+    const size_t count = strlen(zones);
+    for (uint16_t i = 0; i < count; i++) {
+        const char node = (char)('a' + i);
+        const char primary = (char)(node - i % copies);
+        const bool is_spare = i >= count - count % copies;
+        if (!is_spare && node == primary) {
+            own(node, i);
+        } else if (!is_spare) {
+            replicate(node, primary);
+            join_in_sync(node, primary);
+        }
+        maps.map->nodes[i].listing = (struct map_listing){.copies = copies, .is_spare = is_spare};
+        maps.map->shards[maps.map->nodes[i].shard].quorum = quorum;
+    }
+}
+
+START_TEST(a_swap_weakens_only_the_crowded_shard_and_only_one_runs) {
+    const struct planner_node seen[12] = {{0}};
+    form("112233445566", 3, 2);
+    ck_assert_str_eq(next_move(seen, MINUTE_MS - 1), "--");
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "bd");
+    replicate('b', 'd');
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
+    join_in_sync('b', 'd');
+    ck_assert_str_eq(next_move(seen, 5000), "ea");
+}
+END_TEST
+
+START_TEST(a_swap_needs_two_copies_the_quorum_and_consent) {
+    const struct planner_node fine[6] = {{0}};
+    struct planner_move moves[PLANNER_ADVICE_MAX];
+    form("1122", 2, 1);
+    ck_assert_str_eq(next_move(fine, MINUTE_MS), "--");
+    ck_assert_uint_eq(planner_advise(maps.map, fine, moves), 2);
+    form("112233", 3, 3);
+    ck_assert_str_eq(next_move(fine, MINUTE_MS), "--");
+    form("112233", 3, 2);
+    const struct planner_node obstacles[][6] = {
+        {[0].barrier = 2},        {[3].barrier = PLANNER_PINNED}, {[1].barrier = PLANNER_PINNED},
+        {[1].is_doubtful = true}, {[1].memory_mib = 100},         {[2].presence = PLANNER_ABSENT},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(obstacles); i++) {
+        ck_assert_msg(next_move(obstacles[i], MINUTE_MS)[0] == '-', "obstacle %zu", i);
+    }
+}
+END_TEST
+
+START_TEST(a_shard_without_replicas_gets_a_spare_before_a_replica) {
+    const struct planner_node seen[7] = {
+        [4].presence = PLANNER_ABSENT, [5].presence = PLANNER_ABSENT};
+    form("1231232", 3, 2);
+    lose('e');
+    lose('f');
+    ck_assert_str_eq(next_move(seen, 4999), "--");
+    ck_assert_str_eq(next_move(seen, 5000), "gd");
+}
+END_TEST
+
+START_TEST(a_donor_keeps_a_replica_that_can_write_and_take_over) {
+    struct planner_node seen[6] = {{0}};
+    form("123123", 3, 2);
+    lose('e');
+    lose('f');
+    ck_assert_str_eq(next_move(seen, 5000), "bd");
+    maps.map->nodes[2].no_failover = true;
+    ck_assert_str_eq(next_move(seen, 5000), "cd");
+    seen[1].presence = PLANNER_ABSENT;
+    ck_assert_str_eq(next_move(seen, 5000), "--");
+}
+END_TEST
+
+/* Checks that each shard has one node in each of three zones. */
+static void check_apart(const char *zones) {
+    const struct map *map = maps.map;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        ck_assert_msg(map_shard_nodes(map, map->nodes[i].shard) == 3, "%s", zones);
+        MAP_FOR_SHARD(map, map->nodes[i].shard, j) {
+            ck_assert_msg(i == j || zones[i] != zones[j], "%s", zones);
+        }
+    }
+}
+
+START_TEST(swaps_end_with_all_copies_apart) {
+    const struct planner_node seen[12] = {{0}};
+    struct random random;
+    random_seed(&random, 1);
+    char zones[] = "111122223333";
+    for (uint16_t round = 0; round < 60; round++) {
+        for (size_t i = 1; i < strlen(zones); i++) {
+            const size_t other = random_below(&random, i + 1);
+            const char zone = zones[i];
+            zones[i] = zones[other];
+            zones[other] = zone;
+        }
+        form(zones, 3, (uint16_t)(1 + round % 2));
+        const char *move = NULL;
+        for (int steps = 0; (move = next_move(seen, MINUTE_MS))[0] != '-'; steps++) {
+            ck_assert_msg(steps < 20, "%s", zones);
+            replicate(move[0], move[1]);
+            join_in_sync(move[0], move[1]);
+        }
+        check_apart(zones);
+    }
 }
 END_TEST
 
@@ -241,6 +395,11 @@ int main(void) {
         where_all_stand_on_one_host_the_receiver_of_the_slots_is_followed,
         no_other_choice_would_leave_fewer_shards_in_one_zone,
         a_standby_replica_moves_within_its_site_and_leaves_a_complete_head,
+        a_swap_weakens_only_the_crowded_shard_and_only_one_runs,
+        a_swap_needs_two_copies_the_quorum_and_consent,
+        a_shard_without_replicas_gets_a_spare_before_a_replica,
+        a_donor_keeps_a_replica_that_can_write_and_take_over,
+        swaps_end_with_all_copies_apart,
     };
-    return unit_run(maps_suite("placement", tests, UNIT_COUNT(tests)));
+    return unit_run(maps_suite("planner", tests, UNIT_COUNT(tests)));
 }

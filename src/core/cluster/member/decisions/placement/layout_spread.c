@@ -1,0 +1,139 @@
+/* Separates copies that share a zone or host, by swapping two replicas.
+ *
+ * An automatic swap needs no state. The crowded shard gives its replica away first, so the other
+ * shard never has fewer copies than before. That shard then has a surplus, and layout_needs.c gives
+ * its best replica back.
+ */
+#include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/placement.h"
+#include "core/cluster/member/decisions/placement/layout.h"
+
+/* Whether the replica may take part in a swap. For an automatic one, both halves must be safe. */
+static bool may_swap(const struct layout *layout, uint16_t node) {
+    const struct map *map = layout->map;
+    const struct map_node *place = &map->nodes[node];
+    if (map_is_primary(map, node) || map_is_standby(map, node) || place->has_failed ||
+        place->no_failover || map->shards[place->shard].slots == 0 ||
+        map->nodes[map_primary_of(map, node)].has_failed) {
+        return false;
+    }
+    return layout->planner == NULL ||
+           (place->listing.copies != 0 && !layout->view->nodes[node].is_doubtful &&
+            layout_is_movable(layout, node));
+}
+
+/* Sums how close the node is to those that stay in the variant. This is a cheap first test. */
+static uint32_t nearness(const struct map *map, struct variant variant, uint16_t node) {
+    uint32_t sum = 0;
+    MAP_FOR_SHARD(map, variant.shard, i) {
+        if (i != variant.without && !map_is_standby(map, i) && !map->nodes[i].has_failed) {
+            sum += placement_nearness(&map->nodes[node].facts, &map->nodes[i].facts);
+        }
+    }
+    return sum;
+}
+
+/* Returns by how much the variant lowers the cost of both shards together, or 0 if it adds a risk
+ * to either. */
+static int64_t gain_of(const struct layout *layout, struct variant variant) {
+    const struct variant sides[] = {
+        variant, {layout->map->nodes[variant.with].shard, variant.without, variant.with}};
+    int64_t gain = 0;
+    for (size_t i = 0; i < 2; i++) {
+        const struct shard_safety now = layout_safety(layout, variant_of(sides[i].shard));
+        const struct shard_safety then = layout_safety(layout, sides[i]);
+        if (layout_risk(then) > layout_risk(now) || (now.has_spare_copy && !then.has_spare_copy) ||
+            (sides[i].with != MAP_NOBODY &&
+             !layout_has_memory(layout, sides[i].with, sides[i].shard))) {
+            return 0;
+        }
+        gain += layout_cost(now) - layout_cost(then);
+    }
+    return gain;
+}
+
+/* Whether the donor can do without the replica for good, and it lowers the shard's risk. */
+static bool helps_alone(const struct layout *layout, struct variant variant, int risk) {
+    const struct headcount donor = layout_count(layout, layout->map->nodes[variant.with].shard);
+    return donor.running > donor.wanted &&
+           donor.running > layout_count(layout, variant.shard).running &&
+           layout_risk(layout_safety(layout, variant)) < risk &&
+           layout_is_movable(layout, variant.with);
+}
+
+struct choice {
+    struct variant variant;
+    int64_t gain;
+};
+
+/* Tries each replica of other shards in the variant, and keeps the best. */
+static void try_replicas(const struct layout *layout, struct variant variant, int risk,
+                         struct choice *best) {
+    const struct map *map = layout->map;
+    const bool is_swap = variant.without != MAP_NOBODY;
+    const uint32_t crowding = is_swap ? nearness(map, variant, variant.without) : UINT32_MAX;
+    for (variant.with = 0; crowding > 0 && variant.with < map->nodes_count; variant.with++) {
+        if (map->nodes[variant.with].shard == variant.shard ||
+            !(is_swap ? nearness(map, variant, variant.with) < crowding
+                      : helps_alone(layout, variant, risk)) ||
+            !may_swap(layout, variant.with)) {
+            continue;
+        }
+        const int64_t gain = gain_of(layout, variant);
+        if (gain > best->gain) {
+            *best = (struct choice){variant, gain};
+        }
+    }
+}
+
+size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner_move moves[2]) {
+    const struct map *map = layout->map;
+    ASSERT(layout->site == map->sites.home);
+    const uint16_t primary = map->shards[shard].primary;
+    const struct headcount count = layout_count(layout, shard);
+    const int risk = layout_risk(layout_safety(layout, variant_of(shard)));
+    const bool is_advice = layout->planner == NULL;
+    /* A shard with more than cluster-copies would get no replica back. */
+    if (map->shards[shard].slots == 0 || map->nodes[primary].has_failed ||
+        (is_advice ? risk == 0 : count.members != count.wanted)) {
+        return 0;
+    }
+    struct choice best = {.gain = 0};
+    if (is_advice) {
+        try_replicas(layout, variant_of(shard), risk, &best);
+    }
+    MAP_FOR_SHARD(map, shard, i) {
+        if (may_swap(layout, i)) {
+            try_replicas(layout, (struct variant){shard, MAP_NOBODY, i}, risk, &best);
+        }
+    }
+    if (best.gain == 0) {
+        return 0;
+    }
+    if (best.variant.without == MAP_NOBODY) {
+        moves[0] = (struct planner_move){best.variant.with, primary, PLANNER_SPREADS};
+        return 1;
+    }
+    moves[0] = (struct planner_move){best.variant.without, map_primary_of(map, best.variant.with),
+                                     PLANNER_SPREADS};
+    moves[1] = (struct planner_move){best.variant.with, primary, PLANNER_EXCHANGES};
+    return 2;
+}
+
+bool layout_is_calm(const struct layout *layout) {
+    const struct map *map = layout->map;
+    for (uint16_t i = 0; i < map->moves_count; i++) {
+        if (map->moves[i].state == MAP_MOVE_RUNNING) {
+            return false;
+        }
+    }
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        const struct headcount count = layout_count(layout, shard);
+        if (map->shards[shard].slots > 0 &&
+            (count.wanted == 0 || count.running < count.wanted || count.running < count.members ||
+             map->shards[shard].lacks_member || !layout_is_settled(layout, shard))) {
+            return false;
+        }
+    }
+    return true;
+}

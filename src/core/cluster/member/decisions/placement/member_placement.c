@@ -1,0 +1,221 @@
+#include "core/cluster/member/decisions/placement/member_placement.h"
+
+#include "core/cluster/map/map_peers.h"
+#include "core/cluster/member/decisions/balance/member_balance.h"
+#include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/observation/member_observation.h"
+#include "core/store/features.h"
+
+/* Spares wait this long for the rest of their list, which allows a better spread over zones. */
+#define GATHER_MS 10000
+/* The smallest number of voters that survives a loss. */
+#define VOTERS_MIN 3
+/* Each plan compares all shards, so a primary skips a heartbeat for each so many nodes. */
+#define NODES_PER_BEAT 100U
+
+/* ---- shards whose replicas were removed ---- */
+
+static void forget_bereft(struct member *member, size_t i) {
+    member->placement->bereft_count--;
+    memmove(member->placement->bereft + i, member->placement->bereft + i + 1,
+            (member->placement->bereft_count - i) * MAP_ID_BYTES);
+}
+
+static bool is_bereft(const struct member *member, const unsigned char shard_id[MAP_ID_BYTES]) {
+    for (size_t i = 0; i < member->placement->bereft_count; i++) {
+        if (memcmp(member->placement->bereft[i], shard_id, MAP_ID_BYTES) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether the shard has exactly one node in the site of its primary. */
+static bool has_one_node(const struct map *map, const unsigned char shard_id[MAP_ID_BYTES]) {
+    uint16_t shard = map_find_shard(map, shard_id);
+    if (shard == MAP_NOBODY) {
+        return false;
+    }
+    uint32_t count = 0;
+    MAP_FOR_SHARD(map, shard, i) {
+        count += !map_is_remote(map, i);
+    }
+    return count == 1;
+}
+
+void member_placement_follow(struct member *member, const struct map *before,
+                             const struct map *map) {
+    for (size_t i = member->placement->bereft_count; i > 0; i--) {
+        if (!has_one_node(map, member->placement->bereft[i - 1])) {
+            forget_bereft(member, i - 1);
+        }
+    }
+    for (uint16_t i = 0; before != NULL && i < map->removed_count; i++) {
+        uint16_t node = map_find(before, map->removed[i]);
+        if (node == MAP_NOBODY || map_is_remote(before, node) ||
+            map_find(map, map->removed[i]) != MAP_NOBODY) {
+            continue;
+        }
+        const unsigned char *shard_id = before->shards[before->nodes[node].shard].id;
+        if (has_one_node(map, shard_id) && !is_bereft(member, shard_id)) {
+            if (member->placement->bereft_count == MAP_REMOVED_MAX) {
+                forget_bereft(member, 0);
+            }
+            memcpy(member->placement->bereft[member->placement->bereft_count++], shard_id,
+                   MAP_ID_BYTES);
+        }
+    }
+}
+
+/* ---- observing ---- */
+
+uint16_t member_placement_barrier(const struct member *member) {
+    const struct member_settings *settings = &member->plan.settings;
+    if (!settings->migrates_replicas) {
+        return PLANNER_PINNED;
+    }
+    const uint16_t barrier = settings->migration_barrier;
+    return barrier < 1 ? 1 : barrier < MAP_NODES_MAX ? barrier : MAP_NODES_MAX;
+}
+
+/* Whether a failed node is no longer expected back. Only the leader can tell. Time in which the
+ * node's whole site was unreachable does not count. */
+static bool is_lost(struct member *member, uint16_t place) {
+    const uint64_t heard_ms = member_node_at(member, place)->heard_ms;
+    uint64_t since_ms = heard_ms > member->leads_since_ms ? heard_ms : member->leads_since_ms;
+    if (map_is_standby(member->state.map, place) && since_ms < member->placement->standby_down_ms) {
+        since_ms = member->placement->standby_down_ms;
+    }
+    return member->leads_since_ms != 0 && member->now_ms - since_ms >= MEMBER_LOST_MS;
+}
+
+/* Whether a node that has not failed is working. The leader hears all nodes, and a primary its own
+ * shard. For the rest, the census tells. A full disk does not keep a new cluster from forming. */
+static bool is_working(struct member *member, uint16_t place) {
+    const struct map *map = member->state.map;
+    const struct member_node *node = member_node_at(member, place);
+    const bool is_mate = member_is_mate(member, place);
+    if (map->slots_owned > 0 && member_disk_of(node) != MEMBER_DISK_WRITES) {
+        return false;
+    }
+    if (member->leads_since_ms == 0 && !is_mate && node != member_self(member)) {
+        return !node->is_dead && !node->census.is_loading;
+    }
+    if (is_mate && member->role == MEMBER_PRIMARY && map->nodes[place].is_in_sync &&
+        (!node->replica->is_follower || member_stall_of(member, node) != NULL)) {
+        return false;
+    }
+    return member_is_heard(member, node) && node->stops_ms == 0 &&
+           node->pulse.epoch == map->shards[map->nodes[place].shard].epoch &&
+           (node->pulse.flags & (MEMBER_PULSE_WAITS | MEMBER_PULSE_LOADING)) == 0;
+}
+
+/* Describes all nodes. An earlier version does not announce its barrier, so this node's applies. */
+static struct planner_view observe(struct member *member, struct planner_node *nodes) {
+    const struct map *map = member->state.map;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct member_node *node = member_node_at(member, i);
+        nodes[i] = (struct planner_node){
+            .presence = map->nodes[i].has_failed
+                            ? (is_lost(member, i) ? PLANNER_LOST : PLANNER_ABSENT)
+                        : is_working(member, i) ? PLANNER_PRESENT
+                                                : PLANNER_ABSENT,
+            .barrier = node->barrier != 0 ? node->barrier : member_placement_barrier(member),
+            .memory_mib =
+                node == member_self(member) ? member->plan.settings.memory_mib : node->memory_mib,
+            .is_doubtful = member_disk_is_low(node) || node->verdict.has_other_users ||
+                           node->verdict.has_other_options,
+            .is_bereft = is_bereft(member, map->shards[map->nodes[i].shard].id),
+            .position = node->replica->position,
+        };
+    }
+    return (struct planner_view){.map = map,
+                                 .nodes = nodes,
+                                 .now_ms = member->now_ms,
+                                 .donor = MAP_NOBODY,
+                                 .evens_out = member_balance_is_auto(member),
+                                 .may_swap =
+                                     member_features(member).known_by_group >= FEATURES_AGING};
+}
+
+/* ---- planning ---- */
+
+/* Runs the planner, and logs its step once for each topology. */
+static void plan(struct member *member, const struct planner_view *view, struct buffer *changes) {
+    struct placement_state *own = member->placement;
+    if (member->now_ms - own->planned_ms > member_wish_ms(member)) {
+        memset(&own->planner, 0, sizeof(own->planner));
+    }
+    own->planned_ms = member->now_ms;
+    struct buffer note = BUFFER_EMPTY;
+    planner_next(&own->planner, view, changes, &note);
+    if (changes->length > 0 && own->noted_index != view->map->index) {
+        own->noted_index = view->map->index;
+        member_say(member, MEMBER_NOTICE, "%.*s", (int)note.length, note.bytes);
+    }
+    buffer_free(&note);
+}
+
+void member_placement_give(struct member *member, struct buffer *changes) {
+    ASSERT(member->role == MEMBER_PRIMARY);
+    const struct map *map = member->state.map;
+    if (member->is_beating && member->beats % (1 + map->nodes_count / NODES_PER_BEAT) == 0 &&
+        member->plan.settings.migrates_replicas && map->shards_count > 1) {
+        struct planner_node nodes[MAP_NODES_MAX];
+        struct planner_view view = observe(member, nodes);
+        view.donor = map->nodes[member_me(member)].shard;
+        plan(member, &view, changes);
+    }
+}
+
+/* Proposes the leader's next step. */
+static void lead(struct member *member) {
+    const struct map *map = member->state.map;
+    struct planner_node nodes[MAP_NODES_MAX];
+    struct planner_view view = observe(member, nodes);
+    const uint32_t site_nodes[] = {map_site_nodes(map, 0), map_site_nodes(map, 1)};
+    bool has_work = map_is_forming(map);
+    bool is_incomplete = false;
+    bool is_standby_up = false;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct map_listing *listing = &map->nodes[i].listing;
+        has_work |= listing->is_spare || listing->is_replaced;
+        is_incomplete |= listing->is_spare && (listing->peers > site_nodes[map->nodes[i].site] ||
+                                               nodes[i].presence != PLANNER_PRESENT);
+        is_standby_up |= map_is_standby(map, i) && !map->nodes[i].has_failed;
+    }
+    if (!is_standby_up) {
+        member->placement->standby_down_ms = member->now_ms;
+    }
+    view.expects_more = is_incomplete && member->now_ms - member->placement->grown_ms < GATHER_MS;
+    view.has_voters =
+        site_nodes[map->sites.home] < VOTERS_MIN || member_votes_with(member) >= VOTERS_MIN;
+    struct buffer changes = BUFFER_EMPTY;
+    if (has_work) {
+        plan(member, &view, &changes);
+    }
+    if (changes.length > 0) {
+        member_lead_changes(member, &changes);
+    }
+}
+
+void member_placement_beat(struct member *member) {
+    const struct map *map = member->state.map;
+    if (member_me(member) == MAP_NOBODY || map_is_vacant(map) || member->state.merge.number != 0) {
+        return;
+    }
+    if (map->nodes_count > member->placement->known_nodes) {
+        member->placement->grown_ms = member->now_ms;
+    }
+    member->placement->known_nodes = map->nodes_count;
+    if (member->state.features < FEATURES_PEERS || member->leads_since_ms == 0 ||
+        member->log == NULL) {
+        return;
+    }
+    /* An entry that is not applied yet would void the plan. */
+    struct raft_status status;
+    raft_status_read(raft_member_raft(member->log), &status);
+    if (status.applied == status.last_index && !member_is_saving(member)) {
+        lead(member);
+    }
+}

@@ -1,0 +1,30 @@
+/* Runs the planner (planner.h) with what this node observes. */
+#ifndef TARN_MEMBER_MEMBER_PLACEMENT_H
+#define TARN_MEMBER_MEMBER_PLACEMENT_H
+
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/placement/planner.h"
+
+struct placement_state {
+    struct planner planner;
+    uint64_t planned_ms; /* when it last ran */
+    /* Shards that have no replica left since one of their nodes was removed, oldest first. */
+    unsigned char bereft[MAP_REMOVED_MAX][MAP_ID_BYTES];
+    size_t bereft_count;
+    uint16_t known_nodes;     /* the size of the cluster ... */
+    uint64_t grown_ms;        /* ... and when it last grew */
+    uint64_t standby_down_ms; /* when the whole standby site was last seen as failed */
+    uint64_t noted_index;     /* of the topology whose plan was logged last */
+};
+
+/* Notes the shards that lose a node between these two maps. `before` may be NULL. */
+void member_placement_follow(struct member *member, const struct map *before,
+                             const struct map *map);
+/* With each heartbeat: the leader proposes its next step. */
+void member_placement_beat(struct member *member);
+/* On a primary: appends the changes that give one of its replicas away, if that is due. */
+void member_placement_give(struct member *member, struct buffer *changes);
+/* Returns this node's barrier for its hello: at least 1, or PLANNER_PINNED. */
+uint16_t member_placement_barrier(const struct member *member);
+
+#endif

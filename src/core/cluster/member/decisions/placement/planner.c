@@ -1,0 +1,201 @@
+#include "core/cluster/member/decisions/placement/planner.h"
+
+#include "core/cluster/map/map_peers.h"
+#include "core/cluster/member/decisions/placement/layout.h"
+
+/* ---- automatic steps ---- */
+
+/* Whether the replica is out of sync, or another in-sync replica has as much of the WAL. */
+static bool is_dispensable(const struct planner_view *view, uint16_t replica) {
+    const struct map *map = view->map;
+    bool is_covered = !map->nodes[replica].is_in_sync;
+    MAP_FOR_SHARD(map, map->nodes[replica].shard, i) {
+        is_covered |= i != replica && !map_is_primary(map, i) && map->nodes[i].is_in_sync &&
+                      !map->nodes[i].has_failed &&
+                      view->nodes[i].position >= view->nodes[replica].position;
+    }
+    return is_covered;
+}
+
+/* Appends the changes of a move. Without cluster-peers, some nodes may not know MAP_EXPECT. The
+ * precondition is then a change without effect, which is refused once the donor has a new epoch. */
+static void put_move(const struct layout *layout, struct planner_move move) {
+    const struct map *map = layout->map;
+    const struct map_node *node = &map->nodes[move.node];
+    const bool is_spare = map_is_primary(map, move.node);
+    ASSERT(is_spare ? node->listing.is_spare : layout_keeps_quorum(layout, move.node));
+    if (!is_spare && !is_dispensable(layout->view, move.node)) {
+        return;
+    }
+    if (node->listing.copies == 0) {
+        struct map_change guard = {
+            .kind = MAP_IN_SYNC, .flag = true, .epoch = map->shards[node->shard].epoch};
+        memcpy(guard.node, map->nodes[map_primary_of(map, move.node)].id, MAP_ID_BYTES);
+        map_change_write(&guard, layout->changes);
+    }
+    map_peers_put_replica(map, node, move.primary, layout->changes);
+    char id[MAP_ID_TEXT_BYTES];
+    char primary[MAP_ID_TEXT_BYTES];
+    buffer_format(layout->note, "%s %s to primary %s, %s.",
+                  is_spare ? "Assigning spare node" : "Reassigning replica",
+                  map_id_format(id, node->id), map_id_format(primary, map->nodes[move.primary].id),
+                  move.reason == PLANNER_FILLS
+                      ? "which has too few replicas"
+                      : "because it shares a zone or host with another copy");
+}
+
+/* Takes a step that fills or forms a shard in the site. Returns false if there is none. Replacing a
+ * lost member comes last, because that member may return, whereas a new shard cannot form once one
+ * of its spares has been used elsewhere. */
+static bool fill_site(struct layout *layout, unsigned site) {
+    layout_enter_site(layout, site);
+    const bool leads = layout->view->donor == MAP_NOBODY;
+    struct planner_move move;
+    if (!layout_fill(layout, false, &move)) {
+        if (leads && layout_form_shard(layout)) {
+            return true;
+        }
+        if (!leads || layout->spare_count == 0 || !layout_fill(layout, true, &move)) {
+            return false;
+        }
+    }
+    put_move(layout, move);
+    return true;
+}
+
+/* Takes the leader's next step in a new cluster, which waits for all of its nodes. */
+static void form_cluster(struct layout *layout) {
+    const struct map *map = layout->map;
+    bool are_present = true;
+    bool are_in_sync = true;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        are_present &= layout->view->nodes[i].presence == PLANNER_PRESENT;
+        are_in_sync &= map->nodes[i].is_in_sync;
+    }
+    if (are_present && !fill_site(layout, map->sites.home) && are_in_sync &&
+        layout->view->has_voters) {
+        layout_assign_slots(layout);
+    }
+}
+
+/* Begins a swap for this primary's shard once the cluster has been calm for a while.
+ * If several primaries do so at once, MAP_EXPECT lets only one succeed. */
+static void separate(struct layout *layout) {
+    const struct planner_view *view = layout->view;
+    struct planner *planner = layout->planner;
+    layout->site = layout->map->sites.home;
+    struct planner_move moves[2];
+    const bool is_calm = view->may_swap && planner->calm_since_ms != 0 && layout_is_calm(layout);
+    if (is_calm && view->now_ms - planner->calm_since_ms < LAYOUT_PATIENT_MS) {
+        return;
+    }
+    if (is_calm && layout_spread(layout, view->donor, moves) > 0) {
+        put_move(layout, moves[0]);
+    } else {
+        planner->calm_since_ms = view->now_ms;
+    }
+}
+
+void planner_next(struct planner *planner, const struct planner_view *view, struct buffer *changes,
+                  struct buffer *note) {
+    ASSERT(changes->length == 0);
+    const struct map *map = view->map;
+    const bool leads = view->donor == MAP_NOBODY;
+    struct layout layout = {
+        .view = view, .map = map, .planner = planner, .changes = changes, .note = note};
+    if (leads && layout_remove_replaced(&layout)) {
+        return;
+    }
+    if (map_is_forming(map)) {
+        if (leads) {
+            form_cluster(&layout);
+        }
+    } else if (map->sites.is_switching) {
+        memset(planner, 0, sizeof(*planner));
+    } else if (!view->expects_more && !fill_site(&layout, map->sites.home) &&
+               !(map_has_standby(map) && fill_site(&layout, !map->sites.home)) && !leads) {
+        separate(&layout);
+    }
+}
+
+/* ---- advice ---- */
+
+/* Carries out a move on a private copy of the topology. Nodes keep their indexes. */
+static void pretend(struct map *map, struct planner_move move) {
+    struct map_node *node = &map->nodes[move.node];
+    node->shard = map->nodes[move.primary].shard;
+    node->is_in_sync = node->is_complete = node->listing.is_spare = false;
+    map_lookup_renew(map);
+}
+
+size_t planner_advise(const struct map *map, const struct planner_node *nodes,
+                      struct planner_move moves[PLANNER_ADVICE_MAX]) {
+    if (map->sites.is_switching) {
+        return 0;
+    }
+    struct map *copy = map_copy(map);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        copy->nodes[i].has_failed |= nodes[i].presence != PLANNER_PRESENT;
+    }
+    struct layout layout = {.view = &(struct planner_view){.map = copy, .nodes = nodes},
+                            .map = copy};
+    size_t count = 0;
+    for (unsigned other = 0; other <= map_has_standby(map); other++) {
+        layout_enter_site(&layout, map->sites.home ^ other);
+        while (count < PLANNER_ADVICE_MAX && layout_fill(&layout, false, &moves[count])) {
+            pretend(copy, moves[count++]);
+            layout_enter_site(&layout, layout.site);
+        }
+    }
+    /* Missing replicas come first, and must not be moved a second time. */
+    const bool spreads = count == 0;
+    layout.site = map->sites.home;
+    for (uint16_t shard = 0;
+         spreads && shard < map->shards_count && count + 2 <= PLANNER_ADVICE_MAX;) {
+        const size_t found = layout_spread(&layout, shard, &moves[count]);
+        for (size_t i = 0; i < found; i++) {
+            pretend(copy, moves[count++]);
+        }
+        if (found == 0) {
+            shard++;
+        }
+    }
+    map_return(copy);
+    return count;
+}
+
+/* ---- a primary without slots ---- */
+
+uint16_t planner_new_primary(const struct map *map, uint16_t node, const struct slot_set *given) {
+    bool is_receiver[MAP_NODES_MAX] = {false};
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (map->slots[slot].owner != MAP_NOBODY && slot_set_has(given, slot)) {
+            is_receiver[map->slots[slot].owner] = true;
+        }
+    }
+    uint16_t best = MAP_NOBODY;
+    int lowest = INT32_MAX;
+    bool has_receiver = false;
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        if (map->shards[shard].slots == 0 || shard == map->nodes[node].shard) {
+            continue;
+        }
+        struct copies copies;
+        copies_begin(&copies, map, shard);
+        for (uint16_t i = 0; i < map->nodes_count; i++) {
+            const uint16_t from = map->nodes[i].shard;
+            if ((from == shard || from == map->nodes[node].shard) && !map->nodes[i].has_failed &&
+                map_same_site(map, i, node)) {
+                copies_add(&copies, i);
+            }
+        }
+        has_receiver |= is_receiver[shard];
+        const int cost = layout_risk(shard_safety_of(&copies)) * (MAP_NODES_MAX + 1) +
+                         (is_receiver[shard] ? 0 : copies.count);
+        if (cost < lowest && !map->nodes[map->shards[shard].primary].has_failed) {
+            lowest = cost;
+            best = map->shards[shard].primary;
+        }
+    }
+    return has_receiver ? best : MAP_NOBODY;
+}

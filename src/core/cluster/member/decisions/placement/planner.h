@@ -1,0 +1,93 @@
+/* The planner decides which node belongs to which shard. README.md lists its steps in order.
+ *
+ * The leader and every primary run the same planner, and each proposes only its own steps. The
+ * leader places spares. A replica is given away by its primary, which alone knows its progress.
+ *
+ * Invariants
+ *  1. An automatic step leaves the donor its write quorum and two working copies. Without
+ *     cluster-peers and with write-quorum 1, only the barrier applies, as in Redis.
+ *  2. A node enters a shard outside the in-sync set, so it is not electable before it has the data.
+ *  3. A replaced member leaves a shard with data only after the serving primary has taken it out of
+ *     the in-sync set and the reserves. Until then, elections count it as a missing report.
+ *  4. Slots are assigned only in a new cluster, and only when all of its nodes are in sync.
+ *  5. Copies are counted per site. Only the home site forms shards.
+ *  6. A complete standby node is not removed, because slot migrations would stop waiting for it.
+ *  7. Each swap lowers the sum of layout_cost() over all shards, so swapping ends.
+ *
+ * Pure steps. Thread: any.
+ */
+#ifndef TARN_MEMBER_PLANNER_H
+#define TARN_MEMBER_PLANNER_H
+
+#include "core/cluster/map/map.h"
+
+/* The barrier of a node with cluster-allow-replica-migration no. */
+#define PLANNER_PINNED UINT16_MAX
+/* The longest list that planner_advise() returns. */
+#define PLANNER_ADVICE_MAX 256
+
+enum planner_presence {
+    PLANNER_PRESENT, /* working in its role */
+    PLANNER_ABSENT,  /* down, loading, stopping, unable to write, or waiting for an election */
+    PLANNER_LOST,    /* down for so long that a spare may stand in for it */
+};
+
+/* What the planning node has observed of a node of the topology. */
+struct planner_node {
+    enum planner_presence presence;
+    uint16_t barrier;    /* its cluster-migration-barrier, or PLANNER_PINNED */
+    uint32_t memory_mib; /* its maxmemory; 0: unlimited or unknown */
+    bool is_doubtful;    /* its disk is nearly full, or its users or critical options differ */
+    bool is_bereft;      /* a primary whose last replica was removed */
+    bool is_idle;        /* an empty primary that the operator offers as a replica */
+    uint64_t position;   /* its WAL offset, if it is a replica of the planning node */
+};
+
+struct planner_view {
+    const struct map *map;
+    const struct planner_node *nodes;
+    uint64_t now_ms;
+    uint16_t donor;    /* the shard whose primary is planning; MAP_NOBODY for the leader */
+    bool evens_out;    /* cluster-rebalance auto */
+    bool may_swap;     /* every node's version can finish a swap */
+    bool expects_more; /* further peers are about to join */
+    bool has_voters;   /* enough nodes vote to survive the loss of one */
+};
+
+/* Since when conditions have held. Zeroed at first, and after a pause in planning. */
+struct planner {
+    struct {
+        uint64_t epoch;
+        uint64_t since_ms[2]; /* by site; 0: it needs no replica */
+    } shards[MAP_NODES_MAX];
+    uint64_t calm_since_ms;
+};
+
+/* Appends the changes of this node's next step, if there is one, and a sentence for the server
+ * log. */
+void planner_next(struct planner *planner, const struct planner_view *view, struct buffer *changes,
+                  struct buffer *note);
+
+enum planner_reason {
+    PLANNER_FILLS,     /* the shard lacks a replica */
+    PLANNER_SPREADS,   /* copies share a zone or host */
+    PLANNER_EXCHANGES, /* the second half of a swap */
+};
+
+struct planner_move {
+    uint16_t node;
+    uint16_t primary;
+    enum planner_reason reason;
+};
+
+/* Lists the moves for tarn-cluster heal, and returns their number. Nothing waits, running replicas
+ * count as in sync, and a swap may briefly take a shard below its quorum. */
+size_t planner_advise(const struct map *map, const struct planner_node *nodes,
+                      struct planner_move moves[PLANNER_ADVICE_MAX]);
+
+/* Returns the primary that a node follows, with its replicas, after it has given away its last
+ * slots. That is a receiver of `given`, unless another shard would then be safer. Returns
+ * MAP_NOBODY if no shard has received any. */
+uint16_t planner_new_primary(const struct map *map, uint16_t node, const struct slot_set *given);
+
+#endif

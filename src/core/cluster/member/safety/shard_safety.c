@@ -1,0 +1,110 @@
+#include "core/cluster/member/safety/shard_safety.h"
+
+#include "core/cluster/map/map_sites.h"
+#include "core/cluster/map/placement.h"
+
+/* A smaller site has only one voter. */
+#define FAILOVER_NODES_MIN 3
+
+void copies_begin(struct copies *copies, const struct map *map, uint16_t shard) {
+    ASSERT(shard < map->shards_count);
+    copies->map = map;
+    copies->shard = shard;
+    copies->count = 0;
+}
+
+void copies_add(struct copies *copies, uint16_t node) {
+    ASSERT(copies->count < copies->map->nodes_count);
+    copies->nodes[copies->count++] = node;
+}
+
+/* Different zones are different hosts, though a proxy may give them one address. */
+static bool is_one_host(const struct map_facts *a, const struct map_facts *b) {
+    bool are_named = a->zone[0] != '\0' && b->zone[0] != '\0';
+    return placement_is_one_host(a, b) && (!are_named || placement_is_one_zone(a, b));
+}
+
+/* The shard goes on without any one of so many copies, but not without so many at once. Behind a
+ * write quorum W, W must be left for writes, and all but W - 1 for a failover. */
+static bool would_stop(uint32_t copies, uint32_t lost, uint32_t quorum) {
+    uint32_t needed = quorum > 1 && quorum <= copies ? copies - quorum + 1 : 1;
+    needed = quorum > needed ? quorum : needed;
+    return lost == copies || (copies > needed && copies - lost < needed);
+}
+
+/* How copies are spread over zones, or over hosts. */
+struct spread {
+    uint16_t places;
+    uint16_t most; /* copies in one place */
+    uint16_t node; /* one of these */
+};
+
+static struct spread spread_of(const struct copies *copies,
+                               bool (*are_together)(const struct map_facts *,
+                                                    const struct map_facts *)) {
+    const struct map_node *nodes = copies->map->nodes;
+    struct spread spread = {.node = MAP_NOBODY};
+    for (uint16_t i = 0; i < copies->count; i++) {
+        uint16_t together = 1;
+        for (uint16_t j = 0; j < i; j++) {
+            together +=
+                are_together(&nodes[copies->nodes[i]].facts, &nodes[copies->nodes[j]].facts);
+        }
+        if (together == 1) {
+            spread.places++;
+        }
+        if (together > spread.most) {
+            spread.most = together;
+            spread.node = copies->nodes[i];
+        }
+    }
+    return spread;
+}
+
+struct shard_safety shard_safety_of(const struct copies *copies) {
+    const struct map_shard *shard = &copies->map->shards[copies->shard];
+    const struct spread zones = spread_of(copies, placement_is_one_zone);
+    const struct spread hosts = spread_of(copies, is_one_host);
+    const bool is_zone_weak = zones.node != MAP_NOBODY &&
+                              copies->map->nodes[zones.node].facts.zone[0] != '\0' &&
+                              would_stop(copies->count, zones.most, shard->quorum);
+    struct shard_safety safety = {
+        .has_quorum = copies->count > 0 && copies->count >= shard->quorum,
+        .is_redundant = copies->count > 1,
+        .has_spare_copy = copies->count > 1 && copies->count > shard->quorum,
+        .weak_zone = is_zone_weak ? zones.node : MAP_NOBODY,
+        .weak_host = would_stop(copies->count, hosts.most, shard->quorum) ? hosts.node : MAP_NOBODY,
+        .zones = zones.places,
+        .hosts = hosts.places,
+    };
+    for (uint16_t i = 0; i < copies->count; i++) {
+        const uint16_t node = copies->nodes[i];
+        safety.has_successor |= node != shard->primary && !copies->map->nodes[node].no_failover;
+    }
+    return safety;
+}
+
+const char *shard_safety_site_objection(const struct map *map, uint16_t node, const char *name) {
+    const struct map_node *place = &map->nodes[node];
+    if (name[0] == '\0' || map_site_is_kept(map, node, name) || map_is_standby(map, node)) {
+        return NULL;
+    }
+    const bool names_standby =
+        map_has_standby(map) && strcmp(map->sites.names[!place->site], name) == 0;
+    if (place->listing.peers > 0 && !names_standby) {
+        return "a site cannot be renamed, and all cluster-peers must be in one site";
+    }
+    const struct map_shard *shard = &map->shards[place->shard];
+    struct copies rest;
+    copies_begin(&rest, map, place->shard);
+    MAP_FOR_SHARD(map, place->shard, i) {
+        if (i != node && map->nodes[i].is_in_sync && map_same_site(map, i, node)) {
+            copies_add(&rest, i);
+        }
+    }
+    const bool is_needed = map_is_primary(map, node) || !shard_safety_of(&rest).has_spare_copy ||
+                           map_site_nodes(map, place->site) <= FAILOVER_NODES_MIN;
+    return shard->slots > 0 && is_needed
+               ? "a site cannot be renamed, and the home site needs this node for failover"
+               : NULL;
+}

@@ -1,0 +1,85 @@
+#include "node/cluster/cluster_placement.h"
+
+#include "core/cluster/map/map_sites.h"
+#include "core/cluster/member/decisions/placement/planner.h"
+#include "core/cluster/member/safety/shard_safety.h"
+
+static void reply_flag(struct reply *reply, const char *name, bool flag) {
+    reply_bulk_string(reply, name);
+    reply_integer(reply, flag);
+}
+
+/* Writes a field with the node's ID, or with an empty string for MAP_NOBODY. */
+static void reply_node(struct reply *reply, const char *name, const struct map *map,
+                       uint16_t node) {
+    char id[MAP_ID_TEXT_BYTES];
+    reply_bulk_string(reply, name);
+    reply_bulk_string(reply, node == MAP_NOBODY ? "" : map_id_format(id, map->nodes[node].id));
+}
+
+/* Writes what the shard survives once its running nodes are in sync. */
+static void reply_shard(struct reply *reply, const struct map *map,
+                        const struct planner_node *nodes, uint16_t shard) {
+    struct copies copies;
+    copies_begin(&copies, map, shard);
+    MAP_FOR_SHARD(map, shard, i) {
+        if (nodes[i].presence == PLANNER_PRESENT && !map_is_remote_copy(map, i)) {
+            copies_add(&copies, i);
+        }
+    }
+    const struct shard_safety safety = shard_safety_of(&copies);
+    reply_map(reply, 5);
+    reply_node(reply, "primary", map, map->shards[shard].primary);
+    reply_flag(reply, "spare-copy", safety.has_spare_copy);
+    reply_flag(reply, "successor", safety.has_successor);
+    reply_node(reply, "weak-zone", map, safety.weak_zone);
+    reply_node(reply, "weak-host", map, safety.weak_host);
+}
+
+static void reply_moves(struct reply *reply, const struct map *map,
+                        const struct planner_node *nodes) {
+    static const char *const reasons[] = {
+        [PLANNER_FILLS] = "fill", [PLANNER_SPREADS] = "spread", [PLANNER_EXCHANGES] = "exchange"};
+    struct planner_move moves[PLANNER_ADVICE_MAX];
+    const size_t count = planner_advise(map, nodes, moves);
+    reply_array(reply, count);
+    for (size_t i = 0; i < count; i++) {
+        reply_map(reply, 3);
+        reply_node(reply, "node", map, moves[i].node);
+        reply_node(reply, "primary", map, moves[i].primary);
+        reply_bulk_string(reply, "reason");
+        reply_bulk_string(reply, reasons[moves[i].reason]);
+    }
+}
+
+void cluster_placement_reply(const struct map *map, const struct span *args, size_t count,
+                             struct reply *reply) {
+    struct planner_node nodes[MAP_NODES_MAX] = {{.presence = PLANNER_PRESENT}};
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        nodes[i].presence = map->nodes[i].has_failed ? PLANNER_LOST : PLANNER_PRESENT;
+    }
+    for (size_t i = 0; i < count; i += 2) {
+        if (i + 1 == count || !(span_is(args[i], "idle") || span_is(args[i], "down"))) {
+            reply_error(reply, "ERR syntax error");
+            return;
+        }
+        const uint16_t node = map_find_text(map, args[i + 1]);
+        if (node == MAP_NOBODY) {
+            reply_error(reply, "ERR Unknown node ID. See CLUSTER NODES");
+            return;
+        }
+        if (span_is(args[i], "idle")) {
+            nodes[node].is_idle = true;
+        } else {
+            nodes[node].presence = PLANNER_LOST;
+        }
+    }
+    reply_map(reply, 2);
+    reply_bulk_string(reply, "shards");
+    reply_array(reply, map->shards_count);
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        reply_shard(reply, map, nodes, shard);
+    }
+    reply_bulk_string(reply, "moves");
+    reply_moves(reply, map, nodes);
+}
