@@ -69,6 +69,20 @@ class CopiedDisks(advice.Scenarios):
         self.assertNotIn(f":{clone.address.port}@".encode(), replica.ask("CLUSTER", "NODES"))
         self.assertTrue(primary.ask("SET", "key:0", 1))
 
+    def test_a_cache_node_saves_and_stops_while_it_waits_for_its_cluster(self) -> None:
+        node, *others = self.create(3, "appendonly no", "save 3600 1")
+        for other in others:
+            other.ask("SAVE")
+        self.lose(node, *others)
+        node.start()
+        node.ask("SAVE")
+        assert node.process
+        node.process.terminate()
+        self.assertEqual(node.process.wait(advice.PATIENCE_SECONDS), 0)
+        for each in self.machines:
+            each.start()
+        self.verify()
+
     def test_a_site_cannot_be_renamed(self) -> None:
         for node in self.create(3, "cluster-site east"):
             self.assertRaisesRegex(NodeError, "cannot be renamed", node.ask, "CONFIG", "SET", "cluster-site", "frankfurt")

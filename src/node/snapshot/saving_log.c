@@ -8,6 +8,7 @@
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/gate.h"
+#include "node/worker/slots/applying.h"
 
 #include <errno.h>
 
@@ -117,7 +118,19 @@ static void attach(const struct log_switch *change, struct oplog *log) {
     }
 }
 
-/* Under a stop, while no link appends to node_state.log. */
+/* A replica's snapshot starts at its applied position, which must lie within the log. A replica
+ * without a log receives nothing, so its data is the state at the start of its first log. */
+static void align_replica(struct node *node, uint64_t begin) {
+    if (node_state(node)->is_replica) {
+        applying_flush(node_state(node)->applying);
+        applying_drain(node);
+        applying_reap(node_state(node)->applying);
+        applying_begin(node_state(node)->applying, begin);
+    }
+}
+
+/* Opens the next log, if any, and makes it the node's log. Runs under a stop, while no link appends
+ * to node_state.log. */
 static void switch_locked(struct log_switch *change) {
     struct saving *saving = change->saving;
     struct node *node = &saving->server->node;
@@ -135,6 +148,7 @@ static void switch_locked(struct log_switch *change) {
         saving->history = origin.history;
         if (change->old == NULL) {
             replication_lineage_begin(saving->server->replication, &origin.history, origin.begin);
+            align_replica(node, place.begin);
         } else if (!place.is_continued) {
             replication_lineage_turn(saving->server->replication, &origin.history, origin.begin);
         }
