@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from typing import Callable, Iterator
 
 from configurations import Variant
-from deployment import CAS
+from deployment import CAS, FILE_USER
 from machines import STANDALONE_PORT, Machine, run
 from session import Disk, Session
 from tarn_cluster.link import RefusedError
@@ -140,7 +140,9 @@ def start_alone_with_keys(session: Session) -> None:
     deployment.start(machine)
     deployment.watch(LINGER_SECONDS)
     deployment.start(*others)
-    session.settle()
+    deployment.wait(f"{machine} stops serving a second history",
+                    lambda: not machine.is_healthy("primary") or session.is_one_cluster())
+    session.workload.missed[machine] = [FILE_USER]
     session.workload.attach(machine)
 
 
