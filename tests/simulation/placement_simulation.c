@@ -3,13 +3,15 @@
  *
  *  1. A shard that gives a replica away keeps two in-sync copies, which is also its quorum.
  *  2. Without faults, at most one shard has fewer than three in-sync copies.
- *  3. In the end, each shard has one node in each zone, and nothing moves any more.
+ *  3. No node that such a shard needs for its quorum is stoppable.
+ *  4. In the end, each shard has one node in each zone, and nothing moves any more.
  *
  * The world also checks leases and acknowledged writes (cluster_world.h).
  *
  * placement_simulation [--seed N] [--seeds COUNT]
  */
 #include "core/cluster/map/placement.h"
+#include "core/cluster/member/safety/member_stop.h"
 #include "core/store/features.h"
 #include "tests/simulation/cluster_world.h"
 #include "tests/simulation/seeds.h"
@@ -62,6 +64,15 @@ static void follow(struct run *run, struct map *next) {
     run->map = map_borrow(next);
 }
 
+static void check_stop(const struct run *run, const struct node *node) {
+    const uint16_t me = map_find(node->map, node->id.bytes);
+    const struct map_node *place = &node->map->nodes[me];
+    world_that(run->world,
+               !place->is_in_sync || in_sync(node->map, place->shard, me) >= run->world->quorum ||
+                   member_stop_risk(node->member) != STOP_RISK_NONE,
+               "a needed node is not stoppable during a swap");
+}
+
 static void pass(struct run *run, uint64_t duration_ms) {
     for (uint64_t ms = 0; run->world->broken == NULL && ms < duration_ms; ms += WORLD_TURN_MS) {
         world_turn(run->world);
@@ -70,6 +81,9 @@ static void pass(struct run *run, uint64_t duration_ms) {
             if (map != NULL && map->slots_owned == SLOTS &&
                 (run->map == NULL || map->index > run->map->index)) {
                 follow(run, map);
+            }
+            if (run->is_automatic && !run->has_faults) {
+                check_stop(run, &run->world->nodes[i]);
             }
         }
     }

@@ -7,6 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple
 
 from .database_set import DatabaseSet, is_sharded
@@ -38,7 +39,12 @@ class Cluster:
     is_single: bool = False             # a server without a cluster, and its replicas
     foreign_peer: Optional[Address] = None      # of a lone node: one of its cluster-peers that is in another cluster
     sites: Sites = Sites()
-    placement: Dict[str, Any] = field(default_factory=dict)     # the reply to CLUSTER PLACEMENT, if there is one
+    may_have_planner: bool = False      # the asked node runs Tarn, in a cluster of several nodes
+
+    @cached_property
+    def placement(self) -> Dict[str, Any]:
+        """The reply to CLUSTER PLACEMENT, if there is one. It is fetched on first use."""
+        return ask_placement(self) if self.may_have_planner else {}
 
     def suggest(self, *words: object) -> str:
         """Returns a command line of tarn-cluster for this cluster, which the user can paste."""
@@ -234,8 +240,7 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True,
         cluster.moved_to = address
     if len(nodes) == 1:
         cluster.foreign_peer = find_foreign_peer(nodes[0], access)
-    elif own.is_tarn:
-        cluster.placement = ask_placement(cluster)
+    cluster.may_have_planner = own.is_tarn and len(nodes) > 1
     return cluster
 
 

@@ -13,7 +13,7 @@ from .link import DatabaseLink, Link, NodeError, Refusal
 from .members import replicate, wait_until
 from .move import set_slots, spread_with_keys
 from .node import Node, brief_ranges, named_fields
-from .placement import FILL, SPREAD, Reassignment, reassignments
+from .placement import EXCHANGE, FILL, SPREAD, Reassignment, reassignments
 
 Slots = Dict[str, List[int]]    # by the ID of a node
 
@@ -134,10 +134,14 @@ def _describe(cluster: Cluster, move: Reassignment) -> str:
 
 
 def _reassign(cluster: Cluster, move: Reassignment, earlier: Sequence[Reassignment]) -> None:
-    """Moves a replica. A swap first waits for the replicas that were moved before, so that no shard lacks two."""
-    if cluster.placement and move.reason == SPREAD:
+    """Moves a replica. First waits for the copies that the server's plan has counted on: those that stay in its shard,
+    and before a swap those that were moved earlier."""
+    if cluster.placement and move.reason != EXCHANGE and not move.node.is_standby:
+        moved = {other.node.id for other in earlier}
+        awaited = [node for shard in living_shards(cluster) for node in shard[1:] if node is not move.node and (
+            move.reason == SPREAD if node.id in moved else node.primary_id == move.node.primary_id)]
         with closing(Link(cluster.asked or move.primary.address, cluster.access)) as link:
-            for node in (other.node for other in earlier):
+            for node in awaited:
                 _await_sync(cluster, link, node)
     replicate(cluster, move.node, move.primary.id)
 

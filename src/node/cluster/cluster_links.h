@@ -87,7 +87,7 @@ struct cluster_links_plan {
 };
 
 struct cluster_links *cluster_links_new(const struct cluster_links_plan *plan);
-/* Ends all links, and allows no new ones under this ID. May be called from the outlet. */
+/* Ends all links, and allows no new ones under this ID. May be called from a link callback. */
 void cluster_links_withdraw(struct cluster_links *links);
 void cluster_links_free(struct cluster_links *links);
 /* As cluster_listeners_take(). */

@@ -246,7 +246,7 @@ static bool change_cluster(void *context, struct buffer *error) {
     return true;
 }
 
-/* Refuses a cluster-site that the node would not propose to its cluster. */
+/* Applies cluster-site, unless it would rename a site or move a node that the home site needs. */
 static bool change_site(void *context, struct buffer *error) {
     const struct server *server = context;
     const struct cluster *cluster = server->node.cluster;

@@ -80,7 +80,7 @@ static bool await_room(void *context) {
     return await_workers(context, applying_has_room);
 }
 
-/* Empties the workers' queue at once. Under a stop. */
+/* Empties the workers' queue at once. The workers must be stopped. */
 static void drain_workers(void *context) {
     const struct saving *saving = context;
     applying_drain(&saving->server->node);
@@ -93,7 +93,7 @@ struct freed_check {
     bool is_freed;
 };
 
-/* Checks whether all stores have freed their deleted keys. Under a stop. */
+/* Checks whether all stores have freed their deleted keys. The workers must be stopped. */
 static void check_freed(void *context) {
     struct freed_check *check = context;
     check->is_freed = true;
@@ -120,7 +120,7 @@ struct memory_check {
     bool is_within_limit;
 };
 
-/* Compares the memory in use with the limit of a sync. Under a stop. */
+/* Compares the memory in use with the limit of a sync. The workers must be stopped. */
 static void check_memory(void *context) {
     struct memory_check *check = context;
     node_refresh_memory(check->node);

@@ -1,7 +1,8 @@
 /* The state of a member (member.h) that every layer may read, and queries about it.
  *
  * Each part keeps the rest of its state in structs that only its own header defines. So a layer
- * cannot reach the state of a higher one. tests/layers checks that only the owner assigns to it.
+ * cannot reach the state of a higher one. Only the owner changes it, and tests/layers rejects
+ * direct assignments elsewhere.
  */
 #ifndef TARN_MEMBER_MEMBER_CORE_H
 #define TARN_MEMBER_MEMBER_CORE_H

@@ -22,17 +22,43 @@ static bool is_working(const struct member *member, const struct map_node *node)
            !peer.is_suspected && !peer.is_loading;
 }
 
-/* Whether another node of this shard is in sync, can write, and will stay. Only the nodes of a
- * shard always hear of each other's shutdown. */
+/* Whether another node of this shard is in sync, will stay, and can write if this one can. Only the
+ * nodes of a shard always hear of each other's shutdown. */
 static bool has_copy(const struct member *member, const struct map_node *node) {
     const struct raft_id id = id_of(node);
     const struct member_node *seen = member_node_find(member, &id);
     return node->is_in_sync && is_working(member, node) && seen->stops_ms == 0 &&
-           member_disk_of(seen) == MEMBER_DISK_WRITES;
+           (member_disk_of(seen) == MEMBER_DISK_WRITES ||
+            member->replication.disk != MEMBER_DISK_WRITES);
 }
 
-/* Returns what the shard of node ME would lose without that node. A loss counts only if waiting for
- * the shard's other nodes could avoid it. */
+/* Returns how many more running nodes than cluster-copies the shard has in its primary's site. */
+static int surplus_of(const struct map *map, uint16_t shard) {
+    const int wanted = map->nodes[map->shards[shard].primary].listing.copies;
+    int running = 0;
+    MAP_FOR_SHARD(map, shard, i) {
+        running += !map->nodes[i].has_failed && !map_is_remote(map, i);
+    }
+    return wanted == 0 ? 0 : running - wanted;
+}
+
+/* Whether the shard is about to get another one's surplus replica, as in the middle of a swap. */
+static bool awaits_replica(const struct member *member, uint16_t shard) {
+    const struct map *map = member->state.map;
+    for (uint16_t donor = 0; surplus_of(map, shard) < 0 && donor < map->shards_count; donor++) {
+        const struct map_node *primary = &map->nodes[map->shards[donor].primary];
+        const struct raft_id id = id_of(primary);
+        const struct member_node *seen = member_node_find(member, &id);
+        if (surplus_of(map, donor) > 0 && seen != NULL && seen->barrier != 0 &&
+            seen->barrier < primary->listing.copies) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns what the shard of node ME would lose without that node. A loss counts only if waiting
+ * could avoid it. */
 static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
     const struct map *map = member->state.map;
     const uint16_t shard = map->nodes[me].shard;
@@ -52,7 +78,7 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
             copies_add(&working, i);
         }
     }
-    if (working.count == others.count) {
+    if (working.count == others.count && !awaits_replica(member, shard)) {
         return STOP_RISK_NONE;
     }
     const struct shard_safety safety = shard_safety_of(&working);
@@ -60,10 +86,10 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
         return working.count == 0 ? STOP_RISK_LAST_COPY : STOP_RISK_QUORUM;
     }
     const bool needs_successor =
-        map_is_primary(map, me) || !has_copy(member, &map->nodes[map->shards[shard].primary]);
-    return needs_successor && !safety.has_successor && shard_safety_of(&others).has_successor
-               ? STOP_RISK_SUCCESSOR
-               : STOP_RISK_NONE;
+        map_is_primary(map, me) ? shard_safety_of(&others).has_successor
+                                : !map->nodes[me].no_failover &&
+                                      !has_copy(member, &map->nodes[map->shards[shard].primary]);
+    return needs_successor && !safety.has_successor ? STOP_RISK_SUCCESSOR : STOP_RISK_NONE;
 }
 
 /* Whether the working voters other than node ME are a majority of all VOTERS. */

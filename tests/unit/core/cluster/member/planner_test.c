@@ -273,6 +273,7 @@ END_TEST
 /* ---- with cluster-peers ---- */
 
 #define MINUTE_MS 60000
+#define OVERDUE_MS 125000
 
 /* Forms shards of consecutive nodes, all in sync. Leftover nodes are spares. */
 static void form(const char *zones, uint8_t copies, uint16_t quorum) {
@@ -350,6 +351,40 @@ START_TEST(a_donor_keeps_a_replica_that_can_write_and_take_over) {
 }
 END_TEST
 
+START_TEST(a_swap_does_not_begin_if_it_could_not_end) {
+    const struct planner_node seen[6] = {
+        [1].memory_mib = 4, [3].memory_mib = 4, [4].memory_mib = 4, [5].memory_mib = 4};
+    form("112233", 3, 2);
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
+    maps.map->nodes[3].listing.copies = 2;
+    ck_assert_str_eq(next_move((struct planner_node[6]){{0}}, MINUTE_MS), "--");
+}
+END_TEST
+
+START_TEST(a_swap_that_is_stuck_is_undone_or_takes_a_spare) {
+    struct planner_node seen[7] = {{0}};
+    form("1122331", 3, 2);
+    replicate('b', 'd');
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
+    ck_assert_str_eq(next_move(seen, OVERDUE_MS), "ga");
+    seen[6].presence = PLANNER_ABSENT;
+    ck_assert_str_eq(next_move(seen, OVERDUE_MS), "--");
+    seen[1].is_stranded = true;
+    ck_assert_str_eq(next_move(seen, OVERDUE_MS), "ba");
+}
+END_TEST
+
+START_TEST(the_donor_that_can_still_lose_a_node_is_first_but_not_the_only_one) {
+    const struct planner_node seen[9] = {{0}};
+    form("112112323", 3, 2);
+    replicate('h', 'd');
+    join_in_sync('h', 'd');
+    lose('i');
+    ck_assert_str_eq(next_move(seen, 5000), "eg");
+    ck_assert_str_eq(next_move(seen, 11000), "bg");
+}
+END_TEST
+
 /* Checks that each shard has one node in each of three zones. */
 static void check_apart(const char *zones) {
     const struct map *map = maps.map;
@@ -399,6 +434,9 @@ int main(void) {
         a_swap_needs_two_copies_the_quorum_and_consent,
         a_shard_without_replicas_gets_a_spare_before_a_replica,
         a_donor_keeps_a_replica_that_can_write_and_take_over,
+        a_swap_does_not_begin_if_it_could_not_end,
+        a_swap_that_is_stuck_is_undone_or_takes_a_spare,
+        the_donor_that_can_still_lose_a_node_is_first_but_not_the_only_one,
         swaps_end_with_all_copies_apart,
     };
     return unit_run(maps_suite("planner", tests, UNIT_COUNT(tests)));

@@ -16,14 +16,14 @@
 /* Permanent. A note can only rise. */
 enum standing { PROVISIONAL = 1, SUPERSEDED = 2, ESTABLISHED = 3 };
 
-/* Returns the standing of this node's cluster, or 0 without the note. */
+/* Returns the cluster's enum standing, or 0 if none was ever recorded. */
 static uint64_t standing_of(const struct member *member) {
     struct note note;
     notes_read(&member->state, NOTE_STANDING, &note, 1);
     return note.major;
 }
 
-/* Sends the leader a new standing. Callers repeat this until it applies. */
+/* Proposes a new standing. The proposal can be lost, so callers repeat it until it is applied. */
 static void submit(struct member *member, enum standing standing) {
     const struct member_entry entry =
         note_entry(&member->state, NOTE_STANDING, (struct note){.major = standing});
@@ -98,7 +98,8 @@ void peers_provisional_beat(struct member *member) {
         const struct listed_peer *peer = &peers->list[i];
         if (map_find(member->state.map, peer->id.bytes) == MAP_NOBODY) {
             const bool is_rival = has_rival_cluster(member, peer);
-            /* A silent remote peer may be the rival that has stopped this cluster. */
+            /* A stopped cluster waits for unreachable remote peers, because one of them may have
+             * the other cluster. */
             const struct peer_contact *contact = member_peers_contact_at(member, peer);
             const bool is_unknown = contact == NULL || contact->status.condition == PEER_UNDECIDED;
             have_all_joined &= peer->is_remote && !is_rival && !(is_superseded && is_unknown);

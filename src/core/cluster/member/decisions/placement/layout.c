@@ -13,8 +13,8 @@ static bool is_running(const struct layout *layout, uint16_t node) {
 
 static bool is_working_copy(const struct layout *layout, uint16_t node) {
     return is_running(layout, node) &&
-           (layout->planner == NULL || (layout->map->nodes[node].is_in_sync &&
-                                        layout->view->nodes[node].presence == PLANNER_PRESENT));
+           (layout_is_advice(layout) || (layout->map->nodes[node].is_in_sync &&
+                                         layout->view->nodes[node].presence == PLANNER_PRESENT));
 }
 
 struct headcount layout_count(const struct layout *layout, uint16_t shard) {
@@ -96,13 +96,13 @@ bool layout_is_movable(const struct layout *layout, uint16_t node) {
            !is_needed_for_promotion(map, node) && layout_keeps_quorum(layout, node);
 }
 
-bool layout_has_memory(const struct layout *layout, uint16_t node, uint16_t shard) {
-    const uint64_t own = layout->view->nodes[node].memory_mib;
+bool layout_has_memory(const struct layout *layout, struct variant variant) {
+    const uint64_t own = layout->view->nodes[variant.with].memory_mib;
     bool has_enough = own == 0;
-    MAP_FOR_SHARD(layout->map, shard, i) {
+    MAP_FOR_SHARD(layout->map, variant.shard, i) {
         const uint64_t other = layout->view->nodes[i].memory_mib;
-        has_enough |=
-            is_running(layout, i) && other != 0 && other <= own + own / MEMORY_TOLERANCE_PART;
+        has_enough |= i != variant.without && is_running(layout, i) && other != 0 &&
+                      other <= own + own / MEMORY_TOLERANCE_PART;
     }
     return has_enough;
 }

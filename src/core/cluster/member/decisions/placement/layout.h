@@ -24,6 +24,10 @@ struct layout {
     struct buffer *note;
 };
 
+static inline bool layout_is_advice(const struct layout *layout) {
+    return layout->planner == NULL;
+}
+
 /* A shard with one more node and without another one. Either may be MAP_NOBODY. */
 struct variant {
     uint16_t shard;
@@ -58,8 +62,8 @@ bool layout_keeps_quorum(const struct layout *layout, uint16_t replica);
 /* Whether the options, the shard's safety and the standby site allow the node to leave its
  * shard. */
 bool layout_is_movable(const struct layout *layout, uint16_t node);
-/* Whether the node has about as much memory as some running member of the shard. */
-bool layout_has_memory(const struct layout *layout, uint16_t node, uint16_t shard);
+/* Whether the node that joins has about as much memory as some running member that stays. */
+bool layout_has_memory(const struct layout *layout, struct variant variant);
 /* Whether the shard's running nodes in the home site are all working and in sync. */
 bool layout_is_settled(const struct layout *layout, uint16_t shard);
 
@@ -69,6 +73,8 @@ bool layout_is_settled(const struct layout *layout, uint16_t shard);
 void layout_enter_site(struct layout *layout, unsigned site);
 /* Returns the spare that is farthest from the shard's members. There must be one. */
 uint16_t layout_best_spare(const struct layout *layout, uint16_t shard);
+/* Removes a node from the list of spares, if it is there. */
+void layout_drop_spare(struct layout *layout, uint16_t node);
 /* Returns the cluster-copies of the spares, or 0 if there are none. */
 uint32_t layout_spare_copies(const struct layout *layout);
 /* Removes one replaced member that its shard no longer depends on. */

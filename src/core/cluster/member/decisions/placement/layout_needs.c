@@ -5,6 +5,11 @@
 
 /* A single standby node cannot be promoted during a full sync. */
 #define STANDBY_NODES_MIN 2U
+/* A claim is overdue after this multiple of its delay. The best donor has then failed to act,
+ * because it runs an earlier version, sees the nodes differently, or cannot finish a swap. */
+#define OVERDUE_FACTOR 2
+/* Each further shard waits this much longer, so that only one acts on an overdue claim. */
+#define OVERDUE_STAGGER_MS 250
 
 /* Why a shard may get a replica of another shard. */
 enum claim {
@@ -21,6 +26,8 @@ struct need {
     enum claim claim;
     uint32_t donor_keeps; /* running nodes in the site */
     uint64_t waited_ms;   /* since the claim arose */
+    uint64_t delay_ms;    /* until it is due */
+    bool is_overdue;
 };
 
 static uint32_t larger(uint32_t one, uint32_t other) {
@@ -36,7 +43,7 @@ static void find_claim(const struct layout *layout, struct headcount count, uint
                        struct need *need) {
     const struct map_shard *shard = &layout->map->shards[need->shard];
     const bool is_home = layout->site == layout->map->sites.home;
-    const bool is_advice = layout->planner == NULL;
+    const bool is_advice = layout_is_advice(layout);
     const bool had_replica = count.members > 1 || layout->view->nodes[shard->primary].is_bereft;
     const uint32_t standby_min = larger(shard->quorum, STANDBY_NODES_MIN);
     const uint32_t wanted =
@@ -60,7 +67,7 @@ static void find_claim(const struct layout *layout, struct headcount count, uint
 
 /* Starts or stops the shard's timer, and returns how long its claim has lasted. */
 static uint64_t time_claim(const struct layout *layout, const struct need *need) {
-    if (layout->planner == NULL) {
+    if (layout_is_advice(layout)) {
         return UINT64_MAX;
     }
     const uint64_t epoch = layout->map->shards[need->shard].epoch;
@@ -88,6 +95,7 @@ static int need_compare(const void *one, const void *other) {
 static size_t list_needs(const struct layout *layout, bool replaces_lost, struct need *needs) {
     const struct map *map = layout->map;
     const uint32_t slotless_rank = layout->site == map->sites.home ? 2 * MAP_NODES_MAX : 1;
+    const uint64_t turn = layout->view->donor == MAP_NOBODY ? 0 : layout->view->donor + 1U;
     uint32_t running_max = 0;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         running_max = larger(running_max, layout_count(layout, shard).running);
@@ -99,8 +107,8 @@ static size_t list_needs(const struct layout *layout, bool replaces_lost, struct
         const bool has_slots = map->shards[shard].slots > 0;
         /* A node that CLUSTER MEET has just added may be about to declare itself a spare. */
         const bool is_placed =
-            has_slots ||
-            (layout->planner != NULL && primary->listing.copies != 0 && !primary->listing.is_spare);
+            has_slots || (!layout_is_advice(layout) && primary->listing.copies != 0 &&
+                          !primary->listing.is_spare);
         struct need need = {
             .shard = shard,
             .rank = 2 * count.running + (has_slots ? 0 : slotless_rank),
@@ -112,6 +120,12 @@ static size_t list_needs(const struct layout *layout, bool replaces_lost, struct
             find_claim(layout, count, running_max, &need);
         }
         need.waited_ms = time_claim(layout, &need);
+        need.delay_ms = need.claim == CLAIM_ORPHAN && layout->site == map->sites.home
+                            ? LAYOUT_URGENT_MS
+                            : LAYOUT_PATIENT_MS;
+        need.is_overdue =
+            !layout_is_advice(layout) &&
+            need.waited_ms >= OVERDUE_FACTOR * need.delay_ms + turn * OVERDUE_STAGGER_MS;
         if (need.takes_spare || need.claim != CLAIM_NONE) {
             needs[length++] = need;
         }
@@ -125,8 +139,9 @@ static size_t list_needs(const struct layout *layout, bool replaces_lost, struct
 /* A node that could move. */
 struct offer {
     uint16_t node;
-    int64_t cost;     /* the change of layout_cost() in the shards concerned */
-    uint32_t running; /* in its shard */
+    int64_t cost;       /* the change of layout_cost() in the shards concerned */
+    uint32_t running;   /* in its shard */
+    bool is_last_spare; /* its shard would then need all remaining nodes */
 };
 
 /* Returns by how much the variant costs more than its shard does now. */
@@ -135,24 +150,31 @@ static int64_t added_cost(const struct layout *layout, struct variant variant) {
            layout_cost(layout_safety(layout, variant_of(variant.shard)));
 }
 
-/* Lists the movable replicas, each with the cost to its own shard. Returns their number. */
+/* Lists the movable replicas, each with the cost to its own shard, and returns their number. Advice
+ * leaves a shard without slots alone, because the operator may be about to use it. */
 static size_t list_offers(const struct layout *layout, struct offer *offers) {
     size_t count = 0;
     for (uint16_t i = 0; i < layout->map->nodes_count; i++) {
-        const uint16_t shard = layout->map->nodes[i].shard;
-        if (layout_is_movable(layout, i)) {
+        const struct variant rest = {layout->map->nodes[i].shard, MAP_NOBODY, i};
+        if (layout_is_movable(layout, i) &&
+            (layout->map->shards[rest.shard].slots > 0 || !layout_is_advice(layout))) {
             offers[count++] =
                 (struct offer){.node = i,
-                               .cost = added_cost(layout, (struct variant){shard, MAP_NOBODY, i}),
-                               .running = layout_count(layout, shard).running};
+                               .cost = added_cost(layout, rest),
+                               .running = layout_count(layout, rest.shard).running,
+                               .is_last_spare = !layout_safety(layout, rest).has_spare_copy};
         }
     }
     return count;
 }
 
-/* Prefers the lower cost, then the larger donor, and then the replica with less of the WAL. Offsets
- * decide only within a shard, so that all nodes choose the same donor. */
+/* Prefers a donor that can still lose a node, then the lower cost, then the larger donor, and then
+ * the replica with less of the WAL. Offsets decide only within a shard, so that all nodes choose
+ * the same donor. */
 static bool is_better(const struct layout *layout, struct offer one, struct offer other) {
+    if (one.is_last_spare != other.is_last_spare) {
+        return other.is_last_spare;
+    }
     if (one.cost != other.cost || one.running != other.running) {
         return one.cost != other.cost ? one.cost < other.cost : one.running > other.running;
     }
@@ -165,24 +187,41 @@ static bool is_better(const struct layout *layout, struct offer one, struct offe
            layout->view->nodes[one.node].position < layout->view->nodes[other.node].position;
 }
 
+/* Whether the replica can serve the claim. An overdue claim is less selective, and each donor
+ * considers only its own replicas. One that is out of sync then goes back only if it is getting no
+ * data, so that a long full sync is not wasted. */
+static bool is_suitable(const struct layout *layout, const struct need *need, struct offer offer) {
+    const struct map_node *node = &layout->map->nodes[offer.node];
+    const struct planner_node *seen = &layout->view->nodes[offer.node];
+    const bool leads = layout->view->donor == MAP_NOBODY;
+    if (offer.running <= need->donor_keeps ||
+        (need->is_overdue && node->shard != layout->view->donor &&
+         !(leads && need->claim == CLAIM_ORPHAN))) {
+        return false;
+    }
+    if (need->claim != CLAIM_SHORT || layout->site != layout->map->sites.home) {
+        return true;
+    }
+    if (offer.running <= layout_count(layout, node->shard).wanted) {
+        return false;
+    }
+    if (need->is_overdue) {
+        return node->is_in_sync ? layout_is_settled(layout, node->shard) : seen->is_stranded;
+    }
+    return !seen->is_doubtful && !node->no_failover &&
+           layout_has_memory(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
+}
+
 /* Returns the best replica for the claim. Its node is MAP_NOBODY if there is none. */
 static struct offer best_offer(const struct layout *layout, const struct need *need,
                                const struct offer *offers, size_t count) {
-    const bool needs_surplus =
-        need->claim == CLAIM_SHORT && layout->site == layout->map->sites.home;
     struct offer best = {.node = MAP_NOBODY};
     for (size_t i = 0; need->claim != CLAIM_NONE && i < count; i++) {
         struct offer offer = offers[i];
-        const uint16_t donor = layout->map->nodes[offer.node].shard;
-        if (offer.running <= need->donor_keeps ||
-            (needs_surplus && (offer.running <= layout_count(layout, donor).wanted ||
-                               !layout_has_memory(layout, offer.node, need->shard)))) {
-            continue;
-        }
-        ASSERT(donor != need->shard);
-        offer.cost += added_cost(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
-        if (best.node == MAP_NOBODY || is_better(layout, offer, best)) {
-            best = offer;
+        if (is_suitable(layout, need, offer)) {
+            ASSERT(layout->map->nodes[offer.node].shard != need->shard);
+            offer.cost += added_cost(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
+            best = best.node == MAP_NOBODY || is_better(layout, offer, best) ? offer : best;
         }
     }
     return best;
@@ -192,16 +231,15 @@ static struct offer best_offer(const struct layout *layout, const struct need *n
  * half of a swap. It follows soon, but not before its own replacement is in sync. */
 static bool is_due(const struct layout *layout, const struct need *need, struct offer offer) {
     const struct map_node *node = &layout->map->nodes[offer.node];
-    const bool is_surplus = need->claim == CLAIM_SHORT && node->is_in_sync;
-    const bool is_urgent =
-        (need->claim == CLAIM_ORPHAN && layout->site == layout->map->sites.home) ||
-        (is_surplus && offer.cost < 0);
-    return need->waited_ms >= (is_urgent ? LAYOUT_URGENT_MS : LAYOUT_PATIENT_MS) &&
-           (!is_surplus || layout_is_settled(layout, node->shard));
+    if (need->claim != CLAIM_SHORT || !node->is_in_sync) {
+        return need->waited_ms >= need->delay_ms;
+    }
+    return need->waited_ms >= (offer.cost < 0 ? LAYOUT_URGENT_MS : need->delay_ms) &&
+           layout_is_settled(layout, node->shard);
 }
 
 /* Returns the node that goes to the shard now, or MAP_NOBODY. A spare comes before a replica,
- * unless that is surplus and better placed. */
+ * unless that is surplus and placed as well. */
 static uint16_t choose(const struct layout *layout, const struct need *need, struct offer offer) {
     const uint16_t replica =
         offer.node != MAP_NOBODY && is_due(layout, need, offer) ? offer.node : MAP_NOBODY;
@@ -212,7 +250,7 @@ static uint16_t choose(const struct layout *layout, const struct need *need, str
     const uint16_t spare = layout_best_spare(layout, need->shard);
     const bool prefers_replica =
         need->claim == CLAIM_SHORT && offer.node != MAP_NOBODY &&
-        offer.cost < added_cost(layout, (struct variant){need->shard, spare, MAP_NOBODY});
+        offer.cost <= added_cost(layout, (struct variant){need->shard, spare, MAP_NOBODY});
     return prefers_replica ? replica : spare;
 }
 
@@ -223,7 +261,7 @@ bool layout_fill(const struct layout *layout, bool replaces_lost, struct planner
     const size_t need_count = list_needs(layout, replaces_lost, needs);
     size_t offer_count = need_count == 0 ? 0 : list_offers(layout, offers);
     for (const struct need *need = needs; need < needs + need_count; need++) {
-        const uint64_t wait_ms = need->claim == CLAIM_UNEVEN ? LAYOUT_PATIENT_MS : LAYOUT_URGENT_MS;
+        const uint64_t wait_ms = need->claim == CLAIM_SHORT ? LAYOUT_URGENT_MS : need->delay_ms;
         if (!need->takes_spare && need->waited_ms < wait_ms) {
             continue;
         }
@@ -232,7 +270,7 @@ bool layout_fill(const struct layout *layout, bool replaces_lost, struct planner
             continue;
         }
         const uint16_t donor = map_is_primary(map, node) ? MAP_NOBODY : map->nodes[node].shard;
-        if (layout->planner == NULL || donor == layout->view->donor) {
+        if (layout_is_advice(layout) || donor == layout->view->donor) {
             *move = (struct planner_move){node, map->shards[need->shard].primary, PLANNER_FILLS};
             return true;
         }

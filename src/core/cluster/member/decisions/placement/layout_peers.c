@@ -67,9 +67,9 @@ static uint32_t nearness(const struct map *map, uint16_t node, const uint16_t *o
     return sum;
 }
 
-/* Returns the index of the spare that is farthest from the members. A tie goes to the zone with the
+/* Returns the spare that is farthest from the members. A tie goes to the zone with the
  * most spares, which would otherwise be left to share the last shard. */
-static size_t farthest_spare(const struct layout *layout, const uint16_t *members, size_t count) {
+static uint16_t farthest_spare(const struct layout *layout, const uint16_t *members, size_t count) {
     size_t best = 0;
     uint64_t lowest = UINT64_MAX;
     for (size_t i = 0; i < layout->spare_count; i++) {
@@ -82,7 +82,7 @@ static size_t farthest_spare(const struct layout *layout, const uint16_t *member
             best = i;
         }
     }
-    return best;
+    return layout->spares[best];
 }
 
 uint16_t layout_best_spare(const struct layout *layout, uint16_t shard) {
@@ -96,7 +96,7 @@ uint16_t layout_best_spare(const struct layout *layout, uint16_t shard) {
             copies_add(&copies, i);
         }
     }
-    return layout->spares[farthest_spare(layout, copies.nodes, copies.count)];
+    return farthest_spare(layout, copies.nodes, copies.count);
 }
 
 uint32_t layout_spare_copies(const struct layout *layout) {
@@ -104,14 +104,14 @@ uint32_t layout_spare_copies(const struct layout *layout) {
     return count == 0 ? 0 : layout->map->nodes[layout->spares[count - 1]].listing.copies;
 }
 
-/* Removes the spare that is farthest from the members from the list, and returns it. */
-static uint16_t take_spare(struct layout *layout, const uint16_t *members, size_t count) {
-    const size_t best = farthest_spare(layout, members, count);
-    const uint16_t taken = layout->spares[best];
-    layout->spare_count--;
-    memmove(&layout->spares[best], &layout->spares[best + 1],
-            (layout->spare_count - best) * sizeof(layout->spares[0]));
-    return taken;
+void layout_drop_spare(struct layout *layout, uint16_t node) {
+    size_t kept = 0;
+    for (size_t i = 0; i < layout->spare_count; i++) {
+        if (layout->spares[i] != node) {
+            layout->spares[kept++] = layout->spares[i];
+        }
+    }
+    layout->spare_count = kept;
 }
 
 /* Lists the home site's primaries that are not spares. Returns their number. */
@@ -137,7 +137,8 @@ bool layout_form_shard(struct layout *layout) {
     uint16_t primary = 0;
     uint32_t lowest = UINT32_MAX;
     for (size_t i = 0; i < copies; i++) {
-        members[i] = take_spare(layout, members, i);
+        members[i] = farthest_spare(layout, members, i);
+        layout_drop_spare(layout, members[i]);
         const uint32_t price = nearness(map, members[i], primaries, primary_count);
         if (price < lowest) {
             lowest = price;

@@ -9,17 +9,18 @@
 #include "core/cluster/member/decisions/placement/layout.h"
 
 /* Whether the replica may take part in a swap. For an automatic one, both halves must be safe. */
-static bool may_swap(const struct layout *layout, uint16_t node) {
+static bool is_swappable(const struct layout *layout, uint16_t node) {
     const struct map *map = layout->map;
     const struct map_node *place = &map->nodes[node];
     if (map_is_primary(map, node) || map_is_standby(map, node) || place->has_failed ||
-        place->no_failover || map->shards[place->shard].slots == 0 ||
-        map->nodes[map_primary_of(map, node)].has_failed) {
+        map->shards[place->shard].slots == 0 || map->nodes[map_primary_of(map, node)].has_failed) {
         return false;
     }
-    return layout->planner == NULL ||
-           (place->listing.copies != 0 && !layout->view->nodes[node].is_doubtful &&
-            layout_is_movable(layout, node));
+    return layout_is_advice(layout) ||
+           (layout_count(layout, place->shard).wanted ==
+                layout_count(layout, layout->view->donor).wanted &&
+            place->listing.copies != 0 && !place->no_failover &&
+            !layout->view->nodes[node].is_doubtful && layout_is_movable(layout, node));
 }
 
 /* Sums how close the node is to those that stay in the variant. This is a cheap first test. */
@@ -43,8 +44,8 @@ static int64_t gain_of(const struct layout *layout, struct variant variant) {
         const struct shard_safety now = layout_safety(layout, variant_of(sides[i].shard));
         const struct shard_safety then = layout_safety(layout, sides[i]);
         if (layout_risk(then) > layout_risk(now) || (now.has_spare_copy && !then.has_spare_copy) ||
-            (sides[i].with != MAP_NOBODY &&
-             !layout_has_memory(layout, sides[i].with, sides[i].shard))) {
+            (now.has_successor && !then.has_successor) ||
+            (sides[i].with != MAP_NOBODY && !layout_has_memory(layout, sides[i]))) {
             return 0;
         }
         gain += layout_cost(now) - layout_cost(then);
@@ -76,7 +77,7 @@ static void try_replicas(const struct layout *layout, struct variant variant, in
         if (map->nodes[variant.with].shard == variant.shard ||
             !(is_swap ? nearness(map, variant, variant.with) < crowding
                       : helps_alone(layout, variant, risk)) ||
-            !may_swap(layout, variant.with)) {
+            !is_swappable(layout, variant.with)) {
             continue;
         }
         const int64_t gain = gain_of(layout, variant);
@@ -92,7 +93,7 @@ size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner
     const uint16_t primary = map->shards[shard].primary;
     const struct headcount count = layout_count(layout, shard);
     const int risk = layout_risk(layout_safety(layout, variant_of(shard)));
-    const bool is_advice = layout->planner == NULL;
+    const bool is_advice = layout_is_advice(layout);
     /* A shard with more than cluster-copies would get no replica back. */
     if (map->shards[shard].slots == 0 || map->nodes[primary].has_failed ||
         (is_advice ? risk == 0 : count.members != count.wanted)) {
@@ -103,7 +104,7 @@ size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner
         try_replicas(layout, variant_of(shard), risk, &best);
     }
     MAP_FOR_SHARD(map, shard, i) {
-        if (may_swap(layout, i)) {
+        if (is_swappable(layout, i)) {
             try_replicas(layout, (struct variant){shard, MAP_NOBODY, i}, risk, &best);
         }
     }

@@ -3,16 +3,26 @@
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/decisions/placement/layout.h"
 
+/* A swap that keeps failing is tried about once a day. */
+#define DOUBLINGS_MAX 10
+
 /* ---- automatic steps ---- */
 
-/* Whether the replica is out of sync, or another in-sync replica has as much of the WAL. */
-static bool is_dispensable(const struct planner_view *view, uint16_t replica) {
+/* Marks the replica's offset. Returns true if it is out of sync, or another in-sync replica has
+ * reached the mark. Under steady writes, the nearest replica is always slightly ahead. */
+static bool await_cover(struct planner *planner, const struct planner_view *view,
+                        uint16_t replica) {
     const struct map *map = view->map;
+    if (planner->marked_ms == 0 || planner->marked_node != replica ||
+        view->now_ms - planner->marked_ms > LAYOUT_URGENT_MS) {
+        planner->marked_node = replica;
+        planner->mark = view->nodes[replica].position;
+        planner->marked_ms = view->now_ms;
+    }
     bool is_covered = !map->nodes[replica].is_in_sync;
     MAP_FOR_SHARD(map, map->nodes[replica].shard, i) {
         is_covered |= i != replica && !map_is_primary(map, i) && map->nodes[i].is_in_sync &&
-                      !map->nodes[i].has_failed &&
-                      view->nodes[i].position >= view->nodes[replica].position;
+                      !map->nodes[i].has_failed && view->nodes[i].position >= planner->mark;
     }
     return is_covered;
 }
@@ -24,7 +34,7 @@ static void put_move(const struct layout *layout, struct planner_move move) {
     const struct map_node *node = &map->nodes[move.node];
     const bool is_spare = map_is_primary(map, move.node);
     ASSERT(is_spare ? node->listing.is_spare : layout_keeps_quorum(layout, move.node));
-    if (!is_spare && !is_dispensable(layout->view, move.node)) {
+    if (!is_spare && !await_cover(layout->planner, layout->view, move.node)) {
         return;
     }
     if (node->listing.copies == 0) {
@@ -78,22 +88,38 @@ static void form_cluster(struct layout *layout) {
     }
 }
 
-/* Begins a swap for this primary's shard once the cluster has been calm for a while.
- * If several primaries do so at once, MAP_EXPECT lets only one succeed. */
+/* Begins a swap for this primary's shard once the cluster has been calm for a while. If several
+ * primaries do so at once, MAP_EXPECT lets only one succeed. */
 static void separate(struct layout *layout) {
     const struct planner_view *view = layout->view;
     struct planner *planner = layout->planner;
     layout->site = layout->map->sites.home;
-    struct planner_move moves[2];
-    const bool is_calm = view->may_swap && planner->calm_since_ms != 0 && layout_is_calm(layout);
-    if (is_calm && view->now_ms - planner->calm_since_ms < LAYOUT_PATIENT_MS) {
+    if (!view->may_swap || planner->calm_since_ms == 0 || !layout_is_calm(layout)) {
+        const struct headcount count = layout_count(layout, view->donor);
+        planner->has_swapped |= planner->cost_before != 0 && count.members < count.wanted;
+        planner->calm_since_ms = view->now_ms;
         return;
     }
-    if (is_calm && layout_spread(layout, view->donor, moves) > 0) {
-        put_move(layout, moves[0]);
-    } else {
-        planner->calm_since_ms = view->now_ms;
+    const int64_t cost = layout_cost(layout_safety(layout, variant_of(view->donor)));
+    if (planner->has_swapped) {
+        planner->failed_swaps =
+            cost < planner->cost_before
+                ? 0
+                : planner->failed_swaps + (planner->failed_swaps < DOUBLINGS_MAX);
+        planner->has_swapped = false;
+        planner->cost_before = 0;
     }
+    struct planner_move moves[2];
+    if (view->now_ms - planner->calm_since_ms < (uint64_t)LAYOUT_PATIENT_MS
+                                                    << planner->failed_swaps) {
+        return;
+    }
+    if (layout_spread(layout, view->donor, moves) == 0) {
+        planner->calm_since_ms = view->now_ms;
+        return;
+    }
+    planner->cost_before = cost;
+    put_move(layout, moves[0]);
 }
 
 void planner_next(struct planner *planner, const struct planner_view *view, struct buffer *changes,
@@ -143,8 +169,8 @@ size_t planner_advise(const struct map *map, const struct planner_node *nodes,
     for (unsigned other = 0; other <= map_has_standby(map); other++) {
         layout_enter_site(&layout, map->sites.home ^ other);
         while (count < PLANNER_ADVICE_MAX && layout_fill(&layout, false, &moves[count])) {
+            layout_drop_spare(&layout, moves[count].node);
             pretend(copy, moves[count++]);
-            layout_enter_site(&layout, layout.site);
         }
     }
     /* Missing replicas come first, and must not be moved a second time. */

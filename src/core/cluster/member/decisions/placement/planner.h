@@ -38,6 +38,7 @@ struct planner_node {
     uint16_t barrier;    /* its cluster-migration-barrier, or PLANNER_PINNED */
     uint32_t memory_mib; /* its maxmemory; 0: unlimited or unknown */
     bool is_doubtful;    /* its disk is nearly full, or its users or critical options differ */
+    bool is_stranded;    /* a replica of the planning node that is getting no data */
     bool is_bereft;      /* a primary whose last replica was removed */
     bool is_idle;        /* an empty primary that the operator offers as a replica */
     uint64_t position;   /* its WAL offset, if it is a replica of the planning node */
@@ -54,13 +55,21 @@ struct planner_view {
     bool has_voters;   /* enough nodes vote to survive the loss of one */
 };
 
-/* Since when conditions have held. Zeroed at first, and after a pause in planning. */
+/* What the planner remembers. Zeroed at first, and after a pause in planning. */
 struct planner {
     struct {
         uint64_t epoch;
         uint64_t since_ms[2]; /* by site; 0: it needs no replica */
     } shards[MAP_NODES_MAX];
     uint64_t calm_since_ms;
+    /* The last swap of this primary's shard. */
+    int64_t cost_before; /* 0: none was proposed */
+    bool has_swapped;
+    unsigned failed_swaps; /* in a row; each doubles the wait for the next */
+    /* A replica that is to move, and the offset that another one must reach first. */
+    uint16_t marked_node;
+    uint64_t mark;
+    uint64_t marked_ms;
 };
 
 /* Appends the changes of this node's next step, if there is one, and a sentence for the server
