@@ -2,6 +2,8 @@
 
 #include "base/io/bound_addresses.h"
 
+#include "base/ip_text.h"
+
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
@@ -69,16 +71,11 @@ void bound_addresses_add(char list[BOUND_ADDRESSES_BYTES], const char *word) {
     freeaddrinfo(found);
 }
 
-/* Whether the numeric address is valid only on this host. */
-static bool is_loopback(const char *host) {
-    return strncmp(host, "127.", strlen("127.")) == 0 || strcmp(host, "::1") == 0;
-}
-
 /* Whether peers that see this host as `local` can use the listed address. Wildcard and link-local
  * addresses are of no use to any peer. */
 static bool is_usable(const char *host, const char *local) {
     return strcmp(host, ANY_IPV4) != 0 && strcmp(host, ANY_IPV6) != 0 &&
-           strchr(host, '%') == NULL && (!is_loopback(host) || is_loopback(local));
+           strchr(host, '%') == NULL && (!ip_is_loopback(host) || ip_is_loopback(local));
 }
 
 /* Counts the leading characters that two addresses share. */

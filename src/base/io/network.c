@@ -3,6 +3,7 @@
 #include "base/io/network.h"
 
 #include "base/assertion.h"
+#include "base/ip_text.h"
 #include "base/logger.h"
 
 #include <arpa/inet.h>
@@ -600,6 +601,16 @@ size_t network_peer_host(int fd, char text[NETWORK_ADDRESS_BYTES], uint16_t *por
     return length;
 }
 
+bool network_outward_host(int fd, char text[NETWORK_ADDRESS_BYTES]) {
+    struct address_text own;
+    struct address_text peer;
+    if (!read_address(fd, getsockname, &own) || !read_address(fd, getpeername, &peer)) {
+        return false;
+    }
+    memcpy(text, own.host, strlen(own.host) + 1);
+    return !ip_is_loopback(own.host) && strcmp(own.host, peer.host) != 0;
+}
+
 size_t network_peer_address(int fd, char text[NETWORK_ADDRESS_BYTES]) {
     return write_address(fd, getpeername, text);
 }
@@ -627,8 +638,7 @@ bool network_peer_is_local(int fd) {
     if (!read_address(fd, getpeername, &address) && !read_address(fd, former_peer_name, &address)) {
         return network_is_unix(fd);
     }
-    return address.is_unix || strncmp(address.host, "127.", 4) == 0 ||
-           strcmp(address.host, "::1") == 0;
+    return address.is_unix || ip_is_loopback(address.host);
 }
 
 /* Descriptors */

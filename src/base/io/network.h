@@ -133,6 +133,9 @@ size_t network_peer_address(int fd, char text[NETWORK_ADDRESS_BYTES]);
 size_t network_own_address(int fd, char text[NETWORK_ADDRESS_BYTES]);
 /* The same in parts: the address without brackets or port, and the port (0 for a unix socket). */
 size_t network_peer_host(int fd, char text[NETWORK_ADDRESS_BYTES], uint16_t *port);
+/* Writes the socket's own IP address. Returns false if that is a loopback address, or if the peer
+ * has the same address. */
+bool network_outward_host(int fd, char text[NETWORK_ADDRESS_BYTES]);
 bool network_is_unix(int fd);
 /* A unix socket, or a peer at 127.0.0.0/8 or ::1: whom protected mode lets in. */
 bool network_peer_is_local(int fd);

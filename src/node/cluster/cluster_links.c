@@ -192,10 +192,10 @@ static void link_watch(struct link *link, struct transport transport) {
                                                       .context = link});
 }
 
-/* Whether this node speaks TLS when it connects to the target. A node without a TLS port of its own
- * always does: if all nodes are like that, the map cannot tell which of them have certificates. */
-static bool dials_by_tls(const struct cluster_links *links, const struct member_target *target) {
-    return links->settings.wants_tls && !(target->lacks_tls && links->settings.has_tls_port);
+/* A node without a TLS port of its own always uses TLS: if all nodes are like that, the topology
+ * cannot tell which of them have certificates. */
+bool cluster_links_dials_by_tls(const struct cluster_links_settings *settings, bool lacks_tls) {
+    return settings->wants_tls && !(lacks_tls && settings->has_tls_port);
 }
 
 /* Makes a link to the target, or an accepted one if that is NULL. */
@@ -215,7 +215,7 @@ static struct link *link_new(struct cluster_links *links, int fd,
     list_push_back(&links->all, &link->list);
     struct transport transport;
     transport_open(&transport, fd);
-    if (is_connector && dials_by_tls(links, target)) {
+    if (is_connector && cluster_links_dials_by_tls(&links->settings, target->lacks_tls)) {
         tls_dial(links->settings.tls, &transport, target->host);
     }
     link_watch(link, transport);
@@ -493,6 +493,10 @@ static bool refuse_duplicate(struct link *old, struct link *young) {
 static void link_proved(struct link *link) {
     struct cluster_links *links = link->links;
     link->peer = *bus_link_peer(link->bus);
+    char own_ip[NETWORK_ADDRESS_BYTES];
+    if (network_outward_host(link->stream.transport.fd, own_ip)) {
+        links->outlet.outward(links->outlet.context, own_ip);
+    }
     if (link->is_connector) {
         links->outlet.dialed(links->outlet.context, link->stream.transport.fd, &link->peer,
                              link->peer_name);
@@ -786,6 +790,10 @@ void cluster_links_configure(struct cluster_links *links,
         }
     }
     links->settings = *settings;
+}
+
+const struct cluster_links_settings *cluster_links_settings(const struct cluster_links *links) {
+    return &links->settings;
 }
 
 static void end_all(struct cluster_links *links) {

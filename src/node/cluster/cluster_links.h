@@ -52,6 +52,8 @@ struct cluster_links;
  * be called from them. */
 struct cluster_links_outlet {
     void *context;
+    /* A link with another host has been authenticated at this local address. Comes first. */
+    void (*outward)(void *context, const char *ip);
     /* A link that this node dialed has been authenticated. Precedes up(). */
     void (*dialed)(void *context, int fd, const struct raft_id *id, uint64_t peer_name);
     /* The link to a node is there, or is another one; ip and port (0: it is not known) as it was
@@ -98,6 +100,9 @@ void cluster_links_end(struct cluster_links *links);
 /* Links that are there stay, except for plain ones when TLS is switched on. */
 void cluster_links_configure(struct cluster_links *links,
                              const struct cluster_links_settings *settings);
+const struct cluster_links_settings *cluster_links_settings(const struct cluster_links *links);
+/* Whether the bus uses TLS when it connects to a node, which may lack a TLS port. */
+bool cluster_links_dials_by_tls(const struct cluster_links_settings *settings, bool lacks_tls);
 /* This node has another id, or another address: all links begin anew. */
 void cluster_links_rename(struct cluster_links *links, const struct raft_id *self);
 /* Whom to be linked with. */

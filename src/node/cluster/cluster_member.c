@@ -11,6 +11,7 @@
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/safety/member_stop.h"
 #include "core/cluster/member/safety/weakness.h"
+#include "node/cluster/address_checks.h"
 #include "node/cluster/cluster_balance.h"
 #include "node/cluster/cluster_connectivity.h"
 #include "node/cluster/cluster_databases.h"
@@ -57,6 +58,7 @@ struct cluster_member {
     uint64_t peers_ms; /* when the workers were told of the peers */
     struct raft_id self;
     struct cluster_links *links;
+    struct address_checks *address_checks;
     struct cluster_balance *balance;
     struct cluster_scripts *scripts;
     struct cluster_deletions *deletions;
@@ -227,6 +229,16 @@ static struct member_plan plan_of(struct cluster_member *part,
 
 /* ---- what the links bring ---- */
 
+/* Tells the member an address of this node that other hosts can use. */
+static void link_outward(void *context, const char *ip) {
+    struct cluster_member *part = context;
+    char bound[NETWORK_ADDRESS_BYTES];
+    if (!part->announces_address) {
+        member_set_outward_address(part->member,
+                                   bound_addresses_replace(part->bound, ip, bound) ? bound : ip);
+    }
+}
+
 /* Announces a bound address if this node does not listen on the link's source address. Also tells
  * the member which node has answered at an entry of cluster-peers. */
 static void link_dialed(void *context, int fd, const struct raft_id *id, uint64_t peer_name) {
@@ -243,6 +255,7 @@ static void link_up(void *context, const struct raft_id *id, const char *ip, uin
     struct cluster_member *part = context;
     part->peers_ms = 0;
     cluster_publications_link_up(part->seat->publications);
+    address_checks_link_up(part->address_checks, member_map(part->member), id);
     member_link_up(part->member, id, ip, bus_port, now_ms(part));
 }
 
@@ -294,6 +307,16 @@ void cluster_member_send_page(struct cluster_member *part, const struct raft_id 
     }
 }
 
+/* Takes another member's correction of this node's address. cluster-announce-ip overrules it. */
+static void correction_receive(const struct cluster_member *part, const struct raft_id *id,
+                               struct span body) {
+    struct address_correction correction;
+    if (!part->announces_address && map_find(member_map(part->member), id->bytes) != MAP_NOBODY &&
+        address_correction_read(body, &correction)) {
+        member_correct_address(part->member, &correction);
+    }
+}
+
 /* Passes a frame to the code for its kind. Frames of later versions are counted and skipped. */
 static bool link_receive(void *context, const struct raft_id *id, unsigned kind, struct span body) {
     struct cluster_member *part = context;
@@ -315,6 +338,9 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
         if (map_find(member_map(part->member), id->bytes) != MAP_NOBODY) {
             connectivity_receive(part->seat->face.connectivity, id, body, now_ms(part));
         }
+        return true;
+    case BUS_ADDRESS:
+        correction_receive(part, id, body);
         return true;
     case BUS_DUPLICATE:
         if (body.length > 0 && member_duplicate_told(part->member, (uint8_t)body.bytes[0])) {
@@ -608,6 +634,7 @@ void cluster_member_step(struct cluster_member *part) {
     }
     features_step(part);
     databases_step(part);
+    address_checks_step(part->address_checks, part->member, &part->self, now_ms(part));
     cluster_deletions_step(part->deletions, part->member, now_ms(part));
     cluster_scripts_step(part->scripts, part->member, now_ms(part));
     cluster_balance_step(part->balance, part->member, now_ms(part));
@@ -725,6 +752,7 @@ void cluster_member_end(struct cluster_member *part) {
 }
 
 void cluster_member_close(struct cluster_member *part) {
+    address_checks_free(part->address_checks);
     cluster_links_free(part->links);
     if (part->member != NULL) {
         member_close(part->member);
@@ -756,12 +784,14 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
         .loop = seat->loop,
         .traffic = &seat->traffic,
         .outlet = {.context = part,
+                   .outward = link_outward,
                    .dialed = link_dialed,
                    .up = link_up,
                    .down = link_down,
                    .receive = link_receive},
         .settings = &settings->links,
     });
+    part->address_checks = address_checks_new(seat->loop, part->links);
     return part;
 }
 

@@ -315,6 +315,18 @@ const char *member_address(const struct member *member);
 /* Makes the node announce this address, unless it already has a configured or observed one. */
 void member_suggest_address(struct member *member, const char *ip);
 
+/* A peer has found a node at the address of its name, but not at the announced address. */
+struct address_correction {
+    char unreached[MAP_IP_BYTES];
+    char reached[MAP_IP_BYTES];
+};
+/* These two are only for a node without a configured address. The first gives the local address of
+ * a link with another host, and precedes member_link_up(). */
+void member_set_outward_address(struct member *member, const char *ip);
+void member_correct_address(struct member *member, const struct address_correction *correction);
+/* Returns the host under which this node's lists of peers have that node, or "". */
+const char *member_listed_host(const struct member *member, const struct map_node *node);
+
 /* ---- wishes: each is answered by its ticket, perhaps before the call returns ---- */
 
 /* Changes of the map: bytes of map_change.h; all of them or none. Answered once they are applied

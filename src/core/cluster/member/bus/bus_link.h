@@ -63,6 +63,7 @@ enum bus_kind {
     BUS_PUBLICATION_NUMBER = 6, /* bus_order.h; earlier versions skip it */
     BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h; needs FEATURES_SHARDING */
     BUS_DUPLICATE = 8, /* flags 1 of identity/duplicate.h; then the sender closes the link */
+    BUS_ADDRESS = 9,   /* the two texts of an address_correction; earlier versions skip it */
 };
 
 /* The body of a ping that asks the peer for a test connection. Earlier versions ignore it. */

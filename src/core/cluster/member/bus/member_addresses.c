@@ -13,6 +13,9 @@
  *
  * So one node that all others reach is enough: one that has stayed, one with a name, or one that
  * was sent CLUSTER MEET with their new addresses.
+ *
+ * A standby site cannot elect a leader, but still serves reads. Its nodes put the addresses from
+ * each other's hellos into a local copy of the topology, which is neither saved nor sent.
  */
 
 /* Between two questions. */
@@ -22,11 +25,48 @@ static bool is_of_group(const struct member *member, const struct member_node *n
     return node->is_linked && node->is_greeted && raft_id_equal(&node->group, &member->file.group);
 }
 
+struct map *member_located_map(const struct member *member) {
+    const struct search_state *search = member->search;
+    return search->located_base == member->state.map ? search->located : member->state.map;
+}
+
+void member_located_map_drop(struct member *member) {
+    map_return(member->search->located);
+    map_return(member->search->located_base);
+    member->search->located = member->search->located_base = NULL;
+}
+
+/* Replaces the local copy of the topology if a node announces another address than it has. */
+static void locate_nodes(struct member *member) {
+    const struct map *map = member_located_map(member);
+    struct map *copy = NULL;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct member_node *node = member_node_at(member, i);
+        const bool is_self = node == member_self(member);
+        const char *ip = is_self ? member->facts.ip : node->facts.ip;
+        if ((is_self || is_of_group(member, node)) && ip[0] != '\0' &&
+            strcmp(ip, map->nodes[i].facts.ip) != 0) {
+            copy = copy != NULL ? copy : map_copy(map);
+            memcpy(copy->nodes[i].facts.ip, ip, MAP_IP_BYTES);
+        }
+    }
+    if (copy != NULL) {
+        member_located_map_drop(member);
+        member->search->located = copy;
+        member->search->located_base = map_borrow(member->state.map);
+    }
+}
+
 /* The nodes are asked in turn. An election is over sooner than the first question is due. */
 void member_addresses_beat(struct member *member) {
     if (member->lost_ms == 0) {
         member->search->addresses.count = 0;
+        member_located_map_drop(member);
         return;
+    }
+    const uint16_t me = member_me(member);
+    if (me != MAP_NOBODY && map_is_remote_copy(member->state.map, me)) {
+        locate_nodes(member);
     }
     if (member->now_ms - member->lost_ms < member->timing.failed_ms ||
         member->beats % ASK_BEATS != 0 || member->plan.features < FEATURES_MOVES) {

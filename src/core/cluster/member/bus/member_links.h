@@ -32,10 +32,15 @@ struct member_routes {
     uint64_t late_answer_ms; /* when a probe last came back late; 0: never */
 };
 
-/* member_addresses.c */
+/* member_addresses.c and member_own_address.c */
 struct search_state {
     struct member_addresses addresses; /* of voters, as another node told them */
     size_t addresses_asked;            /* place in `nodes` of the node that was asked last */
+    struct map *located;           /* the topology with the addresses of linked nodes, or NULL */
+    struct map *located_base;      /* borrowed: the topology of which that is a copy */
+    char outward_ip[MAP_IP_BYTES]; /* this end of a link with another host, or "" */
+    unsigned corrections;          /* recent ones, of this node's address */
+    uint64_t corrected_ms;
 };
 
 /* ---- member_send.c ---- */
@@ -82,5 +87,10 @@ void member_routes_forget(struct member *member);
 void member_addresses_beat(struct member *member);
 void member_addresses_received(struct member *member, const struct member_node *node,
                                const struct member_message *message);
+/* Returns the topology for workers and clients. In a standby site without a leader, it has the
+ * current addresses of the linked nodes. */
+struct map *member_located_map(const struct member *member);
+/* Frees that copy of the topology. */
+void member_located_map_drop(struct member *member);
 
 #endif

@@ -38,20 +38,6 @@ static void put_no_failover(const struct member *member, struct buffer *changes)
     memory_free(change);
 }
 
-void member_forget_address(struct member *member) {
-    memset(member->facts.ip, 0, sizeof(member->facts.ip));
-}
-
-const char *member_address(const struct member *member) {
-    return member->facts.ip;
-}
-
-void member_suggest_address(struct member *member, const char *ip) {
-    if (member->facts.ip[0] == '\0') {
-        memcpy(member->facts.ip, ip, strnlen(ip, MAP_IP_BYTES - 1));
-    }
-}
-
 static void own_settle(struct member *member, const struct map_node *me) {
     struct map_facts facts = member->facts;
     if (facts.ip[0] == '\0') { /* nobody has said yet since the start: as it was */

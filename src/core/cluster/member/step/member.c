@@ -72,7 +72,7 @@ static bool awaits_successor(struct member *member) {
 
 /* A node that joins a group again reads old maps of that group first: these are not told. */
 static void map_settle(struct member *member) {
-    struct map *map = member->state.map;
+    struct map *map = member_located_map(member);
     if (map == NULL || map == member->map || member_me(member) == MAP_NOBODY ||
         !member_has_caught_up(member)) {
         member->map_due_ms = 0;
@@ -263,6 +263,7 @@ void member_close(struct member *member) {
     member_deletions_clear(member);
     member_state_free(&member->state);
     map_return(member->map);
+    member_located_map_drop(member);
     member_file_free(&member->file);
     member_file_free(&member->next);
     memory_free((void *)(uintptr_t)member->replication.followers);

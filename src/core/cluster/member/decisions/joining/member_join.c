@@ -221,9 +221,7 @@ static void hello_received(struct member *member, struct member_node *node,
     if (hello->facts.bus_port != 0) {
         node->bus_port = hello->facts.bus_port;
     }
-    if (member->facts.ip[0] == '\0') {
-        memcpy(member->facts.ip, hello->seen_ip, sizeof(member->facts.ip));
-    }
+    member_suggest_address(member, hello->seen_ip);
     const struct member_absorbed *absorbed = absorbed_of(member, node);
     if (absorbed != NULL) {
         welcome_send(member, node, absorbed);
@@ -846,7 +844,8 @@ void member_join_received(struct member *member, struct member_node *node,
     }
 }
 
-/* Others are told when what a hello says has changed: they decide by it. */
+/* Repeats a changed hello to the nodes of other groups. All nodes are told a new address, because
+ * they would otherwise assume the source address of the link. */
 static void hellos_settle(struct member *member) {
     uint64_t hash = member->state.map == NULL ? 0 : member->state.map->nodes_count;
     struct member_features features = member_features(member);
@@ -856,14 +855,16 @@ static void hellos_settle(struct member *member) {
     const struct member_databases databases = member_databases(member);
     hash = XXH3_64bits_withSeed(&databases, sizeof(databases), hash);
     hash += member->peers->count > 0 && peers_are_provisional(member);
-    if (hash == member->joining->hello_hash) {
+    const bool has_moved = strcmp(member->joining->hello_ip, member->facts.ip) != 0;
+    if (hash == member->joining->hello_hash && !has_moved) {
         return;
     }
+    memcpy(member->joining->hello_ip, member->facts.ip, MAP_IP_BYTES);
     member->joining->hello_hash = hash;
     for (size_t i = 1; i < member->node_count; i++) {
         struct member_node *node = &member->nodes[i];
         if (node->is_linked &&
-            (!node->is_greeted || !raft_id_equal(&node->group, &member->file.group))) {
+            (has_moved || !node->is_greeted || !raft_id_equal(&node->group, &member->file.group))) {
             member_hello_send(member, node);
         }
     }

@@ -43,6 +43,7 @@ struct joining_state {
     struct member_wish override;
     uint64_t targets_hash;
     uint64_t hello_hash;
+    char hello_ip[MAP_IP_BYTES]; /* the address that all linked nodes were last told */
 };
 
 struct joining_peer {

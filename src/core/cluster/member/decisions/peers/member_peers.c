@@ -55,6 +55,21 @@ void member_peer_found(struct member *member, uint64_t name, const struct raft_i
     }
 }
 
+const char *member_listed_host(const struct member *member, const struct map_node *node) {
+    const char *host = "";
+    for (size_t i = 0; i < member->peers->count; i++) {
+        const struct listed_peer *peer = &member->peers->list[i];
+        if (peer->address.name == node->listing.name) {
+            return peer->address.host;
+        }
+        /* A remote entry may be a load balancer, which leads to any node. */
+        if (!peer->is_remote && memcmp(peer->id.bytes, node->id, MAP_ID_BYTES) == 0) {
+            host = peer->address.host;
+        }
+    }
+    return host;
+}
+
 struct member_node *member_peers_node_at(const struct member *member,
                                          const struct listed_peer *peer) {
     struct member_node *node = member_node_find(member, &peer->id);

@@ -1,5 +1,6 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
+#include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/moves/member_moves.h"
@@ -78,7 +79,7 @@ static size_t list_withheld(struct member *member, struct raft_id *withheld) {
 
 /* Describes the role, except for its lists of nodes. */
 static void role_fill(const struct member *member, struct member_role *role) {
-    const struct map *map = member->state.map;
+    const struct map *map = member_located_map(member);
     const struct map_shard *shard = member_shard(member);
     memset(role, 0, sizeof(*role)); /* so that equal ones have equal bytes */
     role->kind = member->role;
