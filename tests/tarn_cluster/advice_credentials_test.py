@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 from contextlib import closing
+from http.client import HTTPConnection
 from typing import List
 
 import advice
@@ -22,7 +23,8 @@ class Credentials(advice.Scenarios):
         for port in (port_pick() for _ in range(3)):
             files = shutil.copytree(f"{self.folder}/first", f"{self.folder}/{port}/tls")
             self.start(f"tls-port {port_pick()}", f"cluster-port {port + 10000}", f"tls-ca-cert-file {files}/ca.crt",
-                       f"tls-cert-file {files}/server.crt", f"tls-key-file {files}/server.key", *config, port=port)
+                       f"tls-cert-file {files}/server.crt", f"tls-key-file {files}/server.key",
+                       f"metrics-port {port_pick()}", *config, port=port)
         return self.create(3)
 
     def install(self, node: Machine, name: str) -> None:
@@ -33,6 +35,14 @@ class Credentials(advice.Scenarios):
         """Waits until each node reports this many peers that reject it."""
         for node, count in zip(self.machines, counts):
             eventually(lambda node=node, count=count: f"cannot_reconnect={count}" in node.info("tarn_cluster_weaknesses"))
+
+    def await_stoppable(self, *statuses: int) -> None:
+        """Waits until each node answers /health/stoppable with its status."""
+        def status(node: Machine) -> int:
+            with closing(HTTPConnection("127.0.0.1", int(node.ask("CONFIG", "GET", "metrics-port")[1]))) as link:
+                link.request("GET", "/health/stoppable")
+                return link.getresponse().status
+        eventually(lambda: self.assertEqual(tuple(map(status, self.machines)), statuses) or True)
 
     @covers(Trouble.CANNOT_RECONNECT, nodes=1)
     def one_node_reloads_another_ca(self) -> None:
@@ -47,13 +57,16 @@ class Credentials(advice.Scenarios):
         node = self.create_with_tls("tls-cluster yes")[0]
         node.ask("CONFIG", "SET", "tls-cluster", "no")
         self.await_failures(2, 0, 0)
+        self.await_stoppable(503, 503, 503)
         self.follow("revert", lambda: node.ask("CONFIG", "SET", "tls-cluster", "yes"))
+        self.await_stoppable(200, 200, 200)
 
     @covers(Trouble.CANNOT_RECONNECT, nodes=1)
     def a_replica_starts_with_a_certificate_only_for_clients(self) -> None:
         node = self.create_with_tls("tls-replication yes")[2]
         node.start("tls-cert-file tls/client.crt", "tls-key-file tls/client.key")
         self.await_failures(1, 1, 0)
+        self.await_stoppable(503, 503, 200)
         self.follow("revert", lambda: node.start("tls-cert-file tls/server.crt", "tls-key-file tls/server.key"))
 
     @covers(Trouble.CANNOT_RECONNECT, nodes=1)

@@ -533,12 +533,12 @@ static void link_proved(struct link *link) {
 
 /* ---- bytes ---- */
 
-/* Counts a received frame and passes it on, unless it is a ping, which may request a trial. */
+/* Counts a received frame and passes it on, or gives a ping to the link trials. */
 static void link_frame(struct link *link, const struct bus_frame *frame) {
     struct cluster_links *links = link->links;
     if (frame->kind == BUS_PING) {
-        if (link->is_up && span_is(frame->body, BUS_PING_TRIAL)) {
-            link_trials_request(links->settings.trials, &link->trial);
+        if (link->is_up) {
+            link_trials_receive_ping(links->settings.trials, &link->trial, frame->body);
         }
         return;
     }
@@ -655,10 +655,12 @@ void cluster_links_send(struct cluster_links *links, const struct raft_id *id, e
 
 /* ---- time ---- */
 
-/* Ends a link that has missed its deadline, requests a due trial, and pings an idle link. */
+/* Ends a link that has missed its deadline, sends news of the trials, and pings an idle link. */
 static void link_check(struct link *link) {
     struct cluster_links *links = link->links;
     uint64_t now_ms = links->now_ms;
+    const char *ping =
+        link->is_up ? link_trials_take_ping(links->settings.trials, &link->trial) : NULL;
     if (is_proving(link)) {
         const uint64_t extra_ms =
             link->is_connecting ? links->settings.dial_extra_ms : links->settings.extra_ms;
@@ -667,9 +669,8 @@ static void link_check(struct link *link) {
         }
     } else if (now_ms - link->heard_ms >= links->settings.silence_ms) {
         link_end(link, "the node is not responding", true);
-    } else if (link->trial.owes_request) {
-        link->trial.owes_request = false;
-        frame_send(link, BUS_PING, span_of_string(BUS_PING_TRIAL));
+    } else if (ping != NULL) {
+        frame_send(link, BUS_PING, span_of_string(ping));
     } else if (now_ms - link->sent_ms >= links->settings.silence_ms / 4) {
         frame_send(link, BUS_PING, span_of(NULL, 0));
     }

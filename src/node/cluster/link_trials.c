@@ -7,6 +7,7 @@
 #include "base/random.h"
 #include "core/cluster/member/safety/weakness.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/cluster_links.h"
 #include "node/config/parts.h"
 #include "node/dial/node_greeting.h"
 
@@ -25,8 +26,7 @@
 /* A private copy, because the cluster thread must not wait for the replica's mutex. */
 struct credentials {
     struct replica_identity identity;
-    bool has_tls_cluster;
-    bool has_tls_port;
+    struct cluster_links_settings bus; /* only the TLS flags and extra_ms */
     bool can_hide_failure;
     bool is_confined; /* to its own host, for lack of a cluster-secret */
     uint64_t digest;  /* of the secrets, or of the login that replaces them */
@@ -42,6 +42,7 @@ struct link_trials {
     uint64_t tls_version;
     struct list peers;
     int64_t next_ms;
+    size_t rejecting; /* peers with a warning, as of the last selection */
 
     struct trial_peer *peer; /* of the running trial, or NULL */
     struct map_facts facts;  /* of that peer */
@@ -102,8 +103,9 @@ void link_trials_configure(struct link_trials *trials) {
                      .cluster_secret = memory_copy_string(options->cluster.secret),
                      .has_tls = has_tls,
                      .wants_tls = options->tls.replication},
-        .has_tls_cluster = options->tls.cluster,
-        .has_tls_port = options->tls.port != 0,
+        .bus = {.wants_tls = options->tls.cluster,
+                .has_tls_port = options->tls.port != 0,
+                .extra_ms = member_timing_of((uint64_t)options->cluster.node_timeout_ms).extra_ms},
         .can_hide_failure = has_tls || (options->cluster.secret[0] == '\0' && needs_login),
         .is_confined =
             options->cluster.secret[0] == '\0' && !options->cluster.allow_unauthenticated_nodes,
@@ -149,24 +151,26 @@ static enum outcome reject(struct link_trials *trials, struct span reason) {
     return OUTCOME_REJECTED;
 }
 
-/* Starts to connect. The transport is chosen as in dials_by_tls() and replica_uses_tls(). */
+/* Starts to connect, with the transport that the real link would use. */
 static enum outcome begin_stage(struct link_trials *trials, enum stage stage) {
     const struct credentials *own = &trials->credentials;
     const struct map_facts *facts = &trials->facts;
-    struct node_dial_plan plan = {
-        .host = map_facts_host(facts), .peer = trials->peer->id, .timeout_ms = TIMEOUT_MS};
+    struct node_dial_plan plan = {.host = map_facts_host(facts),
+                                  .peer = trials->peer->id,
+                                  .timeout_ms = TIMEOUT_MS + (int64_t)own->bus.extra_ms};
     if (stage == STAGE_BUS) {
-        plan.uses_tls = own->has_tls_cluster && (facts->tls_port != 0 || !own->has_tls_port);
+        plan.uses_tls = cluster_links_dials_by_tls(&own->bus, facts->tls_port == 0);
         plan.port = facts->bus_port;
     } else {
-        plan.uses_tls = own->identity.has_tls && facts->tls_port != 0 &&
-                        (own->identity.wants_tls || facts->port == 0);
+        plan.uses_tls = node_dial_uses_tls(
+            &own->identity, own->identity.wants_tls,
+            (struct node_dial_ports){.plain = facts->port, .tls = facts->tls_port});
         plan.port = plan.uses_tls ? facts->tls_port : facts->port;
     }
     node_dial_hang_up(&trials->dial);
     trials->stage = stage;
     trials->port = plan.port != 0 ? plan.port : facts->tls_port;
-    trials->deadline_ms = trials->seat->now_ms + TIMEOUT_MS;
+    trials->deadline_ms = trials->seat->now_ms + plan.timeout_ms;
     if (stage == STAGE_BUS ? !own->identity.has_tls : !trials->peer->is_in_shard) {
         return OUTCOME_ACCEPTED;
     }
@@ -272,6 +276,7 @@ static void finish(struct link_trials *trials, enum outcome outcome) {
 static void select_peer(struct link_trials *trials) {
     const bool has_changed = refresh_credentials(trials);
     int64_t first_ms = INT64_MAX;
+    trials->rejecting = 0;
     mutex_lock(&trials->seat->mutex);
     const struct map *map = trials->seat->peers_map;
     LIST_FOR_EACH(at, &trials->peers) {
@@ -282,7 +287,7 @@ static void select_peer(struct link_trials *trials) {
         const bool is_in_shard = is_member && map->nodes[node].shard == map->nodes[self].shard;
         if (has_changed ||
             (is_in_shard != peer->is_in_shard && trials->credentials.can_hide_failure)) {
-            link_trials_request(trials, peer);
+            schedule(trials, peer, SETTLE_MS);
         }
         peer->owes_request |= has_changed;
         peer->is_in_shard = is_in_shard;
@@ -294,6 +299,8 @@ static void select_peer(struct link_trials *trials) {
             trials->peer = peer;
             trials->facts = map->nodes[node].facts;
         }
+        peer->is_rejecting = peer->rejections >= REJECTIONS_TO_WARN;
+        trials->rejecting += peer->is_rejecting;
     }
     mutex_unlock(&trials->seat->mutex);
 }
@@ -318,15 +325,34 @@ void link_trials_step(struct link_trials *trials) {
     }
 }
 
-void link_trials_request(const struct link_trials *trials, struct trial_peer *peer) {
-    schedule(trials, peer, SETTLE_MS);
+const char *link_trials_take_ping(const struct link_trials *trials, struct trial_peer *peer) {
+    if (peer->owes_request) {
+        peer->owes_request = false;
+        return BUS_PING_TRIAL;
+    }
+    /* A rejection by the peer itself is left out, because its restart may be the fix. */
+    const bool is_rejected = trials->rejecting > (size_t)peer->is_rejecting;
+    if (is_rejected == peer->knows_of_rejection) {
+        return NULL;
+    }
+    peer->knows_of_rejection = is_rejected;
+    return is_rejected ? BUS_PING_REJECTED : BUS_PING_ACCEPTED;
+}
+
+void link_trials_receive_ping(const struct link_trials *trials, struct trial_peer *peer,
+                              struct span body) {
+    if (span_is(body, BUS_PING_TRIAL)) {
+        schedule(trials, peer, SETTLE_MS);
+    } else if (span_is(body, BUS_PING_REJECTED) || span_is(body, BUS_PING_ACCEPTED)) {
+        peer->is_rejected = span_is(body, BUS_PING_REJECTED);
+    }
 }
 
 void link_trials_add(struct link_trials *trials, struct trial_peer *peer) {
     list_push_back(&trials->peers, &peer->list);
     peer->due_ms = INT64_MAX;
     if (trials->credentials.can_hide_failure) {
-        link_trials_request(trials, peer);
+        schedule(trials, peer, SETTLE_MS);
         peer->owes_request = true; /* The peer's own settings may give it no reason for a trial. */
     }
 }
@@ -342,6 +368,8 @@ void link_trials_report(const struct link_trials *trials, struct cluster_figures
     size_t count = 0;
     LIST_FOR_EACH(at, &trials->peers) {
         const struct trial_peer *peer = LIST_ENTRY(at, struct trial_peer, list);
+        figures->cannot_reconnect |=
+            peer->rejections >= REJECTIONS_TO_WARN || (peer->is_in_shard && peer->is_rejected);
         if (peer->rejections >= REJECTIONS_TO_WARN && count++ == 0) {
             const size_t used = strlen(figures->weakness);
             snprintf(figures->weakness + used, sizeof(figures->weakness) - used,

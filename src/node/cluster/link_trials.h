@@ -13,6 +13,8 @@
  *  3. Two rejections in a row raise the health warning cannot_reconnect. A successful trial or the
  *     end of the link clears it. An unreachable or busy peer changes nothing.
  *  4. One trial runs at a time, and at most one starts in each LINK_TRIALS_PERIOD_MS.
+ *  5. A node is not stoppable while it has the warning, or while a third node rejects a peer of its
+ *     shard. The node could not return, or the rest of the shard could not fail over.
  *
  * Thread: the cluster's, except where noted.
  */
@@ -20,6 +22,7 @@
 #define TARN_CLUSTER_LINK_TRIALS_H
 
 #include "base/list.h"
+#include "base/span.h"
 #include "core/cluster/raft/raft_id.h"
 
 #include <stdint.h>
@@ -36,9 +39,12 @@ struct trial_peer {
     struct list list;
     struct raft_id self; /* these two are set by the link */
     struct raft_id id;
-    bool owes_request; /* the link must ask the peer for a trial, and then clear this */
+    bool owes_request; /* the peer has yet to be asked for a trial */
     bool is_in_shard;
-    unsigned rejections; /* in a row */
+    bool is_rejecting;       /* the peer counts in link_trials.rejecting */
+    bool is_rejected;        /* the peer reports that a third node rejects it */
+    bool knows_of_rejection; /* this node has reported the same to the peer */
+    unsigned rejections;     /* in a row */
     int64_t due_ms;
     char reason[LINK_TRIALS_REASON_BYTES]; /* of the last rejection, with the address */
 };
@@ -52,12 +58,15 @@ void link_trials_configure(struct link_trials *trials);
 /* The link to a peer has come up, or has ended. */
 void link_trials_add(struct link_trials *trials, struct trial_peer *peer);
 void link_trials_remove(struct link_trials *trials, struct trial_peer *peer);
-/* Schedules a trial, because the credentials of either node have changed. */
-void link_trials_request(const struct link_trials *trials, struct trial_peer *peer);
+/* Returns the body of a ping that the link must send now, or NULL. */
+const char *link_trials_take_ping(const struct link_trials *trials, struct trial_peer *peer);
+/* Takes the body of a ping from the peer. Unknown bodies are ignored. */
+void link_trials_receive_ping(const struct link_trials *trials, struct trial_peer *peer,
+                              struct span body);
 
 /* Continues or starts a trial. Call after each run of the loop. */
 void link_trials_step(struct link_trials *trials);
-/* Appends cannot_reconnect to the health warnings. */
+/* Appends cannot_reconnect to the health warnings, and sets the flag of rule 5. */
 void link_trials_report(const struct link_trials *trials, struct cluster_figures *figures);
 
 #endif

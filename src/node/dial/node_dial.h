@@ -32,6 +32,18 @@ struct replica_identity {
     bool wants_tls; /* tls-replication */
 };
 
+/* A peer's ports for clients. 0: it has no such port. */
+struct node_dial_ports {
+    uint16_t plain;
+    uint16_t tls;
+};
+
+/* Whether a link to these ports uses TLS. It does so unasked if the peer accepts nothing else. */
+static inline bool node_dial_uses_tls(const struct replica_identity *identity, bool wants_tls,
+                                      struct node_dial_ports ports) {
+    return identity->has_tls && ports.tls != 0 && (wants_tls || ports.plain == 0);
+}
+
 /* What a dial borrows for its whole life. */
 struct node_dial_owner {
     struct loop *loop;

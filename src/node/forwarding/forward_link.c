@@ -147,7 +147,8 @@ struct node_dial_plan forward_link_plan(const struct node *node, const struct ma
     const struct map_facts *facts = &peer->facts;
     const bool wants_tls = node->read_identity(node, identity);
     const bool uses_tls =
-        identity->has_tls && facts->tls_port != 0 && (wants_tls || facts->port == 0);
+        node_dial_uses_tls(identity, wants_tls,
+                           (struct node_dial_ports){.plain = facts->port, .tls = facts->tls_port});
     struct node_dial_plan plan = {
         .host = map_facts_host(facts),
         .port = uses_tls ? facts->tls_port : facts->port,

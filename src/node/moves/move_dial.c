@@ -58,8 +58,9 @@ void move_dial_begin(struct move_dial *dial, const struct map_node *target) {
     dial->is_denied = false;
     mutex_lock(&replica->mutex);
     const struct replica_identity *identity = &replica->identity;
-    const bool uses_tls = identity->has_tls && facts->tls_port != 0 &&
-                          (identity->wants_tls || moves->cluster.wants_tls || facts->port == 0);
+    const bool uses_tls =
+        node_dial_uses_tls(identity, identity->wants_tls || moves->cluster.wants_tls,
+                           (struct node_dial_ports){.plain = facts->port, .tls = facts->tls_port});
     struct node_dial_plan plan = {
         .host = map_facts_host(facts),
         .port = uses_tls ? facts->tls_port : facts->port,

@@ -70,8 +70,9 @@ void replica_configure(struct replica *replica) {
 
 bool replica_uses_tls(const struct replica *replica) {
     ASSERT_HELD(&replica->mutex);
-    return replica->identity.has_tls && replica->ports.tls != 0 &&
-           (replica->identity.wants_tls || replica->ports.plain == 0);
+    return node_dial_uses_tls(
+        &replica->identity, replica->identity.wants_tls,
+        (struct node_dial_ports){.plain = replica->ports.plain, .tls = replica->ports.tls});
 }
 
 void replica_destroy(struct replica *replica) {

@@ -193,9 +193,14 @@ void health_serve_stoppable(struct web_request *request) {
     char header[sizeof "Tarn-Cluster-Nodes: 4294967295\r\n"];
     (void)snprintf(header, sizeof header, "Tarn-Cluster-Nodes: %" PRIu32 "\r\n", figures.nodes);
     struct buffer body = BUFFER_EMPTY;
-    buffer_format(&body, "%s\n", reasons[risk]);
+    const char *reason = reasons[risk];
+    if (risk == STOP_RISK_NONE && figures.cannot_reconnect) {
+        reason = "New connections between nodes fail. Run tarn-cluster check.";
+    }
+    const bool is_stoppable = risk == STOP_RISK_NONE && !figures.cannot_reconnect;
+    buffer_format(&body, "%s\n", reason);
     web_answer(request, &(struct web_answer){
-                            .status = risk == STOP_RISK_NONE ? HTTP_OK : HTTP_UNAVAILABLE,
+                            .status = is_stoppable ? HTTP_OK : HTTP_UNAVAILABLE,
                             .type = "text/plain; charset=utf-8",
                             .headers = header,
                             .body = buffer_span(&body),

@@ -55,7 +55,7 @@ _Static_assert(BUS_BODY_BYTES_MAX >= MEMBER_MESSAGE_BYTES_MAX, "a message is one
 
 /* Permanent. */
 enum bus_kind {
-    BUS_PING = 1,               /* empty, or BUS_PING_TRIAL: this end is there */
+    BUS_PING = 1,               /* empty, or a word below: this end is there */
     BUS_MEMBER = 2,             /* a message of member_bus.h */
     BUS_PUBLICATION = 3,        /* a message for subscribers, or a piece of one: the server's */
     BUS_PAGE = 4,               /* a message of node/server/page/page_message.h */
@@ -68,6 +68,9 @@ enum bus_kind {
 
 /* The body of a ping that asks the peer for a test connection. Earlier versions ignore it. */
 #define BUS_PING_TRIAL "trial"
+/* Likewise: a third node rejects the sender's test connections, or none does any more. */
+#define BUS_PING_REJECTED "rejected"
+#define BUS_PING_ACCEPTED "accepted"
 
 struct bus_link;
 
