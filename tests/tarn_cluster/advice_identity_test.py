@@ -26,9 +26,9 @@ class CopiedDisks(advice.Scenarios):
         shutil.copytree(f"{self.folder}/copy", node.directory)
         node.start()
 
-    def save_the_only_voter(self) -> Tuple[Machine, Machine]:
+    def save_the_only_voter(self, *config: str) -> Tuple[Machine, Machine]:
         """Creates a cluster of two, copies its primary, and writes more keys."""
-        primary, replica = self.create(2)
+        primary, replica = self.create(2, *config)
         eventually(lambda: (primary.info("tarn_cluster_is_voter"), primary.info("tarn_cluster_voters")) == ("1", "1"))
         self.save(primary)
         eventually(lambda: self.write("later") is None)
@@ -46,7 +46,7 @@ class CopiedDisks(advice.Scenarios):
         self.regrow()
 
     def test_a_restored_primary_that_ran_alone_saves_its_writes_and_follows(self) -> None:
-        primary, replica = self.save_the_only_voter()
+        primary, replica = self.save_the_only_voter('cluster-secret ""')
         self.regrow()
         self.verify()
         third = self.machines[-1]

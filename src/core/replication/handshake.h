@@ -2,7 +2,7 @@
  * the primary's port.
  *
  *   replica   [AUTH ...] PING, REPLCONF listening-port P [ip-address A],
- *             REPLCONF capa eof capa psync2 capa tarn-features=LEVEL,
+ *             REPLCONF capa eof capa psync2 capa tarn-features=LEVEL [capa tarn-member],
  *             REPLCONF tarn-link VERSIONS NONCE
  *   primary   +TARN VERSION NONCE2 [LEVEL2]
  *
@@ -24,6 +24,8 @@
 /* With the level of core/store/features.h that the replica knows behind it; whoever does not know
  * the capability ignores it, as redis-server and version 0.1.0 do. */
 #define HANDSHAKE_FEATURES "tarn-features="
+/* A capability: the replica follows this primary because its cluster topology says so. */
+#define HANDSHAKE_MEMBER "tarn-member"
 #define HANDSHAKE_NONCE_DIGITS 32 /* hexadecimal, in lower case */
 #define HANDSHAKE_NONCE_BYTES (HANDSHAKE_NONCE_DIGITS + 1)
 

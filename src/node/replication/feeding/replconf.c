@@ -261,7 +261,7 @@ static bool rdb_filter(struct session *session, uint32_t i) {
     return true;
 }
 
-/* Of what a replica can do that is no Tarn nothing needs to be known. */
+/* Records a capability of a Tarn replica, and ignores all others. */
 static void capability(struct session *session, struct span word) {
     static const char head[] = HANDSHAKE_FEATURES;
     uint64_t level;
@@ -269,6 +269,8 @@ static void capability(struct session *session, struct span word) {
     if (word.length > length && memcmp(word.bytes, head, length) == 0 &&
         number_parse_unsigned(span_of(word.bytes + length, word.length - length), &level)) {
         words_of(session)->features = level < FEATURES_KNOWN ? (unsigned)level : FEATURES_KNOWN;
+    } else if (span_is(word, HANDSHAKE_MEMBER)) {
+        words_of(session)->is_of_cluster = true;
     }
 }
 

@@ -31,7 +31,7 @@ struct link {
     uint32_t version; /* of message.h */
     uint64_t seed;
     unsigned features;  /* that the replica knows: core/store/features.h */
-    bool is_of_cluster; /* the replica has authenticated as a cluster node */
+    bool is_of_cluster; /* the replica has sent HANDSHAKE_MEMBER */
     int64_t read_ms;    /* when it was last looked whether something can be read */
     struct feed *feed;  /* NULL: waits for a log */
     const struct oplog *fed_from;
@@ -374,7 +374,7 @@ struct detachment *replica_links_offer(struct replicator *replicator,
     arrival->seed = offer->seed;
     arrival->features = connection->replica_words == NULL ? 0 : connection->replica_words->features;
     arrival->is_of_cluster =
-        connection->replica_words != NULL && connection->replica_words->own_nonce[0] != '\0';
+        connection->replica_words != NULL && connection->replica_words->is_of_cluster;
     ASSERT(offer->takes_over.length < sizeof(arrival->takes_over));
     memcpy(arrival->takes_over, offer->takes_over.bytes, offer->takes_over.length);
     return &arrival->of.detachment;

@@ -74,8 +74,11 @@ static void introduce(struct primary_link *link, bool has_proved) {
     }
     say(link, WORD_PING, (const char *[]){"PING", NULL});
     say_address(link, words);
+    /* Outside a cluster, the request ends after the features. */
+    const char *capa = raft_id_is_none(&link->replica->primary) ? NULL : "capa";
     say(link, WORD_CAPA,
-        (const char *[]){"REPLCONF", "capa", "eof", "capa", "psync2", "capa", features, NULL});
+        (const char *[]){"REPLCONF", "capa", "eof", "capa", "psync2", "capa", features, capa,
+                         HANDSHAKE_MEMBER, NULL});
     say_version(link);
     handshake_nonce_draw(link->replica->nonce);
     struct history history = replication_history(link->replicator->server->replication);
