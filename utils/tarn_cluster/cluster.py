@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -14,9 +13,11 @@ from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal
 from .node import (Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info, parse_peers, parse_zones,
-                   read_nodes, read_sites)
+                   read_nodes, read_peers, read_sites)
 from .plan import ANCHOR, SLOTS, Holder
+from .relocation import new_addresses
 from .suggestion import suggest
+from .tls import resolve
 
 READERS = 32
 SAMPLES_PER_SLOT = 5
@@ -169,9 +170,8 @@ class Cluster:
         found = [node for node in at_port if node.hostname == address.host] or self._answering_at(address)
         if found:
             return found
-        with suppress(OSError, UnicodeError):
-            hosts = {row[4][0] for row in socket.getaddrinfo(address.host, address.port)}
-            found = [node for node in at_port if node.address.host in hosts]
+        hosts = resolve(address.host)
+        found = [node for node in at_port if node.address.host in hosts]
         return found if len({node.address for node in found}) == 1 else []
 
     def _answering_at(self, address: Address) -> List[Node]:
@@ -220,12 +220,15 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True,
         sites = read_sites(link, nodes)
         zones = parse_zones(link.ask_each([("CLUSTER", "SHARDS")])[0])
         lacks_leader = parse_info(link.text("INFO", "cluster")).get("tarn_cluster_leader") == ""
+        own = next(node for node in nodes if "myself" in node.flags)
+        wanted = [node for node in nodes if not (skips and skips(node, own))]
+        moved = new_addresses(link, wanted) if lacks_leader and len(nodes) > 1 else {}
     finally:
         link.close()
     cluster = Cluster({node.id: node for node in nodes}, access, asked=address, sites=sites)
-    own = next(node for node in nodes if "myself" in node.flags)
     for node in nodes:
         node.zone = zones.get(node.id, "")
+        node.address = moved.get(node.id, node.address)
         if skips and skips(node, own):
             node.problem = f"{node.address} was not contacted"
     with ThreadPoolExecutor(READERS) as readers:
@@ -254,12 +257,6 @@ def ask_placement(cluster: Cluster, busy: Container[str] = ()) -> Dict[str, Any]
         with closing(Link(cluster.asked, cluster.access)) as link, suppress(NodeError):
             return named_fields(link.ask("CLUSTER", "PLACEMENT", *(word for pair in words for word in pair)))
     return {}
-
-
-def read_peers(link: Link) -> List[Address]:
-    """Returns the node's cluster-peers. A server without that option has none."""
-    reply = link.ask("CONFIG", "GET", "cluster-peers")
-    return parse_peers(reply[1].decode(errors="replace")) if reply else []
 
 
 def find_foreign_peer(node: Node, access: Access) -> Optional[Address]:

@@ -222,6 +222,22 @@ def parse_peers(text: str) -> List[Address]:
     return found
 
 
+def read_peers(link: Link, option: str = "cluster-peers") -> List[Address]:
+    """Returns a list of peers of the node. It is empty if the server lacks the option, or our user may not read it."""
+    reply = link.ask_each([("CONFIG", "GET", option)])[0]
+    return parse_peers(reply[1].decode(errors="replace")) if isinstance(reply, list) and reply else []
+
+
+def _note_names(link: Link, nodes: Iterable[Node]) -> None:
+    """Lets the certificates of these nodes match the names that a verified server has for them."""
+    names = link.access.tls.names if link.access.tls else None
+    if names is not None:
+        names.announced.update({node.address: node.hostname for node in nodes if node.hostname})
+        if link.address not in names.listed:
+            peers = link.address, *read_peers(link), *read_peers(link, "cluster-remote-peers")
+            names.listed[link.address] = [peer.host for peer in peers]
+
+
 def check_port(link: Link) -> None:
     """Raises NodeError if the link goes to a standalone port or a Sentinel port. Those ports hide the cluster,
     but only a node of a cluster has figures of forwarding."""
@@ -239,7 +255,9 @@ def check_port(link: Link) -> None:
 def read_nodes(link: Link) -> List[Node]:
     """The nodes that one of them knows."""
     try:
-        return parse_nodes(link.text("CLUSTER", "NODES"), link.address)
+        nodes = parse_nodes(link.text("CLUSTER", "NODES"), link.address)
+        _note_names(link, nodes)
+        return nodes
     except NodeError as error:
         if "cluster support disabled" in str(error) or "unknown command" in str(error):
             check_port(link)

@@ -12,6 +12,7 @@ from .heal import count_keys
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError, RejectedError, WaitingError
 from .node import Node, Sites, is_replacement, online_ids, parse_info, parse_peers, parse_zones, read_nodes, read_sites
 from .plan import ANCHOR
+from .relocation import new_addresses
 
 BUS_PORT_DISTANCE = 10000
 # These order topologies. CLUSTER OVERRIDE keeps the epoch but restarts the index, which older versions do not report.
@@ -27,6 +28,7 @@ class View(NamedTuple):
     in_sync: Set[str]           # IDs
     version: Tuple[int, ...]
     sites: Sites = Sites()
+    moved: Tuple[Address, ...] = ()     # the new addresses of nodes that were found by name
 
     @property
     def is_alone(self) -> bool:
@@ -142,7 +144,7 @@ def _explore(first: Sequence[Address], access: Access) -> Dict[Address, Union[Vi
 
 def _addresses(view: View) -> List[Address]:
     found = [] if view.is_alone else [row.address for row in view.rows.values()]
-    return found + parse_peers((view.node.options or {}).get("cluster-peers", ""))
+    return [*found, *view.moved, *parse_peers((view.node.options or {}).get("cluster-peers", ""))]
 
 
 def _related(views: Sequence[View]) -> Dict[str, View]:
@@ -191,7 +193,8 @@ def _ask(address: Address, access: Access) -> Union[View, NodeError]:
         if address.port != rows[node.id].address.port and len(rows) > 1:
             node.bus_port = _configured_bus_port(node)
         in_sync = {row.id for row in rows.values() if row.is_in_sync} if sites.standby else online_ids(shards)
-        return View(node, rows, in_sync, tuple(map(node.number, VERSION_FIELDS)), sites)
+        moved = {} if node.info.get("tarn_cluster_leader") or len(rows) == 1 else new_addresses(link, list(rows.values()))
+        return View(node, rows, in_sync, tuple(map(node.number, VERSION_FIELDS)), sites, tuple(moved.values()))
 
 
 def _configured_bus_port(node: Node) -> int:

@@ -5,9 +5,37 @@ from __future__ import annotations
 import argparse
 import socket
 import ssl
-from typing import NamedTuple
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Iterator, NamedTuple, Optional
 
 from . import revocation
+
+IP_ADDRESS_MISMATCH = 64        # OpenSSL's X509_V_ERR_IP_ADDRESS_MISMATCH
+
+
+def resolve(host: str) -> set[str]:
+    """Returns the IP addresses of a host, or none if the lookup fails."""
+    with suppress(OSError, UnicodeError):
+        return {str(row[4][0]) for row in socket.getaddrinfo(host, None)}
+    return set()
+
+
+@dataclass
+class Names:
+    """The DNS names of cluster nodes, which the topology lists by IP address. Each key is a host and a port."""
+
+    announced: dict[tuple[str, int], str] = field(default_factory=dict)
+    listed: dict[tuple[str, int], list[str]] = field(default_factory=dict)      # the peers of the node there
+    verified: dict[tuple[str, int], str] = field(default_factory=dict)          # by the last handshake
+
+    def candidates(self, address: tuple[str, int]) -> Iterator[str]:
+        """Yields the node's announced hostname, and then the listed names that resolve to its address."""
+        if address in self.announced:
+            yield self.announced[address]
+        for name in sorted(set().union(*self.listed.values())):
+            if name != address[0] and address[0] in resolve(name):
+                yield name
 
 
 class Tls(NamedTuple):
@@ -17,8 +45,28 @@ class Tls(NamedTuple):
     server_name: str            # that certificates must have; empty: see load()
     revoked: frozenset[revocation.Identity] = frozenset()
     words: tuple[str, ...] = ("--tls",)     # the options that ask tarn-cluster or redis-cli for the same
+    names: Optional[Names] = None           # only if each certificate must match its own server
 
     def wrap(self, connection: socket.socket, host: str) -> socket.socket:
+        """Returns an encrypted connection. If the certificate lacks a node's IP address, this is a new connection on
+        which it has matched one of the node's names. Failures are OSErrors."""
+        if self.names is None:
+            return self._shake_hands(connection, host)
+        address, seconds = (host, connection.getpeername()[1]), connection.gettimeout()
+        try:
+            return self._shake_hands(connection, self.names.verified.get(address, host))
+        except ssl.SSLCertVerificationError as error:
+            if not self.names.verified.pop(address, "") and error.verify_code != IP_ADDRESS_MISMATCH:
+                raise
+            for name in self.names.candidates(address):
+                with socket.create_connection(address, seconds) as plain, suppress(ssl.SSLCertVerificationError, UnicodeError):
+                    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    secure = self._shake_hands(plain, name)
+                    self.names.verified[address] = name
+                    return secure
+            raise
+
+    def _shake_hands(self, connection: socket.socket, host: str) -> socket.socket:
         """Shakes hands, and sends the server's name (SNI). Failures are OSErrors."""
         secure = self.context.wrap_socket(connection, server_hostname=self.server_name or host)
         certificate = secure.getpeercert(binary_form=True) if self.revoked else None
@@ -70,4 +118,5 @@ def load(args: argparse.Namespace) -> Tls:
         raise ValueError(f"cannot load {files}: {error.strerror or error}") from None
     given = [word for name in ("cacert", "cacertdir", "cert", "key", "sni") if getattr(args, name)
              for word in (f"--{name}", getattr(args, name))]
-    return Tls(context, args.sni or "", revocation.load(args.cacert, args.cacertdir), ("--tls", *given))
+    return Tls(context, args.sni or "", revocation.load(args.cacert, args.cacertdir), ("--tls", *given),
+               None if args.sni or authorities else Names())

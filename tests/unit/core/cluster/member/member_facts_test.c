@@ -88,6 +88,40 @@ START_TEST(voters_that_all_have_new_addresses_find_each_other_through_another_no
 }
 END_TEST
 
+/* Starts a lone node that has no address yet. */
+static struct member *begin_without_address(void) {
+    begin(1, 1);
+    member_forget_address(world->nodes[0].member);
+    return world->nodes[0].member;
+}
+
+START_TEST(a_node_with_a_link_to_another_host_announces_no_loopback_address) {
+    struct member *member = begin_without_address();
+    member_suggest_address(member, "127.0.0.1");
+    ck_assert_str_eq(member_address(member), "127.0.0.1");
+    member_set_outward_address(member, "10.0.0.1");
+    member_suggest_address(member, "127.0.0.6");
+    member_correct_address(member, &(struct address_correction){"10.0.0.1", "::1"});
+    ck_assert_str_eq(member_address(member), "10.0.0.1");
+    end();
+}
+END_TEST
+
+START_TEST(peers_that_disagree_about_an_address_leave_it_as_it_was) {
+    struct member *member = begin_without_address();
+    const struct address_correction outside = {"10.0.0.1", "10.0.0.2"};
+    const struct address_correction inside = {"10.0.0.2", "10.0.0.1"};
+    member_suggest_address(member, "10.0.0.1");
+    member_correct_address(member, &outside);
+    member_correct_address(member, &outside);
+    ck_assert_str_eq(member_address(member), "10.0.0.2");
+    member_correct_address(member, &inside);
+    member_correct_address(member, &outside);
+    ck_assert_str_eq(member_address(member), "10.0.0.1");
+    end();
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("member_facts");
     TCase *tcase = tcase_create("member_facts");
@@ -95,6 +129,8 @@ int main(void) {
     tcase_add_loop_test(tcase, a_node_and_a_leader_with_new_addresses_find_each_other, 0, 2);
     tcase_add_loop_test(
         tcase, voters_that_all_have_new_addresses_find_each_other_through_another_node, 0, 2);
+    tcase_add_test(tcase, a_node_with_a_link_to_another_host_announces_no_loopback_address);
+    tcase_add_test(tcase, peers_that_disagree_about_an_address_leave_it_as_it_was);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }
