@@ -271,6 +271,11 @@ START_TEST(questions_need_no_login_unless_wanted_and_a_failover_needs_the_right)
     EXPECT_PART(client, "-NOPERM", FAILOVER);
     EXPECT(client, "+RESET", "RESET");
     EXPECT_PART(client, "-NOAUTH", ADDRESS);
+    EXPECT(admin, "+OK", "ACL SETUSER watcher on >w");
+    EXPECT(client, "+OK", "AUTH watcher w");
+    EXPECT(client, address_of(&node).text, ADDRESS);
+    EXPECT_PART(client, "subscribe +switch-master", "SUBSCRIBE +switch-master");
+    EXPECT(client, "+RESET", "RESET");
     EXPECT(client, "+OK", "AUTH operator o");
     EXPECT(client, address_of(&node).text, ADDRESS);
     EXPECT_PART(client, "-NOGOODSLAVE", FAILOVER);

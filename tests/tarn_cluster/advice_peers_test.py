@@ -108,6 +108,7 @@ class Peers(advice.Scenarios):
         node.start()
         self.advice("with an empty data directory", Trouble.NODE_EMPTIED, primary)
         self.assertIn("second cluster", self.tool("heal", "--node", node, "--yes", status=69))
+        self.assertRegex(self.tool("heal", "--node", primary, "--dry-run"), rf"peer {node} has \d+ keys outside")
         self.follow("with an empty data directory", node.wipe, at=node)
 
     @covers(Trouble.SHARD_DOWN, nodes=6)
@@ -144,6 +145,15 @@ class Peers(advice.Scenarios):
             node.ask("ACL", "SETUSER", "old", "on", ">sesame")
             self.follow("noeviction")
             self.follow("was deleted")
+
+    @covers(Trouble.SETTING_DIFFERS, nodes=1)
+    def a_password_is_being_rotated(self) -> None:
+        nodes = self.form(3, "user app on >old >new")
+        nodes[0].ask("ACL", "SETUSER", "app", "<old")
+        self.assertNotIn("users copy", self.check(nodes[0])[0])
+        self.follow("finish the current step", lambda: [node.ask("ACL", "SETUSER", "app", "<old") for node in nodes[1:]])
+        nodes[0].ask("ACL", "SETUSER", "app", ">stray")
+        self.follow("set one password")
 
     def return_old_disks(self, elects_leader: bool) -> None:
         """Recovers with two emptied peers, and then restarts them with their old data."""

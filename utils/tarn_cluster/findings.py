@@ -365,7 +365,13 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
 def remedy_of(cluster: Cluster, setting: Setting) -> str:
     """Returns the command that gives all nodes the usual value. If no value is the usual one, the command has a
     placeholder: a guess could switch off the log. A user that half of the nodes lack may be new, or may have been
-    deleted while a node was down. So there is a command for each case."""
+    deleted while a node was down. So there is a command for each case. Passwords are not copied: during a rotation,
+    that would create an override in which the old password outlives its removal from the files."""
+    if setting.may_be_rotating:
+        words = ("users", "set", setting.name, "resetpass") if setting.kind == USER else ("config", "set", setting.name)
+        return either("during a rotation, finish the current step on the remaining nodes",
+                      f"if none is in progress, set one {'password' if setting.kind == USER else 'secret'} on all nodes: "
+                      + cluster.suggest(*words, "-"))
     usual, *others = (variant for variant in setting.variants if variant.value is not None)
     is_open = any(len(other.nodes) == len(usual.nodes) for other in others)
     if setting.kind == USER:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from typing import Callable, Dict, List, NamedTuple, Sequence, Tuple
 
 from . import plan
-from .cluster import Cluster, living_shards
-from .link import DatabaseLink, Link, NodeError, Refusal
+from .cluster import READERS, Cluster, living_shards
+from .link import Address, DatabaseLink, Link, NodeError, Refusal
 from .members import replicate, wait_until
 from .move import set_slots, spread_with_keys
-from .node import Node, brief_ranges, named_fields
+from .node import Node, brief_ranges, count_text, database_keys, named_fields, own_row, parse_info, read_peers
 from .placement import EXCHANGE, FILL, SPREAD, Reassignment, reassignments
 
 Slots = Dict[str, List[int]]    # by the ID of a node
@@ -95,6 +96,26 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
           for name, slots in given.items()),
         *(Step(_describe(cluster, move), partial(_reassign, cluster, move, moves[:i])) for i, move in enumerate(moves)),
     ]
+
+
+def peer_warnings(cluster: Cluster) -> List[str]:
+    """Warns of entries of cluster-peers that are outside the cluster and may have the real data. An unreachable peer
+    matters only if slots are about to be assigned."""
+    def warning(peer: Address) -> str:
+        try:
+            with closing(Link(peer, cluster.access)) as other:
+                if own_row(other).id in cluster.nodes:
+                    return ""
+                keys = sum(database_keys(parse_info(other.text("INFO", "keyspace"))).values())
+        except NodeError:
+            return f"Warning: the peer {peer} cannot be read, and may have keys of the unassigned slots." if assigns else ""
+        return (f"Warning: the peer {peer} has {count_text(keys, 'key')} outside this cluster, which `heal` does not "
+                "import. Decide which data to keep before clients write to both.") if keys else ""
+    if not cluster.asked or not any(node.peers_state for node in cluster.nodes.values()):
+        return []
+    assigns = not all(cluster.owners)
+    with closing(Link(cluster.asked, cluster.access)) as link, ThreadPoolExecutor(READERS) as readers:
+        return list(filter(None, readers.map(warning, read_peers(link))))
 
 
 def free_slots(cluster: Cluster) -> Slots:

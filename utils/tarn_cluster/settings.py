@@ -57,6 +57,16 @@ class Setting(NamedTuple):
         """A difference in this setting needs a person."""
         return self.kind == USER or self.name in VITAL_OPTIONS
 
+    @property
+    def may_be_rotating(self) -> bool:
+        """The nodes differ only in the passwords of this user, or in a cluster secret that has an alternate."""
+        if self.kind == OPTION:
+            return self.name in ("cluster-secret", "cluster-alternate-secret") and any(
+                (node.options or {}).get("cluster-alternate-secret") for variant in self.variants for node in variant.nodes)
+        values = [variant.value or "" for variant in self.variants]
+        return all(map(_hashes, values)) and len(
+            {_meaning(USER, " ".join(rule for rule in _rules(value) if rule[0] != "#")) for value in values}) == 1
+
     def text_of(self, variant: Variant) -> str:
         """The value of one variant, for people."""
         usual = self.variants[0].value

@@ -417,6 +417,8 @@ class Run:
             self.say(f"{step.text}.")
         if len(cluster.nodes) == 1 and not all(cluster.owners):
             self.say(LONE_NODE_WARNING)
+        for line in heal.peer_warnings(cluster):
+            self.say(line)
         if not steps and not self._begun:
             self.say("There is nothing to heal. To list problems that need manual recovery: " + cluster.suggest("check"))
             return 0
