@@ -31,7 +31,7 @@ struct link {
     uint32_t version; /* of message.h */
     uint64_t seed;
     unsigned features;  /* that the replica knows: core/store/features.h */
-    bool is_of_cluster; /* the replica has sent HANDSHAKE_MEMBER */
+    bool is_of_cluster; /* the replica is a cluster member */
     int64_t read_ms;    /* when it was last looked whether something can be read */
     struct feed *feed;  /* NULL: waits for a log */
     const struct oplog *fed_from;
@@ -373,8 +373,10 @@ struct detachment *replica_links_offer(struct replicator *replicator,
     arrival->version = offer->version;
     arrival->seed = offer->seed;
     arrival->features = connection->replica_words == NULL ? 0 : connection->replica_words->features;
+    /* Versions before 0.4.0 lack the capability, but may have authenticated as cluster nodes. */
     arrival->is_of_cluster =
-        connection->replica_words != NULL && connection->replica_words->is_of_cluster;
+        connection->replica_words != NULL && (connection->replica_words->is_of_cluster ||
+                                              connection->replica_words->own_nonce[0] != '\0');
     ASSERT(offer->takes_over.length < sizeof(arrival->takes_over));
     memcpy(arrival->takes_over, offer->takes_over.bytes, offer->takes_over.length);
     return &arrival->of.detachment;
