@@ -116,7 +116,7 @@ static void receive(struct node *node, const struct node *source, size_t offered
  * the node can receive the offered WAL. */
 static size_t carry_large_write(struct node *node, struct node *source, size_t offered) {
     const struct network *network = &node->world->network;
-    const struct large_write *large = &source->server.large;
+    struct large_write *large = &source->server.large;
     struct upstream *link = &node->server.upstream;
     const bool is_far = network->zones[source->number] != network->zones[node->number];
     const uint64_t needed_ms = is_far ? large->remote_ms : large->local_ms;
@@ -126,7 +126,8 @@ static size_t carry_large_write(struct node *node, struct node *source, size_t o
         return offered;
     }
     if (node->server.copy.count == large->offset) {
-        const bool breaks = large->breaks_links && link->large_ms >= needed_ms / 4;
+        const bool breaks = large->breaks > 0 && link->large_ms >= large->break_ms;
+        large->breaks -= breaks;
         link->large_ms = breaks ? 0 : link->large_ms + WORLD_TURN_MS;
         source->server.follower_partial[node->number] = link->large_ms;
     }

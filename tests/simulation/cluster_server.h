@@ -56,7 +56,8 @@ struct large_write {
     size_t offset;
     uint64_t local_ms;
     uint64_t remote_ms;
-    bool breaks_links; /* each link starts anew before it has carried the write */
+    unsigned breaks;   /* so many times, a link reconnects before it has carried the write */
+    uint64_t break_ms; /* after carrying it for so long */
 };
 
 enum tick_stage { TICK_NONE, TICK_BEGUN, TICK_RAN, TICK_STOPPED };

@@ -360,7 +360,8 @@ static uint64_t roles_of_first_shard(const struct sites *sites) {
 }
 
 /* One write needs many seconds on the link between the sites, or on the links at home. No node
- * loses its role while bytes arrive. A head whose link never completes the write is replaced. */
+ * loses its role while bytes arrive, even after a reconnect. A head whose link never completes the
+ * write is replaced. */
 static void large_write(struct sites *sites) {
     struct world *world = sites->world;
     struct server *primary = &sites_primary(sites, 0)->server;
@@ -375,7 +376,8 @@ static void large_write(struct sites *sites) {
     primary->large = (struct large_write){.offset = primary->copy.count,
                                           .local_ms = is_local ? duration_ms : 0,
                                           .remote_ms = is_local ? 0 : duration_ms,
-                                          .breaks_links = breaks};
+                                          .breaks = breaks ? UINT32_MAX : (unsigned)below(sites, 2),
+                                          .break_ms = duration_ms / (breaks ? 16 : 2)};
     bool has_changed = false;
     for (uint64_t ms = 0; ms < duration_ms + 3000; ms += WORLD_TURN_MS) {
         sites_run(sites, WORLD_TURN_MS);
@@ -383,7 +385,7 @@ static void large_write(struct sites *sites) {
     }
     world_that(world, breaks || !has_changed, "a link that moves bytes is not stalled");
     world_that(world, !breaks || has_changed, "a link that repeats the same bytes is stalled");
-    primary->large.breaks_links = false;
+    primary->large.breaks = 0;
 }
 
 /* Any fault and any command, in any order. */

@@ -16,8 +16,9 @@ struct member_progress {
     uint64_t written;
     uint64_t written_ms; /* when `written` last advanced, or was at the end of the WAL */
     /* The most partial bytes since `written` advanced. A link that keeps breaking within one write
-     * does not exceed them. */
+     * does not exceed them, so only its first few restarts lower them. */
     uint64_t partial_bytes;
+    unsigned restarts;
     uint64_t partial_ms; /* when they last grew */
     uint64_t applied;
     uint64_t applied_ms; /* when `applied` last advanced, or was level with `written` */

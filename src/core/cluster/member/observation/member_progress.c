@@ -7,6 +7,9 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/observation/member_observation.h"
 
+/* A link may reconnect so often within one write before repeated bytes count as a stall. */
+#define RESTARTS_MAX 2
+
 /* ---- this node ---- */
 
 /* Whether some worker has not run for this long. */
@@ -84,6 +87,7 @@ void member_replica_left(struct member_node *node) {
 
 void member_replica_relinked(struct member_node *node) {
     node->replica->progress.partial_bytes = 0;
+    node->replica->progress.restarts = 0;
 }
 
 /* Returns what the replica has reported on its replication link, or NULL if it has no link. After a
@@ -109,6 +113,11 @@ static void note_report(const struct member *member, struct member_progress *pro
         progress->written = report->position;
         progress->written_ms = member->now_ms;
         progress->partial_bytes = 0;
+        progress->restarts = 0;
+    }
+    if (report->partial_bytes < progress->partial_bytes && progress->restarts < RESTARTS_MAX) {
+        progress->partial_bytes = 0;
+        progress->restarts++;
     }
     if (report->partial_bytes > progress->partial_bytes) {
         progress->partial_bytes = report->partial_bytes;

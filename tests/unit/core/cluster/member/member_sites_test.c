@@ -194,6 +194,34 @@ START_TEST(a_promotion_needs_complete_nodes_and_all_answers) {
 }
 END_TEST
 
+START_TEST(a_site_that_is_detached_in_its_first_sync_gets_no_dead_head) {
+    begin();
+    sites_cut_link(sites, CUT_DATA, SITES_FOREVER);
+    sites_detach(sites, primary);
+    sites_run(sites, 1000);
+    find_roles();
+    ck_assert(known(head)->is_head && !known(head)->is_complete);
+    sites_cut_link(sites, CUT_BOTH, SITES_FOREVER);
+    sites_detach(sites, primary);
+    sites_run(sites, 1000);
+    ck_assert(!known(head)->is_head && !known(follower)->is_head);
+    end();
+}
+END_TEST
+
+START_TEST(a_head_keeps_its_role_if_it_reconnects_during_a_large_write) {
+    begin();
+    primary->server.large = (struct large_write){
+        .offset = primary->server.copy.count, .remote_ms = 4000, .breaks = 1, .break_ms = 3500};
+    while (head->server.copy.count <= primary->server.large.offset &&
+           sites->world->broken == NULL) {
+        sites_run(sites, 100);
+        ck_assert(known(head)->is_head);
+    }
+    end();
+}
+END_TEST
+
 START_TEST(a_proposal_does_not_outlive_its_generation) {
     begin();
     struct map_change change = {.kind = MAP_SLOTS_DELETE};
@@ -283,6 +311,8 @@ int main(void) {
         a_promotion_chooses_the_longest_wal,
         a_promotion_prefers_a_complete_node,
         a_promotion_needs_complete_nodes_and_all_answers,
+        a_site_that_is_detached_in_its_first_sync_gets_no_dead_head,
+        a_head_keeps_its_role_if_it_reconnects_during_a_large_write,
         a_proposal_does_not_outlive_its_generation,
         no_slot_migrates_to_a_shard_without_a_complete_node,
         a_slot_does_not_return_before_the_standby_site_knows_that_it_left,

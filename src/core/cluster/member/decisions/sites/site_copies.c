@@ -89,15 +89,16 @@ void site_copies_take_report(struct member *member, struct member_node *node,
 
 /* ---- progress ---- */
 
-/* Notes the last topology that changed the shard's slots or its complete nodes. A promotion from an
- * earlier topology could discard a node's writes. Also forgets nodes that have left the shard. */
+/* Notes the last topology that changed the shard's slots, its head or its complete nodes. A
+ * promotion from an earlier topology could discard a node's writes. Also forgets nodes that have
+ * left the shard. */
 static void follow_shard(struct member *member) {
     const struct map *map = member->state.map;
     const struct map_shard *shard = member_shard(member);
     uint64_t hash = XXH3_64bits_withSeed(&shard->slots, sizeof(shard->slots), shard->config_epoch);
     FOR_REMOTE_NODES(member, i) {
-        hash =
-            XXH3_64bits_withSeed(map->nodes[i].id, MAP_ID_BYTES, hash + map->nodes[i].is_complete);
+        const unsigned roles = map->nodes[i].is_complete + 2U * map->nodes[i].is_head;
+        hash = XXH3_64bits_withSeed(map->nodes[i].id, MAP_ID_BYTES, hash + roles);
     }
     if (hash == member->sites->epoch.shard_hash) {
         return;
