@@ -12,15 +12,6 @@
 /* In world.promised: the reply did not leave. */
 #define WITHHELD UINT64_MAX
 
-static struct node *find(struct world *world, const struct raft_id *id) {
-    for (size_t i = 0; i < world->count; i++) {
-        if (raft_id_equal(&world->nodes[i].id, id)) {
-            return &world->nodes[i];
-        }
-    }
-    return NULL;
-}
-
 bool server_may_serve(const struct node *node) {
     return node->member != NULL && !node->server.is_replica &&
            world_clock(node) < node->server.lease.until_ms;
@@ -66,7 +57,7 @@ void server_cut(struct node *node, size_t count) {
 static void follow(struct node *node) {
     struct world *world = node->world;
     struct copy *copy = &node->server.copy;
-    struct node *primary = find(world, &node->server.follows);
+    struct node *primary = world_find_from(node, &node->server.follows);
     if (primary == NULL || primary == node || primary->member == NULL ||
         primary->server.is_replica || primary->server.withholds[node->number] ||
         world_is_data_cut(world, node->number, primary->number) ||
@@ -123,7 +114,7 @@ bool server_has_promised(const struct world *world, uint64_t write) {
 bool server_heirs_hold(const struct node *node, size_t count) {
     const struct server *server = &node->server;
     for (size_t i = 0; i < server->heir_count; i++) {
-        const struct node *heir = find(node->world, &server->heirs[i]);
+        const struct node *heir = world_find_from(node, &server->heirs[i]);
         if (heir == NULL || server->follower_heard[heir->number] == 0 ||
             server->follower_position[heir->number] < count) {
             return false;
@@ -136,7 +127,7 @@ size_t server_kept(const struct node *node) {
     const struct server *server = &node->server;
     size_t kept = server->copy.count;
     for (size_t i = 0; i < server->heir_count; i++) {
-        const struct node *heir = find(node->world, &server->heirs[i]);
+        const struct node *heir = world_find_from(node, &server->heirs[i]);
         const size_t held = heir == NULL || server->follower_heard[heir->number] == 0
                                 ? 0
                                 : server->follower_position[heir->number];
@@ -165,7 +156,7 @@ static uint32_t holders(const struct node *node, size_t position) {
     const struct server *server = &node->server;
     uint32_t count = 1;
     for (size_t i = 0; i < server->peer_count; i++) {
-        const struct node *peer = find(node->world, &server->peers[i]);
+        const struct node *peer = world_find_from(node, &server->peers[i]);
         count += peer != NULL && server->follower_heard[peer->number] != 0 &&
                  server->follower_position[peer->number] > position;
     }
@@ -403,7 +394,7 @@ void server_take(struct node *node, const struct member_role *role, bool is_new)
     server->is_known = role->is_known;
     memset(server->withholds, 0, sizeof(server->withholds));
     for (size_t i = 0; i < role->withheld_count; i++) {
-        const struct node *replica = find(node->world, &role->withheld[i]);
+        const struct node *replica = world_find_from(node, &role->withheld[i]);
         if (replica != NULL) {
             server->withholds[replica->number] = true;
         }

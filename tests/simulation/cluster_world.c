@@ -48,11 +48,20 @@ struct node *world_find(const struct world *world, const unsigned char id[MAP_ID
     return NULL;
 }
 
+struct node *world_find_from(const struct node *node, const struct raft_id *id) {
+    for (size_t i = 0; i < node->world->count; i++) {
+        if (node->is_linked[i] && raft_id_equal(&node->world->nodes[i].id, id)) {
+            return &node->world->nodes[i];
+        }
+    }
+    return world_find(node->world, id->bytes);
+}
+
 /* ---- the outlet ---- */
 
 static void outlet_send(void *context, const struct raft_id *target, struct span bytes) {
     struct node *node = context;
-    const struct node *to = world_find(node->world, target->bytes);
+    const struct node *to = world_find_from(node, target);
     const struct member *member = node->member;
     world_that(node->world,
                member == NULL || !member->handover->hand.is_active ||
@@ -65,7 +74,8 @@ static void outlet_send(void *context, const struct raft_id *target, struct span
     if (node->world->observer.sent != NULL && member != NULL) {
         node->world->observer.sent(node->world->observer.context, node, bytes);
     }
-    if (to != NULL && to->member != NULL && node->is_linked[to->number]) {
+    if (to != NULL && to->member != NULL && node->is_linked[to->number] &&
+        (node->world->loses == NULL || !node->world->loses(bytes))) {
         network_send(&node->world->network, node->number, to->number, bytes, node->world->now_ms);
     }
 }
@@ -141,7 +151,8 @@ static uint64_t outlet_wall_ms(void *context) {
 
 static void address_of(const struct node *node, char ip[MAP_IP_BYTES]) {
     size_t hosts = node->world->hosts;
-    snprintf(ip, MAP_IP_BYTES, "10.0.0.%zu", hosts == 0 ? node->number : node->number % hosts);
+    snprintf(ip, MAP_IP_BYTES, "10.0.%u.%zu", node->subnet,
+             hosts == 0 ? node->number : node->number % hosts);
 }
 
 /* Holds a save back until the disk's latency has passed. */
@@ -208,6 +219,8 @@ static struct member_plan plan_of(struct node *node) {
 void world_start(struct node *node) {
     struct world *world = node->world;
     node->starts++;
+    node->process = world->now_ms * WORLD_NODES_MAX + node->number;
+    node->has_left_bus = false;
     struct member_plan plan = plan_of(node);
     node->role = MEMBER_WAITS;
     node->epoch = 0;
@@ -383,8 +396,34 @@ static void links_end(struct node *node) {
     }
 }
 
+/* Refuses the newcomer if the node is linked with another process of its ID, as the bus does. */
+static bool refuse_duplicate(struct node *node, struct node *newcomer) {
+    const struct world *world = node->world;
+    const size_t old = world_find_from(node, &newcomer->id)->number;
+    if (!node->is_linked[old]) {
+        return false;
+    }
+    const struct duplicate_claim claim = {.process = newcomer->process,
+                                          .now_ms = world->now_ms,
+                                          .heard_ms = node->whole_ms[old],
+                                          .drain_ms = WORLD_LINK_SILENCE_MS};
+    const unsigned flags = duplicate_judge(&node->watches[old], &claim);
+    if (flags != 0 && member_duplicate_told(newcomer->member, flags)) {
+        newcomer->has_left_bus = true;
+        unlink_node(newcomer, false);
+    }
+    return flags != 0;
+}
+
+/* Links two nodes, unless one of them is a duplicate. */
 static void link_make(struct node *a, struct node *b) {
+    if (a->has_left_bus || b->has_left_bus || raft_id_equal(&a->id, &b->id) ||
+        refuse_duplicate(a, b) || refuse_duplicate(b, a)) {
+        return;
+    }
     char ip[MAP_IP_BYTES];
+    a->watches[b->number] = (struct duplicate_watch){.process = b->process};
+    b->watches[a->number] = (struct duplicate_watch){.process = a->process};
     a->is_linked[b->number] = true;
     b->is_linked[a->number] = true;
     address_of(a, ip);
@@ -402,6 +441,16 @@ void world_greet(struct world *world) {
     }
 }
 
+/* Whether the host is an IP address that the node no longer has. Names follow the node. */
+static bool has_moved_from(const struct node *node, const char *host) {
+    if (node->subnet == 0 || strncmp(host, "10.", 3) != 0) {
+        return false;
+    }
+    char ip[MAP_IP_BYTES];
+    address_of(node, ip);
+    return strcmp(host, ip) != 0;
+}
+
 /* Dials the node's targets. A wiped peer refuses a dial that is meant for its former ID. */
 static void links_make(struct node *node) {
     struct world *world = node->world;
@@ -412,6 +461,7 @@ static void links_make(struct node *node) {
         struct node *other = number < world->count ? &world->nodes[number] : NULL;
         if (other == NULL || other->member == NULL || other->port + 10000 != targets[i].bus_port ||
             world_is_cut(world, node->number, number) || other->paused_until > world->now_ms ||
+            has_moved_from(other, targets[i].host) ||
             (other->peers.count > 0 && !raft_id_is_none(&targets[i].id) &&
              !raft_id_equal(&targets[i].id, &other->id))) {
             continue;

@@ -13,6 +13,7 @@
 
 #include "base/io/machine_clock.h"
 #include "core/cluster/map/map_change.h"
+#include "core/cluster/member/bus/duplicate.h"
 #include "core/cluster/member/member.h"
 #include "tests/simulation/cluster_history.h"
 #include "tests/simulation/cluster_server.h"
@@ -47,6 +48,7 @@ struct node {
     uint64_t starts;
     uint16_t features;   /* that its version knows: cluster_features.h */
     uint16_t port;       /* changes where it comes back with a new address */
+    unsigned subnet;     /* part of its IP address */
     uint64_t clock_rate; /* thousandths of true time */
     uint64_t clock_base;
     uint64_t paused_until;
@@ -57,6 +59,9 @@ struct node {
     uint64_t down_until;
     bool is_linked[WORLD_NODES_MAX];
     uint64_t whole_ms[WORLD_NODES_MAX]; /* the link to that node was last seen not to be cut */
+    struct duplicate_watch watches[WORLD_NODES_MAX]; /* of its links */
+    uint64_t process;                                /* higher for a process that started later */
+    bool has_left_bus;                               /* as a duplicate, until it restarts */
     struct map *map;
     bool has_own_history;       /* it ran from an old disk, so its maps may differ and go back */
     enum member_role_kind role; /* as its member tells */
@@ -91,6 +96,7 @@ struct world {
     uint16_t voters;
     uint64_t node_timeout_ms; /* 0: the default */
     struct bus_observer observer;
+    bool (*loses)(struct span message);   /* selects messages that never arrive, or NULL */
     void (*follow)(struct node *replica); /* replaces the instant replication links, or NULL */
     struct buffer histories;              /* the struct history of each write, from number 1 */
     bool migrates_replicas;
@@ -145,6 +151,8 @@ uint64_t world_clock(const struct node *node);
 void world_turn(struct world *world);
 /* Returns the node with this ID, or NULL. */
 struct node *world_find(const struct world *world, const unsigned char id[MAP_ID_BYTES]);
+/* Likewise, but of several clones it prefers the one that is linked with the node. */
+struct node *world_find_from(const struct node *node, const struct raft_id *id);
 bool world_may_serve(const struct node *node);
 /* Of a node that is down: zeroes. */
 struct member_status world_status(const struct node *node);

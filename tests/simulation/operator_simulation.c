@@ -8,8 +8,12 @@
  * operator_simulation [--seed N] [--seeds COUNT]
  */
 #include "core/cluster/map/map_sites.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
+#include "core/cluster/member/formats/member_bus.h"
 #include "core/cluster/member/formats/member_file.h"
+#include "core/cluster/member/safety/member_stop.h"
 #include "core/store/features.h"
+#include "tests/simulation/cluster_distance.h"
 #include "tests/simulation/cluster_world.h"
 #include "tests/simulation/seeds.h"
 
@@ -19,6 +23,7 @@
 #define NODES_MAX 6
 #define COPIES 3
 #define WAIT_MS_MAX 90000
+#define SHUTDOWN_MS 10000
 
 static const char *const file_names[] = {MEMBER_FILE_NAME, RAFT_STORE_NAME};
 
@@ -32,8 +37,8 @@ struct image {
 struct run {
     struct world *world;
     size_t members; /* the first nodes of the world form the cluster */
-    char texts[NODES_MAX][32];
-    char *list[NODES_MAX];
+    char texts[2 * NODES_MAX][32];
+    char *list[2 * NODES_MAX]; /* the names of all nodes, and then a second name of each */
     struct image images[NODES_MAX];
 };
 
@@ -82,6 +87,12 @@ static bool recovers(struct run *run, const char *what) {
         pass(run->world, 300);
         AWAIT(run->world, is_healthy(run->world->nodes, run->members), what);
     }
+    struct map_history seen = {0};
+    for (size_t i = 0; i < run->members && run->world->broken == NULL; i++) {
+        world_that(run->world, map_history_add(&seen, run->world->nodes[i].map),
+                   "all nodes have the same topology");
+    }
+    map_history_free(&seen);
     return run->world->broken == NULL;
 }
 
@@ -106,6 +117,11 @@ static bool forms(struct run *run, size_t count) {
     return recovers(run, "empty peers form a cluster");
 }
 
+/* Forms a cluster of one or two shards. */
+static bool forms_any(struct run *run) {
+    return forms(run, COPIES * (1 + world_below(run->world, 2)));
+}
+
 static void save_image(struct run *run, const struct node *node) {
     struct image *image = &run->images[node->number];
     for (size_t i = 0; i < 2; i++) {
@@ -121,9 +137,8 @@ static void save_image(struct run *run, const struct node *node) {
     image->history = copy->history;
 }
 
-/* Stops the node, and gives it the data of its image without the cluster's files. */
-static void restore_data(const struct run *run, struct node *node) {
-    const struct image *image = &run->images[node->number];
+/* Stops the node, and gives it the data of the image without the cluster's files. */
+static void restore_data(const struct image *image, struct node *node) {
     world_stop(node, false);
     world_wipe(node);
     for (size_t at = 0; at < image->writes.length; at += sizeof(uint64_t)) {
@@ -134,16 +149,37 @@ static void restore_data(const struct run *run, struct node *node) {
     node->server.copy.history = image->history;
 }
 
-static void restart_from_image(const struct run *run, struct node *node) {
-    restore_data(run, node);
+/* Restarts the node with an image, which may be that of another node. */
+static void restart_from(const struct image *image, struct node *node) {
+    restore_data(image, node);
     for (size_t i = 0; i < 2; i++) {
-        const struct buffer *bytes = &run->images[node->number].files[i];
+        const struct buffer *bytes = &image->files[i];
         int error = 0;
         struct disk_file *file = node->disk.open(node->disk.context, file_names[i], true, &error);
         node->disk.write(file, &(struct iovec){bytes->bytes, bytes->length}, 1, 0);
         node->disk.close(file);
     }
     restart_soon(node);
+}
+
+/* Restarts the node with its own image. */
+static void restart_from_image(const struct run *run, struct node *node) {
+    restart_from(&run->images[node->number], node);
+}
+
+/* Restarts the node with an empty data directory. */
+static void restart_empty(struct node *node) {
+    restart_soon(node);
+    world_wipe(node);
+}
+
+/* Stops all members. Each starts again within the given time. */
+static void restart_all(struct run *run, uint64_t within_ms) {
+    for (size_t i = 0; i < run->members; i++) {
+        world_stop(&run->world->nodes[i], world_below(run->world, 2) == 0);
+        run->world->nodes[i].down_until =
+            run->world->now_ms + 1 + world_below(run->world, within_ms);
+    }
 }
 
 static struct node *any_member(const struct run *run) {
@@ -216,7 +252,7 @@ static void check_failover(struct run *run) {
 /* ---- old disks ---- */
 
 static void restore_a_member(struct run *run) {
-    if (!forms(run, COPIES * (1 + world_below(run->world, 2)))) {
+    if (!forms_any(run)) {
         return;
     }
     struct node *node = any_member(run);
@@ -255,7 +291,12 @@ static void restore_a_majority_without_the_rest(struct run *run) {
     struct node *absent = any_member(run);
     save_image(run, mate_of(absent, 1));
     save_image(run, mate_of(absent, 2));
-    propose(absent, 1 + world_below(world, 20));
+    if (world_below(world, 3) != 0) {
+        restart_all(run, 200);
+        recovers(run, "the lost history has an election too");
+    }
+    const bool compacts = world->seed % 6 == 0;
+    propose(absent, compacts ? 400 : 1 + world_below(world, 20));
     world_stop(absent, false);
     world->is_split = true;
     for (size_t i = 0; i < COPIES; i++) {
@@ -266,39 +307,65 @@ static void restore_a_majority_without_the_rest(struct run *run) {
     AWAIT(world, world_may_serve(mate_of(absent, 1)) || world_may_serve(mate_of(absent, 2)),
           "a restored majority serves");
     pass(world, world_below(world, 6000));
+    propose(mate_of(absent, 1), compacts ? 330 : world_below(world, 30));
     restart_soon(absent);
     recovers(run, "a node with a lost history rejoins");
 }
 
-/* A shard whose copies all gave up their Raft logs could never elect a primary. */
+/* Whether the node lets its users do more than inspect it. */
+static bool trusts_users(const struct node *node) {
+    return member_overrides(node->member)->freshness == OVERRIDES_USABLE;
+}
+
+/* Whether the node reports a problem with these words. */
+static bool reports(const struct node *node, const char *words) {
+    const char *problem = world_status(node).problem;
+    return problem != NULL && strstr(problem, words) != NULL;
+}
+
+/* Restores all nodes except a primary, which is cut off and needs no promises. It must keep its
+ * Raft log: a shard whose copies all gave up theirs could never elect a primary. */
 static void restore_a_majority_of_two_shards(struct run *run) {
     struct world *world = run->world;
     world->voters = 0;
+    world->quorum = 1;
+    world->migrates_replicas = false;
     if (!forms(run, NODES_MAX)) {
         return;
     }
-    const size_t restored = NODES_MAX - 2;
-    struct node *absent = &world->nodes[restored];
-    for (size_t i = 0; i < restored; i++) {
-        save_image(run, &world->nodes[i]);
-    }
-    propose(absent, 1 + world_below(world, 20));
-    world->is_split = true;
+    struct node *absent = primary_of(any_member(run));
     for (size_t i = 0; i < NODES_MAX; i++) {
+        save_image(run, &world->nodes[i]);
         world->nodes[i].has_own_history = true;
-        world_stop(&world->nodes[i], false);
-        if (i < restored) {
-            restart_from_image(run, &world->nodes[i]);
-        }
     }
-    pass(world, 6000);
-    restart_soon(absent);
-    pass(world, 300);
-    AWAIT(world, world_status(absent).problem != NULL, "a contradicted node reports a problem");
-    world_that(world,
-               world->broken != NULL ||
-                   strstr(world_status(absent).problem, "The leader lacks") != NULL,
-               "it keeps its Raft log, and leaves the choice to the operator");
+    world_stop(mate_of(absent, 1), false);
+    world_stop(mate_of(absent, 2), false);
+    AWAIT(world, absent->server.lease.until_ms == UINT64_MAX, "a primary continues alone");
+    world->is_split = true;
+    set_isolated(absent, true);
+    for (size_t i = 1; i < NODES_MAX; i++) {
+        restart_from_image(run, &world->nodes[(absent->number + i) % NODES_MAX]);
+    }
+    AWAIT(world, world_may_serve(mate_of(absent, 1)) || world_may_serve(mate_of(absent, 2)),
+          "the restored nodes elect another primary");
+    if (world_below(world, 2) == 0) {
+        restart_soon(absent);
+    }
+    set_isolated(absent, false);
+    AWAIT(world, reports(absent, "The leader lacks"), "a contradicted node keeps its Raft log");
+    pass(world, 50 + world_below(world, 4000));
+    world_that(world, !world_may_serve(absent), "a contradicted node is no second primary");
+    world_that(world, world->broken != NULL || !trusts_users(absent),
+               "a contradicted node distrusts its users");
+    if (world_below(world, 2) == 0) {
+        restart_empty(absent);
+        recovers(run, "the emptied node rejoins");
+        return;
+    }
+    for (size_t i = 1; i < NODES_MAX; i++) {
+        world_stop(&world->nodes[(absent->number + i) % NODES_MAX], false);
+    }
+    AWAIT(world, trusts_users(absent), "the operator can log in to recover from that node");
 }
 
 /* Stops a replica, and returns the primary once it is the only voter. */
@@ -381,6 +448,112 @@ static void restart_the_only_voter(struct run *run) {
     recovers(run, "the only voter keeps its cluster through restarts");
 }
 
+/* Whether the message is a hello that goes through a relay. */
+static bool is_relayed_hello(struct span bytes) {
+    struct member_message message;
+    return member_message_read(bytes, &message) && message.kind == MEMBER_RELAYED &&
+           member_message_read(message.relay.body, &message) && message.kind == MEMBER_HELLO;
+}
+
+/* Without a replica's hello, the only voter cannot know whose data is newer. */
+static void lose_the_hellos_of_a_replica(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = leave_one_voter(run);
+    struct node *replica = mate_of(node, 1);
+    world->network.is_cut[node->number][replica->number] = true;
+    world->loses = is_relayed_hello;
+    restart_soon(node);
+    restart_soon(replica);
+    AWAIT(world, world_may_serve(node) && member_is_relayed(node->member, &replica->id),
+          "the only voter reaches its replica through a relay");
+    pass(world, 2000);
+    world_that(world, node->server.withholds[replica->number], "a pulse does not replace a hello");
+    world->loses = NULL;
+    AWAIT(world, !node->server.withholds[replica->number], "a lost hello is repeated");
+}
+
+/* The Raft log is complete, so the node still counts as in sync. Its WAL is old or deleted. */
+static void lose_only_writes(struct run *run) {
+    struct world *world = run->world;
+    if (!forms_any(run)) {
+        return;
+    }
+    struct node *node = any_member(run);
+    save_image(run, node);
+    mate_of(node, 1)->server.lags_until = world->now_ms + world_below(world, 1000);
+    pass(world, 500);
+    if (world_below(world, 2) == 0) {
+        buffer_clear(&run->images[node->number].writes);
+        run->images[node->number].history = (struct history){.epoch = 0};
+    }
+    restart_from_image(run, node);
+    recovers(run, "a node gets its writes back from the other copies");
+}
+
+/* ---- clones ---- */
+
+/* Starts the node's image on another machine, and returns that machine. */
+static struct node *start_clone(struct run *run, const struct node *node) {
+    struct node *clone = &run->world->nodes[COPIES];
+    clone->peers = node->peers;
+    restart_from(&run->images[node->number], clone);
+    return clone;
+}
+
+/* Checks that the process gives up, and trusts no user that the cluster may delete. */
+static void expect_fence(struct node *node) {
+    struct world *world = node->world;
+    AWAIT(world, reports(node, "has the same ID"), "the second process with an ID gives up");
+    pass(world, 4000);
+    world_that(world, world->broken != NULL || (node->role == MEMBER_WAITS && !trusts_users(node)),
+               "a duplicate serves nothing, and distrusts its users");
+}
+
+static void clone_a_running_node(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    const bool votes_alone = world_below(world, 2) == 0;
+    struct node *node = votes_alone ? leave_one_voter(run) : any_member(run);
+    const uint64_t epoch = node->epoch;
+    save_image(run, node);
+    propose(node, world_below(world, 3));
+    expect_fence(start_clone(run, node));
+    world_that(world, node->epoch == epoch && node->role != MEMBER_WAITS,
+               "a clone does not disturb the original");
+    if (votes_alone) {
+        restart_soon(mate_of(node, 1));
+    }
+    restart_soon(node);
+    recovers(run, "the original keeps its place through a restart");
+}
+
+/* The clone takes the place, like a restored disk. The operator then follows the advice. */
+static void clone_a_restarting_node(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = any_member(run);
+    save_image(run, node);
+    propose(node, world_below(world, 3));
+    pass(world, 500);
+    world_stop(node, false);
+    struct node *clone = start_clone(run, node);
+    const bool is_race = world_below(world, 2) == 0;
+    pass(world, is_race ? 0 : 300 + world_below(world, 3000));
+    restart_soon(node);
+    AWAIT(world, node->has_left_bus || clone->has_left_bus, "one of two processes leaves");
+    expect_fence(node->has_left_bus ? node : clone);
+    world_stop(clone, false);
+    restart_soon(node);
+    recovers(run, "the original takes its place back");
+}
+
 /* ---- one list, one cluster ---- */
 
 static void delete_the_cluster_directory(struct run *run) {
@@ -393,7 +566,7 @@ static void delete_the_cluster_directory(struct run *run) {
     for (size_t i = 0; i < COPIES; i++) {
         world_stop(&world->nodes[i], true);
     }
-    restore_data(run, node);
+    restore_data(&run->images[node->number], node);
     restart_soon(node);
     claim_slot(node);
     for (size_t i = world_below(world, 2); i < COPIES; i++) {
@@ -408,8 +581,7 @@ static void delete_the_cluster_directory(struct run *run) {
     pass(world, 2000);
     world_that(world, !world_may_serve(node), "it stays stopped after a restart");
     set_isolated(node, false);
-    restart_soon(node);
-    world_wipe(node);
+    restart_empty(node);
     recovers(run, "the emptied node joins the established cluster");
 }
 
@@ -489,6 +661,128 @@ static void rename_the_site(struct run *run) {
     }
 }
 
+/* ---- maintenance ---- */
+
+/* Some machines come back with other addresses, in any order and with long gaps. */
+static void restart_everything(struct run *run) {
+    struct world *world = run->world;
+    forms_any(run);
+    for (int round = 0; round < 2 && world->broken == NULL; round++) {
+        restart_all(run, 1 + world_below(world, 8000));
+        const uint64_t moving_halves = world_below(world, 3);
+        for (size_t i = 0; i < run->members; i++) {
+            world->nodes[i].subnet += world_below(world, 2) < moving_halves;
+        }
+        pass(world, world_below(world, 6000));
+    }
+    if (recovers(run, "a cluster survives restarts in any order, at any addresses")) {
+        check_failover(run);
+    }
+}
+
+/* Returns the name that the node has in its topology. */
+static uint64_t stored_name(const struct node *node) {
+    return node->map->nodes[map_find(node->map, node->id.bytes)].listing.name;
+}
+
+/* A rolling restart changes all names in cluster-peers. The new names must identify the nodes. */
+static void rename_the_peers(struct run *run) {
+    struct world *world = run->world;
+    forms_any(run);
+    for (size_t i = 0; i < run->members && world->broken == NULL; i++) {
+        struct node *node = &world->nodes[i];
+        const uint64_t old_name = stored_name(node);
+        start_with_list(node, run->list + NODES_MAX, run->members);
+        AWAIT(world, node->map != NULL && stored_name(node) != old_name, "a new name is stored");
+        recovers(run, "a node with a new name stays a member");
+    }
+    restart_empty(any_member(run));
+    recovers(run, "an empty node replaces the member of its new name");
+}
+
+/* Whether all members run, and none has a health warning. tarn-cluster check demands more. */
+static bool has_no_warning(const struct run *run) {
+    for (size_t i = 0; i < run->members; i++) {
+        const struct member_status status = world_status(&run->world->nodes[i]);
+        if (run->world->nodes[i].map == NULL || status.problem != NULL || status.weakness != NULL ||
+            status.peers_state != MEMBER_PEERS_MEMBER) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Shuts the node down. Even without a write quorum, its acknowledged writes must survive. */
+static void stop_cleanly(struct run *run, struct node *node) {
+    struct world *world = run->world;
+    const struct server *server = &node->server;
+    const uint64_t shard = world_shard(node);
+    size_t length = 0;
+    uint64_t last_write = 0;
+    world->answers[1].is_there = false;
+    member_leave(node->member, 1, SHUTDOWN_MS, world_clock(node));
+    while (!world->answers[1].is_there && world->broken == NULL) {
+        world_turn(world);
+        if (!server->is_replica && server->acknowledged > server->began) {
+            length = server->acknowledged;
+            last_write = server->copy.writes[length - 1];
+        }
+    }
+    world_stop(node, false);
+    const uint64_t stopped_ms = world->now_ms;
+    AWAIT(world, distance_count_writing(world, stopped_ms + 100) >= run->members / COPIES,
+          "all shards take writes after an approved stop");
+    world_that(world,
+               world->now_ms - stopped_ms < 2 * member_timing_of(world->node_timeout_ms).failed_ms,
+               "an approved stop causes no outage");
+    for (size_t i = 0; i < run->members && length > 0; i++) {
+        const struct node *heir = &world->nodes[i];
+        const struct copy *copy = &heir->server.copy;
+        world_that(world,
+                   !world_may_serve(heir) || world_shard(heir) != shard ||
+                       (copy->count >= length && copy->writes[length - 1] == last_write),
+                   "an approved stop loses no write");
+    }
+}
+
+/* After each mishap, the operator stops a node at the first instant at which that is approved. */
+static void stop_when_approved(struct run *run) {
+    struct world *world = run->world;
+    world->quorum = (uint16_t)(1 + world_below(world, 2));
+    if (!forms_any(run)) {
+        return;
+    }
+    struct node *troubled = any_member(run);
+    switch (world_below(world, 4)) {
+    case 0:
+        save_image(run, troubled);
+        propose(troubled, 3);
+        restart_from_image(run, troubled);
+        break;
+    case 1:
+        restart_empty(troubled);
+        break;
+    case 2:
+        restart_all(run, 3000);
+        break;
+    default:
+        world_stop(troubled, true);
+        troubled->down_until = world->now_ms + 1 + world_below(world, 4000);
+    }
+    for (int i = 0; i < 4 && world->broken == NULL; i++) {
+        struct node *node = any_member(run);
+        AWAIT(world, has_no_warning(run) && member_stop_risk(node->member) == STOP_RISK_NONE,
+              "a stop is approved in the end");
+        if (world->broken == NULL) {
+            stop_cleanly(run, node);
+            pass(world, world_below(world, 1500));
+            world_start(node);
+            /* The node may need a while to catch up. */
+            node->server.lags_until = world->now_ms + world_below(world, 2) * 4000;
+        }
+    }
+}
+
 /* ---- seeds ---- */
 
 static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
@@ -501,7 +795,10 @@ static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
     world->ends_silent_links = true;
     for (size_t i = 0; i < NODES_MAX; i++) {
         world->nodes[i].features = FEATURES_KNOWN;
-        snprintf(run.texts[i], sizeof(run.texts[i]), "tarn-%d:%u", (int)i, world->nodes[i].port);
+    }
+    for (size_t i = 0; i < sizeof(run.list) / sizeof(*run.list); i++) {
+        snprintf(run.texts[i], sizeof(run.texts[i]), "tarn-%d:%u", (int)i,
+                 world->nodes[i % NODES_MAX].port);
         run.list[i] = run.texts[i];
     }
     scenario(&run);
@@ -527,16 +824,26 @@ static bool run_seed(uint64_t seed, void *totals) {
         restore_a_majority_of_two_shards,
         restore_the_only_voter,
         restart_the_only_voter,
+        lose_the_hellos_of_a_replica,
+        lose_only_writes,
+        clone_a_running_node,
+        clone_a_restarting_node,
         delete_the_cluster_directory,
         leave_a_key,
         copy_the_configuration,
         resolve_a_name_to_another_cluster,
         stop_both_replicas,
         rename_the_site,
+        restart_everything,
+        rename_the_peers,
+        stop_when_approved,
     };
     bool has_passed = true;
     for (size_t i = 0; i < sizeof(scenarios) / sizeof(*scenarios); i++) {
-        has_passed &= run_world(seed, scenarios[i]);
+        if (!run_world(seed, scenarios[i])) {
+            printf("in scenario %zu\n", i);
+            has_passed = false;
+        }
         ++*(size_t *)totals;
     }
     return has_passed;

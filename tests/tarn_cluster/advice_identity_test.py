@@ -83,6 +83,17 @@ class CopiedDisks(advice.Scenarios):
             each.start()
         self.verify()
 
+    def test_a_clone_allows_only_inspection_because_its_users_are_stale(self) -> None:
+        nodes = self.create(3, "cluster-shared-config yes")
+        eventually(lambda: nodes[0].ask("ACL", "SETUSER", "former", "on", ">password", "+@all"))
+        self.save(nodes[2])
+        eventually(lambda: nodes[0].ask("ACL", "DELUSER", "former") is not None)
+        clone = self.start()
+        self.start_from_copy(clone)
+        eventually(lambda: "same ID" in clone.log())
+        self.assertRaisesRegex(NodeError, "LOADING", clone.ask, "ACL", "LIST")
+        self.assertFalse(clone.ask("CONFIG", "GET", "cluster-secret"))
+
     def test_a_site_cannot_be_renamed(self) -> None:
         for node in self.create(3, "cluster-site east"):
             self.assertRaisesRegex(NodeError, "cannot be renamed", node.ask, "CONFIG", "SET", "cluster-site", "frankfurt")

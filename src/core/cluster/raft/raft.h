@@ -72,6 +72,9 @@ struct raft_plan {
     uint64_t snapshot_bytes;
     uint64_t entries_kept;
     size_t piece_bytes; /* of a snapshot in one message; 0: RAFT_PIECE_BYTES_MAX */
+    /* The lowest term for a campaign before any leader is heard, or 0. If it comes from a clock,
+     * voters that were restored from old disks reuse no term of their lost history. */
+    uint64_t first_term;
 };
 
 /* What a disk holds. A founder's has a snapshot with the first configuration, at index 1 in term 1

@@ -62,6 +62,13 @@ void raft_follow(struct raft *raft, uint64_t term, const struct raft_id *leader)
 
 /* ---- campaigns ---- */
 
+/* Returns the term for a campaign. The only voter skips no terms: if its disk is old, it would
+ * depose the real leader. */
+static uint64_t next_term(const struct raft *raft) {
+    const bool may_skip = raft->commit_heard == 0 && raft_config_voters(&raft->config) > 1;
+    return may_skip && raft->plan.first_term > raft->term ? raft->plan.first_term : raft->term + 1;
+}
+
 /* Whether the campaign has a majority. The floor may have risen since it began. */
 static bool is_elected(const struct raft *raft) {
     return raft->granted_count >= raft_config_majority(&raft->config) && raft_is_electable(raft);
@@ -81,6 +88,7 @@ static void granted_add(struct raft *raft, const struct raft_id *id) {
     raft->granted[raft->granted_count++] = *id;
 }
 
+/* Asks the other voters. A pre-vote names the term that the campaign would have. */
 static void votes_ask(struct raft *raft, bool is_pre, bool is_transfer) {
     for (size_t i = 0; i < raft->config.count; i++) {
         const struct raft_config_member *member = &raft->config.members[i];
@@ -88,7 +96,7 @@ static void votes_ask(struct raft *raft, bool is_pre, bool is_transfer) {
             continue;
         }
         struct raft_message *message = raft_message_add(raft, RAFT_VOTE, &member->id);
-        message->term = raft->term + (is_pre ? 1 : 0);
+        message->term = is_pre ? next_term(raft) : raft->term;
         message->vote = (struct raft_vote){
             .is_pre = is_pre,
             .is_transfer = is_transfer,
@@ -98,8 +106,9 @@ static void votes_ask(struct raft *raft, bool is_pre, bool is_transfer) {
     }
 }
 
+/* Starts a pre-vote or an election with this node's own vote. */
 static void campaign_begin(struct raft *raft, enum raft_role role) {
-    raft_follow(raft, raft->term + (role == RAFT_CANDIDATE ? 1 : 0), &RAFT_ID_NONE);
+    raft_follow(raft, role == RAFT_CANDIDATE ? next_term(raft) : raft->term, &RAFT_ID_NONE);
     raft->role = role;
     raft->granted_count = 0;
     granted_add(raft, &raft->plan.self);
@@ -167,10 +176,11 @@ void raft_vote_receive(struct raft *raft, const struct raft_message *message) {
     answer->vote_answer = (struct raft_vote_answer){.is_pre = is_pre, .is_granted = is_granted};
 }
 
+/* Counts a vote for the current campaign, which advances once it has a majority. */
 void raft_vote_answer_receive(struct raft *raft, const struct raft_message *message) {
     bool is_pre = message->vote_answer.is_pre;
     enum raft_role role = is_pre ? RAFT_PRE_CANDIDATE : RAFT_CANDIDATE;
-    bool is_for_now = message->term == raft->term + (is_pre ? 1 : 0);
+    bool is_for_now = message->term == (is_pre ? next_term(raft) : raft->term);
     if (raft->role != role || !is_for_now || !message->vote_answer.is_granted) {
         return;
     }

@@ -144,9 +144,16 @@ static void piece_answer(struct raft *raft, const struct raft_message *message, 
             .snapshot = message->piece.snapshot, .offset = offset, .round = message->piece.round};
 }
 
+/* Takes a piece of the leader's snapshot, and installs the snapshot once it is complete. */
 void raft_piece_receive(struct raft *raft, const struct raft_message *message) {
     const struct raft_piece *piece = &message->piece;
     if (!leader_heard(raft, &message->source)) {
+        return;
+    }
+    const struct raft_append position = {.previous_index = piece->snapshot.index,
+                                         .previous_term = piece->snapshot.term};
+    if (contradicts_commit(raft, &position)) {
+        raft->contradicted_term = raft->term;
         return;
     }
     if (is_known(raft, &piece->snapshot)) {

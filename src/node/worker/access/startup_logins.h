@@ -6,8 +6,9 @@
  *   NODE_AWAITS_USERS   The node is a member, and asks the leader for newer users. Logins and
  *                       all but status queries are held, for a bounded time.
  *
- * Once both flags are clear, they stay clear. So every login before then is provisional, and
- * startup_logins_revoke() can cancel it. Other nodes that know cluster-secret are not restricted.
+ * NODE_LACKS_USERS returns while a restored or cloned disk fences the node. Every login is
+ * provisional until both flags are clear, and startup_logins_revoke() can cancel it. Other nodes
+ * that know cluster-secret are not restricted.
  *
  * Thread: any worker. The flags change under a stop.
  */

@@ -105,6 +105,7 @@ static struct raft_store_plan store_plan(const struct member *member) {
                                     .allocate_bytes = member->plan.allocate_bytes};
 }
 
+/* Configures the Raft log. The session number follows the wall clock. */
 static struct raft_member_plan log_plan(struct member *member) {
     return (struct raft_member_plan){
         .raft = {.seed = member->plan.seed + ++member->raft->opens,
@@ -112,7 +113,8 @@ static struct raft_member_plan log_plan(struct member *member) {
                  .heartbeat_ms = member->timing.election_ms / 4,
                  .snapshot_entries = SNAPSHOT_ENTRIES,
                  .snapshot_bytes = SNAPSHOT_BYTES,
-                 .entries_kept = ENTRIES_KEPT},
+                 .entries_kept = ENTRIES_KEPT,
+                 .first_term = member->file.starts},
         .store = store_plan(member),
         .machine = {.context = member,
                     .apply = machine_apply,

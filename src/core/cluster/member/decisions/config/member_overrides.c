@@ -93,15 +93,17 @@ static bool is_confirmation_overdue(const struct member *member) {
             !has_leader(member) && !member->identity->needs_mark);
 }
 
-/* Advances the view towards OVERRIDES_USABLE, which is final. */
+/* Advances the view towards OVERRIDES_USABLE. Only a fence takes it back. */
 static void update_freshness(struct member *member) {
     struct member_overrides *own = member->overrides;
     if (own->view.freshness == OVERRIDES_MISSING) {
         own->joined_ms = member->now_ms;
     }
     enum overrides_freshness freshness = OVERRIDES_UNCONFIRMED;
-    if (own->view.freshness == OVERRIDES_USABLE || !expects_overrides(member) ||
-        is_confirmed(member)) {
+    if (expects_overrides(member) && member_distrusts_users(member)) {
+        freshness = OVERRIDES_MISSING;
+    } else if (own->view.freshness == OVERRIDES_USABLE || !expects_overrides(member) ||
+               is_confirmed(member)) {
         freshness = OVERRIDES_USABLE;
     } else if (!has_joined(member)) {
         freshness = OVERRIDES_MISSING;

@@ -4,6 +4,7 @@
  * After startup
  *   MISSING -> UNCONFIRMED   the node has joined its cluster
  *   UNCONFIRMED -> USABLE    a Raft read has completed, or no leader has answered in time
+ *   any -> MISSING           the node is fenced, because a disk was restored or cloned
  *
  * A change
  *   wait for a leader and the feature level -> commit -> wait until the nodes report it as applied

@@ -14,8 +14,9 @@
 #define REFUSED "The other nodes are still connected to another process with this node's ID"
 #define CONTRADICTED                                                                               \
     "The leader lacks topology changes that this node has, so most voters started from old "       \
-    "copies of their data directories. To keep this node's data, stop those voters and run "       \
-    "tarn-cluster recover. To discard it, restart this node with an empty data directory"
+    "copies of their data directories. This node serves no requests. To keep its data, stop "      \
+    "those voters and run tarn-cluster recover. To discard it, restart this node with an empty "   \
+    "data directory"
 /* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
 #define OUTDATED                                                                                   \
     "This node has another history than its cluster, because some node started from an old copy "  \
@@ -23,9 +24,10 @@
     "cluster has removed it, restart it with an empty data directory. If the cluster stays down, " \
     "stop it and run tarn-cluster recover"
 #define DUPLICATE                                                                                  \
-    "This node has the same ID as another running node, so its data directory is a copy. It "      \
-    "serves no requests. Restart it with an empty data directory, or after stopping the other "    \
-    "node"
+    "This node has the same ID as another running node, so a data directory was copied. It "       \
+    "serves no requests. If this node is the original, it may have the only copy of some "         \
+    "writes: stop the other node, and restart this one. Otherwise restart it with an empty data "  \
+    "directory"
 
 /* ---- this node's timeline ---- */
 
@@ -142,8 +144,8 @@ enum identity_result member_identity_compare(struct member *member, struct membe
 
 /* Handles a leader that restored voters have elected. The node yields only if it has been part of
  * no working cluster since startup. With several shards, all copies of one could yield, and none
- * could then be elected. A leader of an earlier version has no timeline. Returns true if this node
- * has yielded. */
+ * could then be elected. A leader of an earlier version has no timeline. A node that does not yield
+ * is fenced. Returns true if this node has yielded. */
 static bool settle_contradiction(struct member *member, const struct raft_status *status) {
     struct member_identity *identity = member->identity;
     const struct member_node *leader = member_node_find(member, &status->leader);
@@ -156,6 +158,8 @@ static bool settle_contradiction(struct member *member, const struct raft_status
         yield_to(member, leader, leader->identity->position);
         return true;
     }
+    /* The fence outlasts an election. It ends without a leader, so that an operator can recover. */
+    identity->contradicted_until_ms = member->now_ms + member->timing.failed_ms;
     if (identity->warned_term != status->term) {
         identity->warned_term = status->term;
         member_say(member, MEMBER_WARNING, CONTRADICTED ".");
@@ -163,10 +167,11 @@ static bool settle_contradiction(struct member *member, const struct raft_status
     return false;
 }
 
-/* A pulse also counts, because it follows the hello, which relays may have lost. */
+/* On a link, a pulse follows the hello. Relays may lose the hello and deliver the pulse. */
 bool member_withholds_wal(const struct member *member, const struct member_node *node) {
     return member->identity->started_alone &&
-           (node->has_diverged || !(node->identity->has_same_history || node->is_heard));
+           (node->has_diverged ||
+            !(node->identity->has_same_history || (node->is_heard && node->is_greeted)));
 }
 
 /* ---- starting as the only voter ---- */
@@ -243,7 +248,8 @@ bool member_duplicate_note(struct member *member, unsigned flags) {
     return must_leave;
 }
 
-const char *member_fence(const struct member *member) {
+/* Returns why a restored or cloned disk keeps this node from serving, or NULL. */
+static const char *disk_fence(const struct member *member) {
     if (member->identity->is_duplicate) {
         return DUPLICATE;
     }
@@ -253,7 +259,16 @@ const char *member_fence(const struct member *member) {
     if (member->file.outdated_index != 0 || member->next.outdated_index != 0) {
         return OUTDATED;
     }
-    return member->peers->is_superseded ? PEERS_SUPERSEDED : NULL;
+    return member->now_ms < member->identity->contradicted_until_ms ? CONTRADICTED : NULL;
+}
+
+const char *member_fence(const struct member *member) {
+    const char *fence = disk_fence(member);
+    return fence == NULL && member->peers->is_superseded ? PEERS_SUPERSEDED : fence;
+}
+
+bool member_distrusts_users(const struct member *member) {
+    return disk_fence(member) != NULL;
 }
 
 const char *member_identity_problem(const struct member *member) {
@@ -316,11 +331,12 @@ const struct member_node *member_identity_beat(struct member *member) {
     if (member->log != NULL && !identity->is_refilled) {
         renew_floor(member);
     }
-    /* A member that was behind at its last hello may have caught up with another leader. */
-    if (identity->started_alone && member->beats % REPEAT_BEATS == 0) {
-        return &member->nodes[member->beats / REPEAT_BEATS % member->node_count];
-    }
-    return NULL;
+    /* A member that was behind at its last hello may have caught up with another leader. Also,
+     * relays may have lost a hello. */
+    const struct member_node *node =
+        &member->nodes[member->beats / REPEAT_BEATS % member->node_count];
+    const bool needs_hello = identity->started_alone || node->route->is_used;
+    return needs_hello && member->beats % REPEAT_BEATS == 0 ? node : NULL;
 }
 
 bool member_identity_settle(struct member *member) {

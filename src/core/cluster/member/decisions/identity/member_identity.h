@@ -12,10 +12,11 @@
  * Invariants
  *  1. A starting node elects no log that lacks what a reachable member has applied.
  *  2. Nodes whose timelines have diverged exchange only hellos.
- *  3. A node that started as the only voter feeds a replica only after hearing from it on the bus,
+ *  3. A node that started as the only voter feeds a replica only after receiving its hello,
  *     and never once their timelines are known to have diverged.
  *  4. An outdated node gives no promise and reports in no election until it has left the in-sync
  *     set, also after a restart. Its WAL may be longer than the others, and yet lack their writes.
+ *  5. A node serves nothing while it hears a leader that contradicts its committed entries.
  */
 #ifndef TARN_IDENTITY_MEMBER_IDENTITY_H
 #define TARN_IDENTITY_MEMBER_IDENTITY_H
@@ -40,10 +41,11 @@ struct member_identity {
     uint64_t began_ms;         /* of the first heartbeat in this group; 0: there was none */
     bool needs_mark;           /* it has yet to commit its mark */
     bool is_mark_proposed;
-    bool has_agreed;      /* it has followed a leader, or led, since startup */
-    uint64_t warned_term; /* whose leader was reported to contradict this log */
-    uint64_t floor;       /* the highest position of a reachable member, until it is refilled */
-    bool has_explained;   /* why the floor prevents an election */
+    bool has_agreed;                /* it has followed a leader, or led, since startup */
+    uint64_t warned_term;           /* whose leader was reported to contradict this log */
+    uint64_t contradicted_until_ms; /* such a leader fences this node */
+    uint64_t floor;     /* the highest position of a reachable member, until it is refilled */
+    bool has_explained; /* why the floor prevents an election */
 };
 
 enum identity_result {
@@ -77,7 +79,9 @@ void member_duplicate_review(struct member *member, const struct member_node *no
 bool member_withholds_wal(const struct member *member, const struct member_node *node);
 /* Returns why this node must serve nothing, as sentences for the operator, or NULL. */
 const char *member_fence(const struct member *member);
-/* Returns that text, or why this node does not follow the leader, or NULL. */
+/* Whether the node is fenced in a way that may hide changes of its cluster's users from it. */
+bool member_distrusts_users(const struct member *member);
+/* Returns the text of member_fence(), or why this node does not follow the leader, or NULL. */
 const char *member_identity_problem(const struct member *member);
 
 #endif
