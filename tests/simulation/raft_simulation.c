@@ -186,6 +186,7 @@ static struct raft_member_plan member_plan(struct node *node) {
                  .snapshot_entries = 15,
                  .snapshot_bytes = 4000,
                  .entries_kept = 6,
+                 .first_term = node->world->seed % 2 * node->world->now_ms / ELECTION_MS,
                  .piece_bytes = node->world->piece_bytes},
         .store = store_plan(node),
         .machine = {.context = node,
