@@ -312,6 +312,50 @@ static void restore_a_majority_without_the_rest(struct run *run) {
     recovers(run, "a node with a lost history rejoins");
 }
 
+/* Restores two of three voters after their votes have moved, in a network of their own. */
+static void restore_former_voters(struct run *run) {
+    struct world *world = run->world;
+    world->voters = 3;
+    world->migrates_replicas = false;
+    if (!forms(run, NODES_MAX)) {
+        return;
+    }
+    struct node *old[2] = {NULL, NULL};
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        if (world_status(&world->nodes[i]).is_voter) {
+            old[old[0] != NULL] = &world->nodes[i];
+            save_image(run, &world->nodes[i]);
+        }
+    }
+    for (size_t i = 0; i < 2; i++) {
+        world_stop(old[i], false);
+        pass(world, 8000);
+    }
+    world_that(world, world_leader(world) != NULL, "other nodes get the votes");
+    world->is_split = true;
+    for (size_t i = 0; i < 2; i++) {
+        set_isolated(old[i], true);
+        old[i]->has_own_history = true;
+        restart_from_image(run, old[i]);
+    }
+    world->network.is_cut[old[0]->number][old[1]->number] = false;
+    world->network.is_cut[old[1]->number][old[0]->number] = false;
+    AWAIT(world, world_status(old[0]).is_leader || world_status(old[1]).is_leader,
+          "the restored voters elect a leader");
+    pass(world, 200 + world_below(world, 6000));
+    set_isolated(old[0], false);
+    set_isolated(old[1], false);
+    /* Their term can still cause one election, which leaves the primaries alone. */
+    for (int turn = 0; turn < 400; turn++) {
+        world_turn(world);
+        for (struct node *node = world->nodes; node < world->nodes + NODES_MAX; node++) {
+            world_that(world, node->has_own_history || world_status(node).problem == NULL,
+                       "former voters fence no current node");
+        }
+    }
+    recovers(run, "former voters rejoin");
+}
+
 /* Whether the node lets its users do more than inspect it. */
 static bool trusts_users(const struct node *node) {
     return member_overrides(node->member)->freshness == OVERRIDES_USABLE;
@@ -822,6 +866,7 @@ static bool run_seed(uint64_t seed, void *totals) {
         restore_a_majority,
         restore_a_majority_without_the_rest,
         restore_a_majority_of_two_shards,
+        restore_former_voters,
         restore_the_only_voter,
         restart_the_only_voter,
         lose_the_hellos_of_a_replica,

@@ -93,6 +93,7 @@ class CopiedDisks(advice.Scenarios):
         eventually(lambda: "same ID" in clone.log())
         self.assertRaisesRegex(NodeError, "LOADING", clone.ask, "ACL", "LIST")
         self.assertFalse(clone.ask("CONFIG", "GET", "cluster-secret"))
+        self.assertIn("same ID", self.tool("check", "--node", clone, status=1))
 
     def test_a_site_cannot_be_renamed(self) -> None:
         for node in self.create(3, "cluster-site east"):

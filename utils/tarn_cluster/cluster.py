@@ -12,8 +12,8 @@ from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Opti
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal
-from .node import (Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info, parse_peers, parse_zones,
-                   read_nodes, read_peers, read_sites)
+from .node import (FENCES, Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info, parse_peers,
+                   parse_zones, read_nodes, read_peers, read_sites)
 from .plan import ANCHOR, SLOTS, Holder
 from .relocation import new_addresses
 from .suggestion import suggest
@@ -219,10 +219,13 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True,
         nodes = read_nodes(link)
         sites = read_sites(link, nodes)
         zones = parse_zones(link.ask_each([("CLUSTER", "SHARDS")])[0])
-        lacks_leader = parse_info(link.text("INFO", "cluster")).get("tarn_cluster_leader") == ""
+        info = parse_info(link.text("INFO", "cluster"))
+        lacks_leader = info.get("tarn_cluster_leader") == ""
         own = next(node for node in nodes if "myself" in node.flags)
         wanted = [node for node in nodes if not (skips and skips(node, own))]
         moved = new_addresses(link, wanted) if lacks_leader and len(nodes) > 1 else {}
+        if info.get("tarn_cluster_weakness", "").startswith(FENCES):
+            moved[own.id] = address     # A clone's topology has the address of its original.
     finally:
         link.close()
     cluster = Cluster({node.id: node for node in nodes}, access, asked=address, sites=sites)

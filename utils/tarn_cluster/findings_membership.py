@@ -5,6 +5,7 @@ A node without a cluster may have lost its disk while its cluster keeps running.
 
 from __future__ import annotations
 
+import re
 from typing import Iterator, List
 
 from .cluster import Cluster
@@ -41,7 +42,7 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
     for node in nodes:
         if node.fence:
             cause, _, advice = node.fence.replace(" tarn-cluster recover", ": " + _recover_elsewhere(cluster)).partition(". ")
-            yield Finding(Trouble.FENCED, cause.replace("This node", str(node.address), 1), advice)
+            yield Finding(Trouble.FENCED, re.sub("[Tt]his node", str(node.address), cause, count=1), advice)
     if cluster.moved_to:
         yield Finding(Trouble.NEW_ADDRESSES,
                       "the nodes have new addresses and cannot reach each other: the cluster topology lists a "

@@ -17,7 +17,8 @@ STANDALONE = ("cluster-standalone-port", "cluster-standalone-tls-port")
 SENTINEL = ("sentinel-port", "sentinel-tls-port")
 NAMED_MAX = 6                   # addresses in one line
 # The beginnings of the server's texts: see member_fence().
-FENCES = ("This node has another history", "This node has the same ID", "This node's cluster was created without")
+FENCES = ("This node has another history", "This node has the same ID", "This node's cluster was created without",
+          "The leader lacks topology changes", "The other nodes are still connected")
 DEFAULT_SITE = "default"        # of a node without cluster-site
 
 

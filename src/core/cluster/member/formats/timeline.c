@@ -37,6 +37,20 @@ enum timeline_order timeline_compare(const struct timeline *own, const struct ti
     return TIMELINE_SAME;
 }
 
+/* Whether the second log has branched off from the first, which continues as a cluster. */
+static bool outlasts(const struct timeline *trunk, const struct timeline *branch) {
+    return trunk->term < branch->term && trunk->position >= branch->term_index &&
+           branch->voters > 0 && trunk->voters >= branch->voters &&
+           trunk->voters >= TIMELINE_ESTABLISHED_VOTERS;
+}
+
+enum timeline_order timeline_compare_terms(const struct timeline *own,
+                                           const struct timeline *other) {
+    return outlasts(own, other)   ? TIMELINE_PREVAILS
+           : outlasts(other, own) ? TIMELINE_YIELDS
+                                  : TIMELINE_SAME;
+}
+
 void timeline_write(const struct timeline *timeline, struct buffer *out) {
     fields_put_u64(out, timeline->position);
     fields_put_u8(out, (unsigned)timeline->count);
@@ -44,6 +58,9 @@ void timeline_write(const struct timeline *timeline, struct buffer *out) {
         fields_put_u64(out, timeline->marks[i].index);
         fields_put_u64(out, timeline->marks[i].wall_ms);
     }
+    fields_put_u64(out, timeline->term);
+    fields_put_u64(out, timeline->term_index);
+    fields_put_u8(out, timeline->voters);
 }
 
 void timeline_take(struct fields *fields, struct timeline *timeline) {
@@ -54,4 +71,7 @@ void timeline_take(struct fields *fields, struct timeline *timeline) {
         timeline->marks[i].index = fields_take_u64(fields);
         timeline->marks[i].wall_ms = fields_take_u64(fields);
     }
+    timeline->term = fields_take_u64(fields);
+    timeline->term_index = fields_take_u64(fields);
+    timeline->voters = (uint8_t)fields_take_u8(fields);
 }

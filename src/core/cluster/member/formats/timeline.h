@@ -7,8 +7,10 @@
  *
  *   current log    1 ........ 50  51 .............. 100
  *   restored log   1 ........ 50  mark 51 ... 60            diverged at 51, and must yield
+ * Several restored voters write no mark, but elect their leader in a term from the clock. Two logs
+ * have also diverged if one is still in a lower term where the other has begun a higher one.
  *
- * Encoding: position 8, count 1; for each mark: index 8, time 8.
+ * Encoding: position 8, count 1; for each mark: index 8, time 8; term 8, its index 8, voters 1.
  *
  * Pure functions.
  */
@@ -25,11 +27,17 @@ struct timeline_mark {
     uint64_t wall_ms;
 };
 
+/* A history with this many voters is a cluster of its own. Old disks must not take it down. */
+#define TIMELINE_ESTABLISHED_VOTERS 3
+
 /* All zero: the log is empty, or nothing is known about it. */
 struct timeline {
     uint64_t position; /* the log is applied up to this index, and has all marks up to there */
     struct timeline_mark marks[TIMELINE_MARKS_MAX]; /* in no order */
     size_t count;
+    uint64_t term;       /* of the last applied entry */
+    uint64_t term_index; /* the first entry of that term that the log still has */
+    uint8_t voters;      /* 0 if the node has no leader, or one that contradicts it */
 };
 
 enum timeline_order {
@@ -41,6 +49,12 @@ enum timeline_order {
 /* Compares two logs. The one that branched off at the lower index yields. If both started from the
  * same files, the one that started later yields. */
 enum timeline_order timeline_compare(const struct timeline *own, const struct timeline *other);
+
+/* Compares two logs by their terms, if both have a leader. Raft would let the higher term depose
+ * the other leader. Instead, the log with the lower term prevails, if it is established and has at
+ * least as many voters. In all other cases the result is TIMELINE_SAME, and Raft decides. */
+enum timeline_order timeline_compare_terms(const struct timeline *own,
+                                           const struct timeline *other);
 
 void timeline_write(const struct timeline *timeline, struct buffer *out);
 /* Sets fields->is_bad if the bytes are invalid. */

@@ -15,12 +15,16 @@ static enum timeline_order compare(struct timeline first, struct timeline second
 }
 
 START_TEST(the_timeline_that_branched_off_first_yields) {
-    const struct timeline restored = {60, {{51, 900}}, 1};
+    const struct timeline restored = {.position = 60, .marks = {{51, 900}}, .count = 1};
     ck_assert_int_eq(compare(restored, restored), TIMELINE_SAME);
     ck_assert_int_eq(compare(restored, (struct timeline){.position = 50}), TIMELINE_SAME);
     ck_assert_int_eq(compare(restored, (struct timeline){.position = 51}), TIMELINE_YIELDS);
-    ck_assert_int_eq(compare(restored, (struct timeline){56, {{55, 999}}, 1}), TIMELINE_YIELDS);
-    ck_assert_int_eq(compare(restored, (struct timeline){52, {{51, 800}}, 1}), TIMELINE_YIELDS);
+    ck_assert_int_eq(
+        compare(restored, (struct timeline){.position = 56, .marks = {{55, 999}}, .count = 1}),
+        TIMELINE_YIELDS);
+    ck_assert_int_eq(
+        compare(restored, (struct timeline){.position = 52, .marks = {{51, 800}}, .count = 1}),
+        TIMELINE_YIELDS);
 }
 END_TEST
 
@@ -29,9 +33,13 @@ START_TEST(a_mark_that_was_dropped_is_not_missed) {
     for (; current.count < TIMELINE_MARKS_MAX; current.count++) {
         current.marks[current.count] = (struct timeline_mark){100 + 2 * current.count, 7};
     }
-    ck_assert_int_eq(compare((struct timeline){60, {{51, 1}}, 1}, current), TIMELINE_SAME);
-    ck_assert_int_eq(compare((struct timeline){110, {{100, 7}, {101, 9}}, 2}, current),
-                     TIMELINE_YIELDS);
+    ck_assert_int_eq(
+        compare((struct timeline){.position = 60, .marks = {{51, 1}}, .count = 1}, current),
+        TIMELINE_SAME);
+    ck_assert_int_eq(
+        compare((struct timeline){.position = 110, .marks = {{100, 7}, {101, 9}}, .count = 2},
+                current),
+        TIMELINE_YIELDS);
 }
 END_TEST
 

@@ -8,16 +8,16 @@
 
 /* Heartbeats between two repeated hellos. */
 #define REPEAT_BEATS 10
-/* A history with this many voters is a cluster of its own. One old node must not take it down. */
-#define ESTABLISHED_VOTERS 3
 
-#define REFUSED "The other nodes are still connected to another process with this node's ID"
+/* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
+#define REFUSED                                                                                    \
+    "The other nodes are still connected to another process with this node's ID. This "            \
+    "node waits until that process has ended"
 #define CONTRADICTED                                                                               \
     "The leader lacks topology changes that this node has, so most voters started from old "       \
     "copies of their data directories. This node serves no requests. To keep its data, stop "      \
     "those voters and run tarn-cluster recover. To discard it, restart this node with an empty "   \
     "data directory"
-/* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
 #define OUTDATED                                                                                   \
     "This node has another history than its cluster, because some node started from an old copy "  \
     "of its data directory. It serves no requests until the cluster has taken it back. If the "    \
@@ -45,6 +45,22 @@ static enum raft_entry_kind kind_at(const struct member *member, uint64_t index,
     return index > log->base_index ? raft_log_entry(log, index)->kind : fallback;
 }
 
+/* Fills in the timeline's term and voters. */
+static void describe_term(const struct member *member, struct timeline *timeline) {
+    const struct raft_status status = status_of(member);
+    const struct raft_log *log = raft_log_of(raft_member_raft(member->log));
+    (void)raft_log_term(log, status.applied, &timeline->term);
+    timeline->term_index = status.applied;
+    for (uint64_t term = 0; timeline->term_index > 1 &&
+                            raft_log_term(log, timeline->term_index - 1, &term) &&
+                            term == timeline->term;) {
+        timeline->term_index--;
+    }
+    if (!raft_id_is_none(&status.leader) && !status.is_contradicted) {
+        timeline->voters = (uint8_t)raft_config_voters(status.config);
+    }
+}
+
 /* A mark takes the index of the no-op before it, because the history branches there. So a log that
  * ends with a no-op may not have that mark yet, and its position is one less. */
 struct timeline member_timeline(const struct member *member) {
@@ -54,6 +70,7 @@ struct timeline member_timeline(const struct member *member) {
     }
     const uint64_t applied = status_of(member).applied;
     timeline.position = applied - (kind_at(member, applied, RAFT_ENTRY_NO_OP) == RAFT_ENTRY_NO_OP);
+    describe_term(member, &timeline);
     struct note notes[TIMELINE_MARKS_MAX];
     notes_read(&member->state, NOTE_TIMELINE, notes, TIMELINE_MARKS_MAX);
     for (size_t i = 0; i < TIMELINE_MARKS_MAX; i++) {
@@ -116,6 +133,8 @@ enum identity_result member_identity_compare(struct member *member, struct membe
         timeline->position > status_of(member).last_index) {
         order = TIMELINE_YIELDS;
     }
+    const bool has_same_marks = order == TIMELINE_SAME;
+    order = has_same_marks ? timeline_compare_terms(&own, timeline) : order;
     if (order == TIMELINE_SAME) {
         node->has_diverged = false;
         *node->identity =
@@ -128,7 +147,8 @@ enum identity_result member_identity_compare(struct member *member, struct membe
     member_identity_forget_node(node);
     node->has_diverged = true;
     if (order == TIMELINE_YIELDS && member->next.phase == 0 && !was_removed(member, node) &&
-        raft_config_voters(status_of(member).config) < ESTABLISHED_VOTERS) {
+        (has_same_marks ||
+         raft_config_voters(status_of(member).config) < TIMELINE_ESTABLISHED_VOTERS)) {
         yield_to(member, node, timeline->position);
         return IDENTITY_YIELDED;
     }
