@@ -45,10 +45,10 @@ def _start_in_any_order(session: Session, machines: list[Machine]) -> None:
         session.deployment.watch(session.random.choice((0, 0, 0, 1, LINGER_SECONDS)))
 
 
-def _await_report(session: Session, pattern: str, revert: Callable[[], object]) -> None:
+def _await_report(session: Session, word: str, revert: Callable[[], object]) -> None:
     """Gives `check` time to notice a change. If it does not, the change stays for the next stop of a node."""
     deployment = session.deployment
-    session.repairs.revert = pattern, revert
+    session.repairs.reverts[word] = revert
     deployment.watch(REPORT_SECONDS_MAX, lambda: deployment.tool("check", at=deployment.members[0])[0])
 
 
@@ -56,7 +56,8 @@ def _await_report(session: Session, pattern: str, revert: Callable[[], object]) 
 def _strangers(session: Session, originals: list[Machine]) -> Iterator[list[Machine]]:
     """Yields unlisted machines with the files of members. They run for a while, and must stay out of the cluster."""
     deployment = session.deployment
-    strangers = [deployment.new_machine(f"copy-{next(session.numbers)}", machine.settings) for machine in originals]
+    strangers = [deployment.new_machine(f"copy-{number}", machine.settings)
+                 for machine, number in zip(originals, session.numbers)]
     yield strangers
     deployment.strangers = strangers
     session.workload.attach(*strangers)

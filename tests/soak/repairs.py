@@ -29,8 +29,7 @@ class Repairs:
     def __init__(self, deployment: Deployment) -> None:
         self.deployment = deployment
         self.has_lost_nodes = False
-        # Reverts the last change, if a finding matches the pattern.
-        self.revert: tuple[str, Callable[[], object]] | None = None
+        self.reverts: dict[str, Callable[[], object]] = {}  # of recent changes, by the word that a finding must contain
         self._said: dict[Machine, str] = {}
         self._since: dict[Machine, dict[str, float]] = {}
 
@@ -57,10 +56,9 @@ class Repairs:
 
     def _follow(self, text: str, line: str) -> bool:
         """Returns False if the line does not apply, or only says to wait."""
-        if self.revert and re.search(self.revert[0], f"{text} {line}"):
+        if words := [word for word in self.reverts if word in f"{text} {line}"]:
             self.deployment.note(f"revert the change, because of: {text}: {line}")
-            action, self.revert = self.revert[1], None
-            action()
+            self.reverts.pop(words[0])()
             return True
         if (found := EMPTY.search(line)) and (machine := self._named(found[1] or "") or self._named(text)):
             self.deployment.note(f"follow: {line}")

@@ -88,12 +88,11 @@ class Session:
             self._end_period()
             self.workload.begin()
         self._stop_when_approved()
-        if self.repairs.revert:     # An unreported change must not break the restart of any node.
+        while self.repairs.reverts:     # An unreported change must not break the restart of any node.
             deployment.wait("all nodes are ready", lambda: all(machine.is_healthy("ready") for machine in deployment.members))
             self.roll()
             deployment.note("revert the change, which was neither reported nor harmful")
-            self.repairs.revert[1]()
-            self.repairs.revert = None
+            self.repairs.reverts.popitem()[1]()
         self._end_period()
 
     def _end_period(self) -> None:
