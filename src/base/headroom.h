@@ -26,7 +26,7 @@ void headroom_set_limits(const struct headroom_limits *limits);
 
 /* Whether the process can take this much more memory, and keep a reserve for small allocations. */
 bool headroom_fits(size_t bytes);
-/* Like headroom_fits(), but also leaves address space for later allocations that do not grow. */
+/* Like headroom_fits(), but also requires this much address space to remain free. */
 bool headroom_fits_with_spare(size_t bytes, size_t spare_address_bytes);
 /* Like headroom_fits(), but ignores the address space. For an allocation that may fail. */
 bool headroom_has_pages(size_t bytes);

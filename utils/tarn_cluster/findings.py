@@ -306,7 +306,7 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
         if not copies:
             yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica", more)
             continue
-        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 >= primary.quorum:
+        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 == primary.quorum:
             yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} needs all of its {primary.quorum} "
                           "nodes for write-quorum, so it would reject writes with any of them down", more)
         if not safety.has_successor and primary.id not in incomplete:

@@ -21,6 +21,7 @@ static const char *const inspection_commands[] = {
     "cluster|myshardid",
     "cluster|nodes",
     "cluster|rebalance",
+    "cluster|sites",
     "cluster|shards",
     "cluster|slot-stats",
     "cluster|slots",

@@ -104,7 +104,8 @@ struct member {
     struct raft_member *log; /* NULL: it failed, and is tried again */
     uint64_t save_began_ms;  /* of its last save */
     struct member_state state;
-    struct map *map;         /* published; borrowed */
+    struct map *map; /* published; borrowed */
+    uint64_t published_ms;
     uint64_t map_due_ms;     /* the next one waits for the successor until then; 0: it does not */
     struct member_file next; /* phase not 0: it is to go over */
     uint64_t leads_since_ms; /* 0: it does not lead, or lacks what was committed before */

@@ -37,7 +37,7 @@ struct timeline {
     size_t count;
     uint64_t term;       /* of the last applied entry */
     uint64_t term_index; /* the first entry of that term that the log still has */
-    uint8_t voters;      /* 0 if the node has no leader, or one that contradicts it */
+    uint8_t voters;      /* 0 unless the node has a leader of that term */
 };
 
 enum timeline_order {

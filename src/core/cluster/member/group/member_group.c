@@ -105,7 +105,7 @@ static struct raft_store_plan store_plan(const struct member *member) {
                                     .allocate_bytes = member->plan.allocate_bytes};
 }
 
-/* Configures the Raft log. The session number follows the wall clock. */
+/* Configures the Raft log. Its first term is the session number, which follows the wall clock. */
 static struct raft_member_plan log_plan(struct member *member) {
     return (struct raft_member_plan){
         .raft = {.seed = member->plan.seed + ++member->raft->opens,

@@ -6,6 +6,8 @@
 
 /* A smaller cluster has one voter, which transfers its vote at shutdown. */
 #define MAJORITY_NODES_MIN 3
+/* Longer than the planner's delay for a surplus replica. */
+#define SURPLUS_WAIT_MS 70000
 
 /* Returns the ID of a node of the topology. */
 static struct raft_id id_of(const struct map_node *node) {
@@ -42,15 +44,18 @@ static int surplus_of(const struct map *map, uint16_t shard) {
     return wanted == 0 ? 0 : running - wanted;
 }
 
-/* Whether the shard is about to get another one's surplus replica, as in the middle of a swap. */
+/* Whether the shard may be about to get another one's surplus replica, as in the middle of a swap.
+ * If the planner has not moved it soon after the last sync, waiting cannot help. */
 static bool awaits_replica(const struct member *member, uint16_t shard) {
     const struct map *map = member->state.map;
-    for (uint16_t donor = 0; surplus_of(map, shard) < 0 && donor < map->shards_count; donor++) {
-        const struct map_node *primary = &map->nodes[map->shards[donor].primary];
-        const struct raft_id id = id_of(primary);
-        const struct member_node *seen = member_node_find(member, &id);
-        if (surplus_of(map, donor) > 0 && seen != NULL && seen->barrier != 0 &&
-            seen->barrier < primary->listing.copies) {
+    if (!member->plan.settings.migrates_replicas || surplus_of(map, shard) >= 0) {
+        return false;
+    }
+    const bool is_recent = member->now_ms - member->published_ms < SURPLUS_WAIT_MS;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        const bool is_syncing = !node->is_in_sync && !node->has_failed && !map_is_remote(map, i);
+        if ((is_recent || is_syncing) && surplus_of(map, node->shard) > 0) {
             return true;
         }
     }

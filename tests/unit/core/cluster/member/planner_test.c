@@ -365,11 +365,11 @@ START_TEST(a_swap_that_is_stuck_is_undone_or_takes_a_spare) {
     struct planner_node seen[7] = {{0}};
     form("1122331", 3, 2);
     replicate('b', 'd');
-    ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
-    ck_assert_str_eq(next_move(seen, OVERDUE_MS), "ga");
+    ck_assert_str_eq(next_move(seen, OVERDUE_MS), "--");
+    ck_assert_str_eq(next_move(seen, UINT64_C(60) * MINUTE_MS), "ga");
     seen[6].presence = PLANNER_ABSENT;
     ck_assert_str_eq(next_move(seen, OVERDUE_MS), "--");
-    seen[1].is_stranded = true;
+    seen[1] = (struct planner_node){.presence = PLANNER_ABSENT, .is_stranded = true};
     ck_assert_str_eq(next_move(seen, OVERDUE_MS), "ba");
 }
 END_TEST

@@ -45,7 +45,8 @@ static enum raft_entry_kind kind_at(const struct member *member, uint64_t index,
     return index > log->base_index ? raft_log_entry(log, index)->kind : fallback;
 }
 
-/* Fills in the timeline's term and voters. */
+/* Fills in the timeline's term and voters. A leader counts only once this node has applied an entry
+ * of its term, which proves that both have one history. */
 static void describe_term(const struct member *member, struct timeline *timeline) {
     const struct raft_status status = status_of(member);
     const struct raft_log *log = raft_log_of(raft_member_raft(member->log));
@@ -56,7 +57,7 @@ static void describe_term(const struct member *member, struct timeline *timeline
                             term == timeline->term;) {
         timeline->term_index--;
     }
-    if (!raft_id_is_none(&status.leader) && !status.is_contradicted) {
+    if (!raft_id_is_none(&status.leader) && timeline->term == status.term) {
         timeline->voters = (uint8_t)raft_config_voters(status.config);
     }
 }

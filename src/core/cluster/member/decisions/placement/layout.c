@@ -87,7 +87,7 @@ bool layout_is_movable(const struct layout *layout, uint16_t node) {
     const struct planner_node *seen = layout->view->nodes;
     const uint16_t primary = map_primary_of(map, node);
     if (node == primary || !is_running(layout, node) || map->nodes[primary].has_failed ||
-        seen[node].presence != PLANNER_PRESENT || seen[node].barrier == PLANNER_PINNED) {
+        seen[node].barrier == PLANNER_PINNED) {
         return false;
     }
     const uint32_t replicas =

@@ -10,6 +10,8 @@
 #define OVERDUE_FACTOR 2
 /* Each further shard waits this much longer, so that only one acts on an overdue claim. */
 #define OVERDUE_STAGGER_MS 250
+/* A spare is held back this long for the full sync of a swap. */
+#define SYNC_MS_MAX 3600000
 
 /* Why a shard may get a replica of another shard. */
 enum claim {
@@ -65,22 +67,18 @@ static void find_claim(const struct layout *layout, struct headcount count, uint
                                        (!is_home && layout_spare_copies(layout) == 0));
 }
 
-/* Starts or stops the shard's timer, and returns how long its claim has lasted. */
+/* Returns how long the shard has had its present claim and primary. */
 static uint64_t time_claim(const struct layout *layout, const struct need *need) {
     if (layout_is_advice(layout)) {
         return UINT64_MAX;
     }
     const uint64_t epoch = layout->map->shards[need->shard].epoch;
-    uint64_t *since_ms = layout->planner->shards[need->shard].since_ms;
-    if (layout->planner->shards[need->shard].epoch != epoch) {
-        layout->planner->shards[need->shard].epoch = epoch;
-        since_ms[0] = since_ms[1] = 0;
+    struct planner_timer *timer = &layout->planner->timers[layout->site][need->shard];
+    if (timer->epoch != epoch || timer->claim != need->claim) {
+        *timer = (struct planner_timer){
+            .epoch = epoch, .since_ms = layout->view->now_ms, .claim = need->claim};
     }
-    if (need->claim == CLAIM_NONE || since_ms[layout->site] == 0) {
-        since_ms[layout->site] = need->claim == CLAIM_NONE ? 0 : layout->view->now_ms;
-        return 0;
-    }
-    return layout->view->now_ms - since_ms[layout->site];
+    return layout->view->now_ms - timer->since_ms;
 }
 
 static int need_compare(const void *one, const void *other) {
@@ -141,7 +139,7 @@ struct offer {
     uint16_t node;
     int64_t cost;       /* the change of layout_cost() in the shards concerned */
     uint32_t running;   /* in its shard */
-    bool is_last_spare; /* its shard would then need all remaining nodes */
+    bool weakens_donor; /* its shard would then need all remaining nodes */
 };
 
 /* Returns by how much the variant costs more than its shard does now. */
@@ -162,7 +160,7 @@ static size_t list_offers(const struct layout *layout, struct offer *offers) {
                 (struct offer){.node = i,
                                .cost = added_cost(layout, rest),
                                .running = layout_count(layout, rest.shard).running,
-                               .is_last_spare = !layout_safety(layout, rest).has_spare_copy};
+                               .weakens_donor = !layout_safety(layout, rest).has_spare_copy};
         }
     }
     return count;
@@ -172,8 +170,8 @@ static size_t list_offers(const struct layout *layout, struct offer *offers) {
  * the replica with less of the WAL. Offsets decide only within a shard, so that all nodes choose
  * the same donor. */
 static bool is_better(const struct layout *layout, struct offer one, struct offer other) {
-    if (one.is_last_spare != other.is_last_spare) {
-        return other.is_last_spare;
+    if (one.weakens_donor != other.weakens_donor) {
+        return other.weakens_donor;
     }
     if (one.cost != other.cost || one.running != other.running) {
         return one.cost != other.cost ? one.cost < other.cost : one.running > other.running;
@@ -187,28 +185,37 @@ static bool is_better(const struct layout *layout, struct offer one, struct offe
            layout->view->nodes[one.node].position < layout->view->nodes[other.node].position;
 }
 
-/* Whether the replica can serve the claim. An overdue claim is less selective, and each donor
- * considers only its own replicas. One that is out of sync then goes back only if it is getting no
- * data, so that a long full sync is not wasted. */
+/* Whether the donor's replicas count for the claim. Once it is overdue, each donor considers only
+ * its own. The leader then uses a spare, unless the full sync of a swap is still running. */
+static bool considers(const struct layout *layout, const struct need *need, uint16_t donor) {
+    if (!need->is_overdue || donor == layout->view->donor) {
+        return true;
+    }
+    return layout->view->donor == MAP_NOBODY &&
+           (need->claim == CLAIM_ORPHAN ||
+            (need->waited_ms < SYNC_MS_MAX && !layout_is_settled(layout, donor)));
+}
+
+/* Whether the replica can serve the claim. If a swap is overdue, its first replica goes back only
+ * if it is getting no data, so that a long full sync is not wasted. */
 static bool is_suitable(const struct layout *layout, const struct need *need, struct offer offer) {
     const struct map_node *node = &layout->map->nodes[offer.node];
     const struct planner_node *seen = &layout->view->nodes[offer.node];
-    const bool leads = layout->view->donor == MAP_NOBODY;
-    if (offer.running <= need->donor_keeps ||
-        (need->is_overdue && node->shard != layout->view->donor &&
-         !(leads && need->claim == CLAIM_ORPHAN))) {
+    if (offer.running <= need->donor_keeps || !considers(layout, need, node->shard)) {
         return false;
     }
     if (need->claim != CLAIM_SHORT || layout->site != layout->map->sites.home) {
-        return true;
+        return seen->presence == PLANNER_PRESENT;
     }
     if (offer.running <= layout_count(layout, node->shard).wanted) {
         return false;
     }
-    if (need->is_overdue) {
-        return node->is_in_sync ? layout_is_settled(layout, node->shard) : seen->is_stranded;
+    if (need->is_overdue && node->shard == layout->view->donor &&
+        !layout_is_settled(layout, node->shard)) {
+        return !node->is_in_sync && seen->is_stranded;
     }
-    return !seen->is_doubtful && !node->no_failover &&
+    return seen->presence == PLANNER_PRESENT && !seen->is_doubtful &&
+           (!node->no_failover || need->is_overdue) &&
            layout_has_memory(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
 }
 

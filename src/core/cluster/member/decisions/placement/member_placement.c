@@ -125,7 +125,8 @@ static struct planner_view observe(struct member *member, struct planner_node *n
                 node == member_self(member) ? member->plan.settings.memory_mib : node->memory_mib,
             .is_doubtful = member_disk_is_low(node) || node->verdict.has_other_users ||
                            node->verdict.has_other_options,
-            .is_stranded = !node->replica->is_follower && !member->replication.is_copying,
+            .is_stranded = member_disk_of(node) != MEMBER_DISK_WRITES ||
+                           (!node->replica->is_follower && !member->replication.is_copying),
             .is_bereft = is_bereft(member, map->shards[map->nodes[i].shard].id),
             .position = node->replica->position,
         };

@@ -10,8 +10,8 @@
 
 /* Marks the replica's offset. Returns true if it is out of sync, or another in-sync replica has
  * reached the mark. Under steady writes, the nearest replica is always slightly ahead. */
-static bool await_cover(struct planner *planner, const struct planner_view *view,
-                        uint16_t replica) {
+static bool mark_and_compare(struct planner *planner, const struct planner_view *view,
+                             uint16_t replica) {
     const struct map *map = view->map;
     if (planner->marked_ms == 0 || planner->marked_node != replica ||
         view->now_ms - planner->marked_ms > LAYOUT_URGENT_MS) {
@@ -34,7 +34,7 @@ static void put_move(const struct layout *layout, struct planner_move move) {
     const struct map_node *node = &map->nodes[move.node];
     const bool is_spare = map_is_primary(map, move.node);
     ASSERT(is_spare ? node->listing.is_spare : layout_keeps_quorum(layout, move.node));
-    if (!is_spare && !await_cover(layout->planner, layout->view, move.node)) {
+    if (!is_spare && !mark_and_compare(layout->planner, layout->view, move.node)) {
         return;
     }
     if (node->listing.copies == 0) {

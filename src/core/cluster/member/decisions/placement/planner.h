@@ -12,7 +12,7 @@
  *  4. Slots are assigned only in a new cluster, and only when all of its nodes are in sync.
  *  5. Copies are counted per site. Only the home site forms shards.
  *  6. A complete standby node is not removed, because slot migrations would stop waiting for it.
- *  7. Each swap lowers the sum of layout_cost() over all shards, so swapping ends.
+ *  7. Each completed swap lowers the sum of layout_cost() over all shards, so swapping ends.
  *
  * Pure steps. Thread: any.
  */
@@ -57,10 +57,11 @@ struct planner_view {
 
 /* What the planner remembers. Zeroed at first, and after a pause in planning. */
 struct planner {
-    struct {
+    struct planner_timer {
         uint64_t epoch;
-        uint64_t since_ms[2]; /* by site; 0: it needs no replica */
-    } shards[MAP_NODES_MAX];
+        uint64_t since_ms;
+        unsigned claim;         /* why the shard needs a replica: layout_needs.c */
+    } timers[2][MAP_NODES_MAX]; /* by site and shard */
     uint64_t calm_since_ms;
     /* The last swap of this primary's shard. */
     int64_t cost_before; /* 0: none was proposed */
