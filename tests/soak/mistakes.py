@@ -210,6 +210,12 @@ def change_option(session: Session) -> None:
 def rename_site(session: Session) -> None:
     """Gives the home site another name, node by node. A node may refuse."""
     deployment, old_names = session.deployment, {}
+    if not deployment.variant.has_standby:      # Names the site first, as docs/sites.md describes.
+        for machine in deployment.members:
+            deployment.edit([machine], lines=(*machine.settings.lines, f"cluster-site {deployment.home}"))
+            deployment.ask(machine, "CONFIG", "SET", "cluster-site", deployment.home)
+        deployment.wait("the site has its name", lambda: all(
+            deployment.info(machine, "cluster").get("tarn_site_home") for machine in deployment.members))
     for machine in session.shuffled(deployment.site()):
         name = deployment.ask(machine, "CONFIG", "GET", "cluster-site")[1]
         try:
@@ -218,8 +224,8 @@ def rename_site(session: Session) -> None:
         except RefusedError as error:
             deployment.note(str(error))
     if old_names:
-        _await_report(session, "site", lambda: [deployment.ask(machine, "CONFIG", "SET", "cluster-site", name)
-                                                for machine, name in old_names.items()])
+        _await_report(session, "cluster-site", lambda: [
+            deployment.ask(machine, "CONFIG", "SET", "cluster-site", name) for machine, name in old_names.items()])
 
 
 def restart_everything(session: Session) -> None:
@@ -348,9 +354,9 @@ def possible(variant: Variant) -> dict[str, Callable[[Session], None]]:
     """Returns the mistakes that apply to a variant, by name."""
     mistakes = [restore_disk, clone_node, empty_disk, empty_most_disks, delete_cluster_directory, start_alone_with_keys,
                 delete_wal, copy_configuration, change_addresses, change_names, change_option, restart_everything,
-                unplug_network, change_secret, rotate_secrets]
+                rename_site, unplug_network, change_secret, rotate_secrets]
     if variant.has_tls:
         mistakes += change_certificate, rotate_ca
     if variant.has_standby:
-        mistakes += rename_site, switch_sites, promote_standby, promote_moved_standby, throttle_standby
+        mistakes += switch_sites, promote_standby, promote_moved_standby, throttle_standby
     return {mistake.__name__: mistake for mistake in mistakes}
