@@ -236,7 +236,7 @@ nobase_dist_doc_DATA = \
 	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
 	docs/memory.md docs/images/aging.svg docs/images/misses.svg \
 	docs/images/performance-cpu.svg docs/images/performance-memory.svg docs/images/performance-throughput.svg \
-	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md \
+	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md tests/soak/README.md \
 	tests/integration/README.md tests/README.md docs/compatibility.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
 	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \

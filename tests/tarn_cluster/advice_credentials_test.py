@@ -69,6 +69,16 @@ class Credentials(advice.Scenarios):
         self.await_stoppable(503, 503, 200)
         self.follow("revert", lambda: node.start("tls-cert-file tls/server.crt", "tls-key-file tls/server.key"))
 
+    def test_a_replica_that_the_other_cannot_reach_prevents_a_failover(self) -> None:
+        node = self.create_with_tls()[2]
+        node.ask("CONFIG", "SET", "cluster-announce-port", port_pick())
+        self.await_failures(0, 1, 0)
+        self.await_stoppable(503, 503, 200)
+
+    def test_check_reports_that_min_replicas_needs_every_node(self) -> None:
+        self.create_with_tls("min-replicas-to-write 2")
+        self.assertIn("needs all of its 3 nodes", self.tool("check", "--node", self.machines[0], status=1))
+
     @covers(Trouble.CANNOT_RECONNECT, nodes=1)
     def the_password_changes_without_masterauth(self) -> None:
         self.use_password("old")

@@ -306,9 +306,9 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
         if not copies:
             yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica", more)
             continue
-        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 == primary.quorum:
-            yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} needs all of its {primary.quorum} "
-                          "nodes for write-quorum, so it would reject writes with any of them down", more)
+        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 == _needed_copies(primary):
+            yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} needs all of its {len(copies) + 1} "
+                          "nodes for write-quorum or min-replicas-to-write, so it would reject writes with any of them down", more)
         if not safety.has_successor and primary.id not in incomplete:
             yield Finding(Trouble.NO_SUCCESSOR, f"all replicas of {primary.address} have cluster-replica-no-failover, "
                           "so none would take over automatically", suggest(
@@ -317,6 +317,11 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
             yield Finding(Trouble.COPIES_TOGETHER,
                           f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
                           cluster.suggest("heal") if primary.id in changed else f"start a node outside {where}, then run: {add}")
+
+
+def _needed_copies(primary: Node) -> int:
+    """Returns the number of nodes without which the shard rejects writes."""
+    return max(primary.quorum, 1 + int((primary.options or {}).get(COUNT_OPTION, 0)))
 
 
 def _only_place(cluster: Cluster, primary: Node, safety: Safety) -> str:
@@ -403,7 +408,7 @@ def _of_warnings(cluster: Cluster) -> Iterator[Finding]:
         nodes = [node.address for node in cluster.nodes.values() if text in node.info.get("tarn_cluster_weakness", "")]
         yield Finding(Trouble.CANNOT_RECONNECT, text.replace("this node", named(nodes), 1),
                       "before any node restarts, fix the certificates, TLS options, cluster-secret, passwords or "
-                      "masterauth of these nodes, or revert their last change")
+                      "masterauth of these nodes or the network between them, or revert their last change")
     for text in _warnings(cluster, "Fewer than three voters"):
         is_limited = any(0 < int((node.options or {}).get("cluster-voters", 0)) < VOTERS_LEAST
                          for node in cluster.nodes.values())

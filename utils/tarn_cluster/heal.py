@@ -14,7 +14,7 @@ from .link import Address, DatabaseLink, Link, NodeError, Refusal
 from .members import replicate, wait_until
 from .move import set_slots, spread_with_keys
 from .node import Node, brief_ranges, count_text, database_keys, named_fields, own_row, parse_info, read_peers
-from .placement import EXCHANGE, FILL, SPREAD, Reassignment, reassignments
+from .placement import EXCHANGE, FILL, Reassignment, reassignments
 
 Slots = Dict[str, List[int]]    # by the ID of a node
 
@@ -94,7 +94,7 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
         *(Step(f"{cluster.nodes[name].address} becomes the owner of {brief_ranges(slots)}",
                partial(cluster.link(cluster.nodes[name]).ask, "CLUSTER", "ADDSLOTS", *slots))
           for name, slots in given.items()),
-        *(Step(_describe(cluster, move), partial(_reassign, cluster, move, moves[:i])) for i, move in enumerate(moves)),
+        *(Step(_describe(cluster, move), partial(_reassign, cluster, moves, i)) for i, move in enumerate(moves)),
     ]
 
 
@@ -154,27 +154,29 @@ def _describe(cluster: Cluster, move: Reassignment) -> str:
     return text
 
 
-def _reassign(cluster: Cluster, move: Reassignment, earlier: Sequence[Reassignment]) -> None:
-    """Moves a replica. First waits for the copies that the server's plan has counted on: those that stay in its shard,
-    and before a swap those that were moved earlier."""
+def _reassign(cluster: Cluster, moves: Sequence[Reassignment], index: int) -> None:
+    """Makes one of the moves. The server's plan counts all running replicas as copies, so the move first waits for
+    those that stay behind. A swap ends only when both of its replicas are in sync."""
+    move = moves[index]
     if cluster.placement and move.reason != EXCHANGE and not move.node.is_standby:
-        moved = {other.node.id for other in earlier}
-        awaited = [node for shard in living_shards(cluster) for node in shard[1:] if node is not move.node and (
-            move.reason == SPREAD if node.id in moved else node.primary_id == move.node.primary_id)]
-        with closing(Link(cluster.asked or move.primary.address, cluster.access)) as link:
-            for node in awaited:
-                _await_sync(cluster, link, node)
+        moved = {other.node.id for other in moves[:index + 1]}
+        for node in (node for shard in living_shards(cluster) for node in shard[1:]):
+            if node.primary_id == move.node.primary_id and node.id not in moved:
+                _await_sync(cluster, node)
     replicate(cluster, move.node, move.primary.id)
+    if move.reason == EXCHANGE:
+        for half in moves[:index + 1]:
+            _await_sync(cluster, half.node)
 
 
-def _await_sync(cluster: Cluster, link: Link, node: Node) -> None:
+def _await_sync(cluster: Cluster, node: Node) -> None:
     """Waits until the topology has the replica in sync. A full sync may take any time while it runs."""
     def is_in_sync() -> bool:
         rows = map(named_fields, named_fields(link.ask("CLUSTER", "SITES"))["nodes"])
         return any(row["id"].decode() == node.id and row["in-sync"] for row in rows)
 
-    with closing(cluster.link(node)) as own:
+    with closing(cluster.link(node)) as link:
         while not is_in_sync():
             wait_until(f"{node.address} is in sync",
-                       lambda: is_in_sync() or "master_sync_in_progress:1" in own.text("INFO", "replication"))
+                       lambda: is_in_sync() or "master_sync_in_progress:1" in link.text("INFO", "replication"))
             time.sleep(0.1)

@@ -102,6 +102,7 @@ struct cluster_figures {
     uint64_t links_bytes;
     uint64_t unknown_messages; /* skipped: a later version's */
     bool has_other_config;     /* than most nodes */
+    bool has_unlinked_partner; /* link_trials.h */
     bool cannot_reconnect;     /* a stop is unsafe: link_trials.h */
     bool has_weakness;
     char weakness

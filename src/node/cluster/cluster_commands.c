@@ -11,6 +11,7 @@
 #include "node/cluster/cluster_scripts.h"
 #include "node/cluster/cluster_sites.h"
 #include "node/cluster/cluster_slot_stats.h"
+#include "node/cluster/member_options.h"
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
 #include "node/transactions/open_transactions.h"
@@ -230,8 +231,9 @@ static void links_command(struct session *session) {
 static void placement_command(struct session *session) {
     const struct cluster_seat *seat = seat_of(session);
     if (seat != NULL) {
-        cluster_placement_reply(seat->face.map, session->args + 2, session->args_count - 2,
-                                session->reply);
+        cluster_placement_reply(seat->face.map,
+                                member_options_read(seat->server->options).min_replicas,
+                                session->args + 2, session->args_count - 2, session->reply);
     }
 }
 
@@ -494,8 +496,8 @@ static const struct command cluster_subcommands[] = {
          "placement", -2, placement_command,
          "[IDLE node-id [IDLE node-id ...]] [DOWN node-id [DOWN node-id ...]]", "7.2.4",
          "Returns what each shard can survive, and the replica moves that would improve it."),
-     .flags = COMMAND_ADMIN | COMMAND_STALE,
-     .complexity = "O(N^2) where N is the number of cluster nodes", .tips = changing_tips},
+     .flags = COMMAND_STALE, .complexity = "O(N^2) where N is the number of cluster nodes",
+     .tips = changing_tips},
     {MAP_QUESTION("rebalance", 2, rebalance_command, "", "7.2.4",
                   "Returns the state of the balancer and its planned slot migrations."),
      .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = BY_SLOTS, .tips = changing_tips},

@@ -431,6 +431,7 @@ static void publish(struct cluster_member *part) {
     struct member_site_status sites;
     member_site_status_read(part->member, &sites);
     cluster_set_sites(part->seat, &sites);
+    atomic_store(&part->seat->stop_risk, (int)member_stop_risk(part->member));
     cluster_publish(part->seat, member_map(part->member), status.id.bytes);
 }
 
@@ -533,6 +534,22 @@ static void peers_show(struct cluster_member *part) {
 
 /* ---- what is told of the group ---- */
 
+/* Whether a partner (link_trials.h) is running, but only relays reach it. */
+static bool has_unlinked_partner(const struct cluster_member *part) {
+    const struct map *map = member_map(part->member);
+    const uint16_t myself = map_find(map, part->self.bytes);
+    for (uint16_t i = 0; myself != MAP_NOBODY && i < map->nodes_count; i++) {
+        struct raft_id id;
+        struct member_peer peer;
+        memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
+        if (link_trials_are_partners(map, myself, i) &&
+            member_peer_read(part->member, &id, &peer) && peer.is_relayed && !peer.is_linked) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Publishes the member's status for INFO and CLUSTER INFO. */
 static void figures_show(struct cluster_member *part) {
     struct member_status status;
@@ -554,6 +571,7 @@ static void figures_show(struct cluster_member *part) {
         .links_bytes = cluster_links_bytes(part->links),
         .unknown_messages = part->unknown_messages + status.unknown_messages,
         .has_other_config = status.has_other_config,
+        .has_unlinked_partner = has_unlinked_partner(part),
         .has_weakness = problem[0] != '\0' || weakness[0] != '\0',
     };
     if (!raft_id_is_none(&status.leader)) {

@@ -18,12 +18,13 @@ static void reply_node(struct reply *reply, const char *name, const struct map *
 }
 
 /* Writes what the shard survives once its running nodes are in sync. */
-static void reply_shard(struct reply *reply, const struct map *map,
-                        const struct planner_node *nodes, uint16_t shard) {
+static void reply_shard(struct reply *reply, const struct planner_view *view, uint16_t shard) {
+    const struct map *map = view->map;
     struct copies copies;
     copies_begin(&copies, map, shard);
+    copies.min_replicas = view->min_replicas;
     MAP_FOR_SHARD(map, shard, i) {
-        if (nodes[i].presence == PLANNER_PRESENT && !map_is_remote_copy(map, i)) {
+        if (view->nodes[i].presence == PLANNER_PRESENT && !map_is_remote_copy(map, i)) {
             copies_add(&copies, i);
         }
     }
@@ -36,12 +37,12 @@ static void reply_shard(struct reply *reply, const struct map *map,
     reply_node(reply, "weak-host", map, safety.weak_host);
 }
 
-static void reply_moves(struct reply *reply, const struct map *map,
-                        const struct planner_node *nodes) {
+static void reply_moves(struct reply *reply, const struct planner_view *view) {
+    const struct map *map = view->map;
     static const char *const reasons[] = {
         [PLANNER_FILLS] = "fill", [PLANNER_SPREADS] = "spread", [PLANNER_EXCHANGES] = "exchange"};
     struct planner_move moves[PLANNER_ADVICE_MAX];
-    const size_t count = planner_advise(map, nodes, moves);
+    const size_t count = planner_advise(view, moves);
     reply_array(reply, count);
     for (size_t i = 0; i < count; i++) {
         reply_map(reply, 3);
@@ -52,8 +53,8 @@ static void reply_moves(struct reply *reply, const struct map *map,
     }
 }
 
-void cluster_placement_reply(const struct map *map, const struct span *args, size_t count,
-                             struct reply *reply) {
+void cluster_placement_reply(const struct map *map, uint16_t min_replicas, const struct span *args,
+                             size_t count, struct reply *reply) {
     struct planner_node nodes[MAP_NODES_MAX] = {{.presence = PLANNER_PRESENT}};
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         nodes[i].presence = map->nodes[i].has_failed ? PLANNER_LOST : PLANNER_PRESENT;
@@ -74,12 +75,13 @@ void cluster_placement_reply(const struct map *map, const struct span *args, siz
             nodes[node].presence = PLANNER_LOST;
         }
     }
+    const struct planner_view view = {.map = map, .nodes = nodes, .min_replicas = min_replicas};
     reply_map(reply, 2);
     reply_bulk_string(reply, "shards");
     reply_array(reply, map->shards_count);
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        reply_shard(reply, map, nodes, shard);
+        reply_shard(reply, &view, shard);
     }
     reply_bulk_string(reply, "moves");
-    reply_moves(reply, map, nodes);
+    reply_moves(reply, &view);
 }

@@ -7,7 +7,7 @@
 #include "core/cluster/map/map.h"
 
 /* Replies to the command. `args` are its arguments after the subcommand. */
-void cluster_placement_reply(const struct map *map, const struct span *args, size_t count,
-                             struct reply *reply);
+void cluster_placement_reply(const struct map *map, uint16_t min_replicas, const struct span *args,
+                             size_t count, struct reply *reply);
 
 #endif

@@ -42,6 +42,7 @@ struct link_trials {
     uint64_t tls_version;
     struct list peers;
     int64_t next_ms;
+    bool has_unlinked_partner;
     size_t rejecting; /* peers with a warning, as of the last selection */
 
     struct trial_peer *peer; /* of the running trial, or NULL */
@@ -151,6 +152,12 @@ static enum outcome reject(struct link_trials *trials, struct span reason) {
     return OUTCOME_REJECTED;
 }
 
+/* Classifies a failure to connect. Only between partners does nothing else show it. */
+static enum outcome take_unreachable(struct link_trials *trials) {
+    return trials->peer->is_partner ? reject(trials, span_of_string("the port is unreachable"))
+                                    : OUTCOME_UNKNOWN;
+}
+
 /* Starts to connect, with the transport that the real link would use. */
 static enum outcome begin_stage(struct link_trials *trials, enum stage stage) {
     const struct credentials *own = &trials->credentials;
@@ -177,7 +184,8 @@ static enum outcome begin_stage(struct link_trials *trials, enum stage stage) {
     if (plan.port == 0) {
         return reject(trials, span_of_string("the peer accepts only TLS"));
     }
-    return node_dial_begin(&trials->dial, &plan) == NULL ? OUTCOME_PENDING : OUTCOME_UNKNOWN;
+    return node_dial_begin(&trials->dial, &plan) == NULL ? OUTCOME_PENDING
+                                                         : take_unreachable(trials);
 }
 
 /* Queues the first request. The bus gets no proof, which would make the peer replace its link. */
@@ -219,12 +227,12 @@ static enum outcome take_close(struct link_trials *trials) {
 static enum outcome continue_stage(struct link_trials *trials) {
     struct stream *stream = &trials->stream;
     if (trials->seat->now_ms >= trials->deadline_ms) {
-        return OUTCOME_UNKNOWN;
+        return stream_is_open(stream) ? OUTCOME_UNKNOWN : take_unreachable(trials);
     }
     if (!stream_is_open(stream)) {
         const char *failure = node_dial_poll(&trials->dial);
         if (!stream_is_open(stream)) {
-            return failure == NULL ? OUTCOME_PENDING : OUTCOME_UNKNOWN;
+            return failure == NULL ? OUTCOME_PENDING : take_unreachable(trials);
         }
         if (trials->credentials.is_confined && !network_peer_is_local(stream->transport.fd)) {
             return reject(trials, span_of_string("no cluster-secret is set"));
@@ -264,19 +272,26 @@ static void finish(struct link_trials *trials, enum outcome outcome) {
     } else if (outcome == OUTCOME_REJECTED && peer->rejections == REJECTIONS_TO_WARN) {
         log_warning(TITLE
                     ": after a restart or failover, this node would fail to open %s. Check the "
-                    "certificates, TLS options, cluster-secret and masterauth of both nodes.",
+                    "certificates, TLS options, cluster-secret and masterauth of both nodes, "
+                    "and the network between them.",
                     peer->reason);
     }
 }
 
 /* ---- scheduling ---- */
 
+bool link_trials_are_partners(const struct map *map, uint16_t node, uint16_t other) {
+    return node != other && map->nodes[node].shard == map->nodes[other].shard &&
+           !map_is_primary(map, node) && !map_is_primary(map, other) &&
+           map->nodes[node].is_in_sync && map->nodes[other].is_in_sync;
+}
+
 /* Schedules the trials that changes require, and selects a due peer, if there is one. A rejection
  * is confirmed first, so that the warning does not wait for all peers of a large cluster. */
 static void select_peer(struct link_trials *trials) {
     const bool has_changed = refresh_credentials(trials);
     int64_t first_ms = INT64_MAX;
-    trials->rejecting = 0;
+    trials->rejecting = trials->has_unlinked_partner;
     mutex_lock(&trials->seat->mutex);
     const struct map *map = trials->seat->peers_map;
     LIST_FOR_EACH(at, &trials->peers) {
@@ -288,6 +303,10 @@ static void select_peer(struct link_trials *trials) {
         if (has_changed ||
             (is_in_shard != peer->is_in_shard && trials->credentials.can_hide_failure)) {
             schedule(trials, peer, SETTLE_MS);
+        }
+        peer->is_partner = is_member && link_trials_are_partners(map, self, node);
+        if (peer->is_partner) {
+            schedule(trials, peer, RETRY_MS);
         }
         peer->owes_request |= has_changed;
         peer->is_in_shard = is_in_shard;
@@ -364,19 +383,23 @@ void link_trials_remove(struct link_trials *trials, struct trial_peer *peer) {
     list_remove(&peer->list);
 }
 
-void link_trials_report(const struct link_trials *trials, struct cluster_figures *figures) {
-    size_t count = 0;
+void link_trials_report(struct link_trials *trials, struct cluster_figures *figures) {
+    trials->has_unlinked_partner = figures->has_unlinked_partner;
+    size_t count = figures->has_unlinked_partner;
+    const char *reason = "a link to another replica of its shard (only relays reach that node)";
     LIST_FOR_EACH(at, &trials->peers) {
         const struct trial_peer *peer = LIST_ENTRY(at, struct trial_peer, list);
-        figures->cannot_reconnect |=
-            peer->rejections >= REJECTIONS_TO_WARN || (peer->is_in_shard && peer->is_rejected);
+        figures->cannot_reconnect |= peer->is_in_shard && peer->is_rejected;
         if (peer->rejections >= REJECTIONS_TO_WARN && count++ == 0) {
-            const size_t used = strlen(figures->weakness);
-            snprintf(figures->weakness + used, sizeof(figures->weakness) - used,
-                     "%s" TITLE ": after a restart or failover, this node would fail to open %s.",
-                     used == 0 ? "" : WEAKNESS_SEPARATOR, peer->reason);
-            figures->has_weakness = true;
+            reason = peer->reason;
         }
+    }
+    if (count > 0) {
+        const size_t used = strlen(figures->weakness);
+        snprintf(figures->weakness + used, sizeof(figures->weakness) - used,
+                 "%s" TITLE ": after a restart or failover, this node would fail to open %s.",
+                 used == 0 ? "" : WEAKNESS_SEPARATOR, reason);
+        figures->has_weakness = figures->cannot_reconnect = true;
     }
     const size_t used = strlen(figures->weaknesses);
     snprintf(figures->weaknesses + used, sizeof(figures->weaknesses) - used,

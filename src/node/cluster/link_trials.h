@@ -11,10 +11,13 @@
  *     there is no TLS, and nodes need no password.
  *  2. When its credentials change or expire, a node tries all peers and asks them to try it.
  *  3. Two rejections in a row raise the health warning cannot_reconnect. A successful trial or the
- *     end of the link clears it. An unreachable or busy peer changes nothing.
+ *     end of the link clears it. A busy peer changes nothing.
  *  4. One trial runs at a time, and at most one starts in each LINK_TRIALS_PERIOD_MS.
  *  5. A node is not stoppable while it has the warning, or while a third node rejects a peer of its
  *     shard. The node could not return, or the rest of the shard could not fail over.
+ *  6. Two in-sync replicas of a shard are partners: they need a link only after a failover. So they
+ *     try each other every ten seconds, and an unreachable port or a broken bus link counts as a
+ *     rejection.
  *
  * Thread: the cluster's, except where noted.
  */
@@ -23,6 +26,7 @@
 
 #include "base/list.h"
 #include "base/span.h"
+#include "core/cluster/map/map.h"
 #include "core/cluster/raft/raft_id.h"
 
 #include <stdint.h>
@@ -41,6 +45,7 @@ struct trial_peer {
     struct raft_id id;
     bool owes_request; /* the peer has yet to be asked for a trial */
     bool is_in_shard;
+    bool is_partner;
     bool is_rejecting;       /* the peer counts in link_trials.rejecting */
     bool is_rejected;        /* the peer reports that a third node rejects it */
     bool knows_of_rejection; /* this node has reported the same to the peer */
@@ -64,9 +69,11 @@ const char *link_trials_take_ping(const struct link_trials *trials, struct trial
 void link_trials_receive_ping(const struct link_trials *trials, struct trial_peer *peer,
                               struct span body);
 
+/* Whether two nodes are partners, as in rule 6. */
+bool link_trials_are_partners(const struct map *map, uint16_t node, uint16_t other);
 /* Continues or starts a trial. Call after each run of the loop. */
 void link_trials_step(struct link_trials *trials);
 /* Appends cannot_reconnect to the health warnings, and sets the flag of rule 5. */
-void link_trials_report(const struct link_trials *trials, struct cluster_figures *figures);
+void link_trials_report(struct link_trials *trials, struct cluster_figures *figures);
 
 #endif

@@ -26,6 +26,9 @@ struct member_settings member_options_read(const struct options *options) {
         .node_timeout_ms = (uint64_t)cluster->node_timeout_ms,
         .voters = small(cluster->voters),
         .quorum = small(quorum < 1 ? 1 : quorum),
+        .min_replicas = options->worker.min_replicas_max_lag == 0
+                            ? 0
+                            : small(options->worker.min_replicas_to_write),
         .no_failover = cluster->replica_no_failover,
         .migrates_replicas = cluster->allow_replica_migration,
         .migration_barrier = small(cluster->migration_barrier),

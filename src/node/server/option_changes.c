@@ -356,6 +356,8 @@ void option_changes_register(struct server *server) {
         {"latency-monitor-threshold", change_workers},
         {"latency-tracking", change_workers},
         {"write-quorum", change_workers},
+        {"min-replicas-to-write", change_cluster},
+        {"min-replicas-max-lag", change_cluster},
         {"cluster-node-timeout", change_node_timeout},
         {"cluster-voters", change_cluster},
         {"cluster-secret", change_cluster},

@@ -150,6 +150,7 @@ struct member_settings {
     uint64_t node_timeout_ms; /* cluster-node-timeout, if somebody has set it, else 0. See below. */
     uint16_t voters;          /* cluster-voters: 3, 5 or 7; 0: as many as can be */
     uint16_t quorum;          /* write-quorum */
+    uint16_t min_replicas;    /* min-replicas-to-write, if it is in effect */
     bool no_failover;         /* cluster-replica-no-failover */
     bool migrates_replicas;   /* cluster-allow-replica-migration */
     uint16_t migration_barrier;

@@ -50,6 +50,7 @@ struct member_node *member_node_get(struct member *member, const struct raft_id 
     if (known != NULL) {
         return known;
     }
+    ASSERT(member->nodes != NULL);
     ASSERT(member->node_count < MEMBER_PEERS_MAX);
     member->nodes[member->node_count] = (struct member_node){.id = *id};
     member->hooks->node_added(&member->nodes[member->node_count]);

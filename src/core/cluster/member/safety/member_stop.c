@@ -75,6 +75,7 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
     struct copies working;
     copies_begin(&others, map, shard);
     copies_begin(&working, map, shard);
+    working.min_replicas = member->plan.settings.min_replicas;
     MEMBER_FOR_MATES(member, i) {
         if (!map_is_remote_copy(map, i)) {
             copies_add(&others, i);

@@ -10,6 +10,7 @@ void copies_begin(struct copies *copies, const struct map *map, uint16_t shard) 
     ASSERT(shard < map->shards_count);
     copies->map = map;
     copies->shard = shard;
+    copies->min_replicas = 0;
     copies->count = 0;
 }
 
@@ -69,9 +70,9 @@ struct shard_safety shard_safety_of(const struct copies *copies) {
                               copies->map->nodes[zones.node].facts.zone[0] != '\0' &&
                               would_stop(copies->count, zones.most, shard->quorum);
     struct shard_safety safety = {
-        .has_quorum = copies->count > 0 && copies->count >= shard->quorum,
+        .has_quorum = copies->count > copies->min_replicas && copies->count >= shard->quorum,
         .is_redundant = copies->count > 1,
-        .has_spare_copy = copies->count > 1 && copies->count > shard->quorum,
+        .has_spare_copy = copies->count > copies->min_replicas + 1 && copies->count > shard->quorum,
         .weak_zone = is_zone_weak ? zones.node : MAP_NOBODY,
         .weak_host = would_stop(copies->count, hosts.most, shard->quorum) ? hosts.node : MAP_NOBODY,
         .zones = zones.places,

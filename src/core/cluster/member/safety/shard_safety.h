@@ -15,6 +15,7 @@
 struct copies {
     const struct map *map;
     uint16_t shard;
+    uint16_t min_replicas; /* min-replicas-to-write, which the topology lacks; 0 unless it is set */
     uint16_t count;
     uint16_t nodes[MAP_NODES_MAX];
 };

@@ -4,6 +4,8 @@
 #include "core/cluster/member/decisions/placement/planner.h"
 #include "tests/unit/core/cluster/map/maps.h"
 
+static uint16_t min_replicas;
+
 static void add_node(char name, const char *ip, const char *zone) {
     struct map_change change = maps_node_add(name);
     snprintf(change.facts.ip, sizeof(change.facts.ip), "%s", ip);
@@ -47,8 +49,12 @@ static char name_of(uint16_t node) {
  * its changes. */
 static struct buffer plan_of(uint16_t donor, const struct planner_node *seen, uint64_t waited_ms) {
     struct planner planner = {.calm_since_ms = 0};
-    struct planner_view view = {
-        .map = maps.map, .nodes = seen, .now_ms = 1, .donor = donor, .may_swap = true};
+    struct planner_view view = {.map = maps.map,
+                                .nodes = seen,
+                                .now_ms = 1,
+                                .donor = donor,
+                                .min_replicas = min_replicas,
+                                .may_swap = true};
     struct buffer changes = BUFFER_EMPTY;
     struct buffer note = BUFFER_EMPTY;
     for (int i = 0; i < 2 && changes.length == 0; i++, view.now_ms += waited_ms) {
@@ -313,10 +319,14 @@ START_TEST(a_swap_needs_two_copies_the_quorum_and_consent) {
     struct planner_move moves[PLANNER_ADVICE_MAX];
     form("1122", 2, 1);
     ck_assert_str_eq(next_move(fine, MINUTE_MS), "--");
-    ck_assert_uint_eq(planner_advise(maps.map, fine, moves), 2);
+    ck_assert_uint_eq(planner_advise(&(struct planner_view){.map = maps.map, .nodes = fine}, moves),
+                      2);
     form("112233", 3, 3);
     ck_assert_str_eq(next_move(fine, MINUTE_MS), "--");
     form("112233", 3, 2);
+    min_replicas = 2;
+    ck_assert_str_eq(next_move(fine, MINUTE_MS), "--");
+    min_replicas = 0;
     const struct planner_node obstacles[][6] = {
         {[0].barrier = 2},        {[3].barrier = PLANNER_PINNED}, {[1].barrier = PLANNER_PINNED},
         {[1].is_doubtful = true}, {[1].memory_mib = 100},         {[2].presence = PLANNER_ABSENT},

@@ -135,6 +135,7 @@ static struct planner_view observe(struct member *member, struct planner_node *n
                                  .nodes = nodes,
                                  .now_ms = member->now_ms,
                                  .donor = MAP_NOBODY,
+                                 .min_replicas = member->plan.settings.min_replicas,
                                  .evens_out = member_balance_is_auto(member),
                                  .may_swap =
                                      member_features(member).known_by_group >= FEATURES_AGING};

@@ -154,17 +154,17 @@ static void pretend(struct map *map, struct planner_move move) {
     map_lookup_renew(map);
 }
 
-size_t planner_advise(const struct map *map, const struct planner_node *nodes,
+size_t planner_advise(const struct planner_view *view,
                       struct planner_move moves[PLANNER_ADVICE_MAX]) {
+    const struct map *map = view->map;
     if (map->sites.is_switching) {
         return 0;
     }
     struct map *copy = map_copy(map);
     for (uint16_t i = 0; i < map->nodes_count; i++) {
-        copy->nodes[i].has_failed |= nodes[i].presence != PLANNER_PRESENT;
+        copy->nodes[i].has_failed |= view->nodes[i].presence != PLANNER_PRESENT;
     }
-    struct layout layout = {.view = &(struct planner_view){.map = copy, .nodes = nodes},
-                            .map = copy};
+    struct layout layout = {.view = view, .map = copy};
     size_t count = 0;
     for (unsigned other = 0; other <= map_has_standby(map); other++) {
         layout_enter_site(&layout, map->sites.home ^ other);

@@ -48,11 +48,12 @@ struct planner_view {
     const struct map *map;
     const struct planner_node *nodes;
     uint64_t now_ms;
-    uint16_t donor;    /* the shard whose primary is planning; MAP_NOBODY for the leader */
-    bool evens_out;    /* cluster-rebalance auto */
-    bool may_swap;     /* every node's version can finish a swap */
-    bool expects_more; /* further peers are about to join */
-    bool has_voters;   /* enough nodes vote to survive the loss of one */
+    uint16_t donor;        /* the shard whose primary is planning; MAP_NOBODY for the leader */
+    uint16_t min_replicas; /* this node's min-replicas-to-write, which all nodes should share */
+    bool evens_out;        /* cluster-rebalance auto */
+    bool may_swap;         /* every node's version can finish a swap */
+    bool expects_more;     /* further peers are about to join */
+    bool has_voters;       /* enough nodes vote to survive the loss of one */
 };
 
 /* What the planner remembers. Zeroed at first, and after a pause in planning. */
@@ -92,7 +93,7 @@ struct planner_move {
 
 /* Lists the moves for tarn-cluster heal, and returns their number. Nothing waits, running replicas
  * count as in sync, and a swap may briefly take a shard below its quorum. */
-size_t planner_advise(const struct map *map, const struct planner_node *nodes,
+size_t planner_advise(const struct planner_view *view,
                       struct planner_move moves[PLANNER_ADVICE_MAX]);
 
 /* Returns the primary that a node follows, with its replicas, after it has given away its last
