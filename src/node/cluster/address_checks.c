@@ -150,13 +150,15 @@ static void end_stage(struct address_checks *checks, bool is_reached) {
     hang_up(checks);
     checks->stage = STAGE_IDLE;
     checks->schedule->due_ms = UINT64_MAX;
-    if (stage == STAGE_NAME && !is_reached) {
+    if (stage == STAGE_ADDRESS_AGAIN && !is_reached) {
+        send_correction(checks);
+    }
+    /* A correction is repeated for a while, because a node that is still joining ignores it. */
+    if (!is_reached && (stage == STAGE_NAME || checks->schedule->failures <= RETRY_DOUBLINGS_MAX)) {
         const unsigned failures = checks->schedule->failures++;
         checks->schedule->due_ms =
             checks->now_ms +
             (RETRY_MS << (failures < RETRY_DOUBLINGS_MAX ? failures : RETRY_DOUBLINGS_MAX));
-    } else if (!is_reached) {
-        send_correction(checks);
     }
 }
 
