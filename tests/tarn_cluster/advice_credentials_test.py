@@ -73,7 +73,7 @@ class Credentials(advice.Scenarios):
         node = self.create_with_tls()[2]
         node.ask("CONFIG", "SET", "cluster-announce-port", port_pick())
         self.await_failures(0, 1, 0)
-        self.await_stoppable(503, 503, 200)
+        self.await_stoppable(503, 200, 200)
 
     def test_check_reports_that_min_replicas_needs_every_node(self) -> None:
         self.create_with_tls("min-replicas-to-write 2")

@@ -306,7 +306,8 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
         if not copies:
             yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica", more)
             continue
-        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 == _needed_copies(primary):
+        is_open = stage_of(int((primary.options or {}).get(COUNT_OPTION, 0))) == Stage.OPEN
+        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 >= primary.quorum and is_open:
             yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} needs all of its {len(copies) + 1} "
                           "nodes for write-quorum or min-replicas-to-write, so it would reject writes with any of them down", more)
         if not safety.has_successor and primary.id not in incomplete:
@@ -317,11 +318,6 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
             yield Finding(Trouble.COPIES_TOGETHER,
                           f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
                           cluster.suggest("heal") if primary.id in changed else f"start a node outside {where}, then run: {add}")
-
-
-def _needed_copies(primary: Node) -> int:
-    """Returns the number of nodes without which the shard rejects writes."""
-    return max(primary.quorum, 1 + int((primary.options or {}).get(COUNT_OPTION, 0)))
 
 
 def _only_place(cluster: Cluster, primary: Node, safety: Safety) -> str:

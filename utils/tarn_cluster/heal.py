@@ -14,7 +14,7 @@ from .link import Address, DatabaseLink, Link, NodeError, Refusal
 from .members import replicate, wait_until
 from .move import set_slots, spread_with_keys
 from .node import Node, brief_ranges, count_text, database_keys, named_fields, own_row, parse_info, read_peers
-from .placement import EXCHANGE, FILL, Reassignment, reassignments
+from .placement import EXCHANGE, FILL, Reassignment, Safety, reassignments, safety_of
 
 Slots = Dict[str, List[int]]    # by the ID of a node
 
@@ -149,7 +149,7 @@ def _describe(cluster: Cluster, move: Reassignment) -> str:
     if move.reason == FILL:
         return text
     text += ", to spread the shards across hosts and zones"
-    if any(shard[0].id == move.node.primary_id and len(shard) <= shard[0].quorum for shard in living_shards(cluster)):
+    if not safety_of(cluster).get(move.node.primary_id, Safety("", "")).has_spare_copy:
         text += ". Warning: its shard will reject writes until the new replica has all data"
     return text
 
@@ -164,7 +164,7 @@ def _reassign(cluster: Cluster, moves: Sequence[Reassignment], index: int) -> No
             if node.primary_id == move.node.primary_id and node.id not in moved:
                 _await_sync(cluster, node)
     replicate(cluster, move.node, move.primary.id)
-    if move.reason == EXCHANGE:
+    if cluster.placement and move.reason != FILL and all(later.reason != EXCHANGE for later in moves[index + 1:index + 2]):
         for half in moves[:index + 1]:
             _await_sync(cluster, half.node)
 
@@ -175,8 +175,8 @@ def _await_sync(cluster: Cluster, node: Node) -> None:
         rows = map(named_fields, named_fields(link.ask("CLUSTER", "SITES"))["nodes"])
         return any(row["id"].decode() == node.id and row["in-sync"] for row in rows)
 
-    with closing(cluster.link(node)) as link:
+    with closing(Link(cluster.asked or node.address, cluster.access)) as link, closing(cluster.link(node)) as own:
         while not is_in_sync():
             wait_until(f"{node.address} is in sync",
-                       lambda: is_in_sync() or "master_sync_in_progress:1" in link.text("INFO", "replication"))
+                       lambda: is_in_sync() or "master_sync_in_progress:1" in own.text("INFO", "replication"))
             time.sleep(0.1)

@@ -12,6 +12,7 @@
 #define CONNECT_MS 1000
 #define RETRY_MS UINT64_C(1000)
 #define RETRY_DOUBLINGS_MAX 5
+#define CORRECTIONS_MAX 7
 
 enum stage { STAGE_IDLE, STAGE_ADDRESS, STAGE_NAME, STAGE_ADDRESS_AGAIN };
 enum outcome { OUTCOME_PENDING, OUTCOME_REACHED, OUTCOME_FAILED };
@@ -21,6 +22,7 @@ struct schedule {
     uint64_t hash; /* of the ID and facts of the node to which the rest applies */
     uint64_t due_ms;
     unsigned failures;
+    unsigned corrections;
 };
 
 struct address_checks {
@@ -154,7 +156,7 @@ static void end_stage(struct address_checks *checks, bool is_reached) {
         send_correction(checks);
     }
     /* A correction is repeated for a while, because a node that is still joining ignores it. */
-    if (!is_reached && (stage == STAGE_NAME || checks->schedule->failures <= RETRY_DOUBLINGS_MAX)) {
+    if (!is_reached && (stage == STAGE_NAME || ++checks->schedule->corrections < CORRECTIONS_MAX)) {
         const unsigned failures = checks->schedule->failures++;
         checks->schedule->due_ms =
             checks->now_ms +

@@ -20,6 +20,8 @@
 /* Finds changes that no peer announces, such as those on a node of an earlier version. */
 #define REPEAT_MS ((int64_t)3600 * 1000)
 #define REJECTIONS_TO_WARN 2
+/* After a restart, relays can reach a node before its link has been dialed again. */
+#define UNLINKED_MS 3000
 /* utils/tarn_cluster/findings.py recognizes this title. */
 #define TITLE "New connections between nodes fail"
 
@@ -42,8 +44,9 @@ struct link_trials {
     uint64_t tls_version;
     struct list peers;
     int64_t next_ms;
-    bool has_unlinked_partner;
-    size_t rejecting; /* peers with a warning, as of the last selection */
+    bool has_unlinked_partner; /* for UNLINKED_MS or longer */
+    int64_t all_linked_ms;     /* when it last had none */
+    size_t rejecting;          /* peers with a warning, as of the last selection */
 
     struct trial_peer *peer; /* of the running trial, or NULL */
     struct map_facts facts;  /* of that peer */
@@ -142,6 +145,7 @@ static void schedule(const struct link_trials *trials, struct trial_peer *peer, 
 
 /* Records why the current stage was rejected. */
 static enum outcome reject(struct link_trials *trials, struct span reason) {
+    trials->peer->is_unreachable = false;
     snprintf(trials->peer->reason, sizeof(trials->peer->reason), "%s to %s:%u (%.*s)",
              trials->stage == STAGE_BUS ? "the cluster bus link" : "a replication link",
              map_facts_host(&trials->facts), trials->port, (int)reason.length, reason.bytes);
@@ -153,9 +157,13 @@ static enum outcome reject(struct link_trials *trials, struct span reason) {
 }
 
 /* Classifies a failure to connect. Only between partners does nothing else show it. */
-static enum outcome take_unreachable(struct link_trials *trials) {
-    return trials->peer->is_partner ? reject(trials, span_of_string("the port is unreachable"))
-                                    : OUTCOME_UNKNOWN;
+static enum outcome take_unreachable(struct link_trials *trials, const char *failure) {
+    if (!trials->peer->is_partner) {
+        return OUTCOME_UNKNOWN;
+    }
+    reject(trials, span_of_string(failure));
+    trials->peer->is_unreachable = true;
+    return OUTCOME_REJECTED;
 }
 
 /* Starts to connect, with the transport that the real link would use. */
@@ -184,8 +192,8 @@ static enum outcome begin_stage(struct link_trials *trials, enum stage stage) {
     if (plan.port == 0) {
         return reject(trials, span_of_string("the peer accepts only TLS"));
     }
-    return node_dial_begin(&trials->dial, &plan) == NULL ? OUTCOME_PENDING
-                                                         : take_unreachable(trials);
+    const char *failure = node_dial_begin(&trials->dial, &plan);
+    return failure == NULL ? OUTCOME_PENDING : take_unreachable(trials, failure);
 }
 
 /* Queues the first request. The bus gets no proof, which would make the peer replace its link. */
@@ -227,12 +235,12 @@ static enum outcome take_close(struct link_trials *trials) {
 static enum outcome continue_stage(struct link_trials *trials) {
     struct stream *stream = &trials->stream;
     if (trials->seat->now_ms >= trials->deadline_ms) {
-        return stream_is_open(stream) ? OUTCOME_UNKNOWN : take_unreachable(trials);
+        return stream_is_open(stream) ? OUTCOME_UNKNOWN : take_unreachable(trials, "timed out");
     }
     if (!stream_is_open(stream)) {
         const char *failure = node_dial_poll(&trials->dial);
         if (!stream_is_open(stream)) {
-            return failure == NULL ? OUTCOME_PENDING : take_unreachable(trials);
+            return failure == NULL ? OUTCOME_PENDING : take_unreachable(trials, failure);
         }
         if (trials->credentials.is_confined && !network_peer_is_local(stream->transport.fd)) {
             return reject(trials, span_of_string("no cluster-secret is set"));
@@ -307,6 +315,8 @@ static void select_peer(struct link_trials *trials) {
         peer->is_partner = is_member && link_trials_are_partners(map, self, node);
         if (peer->is_partner) {
             schedule(trials, peer, RETRY_MS);
+        } else if (peer->is_unreachable) {
+            peer->rejections = 0;
         }
         peer->owes_request |= has_changed;
         peer->is_in_shard = is_in_shard;
@@ -384,13 +394,18 @@ void link_trials_remove(struct link_trials *trials, struct trial_peer *peer) {
 }
 
 void link_trials_report(struct link_trials *trials, struct cluster_figures *figures) {
-    trials->has_unlinked_partner = figures->has_unlinked_partner;
-    size_t count = figures->has_unlinked_partner;
+    if (!figures->has_unlinked_partner) {
+        trials->all_linked_ms = trials->seat->now_ms;
+    }
+    trials->has_unlinked_partner = trials->seat->now_ms - trials->all_linked_ms >= UNLINKED_MS;
+    size_t count = trials->has_unlinked_partner;
     const char *reason = "a link to another replica of its shard (only relays reach that node)";
     LIST_FOR_EACH(at, &trials->peers) {
         const struct trial_peer *peer = LIST_ENTRY(at, struct trial_peer, list);
         figures->cannot_reconnect |= peer->is_in_shard && peer->is_rejected;
-        if (peer->rejections >= REJECTIONS_TO_WARN && count++ == 0) {
+        if (peer->rejections >= REJECTIONS_TO_WARN) {
+            figures->cannot_reconnect |= !peer->is_unreachable;
+            count++;
             reason = peer->reason;
         }
     }
@@ -399,7 +414,7 @@ void link_trials_report(struct link_trials *trials, struct cluster_figures *figu
         snprintf(figures->weakness + used, sizeof(figures->weakness) - used,
                  "%s" TITLE ": after a restart or failover, this node would fail to open %s.",
                  used == 0 ? "" : WEAKNESS_SEPARATOR, reason);
-        figures->has_weakness = figures->cannot_reconnect = true;
+        figures->has_weakness = true;
     }
     const size_t used = strlen(figures->weaknesses);
     snprintf(figures->weaknesses + used, sizeof(figures->weaknesses) - used,

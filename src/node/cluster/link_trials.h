@@ -16,8 +16,8 @@
  *  5. A node is not stoppable while it has the warning, or while a third node rejects a peer of its
  *     shard. The node could not return, or the rest of the shard could not fail over.
  *  6. Two in-sync replicas of a shard are partners: they need a link only after a failover. So they
- *     try each other every ten seconds, and an unreachable port or a broken bus link counts as a
- *     rejection.
+ *     try each other every ten seconds, and an unreachable port counts as a rejection. A lasting
+ *     loss of their bus link also raises the warning. Both partners stay stoppable.
  *
  * Thread: the cluster's, except where noted.
  */
@@ -46,6 +46,7 @@ struct trial_peer {
     bool owes_request; /* the peer has yet to be asked for a trial */
     bool is_in_shard;
     bool is_partner;
+    bool is_unreachable;     /* the last rejection was a failure to connect */
     bool is_rejecting;       /* the peer counts in link_trials.rejecting */
     bool is_rejected;        /* the peer reports that a third node rejects it */
     bool knows_of_rejection; /* this node has reported the same to the peer */

@@ -43,7 +43,9 @@ struct member_node {
     bool is_heard;                     /* in this group; then: */
     uint64_t heard_ms;
     struct member_pulse pulse;
-    bool is_pulse_stale; /* it is older than the link, so it may come from an earlier process */
+    bool is_pulse_stale;   /* it is older than the link, so it may come from an earlier process */
+    uint64_t started_ms;   /* when its process was first heard */
+    uint64_t missed_until; /* the WAL offset that shows that this process replicates; 0: reached */
     struct member_count census; /* what the leader told of it */
     uint64_t census_ms;
     struct profile *profile;        /* owned; NULL: the node has sent none */

@@ -5,6 +5,8 @@
 /* A new leader, or a node that did not run for a while, gives those that it has not heard so many
  * heartbeats. */
 #define GRACE_BEATS 4
+/* Writes have resumed this long after a node has returned. */
+#define RETURN_MS 500
 /* A node gets the census every so many heartbeats, or less often if a heartbeat would take it to
  * more nodes than this. A census grows with the cluster, and so the leader's bytes only grow as
  * that, too. */
@@ -22,11 +24,26 @@ void member_detector_run(struct member *member) {
     member->ran_ms = member->now_ms;
 }
 
+/* Follows a restarted node until it has the writes that were made shortly after its return. */
+static void note_catching_up(const struct member *member, struct member_node *node,
+                             const struct member_pulse *pulse) {
+    if (!raft_id_equal(&node->pulse.start, &pulse->start)) {
+        node->started_ms = member->now_ms;
+        node->missed_until = UINT64_MAX;
+    }
+    if (member->now_ms - node->started_ms >= RETURN_MS) {
+        const uint64_t own = member->replication.position;
+        const uint64_t mark = own < node->missed_until ? own : node->missed_until;
+        node->missed_until = pulse->position < mark ? mark : 0;
+    }
+}
+
 void member_pulse_note(struct member *member, struct member_node *node,
                        const struct member_pulse *pulse) {
     node->is_heard = true;
     node->is_dead = false;
     node->heard_ms = member->now_ms;
+    note_catching_up(member, node, pulse);
     node->pulse = *pulse;
     node->is_pulse_stale = false;
     if ((pulse->flags & MEMBER_PULSE_STOPS) == 0) {

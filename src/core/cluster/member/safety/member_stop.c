@@ -24,12 +24,14 @@ static bool is_working(const struct member *member, const struct map_node *node)
            !peer.is_suspected && !peer.is_loading;
 }
 
-/* Whether another node of this shard is in sync, will stay, and can write if this one can. Only the
- * nodes of a shard always hear of each other's shutdown. */
+/* Whether another node of this shard is in sync, will stay, and can write if this one can. After a
+ * quick restart, a node is still in the in-sync set before it replicates again. Only the nodes of a
+ * shard always hear of each other's shutdown. */
 static bool has_copy(const struct member *member, const struct map_node *node) {
     const struct raft_id id = id_of(node);
     const struct member_node *seen = member_node_find(member, &id);
     return node->is_in_sync && is_working(member, node) && seen->stops_ms == 0 &&
+           !seen->is_pulse_stale && seen->missed_until == 0 &&
            (member_disk_of(seen) == MEMBER_DISK_WRITES ||
             member->replication.disk != MEMBER_DISK_WRITES);
 }

@@ -5,6 +5,7 @@
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/observation/member_observation.h"
 
 /* Heartbeats between two repeated hellos. */
 #define REPEAT_BEATS 10
@@ -45,8 +46,8 @@ static enum raft_entry_kind kind_at(const struct member *member, uint64_t index,
     return index > log->base_index ? raft_log_entry(log, index)->kind : fallback;
 }
 
-/* Fills in the timeline's term and voters. A leader counts only once this node has applied an entry
- * of its term, which proves that both have one history. */
+/* Fills in the timeline's term and voters. A leader counts only while it is heard, and once this
+ * node has applied an entry of its term, which proves that both have one history. */
 static void describe_term(const struct member *member, struct timeline *timeline) {
     const struct raft_status status = status_of(member);
     const struct raft_log *log = raft_log_of(raft_member_raft(member->log));
@@ -57,7 +58,7 @@ static void describe_term(const struct member *member, struct timeline *timeline
                             term == timeline->term;) {
         timeline->term_index--;
     }
-    if (!raft_id_is_none(&status.leader) && timeline->term == status.term) {
+    if (timeline->term == status.term && member_hears_voters(member)) {
         timeline->voters = (uint8_t)raft_config_voters(status.config);
     }
 }
