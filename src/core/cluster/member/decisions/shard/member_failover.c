@@ -175,6 +175,12 @@ static void look_at(struct member *member, struct election *election, uint16_t i
                (node->pulse.flags & MEMBER_PULSE_LOADING) == 0) {
         election->awaited += !member_disk_hangs(node);
         election->is_contradicted |= (node->pulse.flags & MEMBER_PULSE_HEARS_PRIMARY) != 0;
+    } else if (!is_of_epoch(election, node) &&
+               !member_is_silent(member, node, member->timing.silent_ms)) {
+        /* A new leader has yet to hear this node. A primary that has restarted may have an old WAL,
+         * so its report must not decide the election first. */
+        const uint16_t primary = election->map->shards[election->shard].primary;
+        election->awaited += has_reported(member, election, member_node_at(member, primary));
     }
 }
 
