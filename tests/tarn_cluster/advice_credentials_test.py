@@ -77,7 +77,7 @@ class Credentials(advice.Scenarios):
 
     def test_check_reports_that_min_replicas_needs_every_node(self) -> None:
         self.create_with_tls("min-replicas-to-write 2")
-        self.assertIn("needs all of its 3 nodes", self.tool("check", "--node", self.machines[0], status=1))
+        self.assertIn("Stopping one stops writes", eventually(lambda: self.tool("check", "--node", self.machines[0])))
 
     @covers(Trouble.CANNOT_RECONNECT, nodes=1)
     def the_password_changes_without_masterauth(self) -> None:

@@ -137,7 +137,6 @@ class Shards(advice.Scenarios):
         said = self.follow("permanently lost")
         self.assertIn(f"Promote {left}", said)
         self.assertNotRegex(said, "majority|Lower")
-        self.follow(kind=Trouble.QUORUM_NEEDS_ALL)
 
     @covers(Trouble.SHARD_DOWN, nodes=4)
     def the_only_copy_is_out_of_sync(self) -> None:
@@ -192,7 +191,6 @@ class Shards(advice.Scenarios):
         self.assertIn("Lower write-quorum from 3 to 2", said)
         self.write("two")
         self.regrow(said)
-        self.follow(kind=Trouble.QUORUM_NEEDS_ALL)
 
     @covers(Trouble.NO_QUORUM, nodes=4)
     def another_shard_has_a_replica_to_spare(self) -> None:
@@ -200,8 +198,6 @@ class Shards(advice.Scenarios):
         self.tool("add", self.start(), "--as-replica-of", nodes[0], "--node", nodes[0], "--yes")
         nodes[3].kill()
         self.assertNotIn("Lower", self.follow("permanently lost"))
-        for _ in range(2):
-            self.follow(kind=Trouble.QUORUM_NEEDS_ALL)
 
 
 class Nodes(advice.Scenarios):

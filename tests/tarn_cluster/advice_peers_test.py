@@ -215,6 +215,12 @@ class Peers(advice.Scenarios):
             self.advice("permanently lost")
             self.assertRegex(self.tool("recover", "--node", left, "--yes", status=69), "not finished.*\n.*reset write-quorum")
 
+    @covers(Trouble.QUORUM_NEEDS_ALL, nodes=1)
+    def a_replica_is_in_the_wrong_shard(self) -> None:
+        nodes = self.form(6)
+        nodes[1].ask("CLUSTER", "REPLICATE", nodes[3].row().id)
+        self.follow("heal")
+
     def test_a_spare_gets_no_slots_until_it_is_part_of_a_shard(self) -> None:
         primary, _, lost = self.form(3)
         first, *others = self.list_peers(4)

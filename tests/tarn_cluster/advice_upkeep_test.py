@@ -108,11 +108,6 @@ class Redundancy(advice.Scenarios):
         self.create_in_zones("aab")
         self.follow("third zone")
 
-    @covers(Trouble.QUORUM_NEEDS_ALL)
-    def the_quorum_needs_every_node(self) -> None:
-        self.create(3, "write-quorum 3")
-        self.follow()
-
     @covers(Trouble.NO_SUCCESSOR)
     def no_replica_may_take_over(self) -> None:
         self.create(3, "cluster-replica-no-failover yes")

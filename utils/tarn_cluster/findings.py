@@ -63,6 +63,15 @@ def growth_notes(cluster: Cluster) -> List[str]:
     return notes
 
 
+def quorum_notes(cluster: Cluster) -> List[str]:
+    """Names the shards that need every node for writes. The operator may have chosen that, so it is no failure."""
+    safeties = safety_of(cluster) if cluster.placement else {}
+    primaries = [shard[0].address for shard in living_shards(cluster)
+                 if safeties and len(shard) > 1 and not safeties[shard[0].id].has_spare_copy]
+    return [f"Note: the shard of {named(primaries)} needs all of its running nodes for write-quorum or "
+            "min-replicas-to-write. Stopping one stops writes."] if primaries else []
+
+
 def unsharded_notes(cluster: Cluster) -> List[str]:
     """Says that additional shards stay empty, if no database is sharded."""
     if cluster.sharded_databases != frozenset() or len(cluster.shards) < 2:
@@ -302,14 +311,13 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
     for primary, *copies in living_shards(cluster):
         safety = safeties[primary.id]
         add = cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address)
-        more = cluster.suggest("heal") if primary.id in filled else _start_peers(cluster) or add
         if not copies:
-            yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica", more)
+            yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica",
+                          cluster.suggest("heal") if primary.id in filled else _start_peers(cluster) or add)
             continue
-        is_open = stage_of(int((primary.options or {}).get(COUNT_OPTION, 0))) == Stage.OPEN
-        if not safety.has_spare_copy and primary.id not in incomplete and len(copies) + 1 >= primary.quorum and is_open:
-            yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} needs all of its {len(copies) + 1} "
-                          "nodes for write-quorum or min-replicas-to-write, so it would reject writes with any of them down", more)
+        if not safety.has_spare_copy and primary.id in filled:
+            yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} has fewer nodes than cluster-copies, "
+                          "and would reject writes with one more down", cluster.suggest("heal"))
         if not safety.has_successor and primary.id not in incomplete:
             yield Finding(Trouble.NO_SUCCESSOR, f"all replicas of {primary.address} have cluster-replica-no-failover, "
                           "so none would take over automatically", suggest(

@@ -230,9 +230,19 @@ class RecoveryRun(Run):
             owner = self._rows(node).get(self._owner(guide, shard).id)
             return bool(owner and owner.slots)
         wait_until(f"{node.address} has joined the cluster", has_joined)
-        primary_id = self._owner(node, shard).id
-        if self._rows(node)[node.id].primary_id != primary_id:
-            self._ask(node, "CLUSTER", "REPLICATE", primary_id)
+
+        def follows() -> bool:
+            """Tries again if the shard has just failed over, as it does in an unfinished switchover."""
+            primary_id = self._owner(node, shard).id
+            try:
+                if self._rows(node)[node.id].primary_id != primary_id:
+                    self._ask(node, "CLUSTER", "REPLICATE", primary_id)
+            except RefusedError as error:
+                if "only replicate a master" not in str(error):
+                    raise
+                return False
+            return True
+        wait_until(f"{node.address} is a replica", follows)
         if node is shard.members[0]:
             self._promote(node, shard)
             wait_until(f"{guide.address} knows the new primary", lambda: self._owner(guide, shard).id != shard.primary.id)
