@@ -1,5 +1,6 @@
 #include "core/cluster/member/safety/member_stop.h"
 
+#include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/shard_safety.h"
@@ -31,7 +32,7 @@ static bool has_copy(const struct member *member, const struct map_node *node) {
     const struct raft_id id = id_of(node);
     const struct member_node *seen = member_node_find(member, &id);
     return node->is_in_sync && is_working(member, node) && seen->stops_ms == 0 &&
-           !seen->is_pulse_stale && seen->missed_until == 0 &&
+           member_reaches(seen) && !seen->is_pulse_stale && seen->missed_until == 0 &&
            (member_disk_of(seen) == MEMBER_DISK_WRITES ||
             member->replication.disk != MEMBER_DISK_WRITES);
 }
