@@ -66,4 +66,4 @@ def _own_safety(shard: List[Node]) -> Safety:
     close = closeness([node.place for node in shard], shard[0].quorum)
     zones, hosts = Counter(node.zone for node in shard), Counter(node.address.host for node in shard)
     return Safety(zones.most_common(1)[0][0] if close >= 4 else "",
-                  hosts.most_common(1)[0][0] if close % 4 and len(zones) == 1 else "")
+                  hosts.most_common(1)[0][0] if close % 4 and len(zones) == 1 else "", len(shard) > shard[0].quorum)
