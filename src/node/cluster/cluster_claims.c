@@ -7,6 +7,7 @@
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/decisions/placement/planner.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/member_options.h"
 #include "node/config/parts.h"
 
 #include <time.h>
@@ -132,7 +133,8 @@ static bool has_visible_keys(const struct keyspace *keyspace) {
  * joined. */
 static void follow_new_owner(struct cluster_seat *seat) {
     const struct map *map = seat->face.map;
-    uint16_t owner = planner_new_primary(map, seat->face.myself, &seat->owned);
+    uint16_t owner = planner_new_primary(map, seat->face.myself, &seat->owned,
+                                         member_options_read(seat->server->options).min_replicas);
     struct slot_set arriving = {.bits = {0}};
     map_add_arriving_slots(map, map->nodes[seat->face.myself].shard, &arriving);
     if (owner == MAP_NOBODY || !slot_set_is_empty(&arriving) ||

@@ -21,8 +21,7 @@ static void reply_node(struct reply *reply, const char *name, const struct map *
 static void reply_shard(struct reply *reply, const struct planner_view *view, uint16_t shard) {
     const struct map *map = view->map;
     struct copies copies;
-    copies_begin(&copies, map, shard);
-    copies.min_replicas = view->min_replicas;
+    copies_begin(&copies, map, shard, view->min_replicas);
     MAP_FOR_SHARD(map, shard, i) {
         if (view->nodes[i].presence == PLANNER_PRESENT && !map_is_remote_copy(map, i)) {
             copies_add(&copies, i);

@@ -6,6 +6,7 @@
 #include "core/cluster/member/member.h"
 #include "core/cluster/member/safety/shard_safety.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/member_options.h"
 #include "node/config/process.h"
 #include "node/replication/following/replica.h"
 #include "node/server/cold_setup.h"
@@ -252,8 +253,11 @@ static bool change_site(void *context, struct buffer *error) {
     const struct cluster *cluster = server->node.cluster;
     char name[MAP_SITE_BYTES];
     map_site_name_set(name, span_of_string(server->options->cluster.site));
+    const uint16_t min_replicas = member_options_read(server->options).min_replicas;
     const char *objection =
-        cluster == NULL ? NULL : shard_safety_site_objection(cluster->map, cluster->myself, name);
+        cluster == NULL
+            ? NULL
+            : shard_safety_site_objection(cluster->map, cluster->myself, name, min_replicas);
     if (objection != NULL) {
         buffer_append_string(error, objection);
         return false;

@@ -5,8 +5,6 @@
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/shard_safety.h"
 
-/* A smaller cluster has one voter, which transfers its vote at shutdown. */
-#define MAJORITY_NODES_MIN 3
 /* Longer than the planner's delay for a surplus replica. */
 #define SURPLUS_WAIT_MS 70000
 
@@ -76,9 +74,8 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
     }
     struct copies others;
     struct copies working;
-    copies_begin(&others, map, shard);
-    copies_begin(&working, map, shard);
-    working.min_replicas = member->plan.settings.min_replicas;
+    copies_begin(&others, map, shard, member->plan.settings.min_replicas);
+    copies_begin(&working, map, shard, member->plan.settings.min_replicas);
     MEMBER_FOR_MATES(member, i) {
         if (!map_is_remote_copy(map, i)) {
             copies_add(&others, i);
@@ -130,7 +127,7 @@ enum stop_risk member_stop_risk(const struct member *member) {
         return STOP_RISK_UNKNOWN;
     }
     const bool is_vote_needed = member_votes_with(member) > 0 &&
-                                map_site_nodes(map, map->nodes[me].site) >= MAJORITY_NODES_MIN &&
+                                map_site_nodes(map, map->nodes[me].site) >= SAFE_VOTERS_MIN &&
                                 !has_majority_without(member, me, member_votes_with(member));
     return is_vote_needed ? STOP_RISK_MAJORITY : STOP_RISK_NONE;
 }

@@ -3,14 +3,12 @@
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/placement.h"
 
-/* A smaller site has only one voter. */
-#define FAILOVER_NODES_MIN 3
-
-void copies_begin(struct copies *copies, const struct map *map, uint16_t shard) {
+void copies_begin(struct copies *copies, const struct map *map, uint16_t shard,
+                  uint16_t min_replicas) {
     ASSERT(shard < map->shards_count);
     copies->map = map;
     copies->shard = shard;
-    copies->min_replicas = 0;
+    copies->min_replicas = min_replicas;
     copies->count = 0;
 }
 
@@ -25,12 +23,19 @@ static bool is_one_host(const struct map_facts *a, const struct map_facts *b) {
     return placement_is_one_host(a, b) && (!are_named || placement_is_one_zone(a, b));
 }
 
-/* The shard goes on without any one of so many copies, but not without so many at once. Behind a
- * write quorum W, W must be left for writes, and all but W - 1 for a failover. */
-static bool would_stop(uint32_t copies, uint32_t lost, uint32_t quorum) {
-    uint32_t needed = quorum > 1 && quorum <= copies ? copies - quorum + 1 : 1;
-    needed = quorum > needed ? quorum : needed;
-    return lost == copies || (copies > needed && copies - lost < needed);
+/* Whether `needed` copies remain after the loss of any one, but not after the loss of `lost`. */
+static bool falls_below(uint32_t count, uint32_t lost, uint32_t needed) {
+    return count > needed && count - lost < needed;
+}
+
+/* Whether losing so many copies at once stops the shard. With a write quorum W, writes need W
+ * copies, and a failover needs all but W - 1. Writes also need min-replicas-to-write. */
+static bool would_stop(const struct copies *copies, uint32_t lost) {
+    const uint32_t count = copies->count;
+    const uint32_t quorum = copies->map->shards[copies->shard].quorum;
+    const uint32_t reports = quorum > 1 && quorum <= count ? count - quorum + 1 : 1;
+    return lost == count || falls_below(count, lost, quorum > reports ? quorum : reports) ||
+           falls_below(count, lost, copies->min_replicas + 1U);
 }
 
 /* How copies are spread over zones, or over hosts. */
@@ -68,13 +73,13 @@ struct shard_safety shard_safety_of(const struct copies *copies) {
     const struct spread hosts = spread_of(copies, is_one_host);
     const bool is_zone_weak = zones.node != MAP_NOBODY &&
                               copies->map->nodes[zones.node].facts.zone[0] != '\0' &&
-                              would_stop(copies->count, zones.most, shard->quorum);
+                              would_stop(copies, zones.most);
     struct shard_safety safety = {
         .has_quorum = copies->count > copies->min_replicas && copies->count >= shard->quorum,
         .is_redundant = copies->count > 1,
         .has_spare_copy = copies->count > copies->min_replicas + 1 && copies->count > shard->quorum,
         .weak_zone = is_zone_weak ? zones.node : MAP_NOBODY,
-        .weak_host = would_stop(copies->count, hosts.most, shard->quorum) ? hosts.node : MAP_NOBODY,
+        .weak_host = would_stop(copies, hosts.most) ? hosts.node : MAP_NOBODY,
         .zones = zones.places,
         .hosts = hosts.places,
     };
@@ -85,7 +90,8 @@ struct shard_safety shard_safety_of(const struct copies *copies) {
     return safety;
 }
 
-const char *shard_safety_site_objection(const struct map *map, uint16_t node, const char *name) {
+const char *shard_safety_site_objection(const struct map *map, uint16_t node, const char *name,
+                                        uint16_t min_replicas) {
     const struct map_node *place = &map->nodes[node];
     if (name[0] == '\0' || map_site_is_kept(map, node, name) || map_is_standby(map, node)) {
         return NULL;
@@ -97,14 +103,14 @@ const char *shard_safety_site_objection(const struct map *map, uint16_t node, co
     }
     const struct map_shard *shard = &map->shards[place->shard];
     struct copies rest;
-    copies_begin(&rest, map, place->shard);
+    copies_begin(&rest, map, place->shard, min_replicas);
     MAP_FOR_SHARD(map, place->shard, i) {
         if (i != node && map->nodes[i].is_in_sync && map_same_site(map, i, node)) {
             copies_add(&rest, i);
         }
     }
     const bool is_needed = map_is_primary(map, node) || !shard_safety_of(&rest).has_spare_copy ||
-                           map_site_nodes(map, place->site) <= FAILOVER_NODES_MIN;
+                           map_site_nodes(map, place->site) <= SAFE_VOTERS_MIN;
     return shard->slots > 0 && is_needed
                ? "a site cannot be renamed, and the home site needs this node for failover"
                : NULL;

@@ -11,17 +11,24 @@
 
 #include "core/cluster/map/map.h"
 
+/* The fewest voters that survive the loss of one. A site with fewer nodes has a single voter. */
+#define SAFE_VOTERS_MIN 3U
+/* Per shard. A single standby node cannot be promoted during a full sync. */
+#define STANDBY_NODES_MIN 2U
+
 /* Nodes that have the data of a shard, or that would have it. */
 struct copies {
     const struct map *map;
     uint16_t shard;
-    uint16_t min_replicas; /* min-replicas-to-write, which the topology lacks; 0 unless it is set */
+    uint16_t min_replicas;
     uint16_t count;
     uint16_t nodes[MAP_NODES_MAX];
 };
 
-/* Starts an empty list. */
-void copies_begin(struct copies *copies, const struct map *map, uint16_t shard);
+/* Starts an empty list. `min_replicas` is this node's min-replicas-to-write, which the topology
+ * lacks. */
+void copies_begin(struct copies *copies, const struct map *map, uint16_t shard,
+                  uint16_t min_replicas);
 void copies_add(struct copies *copies, uint16_t node);
 
 struct shard_safety {
@@ -39,6 +46,7 @@ struct shard_safety shard_safety_of(const struct copies *copies);
 
 /* Returns why a member must not take this cluster-site, or NULL. A new name moves only that member,
  * to the standby site. The proposer checks this, because all versions must apply a change alike. */
-const char *shard_safety_site_objection(const struct map *map, uint16_t node, const char *name);
+const char *shard_safety_site_objection(const struct map *map, uint16_t node, const char *name,
+                                        uint16_t min_replicas);
 
 #endif

@@ -7,10 +7,6 @@
 
 #include <stdio.h>
 
-/* With fewer, one of them decides alone. */
-#define VOTERS_LEAST 3
-/* Per shard. A single standby node cannot be promoted during a full sync. */
-#define STANDBY_NODES_MIN 2
 /* The default of log-segment-size. */
 #define DISK_LOG_BYTES ((uint64_t)64 << 20)
 #define DISK_ENOUGH_PARTS 10
@@ -44,9 +40,10 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
                              "the loss of acknowledged writes",
                              "its slots are unavailable until it returns. If it is permanently "
                              "lost, run tarn-cluster recover"},
-    [WEAKNESS_NO_QUORUM] = {"no_quorum", "The write quorum cannot be reached",
-                            "clients of this shard get NOQUORUM errors. Start the missing "
-                            "replicas. If they are permanently lost, run tarn-cluster recover"},
+    [WEAKNESS_NO_QUORUM] =
+        {"no_quorum", "The write quorum cannot be reached",
+         "clients of this shard get NOQUORUM or NOREPLICAS errors. Start the missing "
+         "replicas. If they are permanently lost, run tarn-cluster recover"},
     [WEAKNESS_DISK_FULL] = {"disk_full",
                             "The disk is full, or the append-only log has reached log-size-max",
                             "an affected primary rejects writes, and an affected replica falls "
@@ -167,8 +164,10 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
     if (view->nodes[place->primary].is_away) {
         return;
     }
+    /* move-from-redis disables writes on purpose, with a value that no shard can meet. */
+    const uint16_t min_replicas = view->min_replicas < MAP_NODES_MAX ? view->min_replicas : 0;
     struct copies copies;
-    copies_begin(&copies, map, shard);
+    copies_begin(&copies, map, shard, min_replicas);
     MAP_FOR_SHARD(map, shard, i) {
         if (map->nodes[i].is_in_sync && !view->nodes[i].is_away) {
             copies_add(&copies, i);
@@ -176,11 +175,14 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
     }
     const struct shard_safety safety = shard_safety_of(&copies);
     if (!safety.has_quorum) {
+        const bool lacks_quorum = copies.count < place->quorum;
         struct weakness *weakness = add_shard(found, WEAKNESS_NO_QUORUM, map, shard);
         size_t length = weakness == NULL ? 0 : strlen(weakness->name);
         if (weakness != NULL) {
             snprintf(weakness->name + length, sizeof(weakness->name) - length,
-                     " has %u of %u members", copies.count, place->quorum);
+                     " has %u of %u members%s", copies.count,
+                     lacks_quorum ? place->quorum : min_replicas + 1U,
+                     lacks_quorum ? "" : " for min-replicas-to-write");
         }
     }
     if (!safety.is_redundant) {
@@ -356,7 +358,7 @@ void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
         find_half_moved(view->map, found);
     }
     bool has_zones = has_several_zones(view->map);
-    if (view->voters >= VOTERS_LEAST) {
+    if (view->voters >= SAFE_VOTERS_MIN) {
         find_voters(view, has_zones, found);
     } else if (!view->awaits_peers) {
         add(found, WEAKNESS_FEW_VOTERS);

@@ -79,7 +79,8 @@ struct weakness_view {
     const struct map *map;             /* NULL: none has come yet */
     const struct weakness_node *nodes; /* of the map, in its order */
     size_t voters;
-    bool awaits_peers; /* cluster-peers has not formed the cluster yet */
+    uint16_t min_replicas; /* this node's min-replicas-to-write */
+    bool awaits_peers;     /* cluster-peers has not formed the cluster yet */
     bool has_leader;
     bool is_standby;        /* this node is in the standby site */
     bool awaits_other_site; /* elections wait for the other site after a restart */

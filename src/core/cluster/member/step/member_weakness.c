@@ -56,6 +56,9 @@ static void find(struct member *member, struct weaknesses *found) {
         .map = map,
         .nodes = nodes,
         .voters = status.voters,
+        /* A value that only this node has says nothing about the shards. */
+        .min_replicas =
+            member_self(member)->verdict.has_other_options ? 0 : member->plan.settings.min_replicas,
         .awaits_peers = status.peers_state == MEMBER_PEERS_WAITING,
         .has_leader = !raft_id_is_none(&status.leader),
         .is_standby = me < count && map_is_standby(map, me),

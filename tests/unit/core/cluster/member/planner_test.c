@@ -169,16 +169,16 @@ START_TEST(an_emptied_primary_follows_who_has_got_its_slots_if_they_stand_apart)
     own('b', 1);
     own('c', 2);
     own('d', 3);
-    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given)), 'b');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given, 0)), 'b');
     slot_set_clear(&given);
     slot_set_add(&given, 3);
-    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given)), 'b');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given, 0)), 'b');
     replicate('a', 'b'); /* so c has fewer copies, and e is in zone 1, too */
     add_node('e', "10.0.0.9", "1");
-    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('e'), &given)), 'c');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('e'), &given, 0)), 'c');
     slot_set_clear(&given);
     slot_set_add(&given, 9);
-    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('e'), &given)), '-');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('e'), &given, 0)), '-');
 }
 END_TEST
 
@@ -191,7 +191,7 @@ START_TEST(where_all_stand_on_one_host_the_receiver_of_the_slots_is_followed) {
     own('b', 1);
     own('c', 2);
     own('d', 3);
-    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given)), 'd');
+    ck_assert_int_eq(name_of(planner_new_primary(maps.map, maps_find('a'), &given, 0)), 'd');
 }
 END_TEST
 

@@ -1,5 +1,7 @@
 /* What a cluster could not survive, as INFO and the log tell it. Maps:
  * tests/unit/core/cluster/map/maps.h. */
+#include "core/cluster/map/map_sites.h"
+#include "core/cluster/member/safety/shard_safety.h"
 #include "core/cluster/member/safety/weakness.h"
 #include "tests/unit/core/cluster/map/maps.h"
 
@@ -166,6 +168,24 @@ START_TEST(two_of_three_copies_in_one_zone_matter_if_there_is_a_write_quorum) {
     replicate('e', 'a');
     view = view_of();
     expect(&view, "");
+}
+END_TEST
+
+START_TEST(min_replicas_to_write_counts_like_a_write_quorum) {
+    fill();
+    add_node('c', "10.0.0.3", "west");
+    replicate('c', 'a');
+    struct weakness_view view = view_of();
+    view.min_replicas = 1;
+    expect(&view, "The loss of one zone would stop a shard");
+    view.min_replicas = 3;
+    expect(&view, "The write quorum cannot be reached (10.0.0.1:6379 has 3 of 4 members for min-");
+    view.min_replicas = UINT16_MAX;
+    expect(&view, "");
+    add_node('d', "10.0.0.4", "north");
+    map_site_name_set(maps.map->sites.names[0], span_of_string("home"));
+    ck_assert_ptr_null(shard_safety_site_objection(maps.map, maps_find('c'), "far", 0));
+    ck_assert_ptr_nonnull(shard_safety_site_objection(maps.map, maps_find('c'), "far", 1));
 }
 END_TEST
 
@@ -436,6 +456,7 @@ int main(void) {
         a_cluster_whose_nodes_all_name_one_zone_is_judged_by_its_hosts,
         a_majority_of_the_voters_in_one_of_several_zones_is_named,
         two_of_three_copies_in_one_zone_matter_if_there_is_a_write_quorum,
+        min_replicas_to_write_counts_like_a_write_quorum,
         a_write_quorum_out_of_reach_tells_how_many_members_are_there,
         disks_that_keep_nothing_are_named,
         a_disk_is_low_without_room_for_the_data_and_a_file_of_the_log,

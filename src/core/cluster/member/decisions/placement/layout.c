@@ -37,8 +37,7 @@ struct headcount layout_count(const struct layout *layout, uint16_t shard) {
 static struct shard_safety judge(const struct layout *layout, struct variant variant,
                                  bool (*counts)(const struct layout *, uint16_t)) {
     struct copies copies;
-    copies_begin(&copies, layout->map, variant.shard);
-    copies.min_replicas = layout->view->min_replicas;
+    copies_begin(&copies, layout->map, variant.shard, layout->view->min_replicas);
     MAP_FOR_SHARD(layout->map, variant.shard, i) {
         if (i != variant.without && counts(layout, i)) {
             copies_add(&copies, i);

@@ -3,8 +3,6 @@
 
 #include <stdlib.h>
 
-/* A single standby node cannot be promoted during a full sync. */
-#define STANDBY_NODES_MIN 2U
 /* A claim is overdue after this multiple of its delay. The best donor has then failed to act,
  * because it runs an earlier version, sees the nodes differently, or cannot finish a swap. */
 #define OVERDUE_FACTOR 2

@@ -88,7 +88,7 @@ static uint16_t farthest_spare(const struct layout *layout, const uint16_t *memb
 uint16_t layout_best_spare(const struct layout *layout, uint16_t shard) {
     ASSERT(layout->spare_count > 0);
     struct copies copies;
-    copies_begin(&copies, layout->map, shard);
+    copies_begin(&copies, layout->map, shard, layout->view->min_replicas);
     MAP_FOR_SHARD(layout->map, shard, i) {
         if (layout->map->nodes[i].site == layout->site &&
             !layout->map->nodes[i].listing.is_replaced &&

@@ -4,12 +4,11 @@
 #include "core/cluster/member/decisions/balance/member_balance.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/shard_safety.h"
 #include "core/store/features.h"
 
 /* Spares wait this long for the rest of their list, which allows a better spread over zones. */
 #define GATHER_MS 10000
-/* The smallest number of voters that survives a loss. */
-#define VOTERS_MIN 3
 /* Each plan compares all shards, so a primary skips a heartbeat for each so many nodes. */
 #define NODES_PER_BEAT 100U
 
@@ -191,8 +190,8 @@ static void lead(struct member *member) {
         member->placement->standby_down_ms = member->now_ms;
     }
     view.expects_more = is_incomplete && member->now_ms - member->placement->grown_ms < GATHER_MS;
-    view.has_voters =
-        site_nodes[map->sites.home] < VOTERS_MIN || member_votes_with(member) >= VOTERS_MIN;
+    view.has_voters = site_nodes[map->sites.home] < SAFE_VOTERS_MIN ||
+                      member_votes_with(member) >= SAFE_VOTERS_MIN;
     struct buffer changes = BUFFER_EMPTY;
     if (has_work) {
         plan(member, &view, &changes);

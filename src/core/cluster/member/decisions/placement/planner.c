@@ -192,7 +192,8 @@ size_t planner_advise(const struct planner_view *view,
 
 /* ---- a primary without slots ---- */
 
-uint16_t planner_new_primary(const struct map *map, uint16_t node, const struct slot_set *given) {
+uint16_t planner_new_primary(const struct map *map, uint16_t node, const struct slot_set *given,
+                             uint16_t min_replicas) {
     bool is_receiver[MAP_NODES_MAX] = {false};
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         if (map->slots[slot].owner != MAP_NOBODY && slot_set_has(given, slot)) {
@@ -207,7 +208,7 @@ uint16_t planner_new_primary(const struct map *map, uint16_t node, const struct 
             continue;
         }
         struct copies copies;
-        copies_begin(&copies, map, shard);
+        copies_begin(&copies, map, shard, min_replicas);
         for (uint16_t i = 0; i < map->nodes_count; i++) {
             const uint16_t from = map->nodes[i].shard;
             if ((from == shard || from == map->nodes[node].shard) && !map->nodes[i].has_failed &&

@@ -99,6 +99,7 @@ size_t planner_advise(const struct planner_view *view,
 /* Returns the primary that a node follows, with its replicas, after it has given away its last
  * slots. That is a receiver of `given`, unless another shard would then be safer. Returns
  * MAP_NOBODY if no shard has received any. */
-uint16_t planner_new_primary(const struct map *map, uint16_t node, const struct slot_set *given);
+uint16_t planner_new_primary(const struct map *map, uint16_t node, const struct slot_set *given,
+                             uint16_t min_replicas);
 
 #endif

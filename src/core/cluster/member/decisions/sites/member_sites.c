@@ -185,7 +185,8 @@ static void propose_name(struct member *member, uint16_t me) {
         member_features_propose(member, FEATURES_SITES);
         return;
     }
-    const char *objection = shard_safety_site_objection(map, me, name);
+    const char *objection =
+        shard_safety_site_objection(map, me, name, member->plan.settings.min_replicas);
     if (objection != NULL) {
         propose_name_done(member, map->index, objection);
         return;
