@@ -87,6 +87,7 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
     """All that can be mended without moving slots."""
     given = free_slots(cluster)
     moves = reassignments(cluster, set(given))
+    safeties = safety_of(cluster)
     return [
         *(Step(f"{cluster.nodes[name].address} clears the stale migration state of slots {brief_ranges(slots)}",
                partial(set_slots, cluster.link(cluster.nodes[name]), cluster.nodes[name], slots, "STABLE"))
@@ -94,7 +95,7 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
         *(Step(f"{cluster.nodes[name].address} becomes the owner of {brief_ranges(slots)}",
                partial(cluster.link(cluster.nodes[name]).ask, "CLUSTER", "ADDSLOTS", *slots))
           for name, slots in given.items()),
-        *(Step(_describe(cluster, move), partial(_reassign, cluster, moves, i)) for i, move in enumerate(moves)),
+        *(Step(_describe(move, safeties), partial(_reassign, cluster, moves, i)) for i, move in enumerate(moves)),
     ]
 
 
@@ -143,13 +144,13 @@ def free_slots(cluster: Cluster) -> Slots:
     return given
 
 
-def _describe(cluster: Cluster, move: Reassignment) -> str:
+def _describe(move: Reassignment, safeties: Dict[str, Safety]) -> str:
     """Returns the text of a step, with a warning if the node's shard needs it for its quorum."""
     text = f"{move.node.address} becomes a replica of {move.primary.address}"
     if move.reason == FILL:
         return text
     text += ", to spread the shards across hosts and zones"
-    if not safety_of(cluster).get(move.node.primary_id, Safety("", "")).has_spare_copy:
+    if not safeties.get(move.node.primary_id, Safety("", "")).has_spare_copy:
         text += ". Warning: its shard will reject writes until the new replica has all data"
     return text
 
@@ -165,7 +166,7 @@ def _reassign(cluster: Cluster, moves: Sequence[Reassignment], index: int) -> No
                 _await_sync(cluster, node)
     replicate(cluster, move.node, move.primary.id)
     if cluster.placement and move.reason != FILL and all(later.reason != EXCHANGE for later in moves[index + 1:index + 2]):
-        for half in moves[:index + 1]:
+        for half in (moves[index - 1], move) if move.reason == EXCHANGE else (move,):
             _await_sync(cluster, half.node)
 
 

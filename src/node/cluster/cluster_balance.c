@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/cluster/member/decisions/balance/member_balance.h"
+#include "node/cluster/reply_fields.h"
 #include "node/config/parts.h"
 #include "node/worker/slots/slot_load.h"
 
@@ -103,16 +104,6 @@ static const char *const state_names[BALANCE_STATES] = {
     [BALANCE_IS_SUGGESTED] = "suggested",
     [BALANCE_IS_MOVING] = "moving",
 };
-
-static void reply_text_field(struct reply *reply, const char *name, const char *text) {
-    reply_bulk_string(reply, name);
-    reply_bulk_string(reply, text);
-}
-
-static void reply_number_field(struct reply *reply, const char *name, uint64_t number) {
-    reply_bulk_string(reply, name);
-    reply_integer(reply, (int64_t)number);
-}
 
 /* The ranges are pairs of numbers, as in CLUSTER SHARDS, and as the commands that move slots take
  * them. */

@@ -3,18 +3,13 @@
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/decisions/placement/planner.h"
 #include "core/cluster/member/safety/shard_safety.h"
-
-static void reply_flag(struct reply *reply, const char *name, bool flag) {
-    reply_bulk_string(reply, name);
-    reply_integer(reply, flag);
-}
+#include "node/cluster/reply_fields.h"
 
 /* Writes a field with the node's ID, or with an empty string for MAP_NOBODY. */
 static void reply_node(struct reply *reply, const char *name, const struct map *map,
                        uint16_t node) {
     char id[MAP_ID_TEXT_BYTES];
-    reply_bulk_string(reply, name);
-    reply_bulk_string(reply, node == MAP_NOBODY ? "" : map_id_format(id, map->nodes[node].id));
+    reply_text_field(reply, name, node == MAP_NOBODY ? "" : map_id_format(id, map->nodes[node].id));
 }
 
 /* Writes what the shard survives once its running nodes are in sync. */
@@ -30,8 +25,8 @@ static void reply_shard(struct reply *reply, const struct planner_view *view, ui
     const struct shard_safety safety = shard_safety_of(&copies);
     reply_map(reply, 5);
     reply_node(reply, "primary", map, map->shards[shard].primary);
-    reply_flag(reply, "spare-copy", safety.has_spare_copy);
-    reply_flag(reply, "successor", safety.has_successor);
+    reply_number_field(reply, "spare-copy", safety.has_spare_copy);
+    reply_number_field(reply, "successor", safety.has_successor);
     reply_node(reply, "weak-zone", map, safety.weak_zone);
     reply_node(reply, "weak-host", map, safety.weak_host);
 }
@@ -47,8 +42,7 @@ static void reply_moves(struct reply *reply, const struct planner_view *view) {
         reply_map(reply, 3);
         reply_node(reply, "node", map, moves[i].node);
         reply_node(reply, "primary", map, moves[i].primary);
-        reply_bulk_string(reply, "reason");
-        reply_bulk_string(reply, reasons[moves[i].reason]);
+        reply_text_field(reply, "reason", reasons[moves[i].reason]);
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include "core/cluster/map/map_sites.h"
 #include "node/cluster/cluster_plans.h"
+#include "node/cluster/reply_fields.h"
 #include "node/config/parts.h"
 
 /* Plans a switchover to the named site. */
@@ -37,16 +38,6 @@ void plan_site(struct cluster_plan *plan, const struct span *args, uint32_t args
     } else {
         *plan->wish = (struct cluster_wish){.kind = CLUSTER_WISH_PROMOTE, .is_forced = is_forced};
     }
-}
-
-static void reply_text_field(struct reply *reply, const char *name, const char *text) {
-    reply_bulk_string(reply, name);
-    reply_bulk_string(reply, text);
-}
-
-static void reply_number_field(struct reply *reply, const char *name, uint64_t number) {
-    reply_bulk_string(reply, name);
-    reply_integer(reply, (int64_t)number);
 }
 
 void cluster_sites_reply(const struct map *map, struct reply *reply) {

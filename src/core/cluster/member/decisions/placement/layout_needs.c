@@ -92,14 +92,16 @@ static size_t list_needs(const struct layout *layout, bool replaces_lost, struct
     const struct map *map = layout->map;
     const uint32_t slotless_rank = layout->site == map->sites.home ? 2 * MAP_NODES_MAX : 1;
     const uint64_t turn = layout->view->donor == MAP_NOBODY ? 0 : layout->view->donor + 1U;
+    struct headcount counts[MAP_NODES_MAX];
     uint32_t running_max = 0;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        running_max = larger(running_max, layout_count(layout, shard).running);
+        counts[shard] = layout_count(layout, shard);
+        running_max = larger(running_max, counts[shard].running);
     }
     size_t length = 0;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         const struct map_node *primary = &map->nodes[map->shards[shard].primary];
-        const struct headcount count = layout_count(layout, shard);
+        const struct headcount count = counts[shard];
         const bool has_slots = map->shards[shard].slots > 0;
         /* A node that CLUSTER MEET has just added may be about to declare itself a spare. */
         const bool is_placed =
@@ -154,11 +156,12 @@ static size_t list_offers(const struct layout *layout, struct offer *offers) {
         const struct variant rest = {layout->map->nodes[i].shard, MAP_NOBODY, i};
         if (layout_is_movable(layout, i) &&
             (layout->map->shards[rest.shard].slots > 0 || !layout_is_advice(layout))) {
-            offers[count++] =
-                (struct offer){.node = i,
-                               .cost = added_cost(layout, rest),
-                               .running = layout_count(layout, rest.shard).running,
-                               .weakens_donor = !layout_safety(layout, rest).has_spare_copy};
+            const struct shard_safety now = layout_safety(layout, variant_of(rest.shard));
+            const struct shard_safety then = layout_safety(layout, rest);
+            offers[count++] = (struct offer){.node = i,
+                                             .cost = layout_cost(then) - layout_cost(now),
+                                             .running = layout_count(layout, rest.shard).running,
+                                             .weakens_donor = !then.has_spare_copy};
         }
     }
     return count;

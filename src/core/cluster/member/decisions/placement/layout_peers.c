@@ -3,15 +3,33 @@
 #include "core/cluster/map/placement.h"
 #include "core/cluster/member/decisions/placement/layout.h"
 
+/* Whether CLUSTER SETSLOT has made the node import a slot. The planner searches the slots once for
+ * each topology. */
+static bool is_importing(const struct layout *layout, uint16_t node) {
+    const struct map *map = layout->map;
+    struct planner_importers unsaved = {.index = 0};
+    struct planner_importers *known =
+        layout->planner == NULL ? &unsaved : &layout->planner->importers;
+    if (known->index == 0 || known->index != map->index ||
+        memcmp(known->group, map->group, MAP_ID_BYTES) != 0) {
+        *known = (struct planner_importers){.index = map->index};
+        memcpy(known->group, map->group, MAP_ID_BYTES);
+        for (uint32_t slot = 0; slot < SLOTS; slot++) {
+            if (map->slots[slot].importer != MAP_NOBODY) {
+                known->nodes[map->slots[slot].importer] = true;
+            }
+        }
+    }
+    return known->nodes[node];
+}
+
 /* Whether the shard owns slots or is receiving some. */
-static bool may_have_data(const struct map *map, uint16_t shard) {
+static bool may_have_data(const struct layout *layout, uint16_t shard) {
+    const struct map *map = layout->map;
     struct slot_set arriving = {.bits = {0}};
     map_add_arriving_slots(map, shard, &arriving);
-    bool has = map->shards[shard].slots > 0 || !slot_set_is_empty(&arriving);
-    for (uint32_t slot = 0; !has && slot < SLOTS; slot++) {
-        has = map->slots[slot].importer == map->shards[shard].primary;
-    }
-    return has;
+    return map->shards[shard].slots > 0 || !slot_set_is_empty(&arriving) ||
+           is_importing(layout, map->shards[shard].primary);
 }
 
 bool layout_remove_replaced(const struct layout *layout) {
@@ -24,7 +42,7 @@ bool layout_remove_replaced(const struct layout *layout) {
         const bool is_needed =
             node->is_in_sync || node->is_reserve || node->is_complete ||
             layout->view->nodes[map_primary_of(map, i)].presence != PLANNER_PRESENT;
-        if (!is_needed || !may_have_data(map, node->shard)) {
+        if (!is_needed || !may_have_data(layout, node->shard)) {
             char id[MAP_ID_TEXT_BYTES];
             map_peers_put(map, node, &(struct map_change){.kind = MAP_NODE_REMOVE},
                           layout->changes);
@@ -44,7 +62,7 @@ void layout_enter_site(struct layout *layout, unsigned site) {
         if (!(nodes[i].listing.is_spare || layout->view->nodes[i].is_idle) ||
             map_shard_nodes(layout->map, nodes[i].shard) > 1 || nodes[i].site != layout->site ||
             layout->view->nodes[i].presence != PLANNER_PRESENT ||
-            may_have_data(layout->map, nodes[i].shard)) {
+            may_have_data(layout, nodes[i].shard)) {
             continue;
         }
         size_t at = layout->spare_count++;

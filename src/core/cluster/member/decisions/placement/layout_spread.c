@@ -1,8 +1,9 @@
 /* Separates copies that share a zone or host, by swapping two replicas.
  *
- * An automatic swap needs no state. The crowded shard gives its replica away first, so the other
- * shard never has fewer copies than before. That shard then has a surplus, and layout_needs.c gives
- * its best replica back.
+ * The crowded shard gives its replica away first, so the other shard never has fewer copies than
+ * before. That shard then has a surplus, and layout_needs.c gives its best replica back. Thus the
+ * topology does not record a swap. The crowded shard's primary only counts its failures
+ * (planner.c).
  */
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/placement.h"

@@ -27,21 +27,21 @@
 #define PLANNER_ADVICE_MAX 256
 
 enum planner_presence {
-    PLANNER_PRESENT, /* working in its role */
-    PLANNER_ABSENT,  /* down, loading, stopping, unable to write, or waiting for an election */
-    PLANNER_LOST,    /* down for so long that a spare may stand in for it */
+    PLANNER_PRESENT, /* the node works in its role */
+    PLANNER_ABSENT,  /* the node is down, loading, stopping, unwritable or in an election */
+    PLANNER_LOST,    /* the node is down for so long that a spare may stand in for it */
 };
 
-/* What the planning node has observed of a node of the topology. */
+/* The planning node's observations of one node of the topology. */
 struct planner_node {
     enum planner_presence presence;
-    uint16_t barrier;    /* its cluster-migration-barrier, or PLANNER_PINNED */
-    uint32_t memory_mib; /* its maxmemory; 0: unlimited or unknown */
-    bool is_doubtful;    /* its disk is nearly full, or its users or critical options differ */
+    uint16_t barrier;    /* the node's cluster-migration-barrier, or PLANNER_PINNED */
+    uint32_t memory_mib; /* the node's maxmemory; 0: unlimited or unknown */
+    bool is_doubtful;    /* the disk is nearly full, or users or critical options differ */
     bool is_stranded;    /* a replica of the planning node that is getting no data */
     bool is_bereft;      /* a primary whose last replica was removed */
     bool is_idle;        /* an empty primary that the operator offers as a replica */
-    uint64_t position;   /* its WAL offset, if it is a replica of the planning node */
+    uint64_t position;   /* the WAL offset of a replica of the planning node */
 };
 
 struct planner_view {
@@ -56,18 +56,24 @@ struct planner_view {
     bool has_voters;       /* enough nodes vote to survive the loss of one */
 };
 
-/* What the planner remembers. Zeroed at first, and after a pause in planning. */
+/* The planner's state between runs. The caller zeroes it at first, and after a pause. */
 struct planner {
     struct planner_timer {
         uint64_t epoch;
         uint64_t since_ms;
         unsigned claim;         /* why the shard needs a replica: layout_needs.c */
-    } timers[2][MAP_NODES_MAX]; /* by site and shard */
+    } timers[2][MAP_NODES_MAX]; /* one timer for each site and shard */
+    /* The nodes that import slots in the topology with this group and index. */
+    struct planner_importers {
+        unsigned char group[MAP_ID_BYTES];
+        uint64_t index;
+        bool nodes[MAP_NODES_MAX];
+    } importers;
     uint64_t calm_since_ms;
     /* The last swap of this primary's shard. */
-    int64_t cost_before; /* 0: none was proposed */
+    int64_t cost_before; /* the shard's layout_cost(); 0: no swap was proposed */
     bool has_swapped;
-    unsigned failed_swaps; /* in a row; each doubles the wait for the next */
+    unsigned failed_swaps; /* consecutive failures; each doubles the wait for the next swap */
     /* A replica that is to move, and the offset that another one must reach first. */
     uint16_t marked_node;
     uint64_t mark;
