@@ -221,6 +221,12 @@ class Peers(advice.Scenarios):
         nodes[1].ask("CLUSTER", "REPLICATE", nodes[3].row().id)
         self.follow("heal")
 
+    def test_heal_separates_copies_with_a_spare(self) -> None:
+        nodes = self.form(3, "availability-zone a", "write-quorum 1")
+        spare = self.start("availability-zone b", "write-quorum 1", port=self.list_peers(1)[0])
+        self.follow("heal", kind=Trouble.COPIES_TOGETHER, at=nodes[0])
+        self.assertEqual(spare.info("role"), "slave")
+
     def test_a_spare_gets_no_slots_until_it_is_part_of_a_shard(self) -> None:
         primary, _, lost = self.form(3)
         first, *others = self.list_peers(4)

@@ -314,6 +314,27 @@ START_TEST(a_swap_weakens_only_the_crowded_shard_and_only_one_runs) {
 }
 END_TEST
 
+START_TEST(a_spare_separates_copies_before_a_swap_does) {
+    struct planner_node seen[8] = {{0}};
+    struct planner_move moves[PLANNER_ADVICE_MAX];
+    form("11123412", 3, 1);
+    ck_assert_str_eq(next_move(seen, MINUTE_MS - 1), "--");
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "ha");
+    ck_assert_uint_eq(plan_of(0, seen, MINUTE_MS).length, 0);
+    ck_assert_uint_eq(planner_advise(&(struct planner_view){.map = maps.map, .nodes = seen}, moves),
+                      1);
+    ck_assert_int_eq(name_of(moves[0].node), 'h');
+    maps.map->nodes[7].listing.peers = 9;
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "bd");
+    form("1123", 3, 2);
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
+    form("112", 2, 1);
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "ca");
+    seen[0].barrier = PLANNER_PINNED;
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
+}
+END_TEST
+
 START_TEST(a_swap_needs_two_copies_the_quorum_and_consent) {
     const struct planner_node fine[6] = {{0}};
     struct planner_move moves[PLANNER_ADVICE_MAX];
@@ -441,6 +462,7 @@ int main(void) {
         no_other_choice_would_leave_fewer_shards_in_one_zone,
         a_standby_replica_moves_within_its_site_and_leaves_a_complete_head,
         a_swap_weakens_only_the_crowded_shard_and_only_one_runs,
+        a_spare_separates_copies_before_a_swap_does,
         a_swap_needs_two_copies_the_quorum_and_consent,
         a_shard_without_replicas_gets_a_spare_before_a_replica,
         a_donor_keeps_a_replica_that_can_write_and_take_over,

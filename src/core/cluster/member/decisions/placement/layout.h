@@ -92,9 +92,11 @@ bool layout_fill(const struct layout *layout, bool replaces_lost, struct planner
 
 /* ---- layout_spread.c ---- */
 
-/* Finds the best way to separate the copies of a home shard: a swap, or as advice also one more
- * replica. Returns the number of moves. */
+/* Finds the best way to separate the copies of a home shard: a spare, or else a swap. Advice may
+ * also add another shard's replica. Returns the number of moves, which is 2 for a swap. */
 size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner_move moves[2]);
+/* Returns the spare that lowers the home shard's risk most as an additional copy, or MAP_NOBODY. */
+uint16_t layout_separating_spare(const struct layout *layout, uint16_t shard);
 /* Whether no repair, swap or slot migration is pending in the home site. */
 bool layout_is_calm(const struct layout *layout);
 

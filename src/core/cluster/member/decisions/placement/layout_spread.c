@@ -1,4 +1,4 @@
-/* Separates copies that share a zone or host, by swapping two replicas.
+/* Separates copies that share a zone or host, by adding a spare or swapping two replicas.
  *
  * The crowded shard gives its replica away first, so the other shard never has fewer copies than
  * before. That shard then has a surplus, and layout_needs.c gives its best replica back. Thus the
@@ -88,6 +88,38 @@ static void try_replicas(const struct layout *layout, struct variant variant, in
     }
 }
 
+/* Whether the spare may become an additional copy. While peers of its list are missing, it waits to
+ * form a shard with them. */
+static bool is_free(const struct layout *layout, uint16_t spare) {
+    const struct map_listing *listing = &layout->map->nodes[spare].listing;
+    const struct planner_node *seen = &layout->view->nodes[spare];
+    return listing->is_spare && listing->peers <= map_site_nodes(layout->map, layout->site) &&
+           !layout->map->nodes[spare].no_failover && seen->barrier != PLANNER_PINNED &&
+           !seen->is_doubtful;
+}
+
+uint16_t layout_separating_spare(const struct layout *layout, uint16_t shard) {
+    const struct map_shard *place = &layout->map->shards[shard];
+    if (layout->spare_count == 0 || place->slots == 0 ||
+        layout->view->nodes[place->primary].barrier == PLANNER_PINNED) {
+        return MAP_NOBODY;
+    }
+    const struct headcount count = layout_count(layout, shard);
+    uint16_t best = MAP_NOBODY;
+    int lowest = layout_risk(layout_safety(layout, variant_of(shard)));
+    for (size_t i = 0; lowest > 0 && count.running == count.members && i < layout->spare_count;
+         i++) {
+        const struct variant variant = {shard, layout->spares[i], MAP_NOBODY};
+        const int risk = layout_risk(layout_safety(layout, variant));
+        if (risk < lowest && count.members > 1 && is_free(layout, variant.with) &&
+            layout_has_memory(layout, variant)) {
+            lowest = risk;
+            best = variant.with;
+        }
+    }
+    return best;
+}
+
 size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner_move moves[2]) {
     const struct map *map = layout->map;
     ASSERT(layout->site == map->sites.home);
@@ -99,6 +131,11 @@ size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner
     if (map->shards[shard].slots == 0 || map->nodes[primary].has_failed ||
         (is_advice ? risk == 0 : count.members != count.wanted)) {
         return 0;
+    }
+    const uint16_t spare = layout_separating_spare(layout, shard);
+    if (spare != MAP_NOBODY) {
+        moves[0] = (struct planner_move){spare, primary, PLANNER_SPREADS};
+        return 1;
     }
     struct choice best = {.gain = 0};
     if (is_advice) {

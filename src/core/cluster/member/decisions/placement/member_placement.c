@@ -195,6 +195,8 @@ static void lead(struct member *member) {
     struct buffer changes = BUFFER_EMPTY;
     if (has_work) {
         plan(member, &view, &changes);
+    } else {
+        member->placement->planner.spare_since_ms = 0;
     }
     if (changes.length > 0) {
         member_lead_changes(member, &changes);
@@ -212,6 +214,7 @@ void member_placement_beat(struct member *member) {
     member->placement->known_nodes = map->nodes_count;
     if (member->state.features < FEATURES_PEERS || member->leads_since_ms == 0 ||
         member->log == NULL) {
+        member->placement->planner.spare_since_ms = 0;
         return;
     }
     /* An entry that is not applied yet would void the plan. */

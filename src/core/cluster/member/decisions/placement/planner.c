@@ -49,9 +49,9 @@ static void put_move(const struct layout *layout, struct planner_move move) {
     buffer_format(layout->note, "%s %s to primary %s, %s.",
                   is_spare ? "Assigning spare node" : "Reassigning replica",
                   map_id_format(id, node->id), map_id_format(primary, map->nodes[move.primary].id),
-                  move.reason == PLANNER_FILLS
-                      ? "which has too few replicas"
-                      : "because it shares a zone or host with another copy");
+                  move.reason == PLANNER_FILLS ? "which has too few replicas"
+                  : is_spare                   ? "whose copies share a zone or host"
+                             : "because it shares a zone or host with another copy");
 }
 
 /* Takes a step that fills or forms a shard in the site. Returns false if there is none. Replacing a
@@ -88,12 +88,32 @@ static void form_cluster(struct layout *layout) {
     }
 }
 
+/* Adds a spare to a crowded shard once the cluster has been calm for a while. No shard loses a
+ * copy. */
+static void separate_with_spare(struct layout *layout) {
+    const struct map *map = layout->map;
+    struct planner *planner = layout->planner;
+    layout_enter_site(layout, map->sites.home);
+    struct planner_move move = {.node = MAP_NOBODY, .reason = PLANNER_SPREADS};
+    for (uint16_t shard = 0; move.node == MAP_NOBODY && shard < map->shards_count; shard++) {
+        move.node = layout_separating_spare(layout, shard);
+        move.primary = map->shards[shard].primary;
+    }
+    if (move.node == MAP_NOBODY || !layout->view->may_swap || !layout_is_calm(layout)) {
+        planner->spare_since_ms = 0;
+    } else if (planner->spare_since_ms == 0) {
+        planner->spare_since_ms = layout->view->now_ms;
+    } else if (layout->view->now_ms - planner->spare_since_ms >= LAYOUT_PATIENT_MS) {
+        put_move(layout, move);
+    }
+}
+
 /* Begins a swap for this primary's shard once the cluster has been calm for a while. If several
  * primaries do so at once, MAP_EXPECT lets only one succeed. */
 static void separate(struct layout *layout) {
     const struct planner_view *view = layout->view;
     struct planner *planner = layout->planner;
-    layout->site = layout->map->sites.home;
+    layout_enter_site(layout, layout->map->sites.home);
     if (!view->may_swap || planner->calm_since_ms == 0 || !layout_is_calm(layout)) {
         const struct headcount count = layout_count(layout, view->donor);
         planner->has_swapped |= planner->cost_before != 0 && count.members < count.wanted;
@@ -114,7 +134,7 @@ static void separate(struct layout *layout) {
                                                     << planner->failed_swaps) {
         return;
     }
-    if (layout_spread(layout, view->donor, moves) == 0) {
+    if (layout_spread(layout, view->donor, moves) != 2) {
         planner->calm_since_ms = view->now_ms;
         return;
     }
@@ -139,8 +159,12 @@ void planner_next(struct planner *planner, const struct planner_view *view, stru
     } else if (map->sites.is_switching) {
         memset(planner, 0, sizeof(*planner));
     } else if (!view->expects_more && !fill_site(&layout, map->sites.home) &&
-               !(map_has_standby(map) && fill_site(&layout, !map->sites.home)) && !leads) {
-        separate(&layout);
+               !(map_has_standby(map) && fill_site(&layout, !map->sites.home))) {
+        if (leads) {
+            separate_with_spare(&layout);
+        } else {
+            separate(&layout);
+        }
     }
 }
 
@@ -175,11 +199,12 @@ size_t planner_advise(const struct planner_view *view,
     }
     /* Missing replicas come first, and must not be moved a second time. */
     const bool spreads = count == 0;
-    layout.site = map->sites.home;
+    layout_enter_site(&layout, map->sites.home);
     for (uint16_t shard = 0;
          spreads && shard < map->shards_count && count + 2 <= PLANNER_ADVICE_MAX;) {
         const size_t found = layout_spread(&layout, shard, &moves[count]);
         for (size_t i = 0; i < found; i++) {
+            layout_drop_spare(&layout, moves[count].node);
             pretend(copy, moves[count++]);
         }
         if (found == 0) {

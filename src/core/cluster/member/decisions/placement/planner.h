@@ -69,6 +69,7 @@ struct planner {
         uint64_t index;
         bool nodes[MAP_NODES_MAX];
     } importers;
+    uint64_t spare_since_ms; /* a spare could have separated copies since then; 0: none can */
     uint64_t calm_since_ms;
     /* The last swap of this primary's shard. */
     int64_t cost_before; /* the shard's layout_cost(); 0: no swap was proposed */
