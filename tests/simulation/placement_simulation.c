@@ -3,7 +3,7 @@
  *
  *  1. A shard that gives a replica away keeps two in-sync copies, which is also its quorum.
  *  2. Without faults, at most one shard has fewer than three in-sync copies.
- *  3. No node that such a shard needs for its quorum is stoppable.
+ *  3. No node that such a shard needs for its quorum is stoppable, or was so shortly before.
  *  4. In the end, each shard has one node in each zone, and nothing moves any more.
  *
  * The world also checks leases and acknowledged writes (cluster_world.h).
@@ -22,6 +22,7 @@
 #define COPIES 3
 #define WAIT_MS_MAX 900000
 #define QUIET_MS 70000
+#define NOTICE_MS 20000
 
 struct run {
     struct world *world;
@@ -29,6 +30,7 @@ struct run {
     bool is_automatic; /* the operator has finished */
     bool has_faults;
     size_t moves;
+    uint64_t approved_ms[NODES]; /* when each node of the topology was last stoppable */
 };
 
 static size_t in_sync(const struct map *map, uint16_t shard, uint16_t without) {
@@ -64,13 +66,17 @@ static void follow(struct run *run, struct map *next) {
     run->map = map_borrow(next);
 }
 
-static void check_stop(const struct run *run, const struct node *node) {
+/* Checks property 3. */
+static void check_stop(struct run *run, const struct node *node) {
     const uint16_t me = map_find(node->map, node->id.bytes);
     const struct map_node *place = &node->map->nodes[me];
+    if (member_stop_risk(node->member) == STOP_RISK_NONE) {
+        run->approved_ms[me] = run->world->now_ms;
+    }
     world_that(run->world,
                !place->is_in_sync || in_sync(node->map, place->shard, me) >= run->world->quorum ||
-                   member_stop_risk(node->member) != STOP_RISK_NONE,
-               "a needed node is not stoppable during a swap");
+                   run->world->now_ms - run->approved_ms[me] > NOTICE_MS,
+               "a needed node is not stoppable during a swap, or just before it");
 }
 
 static void pass(struct run *run, uint64_t duration_ms) {

@@ -409,6 +409,14 @@ enum member_peers_state {
     MEMBER_PEERS_REMOVED, /* it has left its cluster, and does not rejoin by itself */
 };
 
+/* The placement planner's forecast for this node's shard. */
+enum shard_outlook {
+    OUTLOOK_STABLE,
+    OUTLOOK_SWAP_PLANNED, /* a swap will begin if the cluster stays calm */
+    OUTLOOK_SWAP_DUE,     /* a replica may leave before a stop is noticed */
+    OUTLOOK_REPLICA_DUE,  /* the shard lacks a replica, and another shard will give one */
+};
+
 struct member_status {
     struct raft_id id;
     struct raft_id group;

@@ -180,6 +180,7 @@ void health_serve_stoppable(struct web_request *request) {
         [STOP_RISK_NONE] = "The node can be stopped.",
         [STOP_RISK_LAST_COPY] = "The node has the last available copy of its shard.",
         [STOP_RISK_QUORUM] = "The shard needs this node for its write quorum.",
+        [STOP_RISK_SWAP] = "The shard is about to swap a replica, and then needs this node.",
         [STOP_RISK_SUCCESSOR] = "No replica that may be promoted is in sync.",
         [STOP_RISK_MAJORITY] = "The cluster needs this node for a majority of its voters.",
     };

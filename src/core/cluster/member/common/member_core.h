@@ -107,7 +107,7 @@ struct member {
     uint64_t save_began_ms;  /* of its last save */
     struct member_state state;
     struct map *map; /* published; borrowed */
-    uint64_t published_ms;
+    enum shard_outlook outlook;
     uint64_t map_due_ms;     /* the next one waits for the successor until then; 0: it does not */
     struct member_file next; /* phase not 0: it is to go over */
     uint64_t leads_since_ms; /* 0: it does not lead, or lacks what was committed before */

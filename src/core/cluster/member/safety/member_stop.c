@@ -5,9 +5,6 @@
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/shard_safety.h"
 
-/* Longer than the planner's delay for a surplus replica. */
-#define SURPLUS_WAIT_MS 70000
-
 /* Returns the ID of a node of the topology. */
 static struct raft_id id_of(const struct map_node *node) {
     struct raft_id id;
@@ -35,34 +32,6 @@ static bool has_copy(const struct member *member, const struct map_node *node) {
             member->replication.disk != MEMBER_DISK_WRITES);
 }
 
-/* Returns how many more running nodes than cluster-copies the shard has in its primary's site. */
-static int surplus_of(const struct map *map, uint16_t shard) {
-    const int wanted = map->nodes[map->shards[shard].primary].listing.copies;
-    int running = 0;
-    MAP_FOR_SHARD(map, shard, i) {
-        running += !map->nodes[i].has_failed && !map_is_remote(map, i);
-    }
-    return wanted == 0 ? 0 : running - wanted;
-}
-
-/* Whether the shard may be about to get another one's surplus replica, as in the middle of a swap.
- * If the planner has not moved it soon after the last sync, waiting cannot help. */
-static bool awaits_replica(const struct member *member, uint16_t shard) {
-    const struct map *map = member->state.map;
-    if (!member->plan.settings.migrates_replicas || surplus_of(map, shard) >= 0) {
-        return false;
-    }
-    const bool is_recent = member->now_ms - member->published_ms < SURPLUS_WAIT_MS;
-    for (uint16_t i = 0; i < map->nodes_count; i++) {
-        const struct map_node *node = &map->nodes[i];
-        const bool is_syncing = !node->is_in_sync && !node->has_failed && !map_is_remote(map, i);
-        if ((is_recent || is_syncing) && surplus_of(map, node->shard) > 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Returns what the shard of node ME would lose without that node. A loss counts only if waiting
  * could avoid it. */
 static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
@@ -84,10 +53,13 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
             copies_add(&working, i);
         }
     }
-    if (working.count == others.count && !awaits_replica(member, shard)) {
+    const struct shard_safety safety = shard_safety_of(&working);
+    if (member->outlook == OUTLOOK_SWAP_DUE && !safety.has_spare_copy) {
+        return STOP_RISK_SWAP;
+    }
+    if (working.count == others.count && member->outlook != OUTLOOK_REPLICA_DUE) {
         return STOP_RISK_NONE;
     }
-    const struct shard_safety safety = shard_safety_of(&working);
     if (!safety.has_quorum) {
         return working.count == 0 ? STOP_RISK_LAST_COPY : STOP_RISK_QUORUM;
     }

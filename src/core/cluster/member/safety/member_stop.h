@@ -14,6 +14,7 @@ enum stop_risk {
     STOP_RISK_NONE,
     STOP_RISK_LAST_COPY, /* the shard's other nodes are all down or out of sync */
     STOP_RISK_QUORUM,    /* the shard would fall below its write quorum */
+    STOP_RISK_SWAP,      /* the shard would do so during a swap that is about to begin */
     STOP_RISK_SUCCESSOR, /* the remaining copies have cluster-replica-no-failover */
     STOP_RISK_MAJORITY,  /* the remaining voters would not be a majority */
 };

@@ -90,7 +90,7 @@ static void map_settle(struct member *member) {
     member_placement_follow(member, member->map, map);
     map_return(member->map);
     member->map = map_borrow(map);
-    member->published_ms = member->now_ms;
+    member_placement_foresee(member);
     member->plan.outlet.map(member->plan.outlet.context, map);
 }
 

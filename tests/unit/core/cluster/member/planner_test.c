@@ -335,6 +335,37 @@ START_TEST(a_spare_separates_copies_before_a_swap_does) {
 }
 END_TEST
 
+/* Whether a step for the first shard is due after so long. */
+static bool is_due_after(const struct planner_node *seen, uint64_t waited_ms) {
+    struct planner planner = {.calm_since_ms = 0};
+    struct planner_forecast forecast = {.prospect = PLANNER_STAYS};
+    struct planner_view view = {.map = maps.map, .nodes = seen, .may_swap = true};
+    planner_foresee(&planner, &view, &forecast);
+    view.now_ms += waited_ms;
+    planner_foresee(&planner, &view, &forecast);
+    return forecast.is_due;
+}
+
+START_TEST(a_step_is_due_only_while_waiting_for_it_can_help) {
+    const struct planner_node seen[6] = {{0}};
+    const struct planner_node pinned[6] = {[3].barrier = PLANNER_PINNED};
+    const uint64_t minute_ms = MINUTE_MS;
+    form("112233", 3, 2);
+    ck_assert(!is_due_after(seen, 0));
+    ck_assert(is_due_after(seen, minute_ms / 2));
+    ck_assert(!is_due_after(pinned, minute_ms));
+    ck_assert(!is_due_after(seen, 3 * minute_ms));
+    ck_assert(is_due_after(seen, 4 * minute_ms));
+    replicate('b', 'd');
+    ck_assert(!is_due_after(pinned, 0));
+    ck_assert(is_due_after(seen, 59 * minute_ms));
+    ck_assert(!is_due_after(seen, 60 * minute_ms));
+    join_in_sync('b', 'd');
+    ck_assert(is_due_after(seen, minute_ms));
+    ck_assert(!is_due_after(seen, 3 * minute_ms));
+}
+END_TEST
+
 START_TEST(a_swap_needs_two_copies_the_quorum_and_consent) {
     const struct planner_node fine[6] = {{0}};
     struct planner_move moves[PLANNER_ADVICE_MAX];
@@ -463,6 +494,7 @@ int main(void) {
         a_standby_replica_moves_within_its_site_and_leaves_a_complete_head,
         a_swap_weakens_only_the_crowded_shard_and_only_one_runs,
         a_spare_separates_copies_before_a_swap_does,
+        a_step_is_due_only_while_waiting_for_it_can_help,
         a_swap_needs_two_copies_the_quorum_and_consent,
         a_shard_without_replicas_gets_a_spare_before_a_replica,
         a_donor_keeps_a_replica_that_can_write_and_take_over,

@@ -11,6 +11,11 @@
 #define LAYOUT_URGENT_MS 5000
 /* Other moves wait this long, so that they do not interfere with an operator's work. */
 #define LAYOUT_PATIENT_MS 60000
+/* A claim is overdue after this multiple of its delay. The best donor has then failed to act,
+ * because it runs an earlier version, sees the nodes differently, or cannot finish a swap. */
+#define LAYOUT_OVERDUE_FACTOR 2
+/* The longest wait for the full sync of a swap. */
+#define LAYOUT_SYNC_MS_MAX 3600000
 
 /* One run of the planner in one site. */
 struct layout {
@@ -89,6 +94,9 @@ void layout_assign_slots(const struct layout *layout);
 /* Finds this node's move that gives a spare or a replica to a shard that lacks one. With
  * `replaces_lost`, lost members do not count as copies. */
 bool layout_fill(const struct layout *layout, bool replaces_lost, struct planner_move *move);
+/* Returns the shard that will give a replica to this one, once the delays and full syncs are over,
+ * or MAP_NOBODY. */
+uint16_t layout_future_donor(const struct layout *layout, uint16_t shard);
 
 /* ---- layout_spread.c ---- */
 

@@ -3,13 +3,8 @@
 
 #include <stdlib.h>
 
-/* A claim is overdue after this multiple of its delay. The best donor has then failed to act,
- * because it runs an earlier version, sees the nodes differently, or cannot finish a swap. */
-#define OVERDUE_FACTOR 2
 /* Each further shard waits this much longer, so that only one acts on an overdue claim. */
 #define OVERDUE_STAGGER_MS 250
-/* A spare is held back this long for the full sync of a swap. */
-#define SYNC_MS_MAX 3600000
 
 /* Why a shard may get a replica of another shard. */
 enum claim {
@@ -28,6 +23,7 @@ struct need {
     uint64_t waited_ms;   /* since the claim arose */
     uint64_t delay_ms;    /* until it is due */
     bool is_overdue;
+    bool is_forecast; /* a replica also counts if it moves only when the claim is overdue */
 };
 
 static uint32_t larger(uint32_t one, uint32_t other) {
@@ -123,7 +119,7 @@ static size_t list_needs(const struct layout *layout, bool replaces_lost, struct
                             : LAYOUT_PATIENT_MS;
         need.is_overdue =
             !layout_is_advice(layout) &&
-            need.waited_ms >= OVERDUE_FACTOR * need.delay_ms + turn * OVERDUE_STAGGER_MS;
+            need.waited_ms >= LAYOUT_OVERDUE_FACTOR * need.delay_ms + turn * OVERDUE_STAGGER_MS;
         if (need.takes_spare || need.claim != CLAIM_NONE) {
             needs[length++] = need;
         }
@@ -194,7 +190,7 @@ static bool considers(const struct layout *layout, const struct need *need, uint
     }
     return layout->view->donor == MAP_NOBODY &&
            (need->claim == CLAIM_ORPHAN ||
-            (need->waited_ms < SYNC_MS_MAX && !layout_is_settled(layout, donor)));
+            (need->waited_ms < LAYOUT_SYNC_MS_MAX && !layout_is_settled(layout, donor)));
 }
 
 /* Whether the replica can serve the claim. If a swap is overdue, its first replica goes back only
@@ -216,7 +212,7 @@ static bool is_suitable(const struct layout *layout, const struct need *need, st
         return !node->is_in_sync && seen->is_stranded;
     }
     return seen->presence == PLANNER_PRESENT && !seen->is_doubtful &&
-           (!node->no_failover || need->is_overdue) &&
+           (!node->no_failover || need->is_overdue || need->is_forecast) &&
            layout_has_memory(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
 }
 
@@ -286,4 +282,17 @@ bool layout_fill(const struct layout *layout, bool replaces_lost, struct planner
         offer_count = 0;
     }
     return false;
+}
+
+uint16_t layout_future_donor(const struct layout *layout, uint16_t shard) {
+    struct offer offers[MAP_NODES_MAX];
+    const size_t count = list_offers(layout, offers);
+    uint32_t running_max = 0;
+    for (size_t i = 0; i < count; i++) {
+        running_max = larger(running_max, offers[i].running);
+    }
+    struct need need = {.shard = shard, .is_forecast = true};
+    find_claim(layout, layout_count(layout, shard), running_max, &need);
+    const uint16_t node = best_offer(layout, &need, offers, count).node;
+    return node == MAP_NOBODY ? MAP_NOBODY : layout->map->nodes[node].shard;
 }

@@ -9,6 +9,8 @@
 
 /* Spares wait this long for the rest of their list, which allows a better spread over zones. */
 #define GATHER_MS 10000
+/* The period of forecasts while the topology stays the same. */
+#define FORECAST_MS 1000
 /* Each plan compares all shards, so a primary skips a heartbeat for each so many nodes. */
 #define NODES_PER_BEAT 100U
 
@@ -94,11 +96,12 @@ static bool is_working(struct member *member, uint16_t place) {
     const struct map *map = member->state.map;
     const struct member_node *node = member_node_at(member, place);
     const bool is_mate = member_is_mate(member, place);
+    const bool is_own_shard = is_mate || node == member_self(member);
     if (map->slots_owned > 0 && member_disk_of(node) != MEMBER_DISK_WRITES) {
         return false;
     }
-    if (member->leads_since_ms == 0 && !is_mate && node != member_self(member)) {
-        return !node->is_dead && !node->census.is_loading;
+    if (member->leads_since_ms == 0 && !(is_own_shard && member->role == MEMBER_PRIMARY)) {
+        return !node->is_dead && !node->census.is_loading && !(is_own_shard && node->stops_ms != 0);
     }
     if (is_mate && member->role == MEMBER_PRIMARY && map->nodes[place].is_in_sync &&
         (!node->replica->is_follower || member_stall_of(member, node) != NULL)) {
@@ -166,6 +169,7 @@ void member_placement_give(struct member *member, struct buffer *changes) {
         struct planner_node nodes[MAP_NODES_MAX];
         struct planner_view view = observe(member, nodes);
         view.donor = map->nodes[member_me(member)].shard;
+        view.holds_swap = !member->placement->forecast.allows_swap;
         plan(member, &view, changes);
     }
 }
@@ -203,8 +207,32 @@ static void lead(struct member *member) {
     }
 }
 
+void member_placement_foresee(struct member *member) {
+    const struct map *map = member->state.map;
+    const uint16_t me = member_me(member);
+    struct placement_state *own = member->placement;
+    if (me == MAP_NOBODY || map->shards_count < 2 || map_is_standby(map, me) ||
+        map->nodes[map_primary_of(map, me)].listing.copies == 0) {
+        own->forecast = (struct planner_forecast){.prospect = PLANNER_STAYS};
+    } else {
+        struct planner_node nodes[MAP_NODES_MAX];
+        struct planner_view view = observe(member, nodes);
+        view.donor = map->nodes[me].shard;
+        planner_foresee(&own->planner, &view, &own->forecast);
+    }
+    own->foreseen_ms = member->now_ms;
+    if (own->forecast.prospect == PLANNER_SWAPS) {
+        member->outlook = own->forecast.is_due ? OUTLOOK_SWAP_DUE : OUTLOOK_SWAP_PLANNED;
+    } else {
+        member->outlook = own->forecast.is_due ? OUTLOOK_REPLICA_DUE : OUTLOOK_STABLE;
+    }
+}
+
 void member_placement_beat(struct member *member) {
     const struct map *map = member->state.map;
+    if (member->now_ms - member->placement->foreseen_ms >= FORECAST_MS) {
+        member_placement_foresee(member);
+    }
     if (member_me(member) == MAP_NOBODY || map_is_vacant(map) || member->state.merge.number != 0) {
         return;
     }

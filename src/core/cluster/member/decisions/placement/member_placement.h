@@ -8,6 +8,8 @@
 struct placement_state {
     struct planner planner;
     uint64_t planned_ms; /* when it last ran */
+    struct planner_forecast forecast;
+    uint64_t foreseen_ms; /* when the forecast was last updated */
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
     unsigned char bereft[MAP_REMOVED_MAX][MAP_ID_BYTES];
     size_t bereft_count;
@@ -20,7 +22,9 @@ struct placement_state {
 /* Notes the shards that lose a node between these two maps. `before` may be NULL. */
 void member_placement_follow(struct member *member, const struct map *before,
                              const struct map *map);
-/* With each heartbeat: the leader proposes its next step. */
+/* Updates member->outlook for a new topology. */
+void member_placement_foresee(struct member *member);
+/* With each heartbeat: the outlook is kept current, and the leader proposes its next step. */
 void member_placement_beat(struct member *member);
 /* On a primary: appends the changes that give one of its replicas away, if that is due. */
 void member_placement_give(struct member *member, struct buffer *changes);

@@ -5,6 +5,9 @@
 
 /* A swap that keeps failing is tried about once a day. */
 #define DOUBLINGS_MAX 10
+/* A step counts as due for this long before and after its time. That covers the delay between an
+ * approval and the stop, and the differences between the timers of a shard's nodes. */
+#define NOTICE_MS (LAYOUT_PATIENT_MS / 2)
 
 /* ---- automatic steps ---- */
 
@@ -130,8 +133,8 @@ static void separate(struct layout *layout) {
         planner->cost_before = 0;
     }
     struct planner_move moves[2];
-    if (view->now_ms - planner->calm_since_ms < (uint64_t)LAYOUT_PATIENT_MS
-                                                    << planner->failed_swaps) {
+    if (view->holds_swap || view->now_ms - planner->calm_since_ms < (uint64_t)LAYOUT_PATIENT_MS
+                                                                        << planner->failed_swaps) {
         return;
     }
     if (layout_spread(layout, view->donor, moves) != 2) {
@@ -165,6 +168,75 @@ void planner_next(struct planner *planner, const struct planner_view *view, stru
         } else {
             separate(&layout);
         }
+    }
+}
+
+/* ---- forecasts ---- */
+
+/* Returns the prospect of a shard below cluster-copies. A node that has not failed counts as
+ * working, because a brief absence only delays the step. */
+static enum planner_prospect foresee_replica(struct layout layout) {
+    struct planner_node nodes[MAP_NODES_MAX];
+    struct planner_view view = *layout.view;
+    for (uint16_t i = 0; i < layout.map->nodes_count; i++) {
+        nodes[i] = view.nodes[i];
+        nodes[i].presence = layout.map->nodes[i].has_failed ? PLANNER_ABSENT : PLANNER_PRESENT;
+    }
+    view.nodes = nodes;
+    layout.view = &view;
+    const uint16_t donor = layout_future_donor(&layout, view.donor);
+    if (donor == MAP_NOBODY) {
+        return PLANNER_STAYS;
+    }
+    return layout_is_settled(&layout, donor) ? PLANNER_GETS : PLANNER_GETS_AFTER_SYNC;
+}
+
+/* Returns the step that the shard takes if nothing else changes. A replica that leaves for good is
+ * not foreseen, because a stop would be no safer afterwards. */
+static enum planner_prospect foresee(struct planner *planner, const struct planner_view *view) {
+    const struct map *map = view->map;
+    if (map->sites.is_switching || map->shards[view->donor].slots == 0) {
+        return PLANNER_STAYS;
+    }
+    struct layout layout = {.view = view, .map = map, .planner = planner};
+    layout_enter_site(&layout, map->sites.home);
+    const struct headcount count = layout_count(&layout, view->donor);
+    if (count.members < count.wanted) {
+        return foresee_replica(layout);
+    }
+    struct planner_move moves[2];
+    return view->may_swap && layout_is_calm(&layout) &&
+                   layout_spread(&layout, view->donor, moves) == 2
+               ? PLANNER_SWAPS
+               : PLANNER_STAYS;
+}
+
+/* Whether a swap that has been possible for so long may be about to begin. Only the primary knows
+ * how often its wait has doubled, so each possible wait counts. */
+static bool is_swap_near(uint64_t waited_ms) {
+    bool is_near = false;
+    for (unsigned doublings = 0; doublings <= DOUBLINGS_MAX; doublings++) {
+        const uint64_t wait_ms = (uint64_t)LAYOUT_PATIENT_MS << doublings;
+        is_near |= waited_ms >= wait_ms - NOTICE_MS && waited_ms < wait_ms + NOTICE_MS;
+    }
+    return is_near;
+}
+
+void planner_foresee(struct planner *planner, const struct planner_view *view,
+                     struct planner_forecast *forecast) {
+    ASSERT(view->donor < view->map->shards_count);
+    const enum planner_prospect prospect = foresee(planner, view);
+    if (prospect != forecast->prospect) {
+        *forecast = (struct planner_forecast){.prospect = prospect, .since_ms = view->now_ms};
+    }
+    const uint64_t waited_ms = view->now_ms - forecast->since_ms;
+    if (prospect == PLANNER_SWAPS) {
+        forecast->is_due = is_swap_near(waited_ms);
+        forecast->allows_swap = waited_ms >= LAYOUT_PATIENT_MS;
+    } else if (prospect == PLANNER_GETS) {
+        forecast->is_due = waited_ms < LAYOUT_OVERDUE_FACTOR * LAYOUT_PATIENT_MS + NOTICE_MS;
+    } else if (prospect == PLANNER_GETS_AFTER_SYNC) {
+        forecast->is_due = waited_ms < LAYOUT_SYNC_MS_MAX;
     }
 }
 

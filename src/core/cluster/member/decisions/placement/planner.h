@@ -52,6 +52,7 @@ struct planner_view {
     uint16_t min_replicas; /* this node's min-replicas-to-write, which all nodes should share */
     bool evens_out;        /* cluster-rebalance auto */
     bool may_swap;         /* every node's version can finish a swap */
+    bool holds_swap;       /* the shard's nodes have not had their notice: planner_forecast */
     bool expects_more;     /* further peers are about to join */
     bool has_voters;       /* enough nodes vote to survive the loss of one */
 };
@@ -85,6 +86,25 @@ struct planner {
  * log. */
 void planner_next(struct planner *planner, const struct planner_view *view, struct buffer *changes,
                   struct buffer *note);
+
+enum planner_prospect {
+    PLANNER_STAYS,
+    PLANNER_SWAPS,           /* the shard will give a replica away, to begin a swap */
+    PLANNER_GETS_AFTER_SYNC, /* the shard will get a replica once the donor's nodes are in sync */
+    PLANNER_GETS,            /* the shard will get a replica after the planner's delay */
+};
+
+/* The next step that changes a home shard. Each node of the shard keeps its own forecast. */
+struct planner_forecast {
+    enum planner_prospect prospect;
+    uint64_t since_ms;
+    bool is_due;      /* the step is near, and not so late that waiting for it is useless */
+    bool allows_swap; /* the swap has been foreseen for the planner's whole delay */
+};
+
+/* Updates the forecast for the shard `view->donor`. The planner's timers do not change. */
+void planner_foresee(struct planner *planner, const struct planner_view *view,
+                     struct planner_forecast *forecast);
 
 enum planner_reason {
     PLANNER_FILLS,     /* the shard lacks a replica */
