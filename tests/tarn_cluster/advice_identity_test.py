@@ -20,10 +20,10 @@ class CopiedDisks(advice.Scenarios):
         node.start()
         eventually(lambda: any(each.info("role") == "master" and each.info("connected_slaves") != "0" for each in self.running))
 
-    def start_from_copy(self, node: Machine) -> None:
+    def start_from_copy(self, node: Machine, name: str = "copy") -> None:
         node.kill()
         shutil.rmtree(node.directory)
-        shutil.copytree(f"{self.folder}/copy", node.directory)
+        shutil.copytree(f"{self.folder}/{name}", node.directory)
         node.start()
 
     def save_the_only_voter(self, *config: str) -> Tuple[Machine, Machine]:
@@ -68,6 +68,16 @@ class CopiedDisks(advice.Scenarios):
         self.assertNotIn("is a primary", clone.log().rpartition("is waiting for the cluster")[2])
         self.assertNotIn(f":{clone.address.port}@".encode(), replica.ask("CLUSTER", "NODES"))
         self.assertTrue(primary.ask("SET", "key:0", 1))
+
+    @covers(Trouble.NODE_CLONED, nodes=1)
+    def a_clone_runs_at_the_address_of_a_member(self) -> None:
+        _, original, member = self.create(3)
+        self.save(original)
+        self.verify()
+        member.kill()
+        shutil.copytree(member.directory, f"{self.folder}/own")
+        self.start_from_copy(member)
+        self.follow("its own data directory", lambda: self.start_from_copy(member, "own"))
 
     def test_a_cache_node_saves_and_stops_while_it_waits_for_its_cluster(self) -> None:
         node, *others = self.create(3, "appendonly no", "save 3600 1")

@@ -219,6 +219,7 @@ class Peers(advice.Scenarios):
     def a_replica_is_in_the_wrong_shard(self) -> None:
         nodes = self.form(6)
         nodes[1].ask("CLUSTER", "REPLICATE", nodes[3].row().id)
+        eventually(lambda: f"swap is pending for the shard of {nodes[0].address}" in self.check(nodes[0])[0])
         self.follow("heal")
 
     def test_heal_separates_copies_with_a_spare(self) -> None:

@@ -345,6 +345,8 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
             if len(view) == 1:
                 own.info = _with_cluster_info(node.info, link)
                 node.occupant = own
+            if node.fence:
+                node.clone_of = own.id
             if is_replacement(node, view, node.keys > 0 or node.is_loading):
                 node.successor_id = own.id
             node.info = {}

@@ -8,7 +8,7 @@ from typing import Dict, Iterator, List, Optional, Tuple
 from .cluster import Cluster, living_shards, local_nodes
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
-from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership
+from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership, restart_empty
 from .findings_sites import SITE_WARNINGS, of_site_outage, of_standby
 from .forwarding import troubles
 from .jobs import Job
@@ -70,6 +70,13 @@ def quorum_notes(cluster: Cluster) -> List[str]:
                  if safeties and len(shard) > 1 and not safeties[shard[0].id].has_spare_copy]
     return [f"Note: the shard of {named(primaries)} needs all of its running nodes for write-quorum or "
             "min-replicas-to-write. Stopping one stops writes."] if primaries else []
+
+
+def swap_notes(cluster: Cluster) -> List[str]:
+    """Names the shards whose replicas the cluster is about to change by itself."""
+    primaries = [primary.address for primary, *_ in living_shards(cluster) if primary.number("cluster_peers_swap")]
+    return [f"Note: an automatic replica swap is pending for the shard of {named(primaries)}. Ask /health/stoppable "
+            "before you stop one of its nodes."] if primaries else []
 
 
 def unsharded_notes(cluster: Cluster) -> List[str]:
@@ -220,7 +227,12 @@ def _replacement(cluster: Cluster, node: Node, needs_recovery: bool) -> Optional
 
 def _of_absence(cluster: Cluster, node: Node, needs_recovery: bool) -> Iterator[Finding]:
     """Why a node does not take part in its cluster."""
-    if replacement := _replacement(cluster, node, needs_recovery):
+    original = cluster.nodes.get(node.clone_of)
+    if original and original.info:
+        yield Finding(Trouble.NODE_CLONED, f"{node.address} runs with a copy of the data directory of {original.address}, "
+                      "and serves no requests",
+                      either(f"restart {node.address} with its own data directory", "if that is gone, " + restart_empty(node)))
+    elif replacement := _replacement(cluster, node, needs_recovery):
         yield Finding(Trouble.NODE_EMPTIED, *replacement)
     elif node.rejects_login or node.problem and "fail" not in node.flags:
         yield Finding(Trouble.NODE_UNREACHABLE, node.problem,

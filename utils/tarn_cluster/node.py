@@ -61,6 +61,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     is_connected: bool = True       # to the node that reported this row, on the cluster bus
     successor_id: str = ""          # of the node that has replaced this one at its address
     hostname: str = ""              # cluster-announce-hostname
+    clone_of: str = ""              # the ID of a fenced server that answers at this node's address
     occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
     rejects_login: bool = False
     owned_keys: Dict[int, int] = field(default_factory=dict)    # by database, if INFO also counts a migration's copies

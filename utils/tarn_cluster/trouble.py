@@ -36,6 +36,7 @@ class Trouble(str, enum.Enum):
     NODE_UNREACHABLE = "node_unreachable"
     NODE_ISOLATED = "node_isolated"
     NODE_FAILED = "node_failed"
+    NODE_CLONED = "node_cloned"
     NODE_EMPTIED = "node_emptied"
     REPLICA_DISCONNECTED = "replica_disconnected"
     CLOCKS_DIFFER = "clocks_differ"

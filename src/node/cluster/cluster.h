@@ -104,6 +104,7 @@ struct cluster_figures {
     bool has_other_config;     /* than most nodes */
     bool has_unlinked_partner; /* link_trials.h */
     bool cannot_reconnect;     /* a stop is unsafe: link_trials.h */
+    bool awaits_swap;          /* the planner will change the shard's replicas */
     bool has_weakness;
     char weakness
         [CLUSTER_WEAKNESS_BYTES]; /* sentences of core/cluster/member/safety/weakness.h ... */

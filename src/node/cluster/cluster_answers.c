@@ -100,6 +100,7 @@ static void append_peers(const struct cluster_seat *seat, struct buffer *text) {
     } else {
         buffer_format(text, "cluster_peers_state:member\r\ncluster_peers_spare:%d\r\n",
                       map->nodes[seat->face.myself].listing.is_spare);
+        buffer_format(text, "cluster_peers_swap:%d\r\n", seat->figures.awaits_swap);
     }
 }
 

@@ -572,6 +572,7 @@ static void figures_show(struct cluster_member *part) {
         .unknown_messages = part->unknown_messages + status.unknown_messages,
         .has_other_config = status.has_other_config,
         .has_unlinked_partner = has_unlinked_partner(part),
+        .awaits_swap = status.outlook != OUTLOOK_STABLE,
         .has_weakness = problem[0] != '\0' || weakness[0] != '\0',
     };
     if (!raft_id_is_none(&status.leader)) {

@@ -438,6 +438,7 @@ struct member_status {
     const char *weakness; /* NULL, or sentences of weakness.h. Valid until the next event */
     const char *weakness_counts;
     bool has_other_config; /* this node's users or options differ from those of most nodes */
+    enum shard_outlook outlook;
     enum member_peers_state peers_state;
     bool may_claim;          /* in MEMBER_PEERS_WAITING: the node may claim the slots of its keys */
     const char *waiting_for; /* in MEMBER_PEERS_WAITING. Valid until the next event */

@@ -79,6 +79,7 @@ void member_status_read(const struct member *member, struct member_status *statu
                                ? ""
                                : member->warnings->weakness_counts.bytes,
         .has_other_config = verdict->has_other_users || verdict->has_other_options,
+        .outlook = member->outlook,
         .peers_state = member_peers_state(member),
         .may_claim = member->peers->may_claim,
         .waiting_for = member->peers->waiting_for,
