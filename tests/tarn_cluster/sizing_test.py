@@ -7,6 +7,7 @@ import os
 import random
 import re
 import string
+import struct
 import unittest
 from typing import List, Sequence, Tuple
 
@@ -22,6 +23,7 @@ TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 TARN_SERVER = os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server"))
 TOLERANCE = 0.1
 BATCH = 500
+SNAPSHOT_END_BYTES = 128
 # How many keys, and of which kind.
 DATA_SETS = (
     (8000, Key("string", 24, 16, 0, 0, False)),
@@ -92,6 +94,17 @@ def write(link: Link, commands: Sequence[List[object]]) -> None:
         link.ask_in_turn(commands[first:first + BATCH])
 
 
+def size_without_index(path: str) -> int:
+    """Returns the size of a saved file. A snapshot's index is left out: it repeats a WAL offset for each slot, and
+    its compressed size varies with that number by several KB, which is a tenth of the smallest data sets."""
+    if path.endswith(".rdb"):
+        return os.path.getsize(path)
+    with open(path, "rb") as file:
+        file.seek(-SNAPSHOT_END_BYTES, os.SEEK_END)
+        _, _, index_offset = struct.unpack_from("<8sQQ", file.read())
+    return index_offset
+
+
 class Sizing(unittest.TestCase):
     """Each test is named after what it proves."""
 
@@ -115,7 +128,8 @@ class Sizing(unittest.TestCase):
 
         wait_until("the node has its slots", has_slots)
         link.ask("SAVE")
-        empty = {name: os.path.getsize(os.path.join(server.directory, name)) for name in ("dump.snapshot", "dump.rdb")}
+        empty = {name: size_without_index(os.path.join(server.directory, name))
+                 for name in ("dump.snapshot", "dump.rdb")}
         chance = random.Random(1)
         for tag, (count, key) in zip("abcdefghijklmnopqrstuvwxyz", DATA_SETS):
             slot = link.ask("CLUSTER", "KEYSLOT", tag)
@@ -132,7 +146,7 @@ class Sizing(unittest.TestCase):
             for name, empty_bytes in empty.items():
                 with self.subTest(f"{name} of {key}"):
                     # The lengths and names that keys have in common compress.
-                    real = os.path.getsize(os.path.join(server.directory, name)) - empty_bytes
+                    real = size_without_index(os.path.join(server.directory, name)) - empty_bytes
                     self.assertTrue(0.6 < real / (count * footprint.file_bytes(key)) < 1 + TOLERANCE, real)
 
     def test_shards_share_the_data_and_writes_and_replicas_add_log(self) -> None:
