@@ -106,6 +106,8 @@ END_TEST
 /* Writes about three times the lag at which writes wait, and checks the memory in between. */
 static void expect_paced_writes(const struct server *server, redisContext *client) {
     for (int i = 0; i < 4; i++) {
+        /* The buffers also hold what the replica lacks, which has a limit of its own. */
+        expect_soon(client, ":1", "WAIT 1 1000");
         write_much(client);
         /* On a busy machine, a write of the spool can look like a hung disk. */
         if (info(client, "mem_total_replication_buffers") > 56 * MIB) {
