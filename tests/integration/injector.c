@@ -231,6 +231,12 @@ WRAP(int, clock_gettime, (clockid_t id, struct timespec *now),
 WRAP(int, gettimeofday, (struct timeval * now, void *zone),
      shift_clock(next(now, zone), now == NULL ? NULL : &now->tv_sec))
 
+/* A call without a buffer only asks for the signature's size. */
+WRAP(int, EVP_DigestSign,
+     (void *context, void *signature, size_t *size, const void *bytes, size_t length),
+     signature == NULL || admit(&faults->signatures) ? next(context, signature, size, bytes, length)
+                                                     : 0)
+
 /* The C library's time() does not call clock_gettime(). */
 time_t time(time_t *timer) {
     struct timespec now = {0};

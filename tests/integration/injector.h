@@ -30,6 +30,8 @@ struct injection {
     atomic_bool is_full;
     /* Added to the wall clock. Monotonic clocks are not affected. */
     atomic_llong clock_offset_seconds;
+    /* The signatures of TLS handshakes. A delay stands for a lack of CPU time. */
+    struct cold_disk_calls signatures;
 };
 
 #endif

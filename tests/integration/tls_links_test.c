@@ -1,6 +1,7 @@
 /* TLS between servers: replication, MIGRATE and the cluster's bus. */
 #include "tests/integration/tls.h"
 
+#include "tests/integration/injection.h"
 #include "tests/integration/move_load.h"
 #include "tests/integration/redis.h"
 #include "tests/integration/replicas.h"
@@ -238,6 +239,35 @@ START_TEST(slots_move_over_tls) {
 }
 END_TEST
 
+START_TEST(nodes_connect_although_their_handshakes_together_exceed_the_deadline) {
+    enum { NODES = 7 };
+    injection_begin();
+    struct certificates all = certificates_make();
+    struct server nodes[NODES];
+    for (size_t i = 0; i < NODES; i++) {
+        nodes[i] = tls_server_start(&all, "--cluster-enabled yes").plain;
+    }
+    nodes_meet(nodes, NODES);
+    for (size_t i = 0; i < NODES; i++) {
+        injection_of(&nodes[i])->signatures.delay_us = 400000;
+    }
+    /* The switch ends all links. */
+    for (size_t i = 0; i < NODES; i++) {
+        tls_expect_part(node_ask(&nodes[i], "CONFIG SET tls-cluster yes"), "+OK");
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        eventually_int(injection_of(&nodes[i])->signatures.count, >=, NODES - 1);
+        node_expect_soon(&nodes[i], tls_format("cluster_connections:%d\r", NODES - 1).text,
+                         "INFO clients");
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        injection_of(&nodes[i])->signatures.delay_us = 0;
+    }
+    nodes_stop(nodes, NODES);
+    certificates_remove(&all);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_replica_copies_a_primary_whose_certificate_it_trusts,
@@ -246,6 +276,7 @@ int main(void) {
         a_client_of_a_cluster_is_told_the_ports_of_its_own_kind,
         a_cluster_switches_to_tls_node_by_node_and_then_refuses_plain_nodes,
         slots_move_over_tls,
+        nodes_connect_although_their_handshakes_together_exceed_the_deadline,
     };
     return unit_run(unit_suite("tls_links", tests, UNIT_COUNT(tests)));
 }

@@ -19,6 +19,10 @@
 #define READ_BYTES ((size_t)64 * 1024)
 #define READ_BYTES_MAX ((size_t)1024 * 1024) /* of a link in one step */
 #define ACCEPTS_MAX 64                       /* in one step */
+/* After this time, a step leaves the remaining TLS handshakes to the next step. */
+#define HANDSHAKES_US 5000
+/* Each turn of a TLS handshake extends its deadline, up to this many times. */
+#define HANDSHAKE_EXTENSIONS_MAX 3
 #define CHECK_MS 100
 #define SHOW_MS 500
 #define KEEPALIVE_SECONDS 10
@@ -31,9 +35,10 @@
 
 struct link {
     struct list list;   /* in cluster_links.all */
-    struct list active; /* in cluster_links.active, while there is something to do */
+    struct list active; /* in cluster_links.active or .handshakes, while there is work */
     struct cluster_links *links;
     uint64_t number;
+    uint64_t turns; /* in serve_handshakes() */
     struct stream stream;
     struct bus_link *bus;
     bool is_connector;
@@ -70,6 +75,7 @@ struct cluster_links {
     struct cluster_listeners listeners;
     struct list all; /* oldest first */
     struct list active;
+    struct list handshakes; /* TLS links whose handshake can continue */
     uint64_t numbers;
     size_t accepted_proving;
     bool has_ended;                    /* a link has */
@@ -185,6 +191,7 @@ static void link_end(struct link *link, const char *why, bool is_told) {
 
 /* Begins the link's stream on the transport, which it takes. */
 static void link_watch(struct link *link, struct transport transport) {
+    tls_transport_defer_handshake(&transport);
     stream_begin(&link->stream, &(struct stream_plan){.loop = link->links->loop,
                                                       .transport = &transport,
                                                       .is_connecting = link->is_connecting,
@@ -664,7 +671,9 @@ static void link_check(struct link *link) {
     if (is_proving(link)) {
         const uint64_t extra_ms =
             link->is_connecting ? links->settings.dial_extra_ms : links->settings.extra_ms;
-        if (now_ms - link->began_ms >= LINKS_PROOF_MS + extra_ms) {
+        const uint64_t extensions =
+            link->turns < HANDSHAKE_EXTENSIONS_MAX ? link->turns : HANDSHAKE_EXTENSIONS_MAX;
+        if (now_ms - link->began_ms >= (1 + extensions) * LINKS_PROOF_MS + extra_ms) {
             link_end(link, "the handshake timed out", !link->is_connecting);
         }
     } else if (now_ms - link->heard_ms >= links->settings.silence_ms) {
@@ -692,6 +701,41 @@ static void show(struct cluster_links *links) {
     link_rows_set(&links->rows, rows, links->up_count);
 }
 
+/* Returns the approximate number of messages that the ends of a TLS handshake have handled. */
+static uint64_t progress_of(const struct link *link) {
+    return 2 * link->turns + link->is_connector;
+}
+
+/* Removes the waiting handshake that has come furthest, and among equals the newest, because its
+ * peer will wait longest. If all advanced together, a node that is short of CPU time would miss
+ * every deadline, and the redials would keep it overloaded. */
+static struct link *take_handshake(struct cluster_links *links) {
+    struct link *best = LIST_ENTRY(links->handshakes.next, struct link, active);
+    LIST_FOR_EACH(at, &links->handshakes) {
+        struct link *link = LIST_ENTRY(at, struct link, active);
+        if (progress_of(link) > progress_of(best) ||
+            (progress_of(link) == progress_of(best) && link->number > best->number)) {
+            best = link;
+        }
+    }
+    list_remove(&best->active);
+    return best;
+}
+
+/* Continues at least one waiting handshake. The time limit keeps heartbeats flowing. */
+static void serve_handshakes(struct cluster_links *links) {
+    const int64_t until_us = clock_monotonic_us() + HANDSHAKES_US;
+    do {
+        struct link *link = take_handshake(links);
+        if (progress_of(link) == 0 && network_peer_has_left(link->stream.transport.fd)) {
+            link_end(link, "", false); /* A signature would be wasted. */
+        }
+        link->turns++;
+        activate(link); /* to be flushed */
+        link_read(link);
+    } while (!list_is_empty(&links->handshakes) && clock_monotonic_us() < until_us);
+}
+
 void cluster_links_step(struct cluster_links *links, uint64_t now_ms) {
     links->now_ms = now_ms;
     accept_all(links);
@@ -702,8 +746,15 @@ void cluster_links_step(struct cluster_links *links, uint64_t now_ms) {
     }
     for (struct list *at; (at = list_pop_front(&ready)) != NULL;) {
         struct link *link = LIST_ENTRY(at, struct link, active);
-        activate(link); /* to be flushed */
-        link_read(link);
+        if (is_proving(link) && !link->is_connecting && transport_is_tls(&link->stream.transport)) {
+            list_push_back(&links->handshakes, at);
+        } else {
+            activate(link); /* to be flushed */
+            link_read(link);
+        }
+    }
+    if (!list_is_empty(&links->handshakes)) {
+        serve_handshakes(links);
     }
     if (now_ms >= links->check_ms) {
         links->check_ms = now_ms + CHECK_MS;
@@ -749,7 +800,8 @@ void cluster_links_hurry(struct cluster_links *links) {
 }
 
 uint64_t cluster_links_due_ms(const struct cluster_links *links) {
-    uint64_t due_ms = list_is_empty(&links->active) ? links->check_ms : links->now_ms;
+    const bool is_idle = list_is_empty(&links->active) && list_is_empty(&links->handshakes);
+    uint64_t due_ms = is_idle ? links->check_ms : links->now_ms;
     return links->dials_ms < due_ms ? links->dials_ms : due_ms;
 }
 
@@ -847,6 +899,7 @@ struct cluster_links *cluster_links_new(const struct cluster_links_plan *plan) {
     links->settings = *plan->settings;
     list_init(&links->all);
     list_init(&links->active);
+    list_init(&links->handshakes);
     link_rows_init(&links->rows);
     links->input = memory_alloc(READ_BYTES);
     return links;

@@ -12,7 +12,8 @@
  * Bounds
  *   proving    LINKS_PROVING_MAX that were accepted, or one for each target if these are more; the
  *              oldest makes way. Each ends after LINKS_PROOF_MS and the settings' extra time, and
- *              holds what is read in one go.
+ *              holds what is read in one go. TLS handshakes get a limited time in each step,
+ *              and their progress extends the deadline a few times.
  *   proved     LINKS_PROVED_MAX. What waits to be sent: cluster-link-sendbuf-limit; a link with
  *              more is closed. What is read: one frame.
  *   silent     a link that brings nothing for so long as the settings say is closed; so each end

@@ -28,6 +28,7 @@ struct tls_connection {
     SSL *ssl;
     int fd;
     enum stage stage;
+    bool defers_handshake;
     int error;      /* errno, once it has failed */
     int send_error; /* errno of a failed send. Input that has arrived can still be read */
     char *failure;  /* or NULL: see tls_transport_failure() */
@@ -203,12 +204,14 @@ static void shake_hands(struct tls_connection *tls) {
     send_records(tls);
 }
 
-/* Does the transport's own work when the socket is ready. Answers the events for the owner. */
+/* Does the transport's own work when the socket is ready. Returns the events for the owner. */
 static unsigned take_events(struct tls_connection *tls, unsigned ready, unsigned wanted) {
     if ((ready & LOOP_WRITE) != 0) {
         send_records(tls);
     }
-    if (tls->stage == STAGE_SHAKING) {
+    if (tls->stage == STAGE_SHAKING && tls->defers_handshake) {
+        ready &= LOOP_READ;
+    } else if (tls->stage == STAGE_SHAKING) {
         shake_hands(tls);
         ready = tls->stage == STAGE_OPEN ? LOOP_WRITE : 0;
     }
@@ -580,6 +583,12 @@ void tls_transport_expect_host(struct transport *transport, const char *host) {
 }
 
 /* ---- what is known of the peer ---- */
+
+void tls_transport_defer_handshake(struct transport *transport) {
+    if (transport->tls != NULL) {
+        transport->tls->defers_handshake = true;
+    }
+}
 
 enum network_status tls_transport_shake_hands(struct transport *transport) {
     bool is_open = is_open_now(transport->tls);

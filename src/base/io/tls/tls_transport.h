@@ -38,6 +38,11 @@ void tls_transport_name_server(struct transport *transport, const char *host);
 /* At the same time: the server's certificate must be for this host name or address. */
 void tls_transport_expect_host(struct transport *transport, const char *host);
 
+/* Lets the owner choose when to spend CPU time on the handshake. Its input is then reported as
+ * readable, and is processed by the owner's next read or write, not by the event loop. The owner
+ * must watch for reads. Does nothing to a plain transport. */
+void tls_transport_defer_handshake(struct transport *transport);
+
 /* Goes on with the handshake, for an owner that wants its end before it reads or writes. MOVED: the
  * handshake is complete. WOULD_BLOCK: call again when the transport can write. */
 enum network_status tls_transport_shake_hands(struct transport *transport);
