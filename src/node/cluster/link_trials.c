@@ -156,7 +156,8 @@ static enum outcome reject(struct link_trials *trials, struct span reason) {
     return OUTCOME_REJECTED;
 }
 
-/* Classifies a failure to connect. Only between partners does nothing else show it. */
+/* Classifies a failure to connect. It counts as a rejection only between partners, because no
+ * other warning covers their connection. */
 static enum outcome take_unreachable(struct link_trials *trials, const char *failure) {
     if (!trials->peer->is_partner) {
         return OUTCOME_UNKNOWN;

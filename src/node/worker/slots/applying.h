@@ -70,7 +70,7 @@ void applying_on_kept(struct applying *applying,
  * applying_forget_discarded(). Any thread. */
 bool applying_has_discarded(const struct applying *applying);
 /* Returns the counted memory that a sync may reach: slightly more than maxmemory, or than the use
- * before the sync. On a worker, or under a stop. */
+ * before the sync. Call it on a worker thread, or while the workers are paused. */
 uint64_t applying_memory_limit(const struct applying *applying);
 /* Call when a sync ends. Also resets the baseline of its memory limit. */
 void applying_forget_discarded(struct applying *applying);

@@ -1,5 +1,5 @@
-/* What a member sees of the nodes: who is alive, whose disk works, which replica makes progress,
- * and whose users or options differ. This layer proposes nothing. */
+/* A member's observations of the nodes: liveness, disk health, replication progress, and
+ * differences in users or options. This layer proposes nothing. */
 #ifndef TARN_MEMBER_MEMBER_OBSERVATION_H
 #define TARN_MEMBER_MEMBER_OBSERVATION_H
 

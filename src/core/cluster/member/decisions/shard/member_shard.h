@@ -1,11 +1,11 @@
-/* Who serves a shard: roles, leases, the in-sync set, and failovers. member.h has the
+/* Decisions within a shard: roles, leases, the in-sync set, and failovers. member.h has the
  * invariants. */
 #ifndef TARN_MEMBER_MEMBER_SHARD_H
 #define TARN_MEMBER_MEMBER_SHARD_H
 
 #include "core/cluster/member/common/member_core.h"
 
-/* What the outlet and the server log were told. */
+/* The state that was last reported to the outlet and the server log. */
 struct told_state {
     uint64_t role_hash;       /* of what was told last */
     uint64_t explained_epoch; /* it was told why this node does not succeed */
