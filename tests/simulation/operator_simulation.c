@@ -312,6 +312,48 @@ static void restore_a_majority_without_the_rest(struct run *run) {
     recovers(run, "a node with a lost history rejoins");
 }
 
+/* Pauses or restarts some nodes of one history: its leader, or all of them. Returns true if that
+ * history may lack a leader for longer than an election. */
+static bool disturb_history(struct world *world, bool is_restored) {
+    const uint64_t how = world_below(world, 5);
+    const bool hits_all = how > 2;
+    for (struct node *node = world->nodes; how != 0 && node < world->nodes + NODES_MAX; node++) {
+        if (node->has_own_history != is_restored || !(hits_all || world_status(node).is_leader)) {
+            continue;
+        }
+        const uint64_t until_ms = world->now_ms + 1 + world_below(world, hits_all ? 8000 : 3000);
+        if (how % 2 == 0) {
+            world_stop(node, false);
+            node->down_until = until_ms;
+        } else {
+            node->paused_until = until_ms;
+        }
+    }
+    return hits_all;
+}
+
+/* Reconnects the restored nodes while most current nodes are down, and then starts those. */
+static void reconnect_in_an_outage(struct world *world) {
+    const struct node *survivor = NULL;
+    for (struct node *node = world->nodes; node < world->nodes + NODES_MAX; node++) {
+        if (!node->has_own_history && survivor == NULL) {
+            survivor = node;
+        } else if (!node->has_own_history) {
+            world_stop(node, false);
+        }
+    }
+    pass(world, 3000);
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        set_isolated(&world->nodes[i], false);
+    }
+    AWAIT(world, world_status(survivor).problem != NULL, "only the side with a leader serves");
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        if (world->nodes[i].member == NULL) {
+            restart_soon(&world->nodes[i]);
+        }
+    }
+}
+
 /* Restores two of three voters after their votes have moved, in a network of their own. */
 static void restore_former_voters(struct run *run) {
     struct world *world = run->world;
@@ -343,13 +385,27 @@ static void restore_former_voters(struct run *run) {
     AWAIT(world, world_status(old[0]).is_leader || world_status(old[1]).is_leader,
           "the restored voters elect a leader");
     pass(world, 200 + world_below(world, 6000));
+    propose(old[0], world_below(world, 2) * 30);
+    disturb_history(world, true);
+    pass(world, world_below(world, 2) * 4000);
+    if (world->seed % 6 == 0) {
+        reconnect_in_an_outage(world);
+        recovers(run, "the current nodes regain service");
+        return;
+    }
+    const bool has_outage = disturb_history(world, false);
+    pass(world, world_below(world, 1000));
+    const uint64_t second_turn = world_below(world, 2) * world_below(world, 600);
     set_isolated(old[0], false);
-    set_isolated(old[1], false);
     /* Their term can still cause one election, which leaves the primaries alone. */
-    for (int turn = 0; turn < 400; turn++) {
+    for (uint64_t turn = 0; turn < 1000; turn++) {
+        if (turn == second_turn) {
+            set_isolated(old[1], false);
+        }
         world_turn(world);
         for (struct node *node = world->nodes; node < world->nodes + NODES_MAX; node++) {
-            world_that(world, node->has_own_history || world_status(node).problem == NULL,
+            world_that(world,
+                       has_outage || node->has_own_history || world_status(node).problem == NULL,
                        "former voters fence no current node");
         }
     }

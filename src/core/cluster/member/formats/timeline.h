@@ -8,9 +8,11 @@
  *   current log    1 ........ 50  51 .............. 100
  *   restored log   1 ........ 50  mark 51 ... 60            diverged at 51, and must yield
  * Several restored voters write no mark, but elect their leader in a term from the clock. Two logs
- * have also diverged if one is still in a lower term where the other has begun a higher one.
+ * have also diverged if one is still in a lower term where the other has begun a higher one. The
+ * first is the trunk, and the second is the branch.
  *
- * Encoding: position 8, count 1; for each mark: index 8, time 8; term 8, its index 8, voters 1.
+ * Encoding: position 8, count 1; for each mark: index 8, time 8; count 1; for each term: number 8,
+ * index 8; voters 1, flags 1 (1: has a leader, 2: wants a reply).
  *
  * Pure functions.
  */
@@ -27,6 +29,14 @@ struct timeline_mark {
     uint64_t wall_ms;
 };
 
+/* Permanent. With several terms, later elections do not hide where two logs have diverged. */
+#define TIMELINE_TERMS_MAX 8
+
+struct timeline_term {
+    uint64_t number;
+    uint64_t index; /* of its first entry that the log still has */
+};
+
 /* A history with this many voters is a cluster of its own. Old disks must not take it down. */
 #define TIMELINE_ESTABLISHED_VOTERS 3
 
@@ -35,9 +45,11 @@ struct timeline {
     uint64_t position; /* the log is applied up to this index, and has all marks up to there */
     struct timeline_mark marks[TIMELINE_MARKS_MAX]; /* in no order */
     size_t count;
-    uint64_t term;       /* of the last applied entry */
-    uint64_t term_index; /* the first entry of that term that the log still has */
-    uint8_t voters;      /* 0 unless the node has a leader of that term */
+    struct timeline_term terms[TIMELINE_TERMS_MAX]; /* of the applied entries, latest first */
+    size_t term_count;
+    uint8_t voters;
+    bool has_leader;  /* of the latest of these terms */
+    bool wants_reply; /* the sender ignores the receiver until it gets its timeline */
 };
 
 enum timeline_order {
@@ -50,9 +62,9 @@ enum timeline_order {
  * same files, the one that started later yields. */
 enum timeline_order timeline_compare(const struct timeline *own, const struct timeline *other);
 
-/* Compares two logs by their terms, if both have a leader. Raft would let the higher term depose
- * the other leader. Instead, the log with the lower term prevails, if it is established and has at
- * least as many voters. In all other cases the result is TIMELINE_SAME, and Raft decides. */
+/* Compares two logs by their terms. Raft would let the branch depose the leader of the trunk.
+ * Instead, the trunk prevails, if it is established and has at least as many voters. In all other
+ * cases the result is TIMELINE_SAME. The caller must find out whether the trunk still works. */
 enum timeline_order timeline_compare_terms(const struct timeline *own,
                                            const struct timeline *other);
 

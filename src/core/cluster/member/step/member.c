@@ -291,9 +291,11 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member->beats++;
         member->is_beating = true;
         member_routes_beat(member);
-        const struct member_node *ungreeted = member_identity_beat(member);
-        if (ungreeted != NULL) {
-            member_hello_relay(member, ungreeted);
+        member_identity_beat(member);
+        for (size_t i = 1; i < member->node_count; i++) {
+            if (member_hello_is_due(member, i)) {
+                member_hello_relay(member, &member->nodes[i]);
+            }
         }
         member_profiles_beat(member);
         member_weakness_beat(member);

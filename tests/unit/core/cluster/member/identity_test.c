@@ -28,6 +28,23 @@ START_TEST(the_timeline_that_branched_off_first_yields) {
 }
 END_TEST
 
+START_TEST(the_first_differing_term_identifies_the_branch) {
+    struct timeline trunk = {
+        .position = 40, .terms = {{900, 35}, {2, 1}}, .term_count = 2, .voters = 3};
+    struct timeline branch = {
+        .position = 60, .terms = {{501, 50}, {500, 20}, {2, 1}}, .term_count = 3, .voters = 3};
+    ck_assert_int_eq(timeline_compare_terms(&trunk, &trunk), TIMELINE_SAME);
+    ck_assert_int_eq(timeline_compare_terms(&trunk, &branch), TIMELINE_PREVAILS);
+    trunk.voters = 2; /* A vote is moving. */
+    ck_assert_int_eq(timeline_compare_terms(&branch, &trunk), TIMELINE_YIELDS);
+    branch.voters = 5;
+    ck_assert_int_eq(timeline_compare_terms(&trunk, &branch), TIMELINE_SAME);
+    const struct timeline behind = {
+        .position = 19, .terms = {{2, 1}}, .term_count = 1, .voters = 5};
+    ck_assert_int_eq(timeline_compare_terms(&behind, &branch), TIMELINE_SAME);
+}
+END_TEST
+
 START_TEST(a_mark_that_was_dropped_is_not_missed) {
     struct timeline current = {.position = 500};
     for (; current.count < TIMELINE_MARKS_MAX; current.count++) {
@@ -139,6 +156,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_timeline_that_branched_off_first_yields,
+        the_first_differing_term_identifies_the_branch,
         a_mark_that_was_dropped_is_not_missed,
         a_log_that_ends_before_a_mark_has_not_diverged,
         a_timeline_with_too_many_marks_is_rejected,

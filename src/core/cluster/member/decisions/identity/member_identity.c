@@ -6,9 +6,12 @@
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/store/features.h"
 
 /* Heartbeats between two repeated hellos. */
 #define REPEAT_BEATS 10
+/* Node timeouts in which the trunk must elect a leader, before a branch with a leader fences it. */
+#define ELECTION_TIMEOUTS 2
 
 /* utils/tarn_cluster/node.py recognizes the beginnings of these texts. */
 #define REFUSED                                                                                    \
@@ -46,21 +49,24 @@ static enum raft_entry_kind kind_at(const struct member *member, uint64_t index,
     return index > log->base_index ? raft_log_entry(log, index)->kind : fallback;
 }
 
-/* Fills in the timeline's term and voters. A leader counts only while it is heard, and once this
+/* Fills in the timeline's terms and voters. A leader counts only while it is heard, and once this
  * node has applied an entry of its term, which proves that both have one history. */
-static void describe_term(const struct member *member, struct timeline *timeline) {
+static void describe_terms(const struct member *member, struct timeline *timeline) {
     const struct raft_status status = status_of(member);
     const struct raft_log *log = raft_log_of(raft_member_raft(member->log));
-    (void)raft_log_term(log, status.applied, &timeline->term);
-    timeline->term_index = status.applied;
-    for (uint64_t term = 0; timeline->term_index > 1 &&
-                            raft_log_term(log, timeline->term_index - 1, &term) &&
-                            term == timeline->term;) {
-        timeline->term_index--;
+    struct timeline_term *oldest = NULL;
+    uint64_t term = 0;
+    for (uint64_t index = status.applied; index > 0 && raft_log_term(log, index, &term); index--) {
+        if (oldest == NULL || oldest->number != term) {
+            if (timeline->term_count == TIMELINE_TERMS_MAX) {
+                break;
+            }
+            oldest = &timeline->terms[timeline->term_count++];
+        }
+        *oldest = (struct timeline_term){.number = term, .index = index};
     }
-    if (timeline->term == status.term && member_hears_voters(member)) {
-        timeline->voters = (uint8_t)raft_config_voters(status.config);
-    }
+    timeline->voters = (uint8_t)raft_config_voters(status.config);
+    timeline->has_leader = timeline->terms[0].number == status.term && member_hears_voters(member);
 }
 
 /* A mark takes the index of the no-op before it, because the history branches there. So a log that
@@ -72,7 +78,7 @@ struct timeline member_timeline(const struct member *member) {
     }
     const uint64_t applied = status_of(member).applied;
     timeline.position = applied - (kind_at(member, applied, RAFT_ENTRY_NO_OP) == RAFT_ENTRY_NO_OP);
-    describe_term(member, &timeline);
+    describe_terms(member, &timeline);
     struct note notes[TIMELINE_MARKS_MAX];
     notes_read(&member->state, NOTE_TIMELINE, notes, TIMELINE_MARKS_MAX);
     for (size_t i = 0; i < TIMELINE_MARKS_MAX; i++) {
@@ -125,6 +131,26 @@ static bool was_removed(const struct member *member, const struct member_node *n
     return false;
 }
 
+/* Whether the voters that are not known to be on a branch are a majority. */
+static bool can_elect_without_branch(const struct member *member) {
+    const struct raft_config *config = status_of(member).config;
+    size_t lost = 0;
+    for (size_t i = 0; i < config->count; i++) {
+        const struct member_node *node = member_node_find(member, &config->members[i].id);
+        lost += config->members[i].is_voter && node != NULL &&
+                node->identity->by_terms == TIMELINE_PREVAILS;
+    }
+    return 2 * lost < raft_config_voters(config);
+}
+
+/* Returns the consequence of the comparison by terms. With TIMELINE_SAME, Raft decides. */
+static enum timeline_order order_by_terms(const struct member *member,
+                                          const struct identity_peer *peer) {
+    const bool counts =
+        peer->by_terms == TIMELINE_PREVAILS ? can_elect_without_branch(member) : peer->has_leader;
+    return counts ? peer->by_terms : TIMELINE_SAME;
+}
+
 enum identity_result member_identity_compare(struct member *member, struct member_node *node,
                                              const struct timeline *timeline) {
     struct member_identity *identity = member->identity;
@@ -136,22 +162,34 @@ enum identity_result member_identity_compare(struct member *member, struct membe
         order = TIMELINE_YIELDS;
     }
     const bool has_same_marks = order == TIMELINE_SAME;
-    order = has_same_marks ? timeline_compare_terms(&own, timeline) : order;
+    struct identity_peer *peer = node->identity;
+    const enum timeline_order before = peer->by_terms;
+    *peer = (struct identity_peer){.has_leader = timeline->has_leader};
+    if (own.position < identity->trunk.position &&
+        timeline_compare_terms(&identity->trunk, timeline) == TIMELINE_PREVAILS) {
+        peer->by_terms = TIMELINE_PREVAILS;
+        order = TIMELINE_PREVAILS;
+    } else if (has_same_marks) {
+        peer->by_terms = timeline_compare_terms(&own, timeline);
+        order = order_by_terms(member, peer);
+    }
     if (order == TIMELINE_SAME) {
         node->has_diverged = false;
-        *node->identity =
-            (struct identity_peer){.has_same_history = true, .position = timeline->position};
+        peer->has_same_history = true;
+        peer->position = timeline->position;
         identity->floor =
             timeline->position > identity->floor ? timeline->position : identity->floor;
-        return IDENTITY_NO_NEWS;
+        return peer->by_terms != before || timeline->wants_reply ? IDENTITY_MUST_REPLY
+                                                                 : IDENTITY_NO_NEWS;
     }
     const bool is_news = !node->has_diverged;
-    member_identity_forget_node(node);
     node->has_diverged = true;
     if (order == TIMELINE_YIELDS && member->next.phase == 0 && !was_removed(member, node) &&
         (has_same_marks ||
          raft_config_voters(status_of(member).config) < TIMELINE_ESTABLISHED_VOTERS)) {
         yield_to(member, node, timeline->position);
+        identity->trunk =
+            peer->by_terms == TIMELINE_YIELDS ? *timeline : (struct timeline){.position = 0};
         return IDENTITY_YIELDED;
     }
     if (is_news) {
@@ -161,7 +199,34 @@ enum identity_result member_identity_compare(struct member *member, struct membe
                    "was restored or copied.",
                    map_id_format(id, node->id.bytes));
     }
-    return is_news ? IDENTITY_PREVAILED : IDENTITY_NO_NEWS;
+    return is_news || timeline->wants_reply ? IDENTITY_MUST_REPLY : IDENTITY_NO_NEWS;
+}
+
+/* Fences this node because of a leader with another history. The fence outlasts an election. It
+ * ends without that leader, so that an operator can recover. */
+static void fence_as_contradicted(struct member *member) {
+    struct member_identity *identity = member->identity;
+    identity->contradicted_until_ms = member->now_ms + member->timing.failed_ms;
+    if (identity->warned_term != status_of(member).term) {
+        identity->warned_term = status_of(member).term;
+        member_say(member, MEMBER_WARNING, CONTRADICTED ".");
+    }
+}
+
+/* Fences a node of the trunk while only a branch has a leader, because the trunk may never get one
+ * again. The node still votes. */
+static void watch_branch(struct member *member) {
+    if (member->lost_ms == 0 ||
+        member->now_ms - member->lost_ms < ELECTION_TIMEOUTS * member->timing.failed_ms) {
+        return;
+    }
+    for (size_t i = 1; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (node->identity->by_terms == TIMELINE_PREVAILS && node->identity->has_leader &&
+            node->has_diverged && node->is_greeted && can_elect_without_branch(member)) {
+            fence_as_contradicted(member);
+        }
+    }
 }
 
 /* Handles a leader that restored voters have elected. The node yields only if it has been part of
@@ -180,12 +245,7 @@ static bool settle_contradiction(struct member *member, const struct raft_status
         yield_to(member, leader, leader->identity->position);
         return true;
     }
-    /* The fence outlasts an election. It ends without a leader, so that an operator can recover. */
-    identity->contradicted_until_ms = member->now_ms + member->timing.failed_ms;
-    if (identity->warned_term != status->term) {
-        identity->warned_term = status->term;
-        member_say(member, MEMBER_WARNING, CONTRADICTED ".");
-    }
+    fence_as_contradicted(member);
     return false;
 }
 
@@ -345,7 +405,7 @@ static void renew_floor(struct member *member) {
     }
 }
 
-const struct member_node *member_identity_beat(struct member *member) {
+void member_identity_beat(struct member *member) {
     struct member_identity *identity = member->identity;
     if (identity->began_ms == 0) {
         identity->began_ms = member->now_ms;
@@ -353,12 +413,22 @@ const struct member_node *member_identity_beat(struct member *member) {
     if (member->log != NULL && !identity->is_refilled) {
         renew_floor(member);
     }
+    if (member->log != NULL) {
+        watch_branch(member);
+    }
+}
+
+bool member_hello_is_due(const struct member *member, size_t place) {
+    const struct member_node *node = &member->nodes[place];
+    const size_t count = member->node_count;
+    /* A trunk and a branch must learn which of them has a leader. */
+    if (node->identity->by_terms != TIMELINE_SAME || node->identity->is_suspect) {
+        return member->beats % (count > REPEAT_BEATS ? count : REPEAT_BEATS) == place;
+    }
     /* A member that was behind at its last hello may have caught up with another leader. Also,
      * relays may have lost a hello. */
-    const struct member_node *node =
-        &member->nodes[member->beats / REPEAT_BEATS % member->node_count];
-    const bool needs_hello = identity->started_alone || node->route->is_used;
-    return needs_hello && member->beats % REPEAT_BEATS == 0 ? node : NULL;
+    return (member->identity->started_alone || node->route->is_used) &&
+           member->beats % (count * REPEAT_BEATS) == place * REPEAT_BEATS;
 }
 
 bool member_identity_settle(struct member *member) {
@@ -398,8 +468,18 @@ void member_identity_forget_node(struct member_node *node) {
 }
 
 void member_identity_forget(struct member *member) {
+    const struct timeline trunk = member->identity->trunk;
+    const bool leaves_branch = trunk.position != 0 && trunk.position == member->file.outdated_index;
     for (size_t i = 0; i < member->node_count; i++) {
-        member_identity_forget_node(&member->nodes[i]);
+        struct member_node *node = &member->nodes[i];
+        /* An earlier version would not reply. */
+        const bool is_suspect = leaves_branch && node->identity->has_same_history &&
+                                node->features.known >= FEATURES_AGING;
+        *node->identity = (struct identity_peer){.is_suspect = is_suspect};
+        node->has_diverged = is_suspect;
     }
     *member->identity = (struct member_identity){.is_refilled = false};
+    if (leaves_branch) {
+        member->identity->trunk = trunk;
+    }
 }

@@ -17,6 +17,9 @@
  *  4. An outdated node gives no promise and reports in no election until it has left the in-sync
  *     set, also after a restart. Its WAL may be longer than the others, and yet lack their writes.
  *  5. A node serves nothing while it hears a leader that contradicts its committed entries.
+ *  6. A node of the trunk ignores a branch until the branch has half of the trunk's voters. The
+ *     branch yields once the trunk has a leader.
+ *  7. A process that has left a branch does not take its new log from that branch.
  */
 #ifndef TARN_IDENTITY_MEMBER_IDENTITY_H
 #define TARN_IDENTITY_MEMBER_IDENTITY_H
@@ -29,7 +32,10 @@ struct member_node;
 /* The result of another node's last hello in this group. */
 struct identity_peer {
     bool has_same_history;
-    uint64_t position; /* of its timeline, if it has the same history */
+    uint64_t position;            /* of its timeline, if it has the same history */
+    enum timeline_order by_terms; /* TIMELINE_PREVAILS: the other node is on a branch */
+    bool has_leader;
+    bool is_suspect; /* it may be on the branch that this node has left, and must send a hello */
 };
 
 struct member_identity {
@@ -44,14 +50,15 @@ struct member_identity {
     bool has_agreed;                /* it has followed a leader, or led, since startup */
     uint64_t warned_term;           /* whose leader was reported to contradict this log */
     uint64_t contradicted_until_ms; /* such a leader fences this node */
-    uint64_t floor;     /* the highest position of a reachable member, until it is refilled */
-    bool has_explained; /* why the floor prevents an election */
+    uint64_t floor;        /* the highest position of a reachable member, until it is refilled */
+    bool has_explained;    /* why the floor prevents an election */
+    struct timeline trunk; /* to which this node has yielded by terms; position 0: none */
 };
 
 enum identity_result {
     IDENTITY_NO_NEWS,
-    IDENTITY_YIELDED,   /* this node has become outdated, and its role must end at once */
-    IDENTITY_PREVAILED, /* the other node has diverged, and needs a hello to notice that */
+    IDENTITY_YIELDED,    /* this node has become outdated, and its role must end at once */
+    IDENTITY_MUST_REPLY, /* the other node has asked for a hello, or the result has changed */
 };
 
 /* Call after opening an existing Raft log at startup. */
@@ -61,13 +68,16 @@ struct timeline member_timeline(const struct member *member);
 /* Compares the timeline in a hello of this group. This node may become outdated. */
 enum identity_result member_identity_compare(struct member *member, struct member_node *node,
                                              const struct timeline *timeline);
-/* Runs with each heartbeat. Returns a node that is due to get another hello, or NULL. */
-const struct member_node *member_identity_beat(struct member *member);
+/* Runs with each heartbeat. */
+void member_identity_beat(struct member *member);
+/* Whether the node at this place in member.nodes gets another hello with this heartbeat. That is
+ * true for at most two nodes. */
+bool member_hello_is_due(const struct member *member, size_t place);
 /* Runs before any other part can propose an entry. Returns true if this node has yielded. */
 bool member_identity_settle(struct member *member);
 /* Forgets the comparison with a node that has left the group. */
 void member_identity_forget_node(struct member_node *node);
-/* Forgets everything, when this node changes its group. */
+/* Forgets everything when this node begins a new log, except what invariant 7 needs. */
 void member_identity_forget(struct member *member);
 
 /* Implements member_duplicate_told(). */

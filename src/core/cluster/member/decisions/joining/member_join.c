@@ -51,8 +51,8 @@ static bool may_tell(struct member *member, struct member_node *node) {
     return true;
 }
 
-/* Describes this node and its group. */
-static struct member_message hello_of(const struct member *member) {
+/* Describes this node and its group to another node. */
+static struct member_message hello_of(const struct member *member, const struct member_node *node) {
     struct member_message message = {.kind = MEMBER_HELLO};
     message.hello.nodes = member->state.map == NULL ? 0 : member->state.map->nodes_count;
     message.hello.merge = member->state.merge.number;
@@ -63,19 +63,20 @@ static struct member_message hello_of(const struct member *member) {
     message.hello.databases = member_databases(member);
     message.hello.generation = site_generation(member);
     message.hello.timeline = member_timeline(member);
+    message.hello.timeline.wants_reply = node->identity->is_suspect;
     message.hello.is_provisional = peers_are_provisional(member);
     return message;
 }
 
 /* Sends the hello over the link, with the address at which this node sees the other one. */
 void member_hello_send(struct member *member, struct member_node *node) {
-    struct member_message message = hello_of(member);
+    struct member_message message = hello_of(member, node);
     memcpy(message.hello.seen_ip, node->ip, sizeof(node->ip));
     member_send_direct(member, &node->id, &message);
 }
 
 void member_hello_relay(struct member *member, const struct member_node *node) {
-    struct member_message message = hello_of(member);
+    struct member_message message = hello_of(member, node);
     member_send(member, &node->id, &message);
 }
 
@@ -192,7 +193,7 @@ void member_history_compare(struct member *member, struct member_node *node,
     const enum identity_result result = member_identity_compare(member, node, timeline);
     if (result == IDENTITY_YIELDED) {
         member_history_yielded(member);
-    } else if (result == IDENTITY_PREVAILED) {
+    } else if (result == IDENTITY_MUST_REPLY) {
         member_hello_relay(member, node);
     }
 }
