@@ -8,12 +8,13 @@ from __future__ import annotations
 import os
 import shutil
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Callable, Iterator
 
 from configurations import Variant
 from deployment import CAS, FILE_USER
 from machines import STANDALONE_PORT, Machine, run
-from session import Disk, Session
+from session import Session
 from tarn_cluster.link import RefusedError
 from workload import Loss
 
@@ -23,15 +24,14 @@ LINGER_SECONDS = 5
 REPORT_SECONDS_MAX = 30
 
 
-def _snapshot(session: Session, machine: Machine) -> Disk:
+def _snapshot(session: Session, machine: Machine) -> Path:
     """Returns a copy of the disk. It lacks the latest writes, and has a user that is now deleted."""
     number = next(session.numbers)
     login = f"user-{number}", "password"
-    disk = Disk(machine.root / f"disk-{number}", session.deployment.ask(machine, "CLUSTER", "MYID"),
-                len(session.workload.revoked))
+    disk = machine.root / f"disk-{number}"
     session.administer("ACL", "SETUSER", login[0], "on", f">{login[1]}", "~*", "+@all")
-    session.deployment.note(f"copy the disk of {machine} to {disk.path.name}")
-    machine.copy_disk(disk.path)
+    session.deployment.note(f"copy the disk of {machine} to {disk.name}")
+    machine.copy_disk(disk)
     session.old_disks.setdefault(machine, []).append(disk)
     session.settle()
     session.revoke(login)
@@ -80,16 +80,14 @@ def _strangers(session: Session, originals: list[Machine]) -> Iterator[list[Mach
 def restore_disk(session: Session) -> None:
     """Starts a node from a snapshot of this round or an earlier one, sometimes after a failover."""
     machine = session.victim()
-    latest = _snapshot(session, machine)
+    _snapshot(session, machine)
     if session.random.random() < 0.5:
         session.deployment.restart(machine)
         session.settle()
     session.stop_somehow(machine)
     disk = session.random.choice(session.old_disks[machine])
-    session.deployment.note(f"restore {disk.path.name}")
-    machine.replace_disk(disk.path)
-    if disk.node_id != latest.node_id:      # The cluster has removed that node.
-        session.workload.missed[machine] = session.workload.revoked[disk.revocations:]
+    session.deployment.note(f"restore {disk.name}")
+    machine.replace_disk(disk)
     session.deployment.start(machine)
 
 
@@ -97,8 +95,7 @@ def clone_node(session: Session) -> None:
     """Starts a copy of a running machine at another address."""
     machine = session.victim()
     with _strangers(session, [machine]) as (clone,):
-        clone.replace_disk(_snapshot(session, machine).path)
-        session.workload.missed[clone] = session.workload.revoked[-1:]
+        clone.replace_disk(_snapshot(session, machine))
 
 
 def empty_disk(session: Session) -> None:

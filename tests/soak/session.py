@@ -10,20 +10,12 @@ from __future__ import annotations
 import itertools
 import random
 from pathlib import Path
-from typing import Callable, NamedTuple, Sequence
+from typing import Callable, Sequence
 
 from deployment import FILE_USER, Deployment
 from machines import STANDALONE_PORT, Machine
 from repairs import Repairs
 from workload import Loss, Workload
-
-
-class Disk(NamedTuple):
-    """A disk snapshot."""
-
-    path: Path
-    node_id: bytes
-    revocations: int    # before the snapshot
 
 
 class Session:
@@ -35,7 +27,7 @@ class Session:
         self.workload = Workload(deployment, rate)
         self.repairs = Repairs(deployment)
         self.numbers = itertools.count()
-        self.old_disks: dict[Machine, list[Disk]] = {}
+        self.old_disks: dict[Machine, list[Path]] = {}
         self.has_quorum = self.has_wal = False
 
     def shuffled(self, machines: Sequence[Machine]) -> list[Machine]:

@@ -15,10 +15,10 @@ from contextlib import suppress
 from typing import Sequence
 
 import list_history
-from deployment import Deployment
+from deployment import FILE_USER, Deployment
 from list_history import Operation
 from machines import PORT, STANDALONE_PORT, Machine
-from tarn_cluster.link import NodeError
+from tarn_cluster.link import LOGIN_DEFERRED_TEXT, NodeError
 from tarn_cluster.wire import Wire
 from writers import SLOTS, slot_of
 
@@ -78,12 +78,19 @@ class Client:
                 while not self.stopping.is_set():
                     logins = list(self.workload.revoked)
                     for login, reply in zip(logins, wire.ask_each([("AUTH", *login) for login in logins])):
-                        if reply == b"OK" and not self._is_excused(wire, login):
+                        works = reply == b"OK" or (LOGIN_DEFERRED_TEXT in str(reply) and self._may_inspect(wire, login))
+                        if works and not self._is_excused(wire, login):
                             self.deployment.violations.append(f"a revoked login works at {wire.address}: {login}")
                     self.stopping.wait(REQUESTS_PER_LOGIN * self.workload.pause_seconds)
 
+    @staticmethod
+    def _may_inspect(wire: Wire, login: tuple[str, str]) -> bool:
+        """Whether a user that only the cluster defined gets access, although AUTH has replied LOADING."""
+        _, before, _, after = wire.ask_each([("RESET",), ("PING",), ("AUTH", *login), ("PING",)])
+        return login != FILE_USER and "NOAUTH" in str(before) and after == b"PONG"
+
     def _is_excused(self, wire: Wire, login: tuple[str, str]) -> bool:
-        """A node that the cluster keeps out cannot learn of a deletion (docs/access.md). It must refuse reads."""
+        """A node that has lost cluster/ has only the users of its own file. It must refuse reads."""
         if login not in self.workload.missed.get(self.machine, []):
             return False
         replies = wire.ask_each([("AUTH", *login), ("READONLY",), *(("LLEN", key) for key in self.workload.keys)])

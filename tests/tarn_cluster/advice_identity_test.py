@@ -2,11 +2,13 @@
 
 import os
 import shutil
+from contextlib import closing
 from typing import Tuple
 
 import advice
 from advice import Machine, covers, eventually
-from tarn_cluster.link import NodeError
+from tarn_cluster.link import Access, Link, NodeError
+from tarn_cluster.node import parse_info
 from tarn_cluster.trouble import Trouble
 
 
@@ -104,6 +106,8 @@ class CopiedDisks(advice.Scenarios):
         self.assertRaisesRegex(NodeError, "LOADING", clone.ask, "ACL", "LIST")
         self.assertFalse(clone.ask("CONFIG", "GET", "cluster-secret"))
         self.assertIn("same ID", self.tool("check", "--node", clone, status=1))
+        with closing(Link(clone.address, Access("former", "password"), advice.PATIENCE_SECONDS)) as former:
+            self.assertEqual(parse_info(former.text("INFO", "stats"))["acl_access_denied_auth"], "1")
 
     def test_a_site_cannot_be_renamed(self) -> None:
         for node in self.create(3, "cluster-site east"):

@@ -36,13 +36,13 @@ void cluster_overrides_show(struct cluster_seat *seat) {
     if (view.serial == 0) {
         return;
     }
-    struct overrides before = overrides->shown.set;
+    struct overrides_view before = overrides->shown;
     overrides->shown = view;
     overrides->apply(seat->server, &before);
-    if (view.set.version != before.version) {
+    if (view.set.version != before.set.version) {
         inbox_send(&seat->inbox, applied_run, &view.set.version, sizeof(view.set.version));
     }
-    overrides_free(&before);
+    overrides_free(&before.set);
 }
 
 void cluster_overrides_append_info(const struct cluster_seat *seat, struct buffer *text) {

@@ -17,7 +17,7 @@ struct cluster_overrides {
     struct overrides_view offered; /* protected by the seat's mutex; serial 0: none is waiting */
     struct overrides_view shown;   /* changes under a stop */
     /* Puts `shown` into effect, under a stop. Set before the first cluster_overrides_show(). */
-    void (*apply)(struct server *server, const struct overrides *before);
+    void (*apply)(struct server *server, const struct overrides_view *before);
 };
 
 /* Copies the member's view if it has changed. Returns true if the caller must publish it. */

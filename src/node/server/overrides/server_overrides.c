@@ -20,6 +20,10 @@ const struct overrides *server_overrides_active(const struct server *server) {
                                                      : server_overrides_stored(server);
 }
 
+uint64_t server_overrides_stale_version(const struct server *server) {
+    return server->seat == NULL ? 0 : server->seat->overrides.shown.stale_version;
+}
+
 const struct option *server_overrides_option(const struct server *server, struct span name) {
     const struct option *row =
         command_reach_overrides_option(name) ? config_row(server->config, name) : NULL;
@@ -117,13 +121,13 @@ static void update_logins(struct server *server) {
 }
 
 /* Applies the differences between BEFORE and the current overrides. */
-static void apply(struct server *server, const struct overrides *before) {
+static void apply(struct server *server, const struct overrides_view *before) {
     if (server->options->cluster.ignore_overrides) {
         return;
     }
-    if (before->count != 0 || server_overrides_active(server)->count != 0) {
+    if (before->set.count != 0 || server_overrides_active(server)->count != 0) {
         user_overrides_apply(server, before);
-        apply_options(server, before);
+        apply_options(server, &before->set);
         cluster_profile_changed(server);
     }
     update_logins(server);

@@ -11,7 +11,7 @@
 #ifndef TARN_SERVER_SERVER_OVERRIDES_H
 #define TARN_SERVER_SERVER_OVERRIDES_H
 
-#include "core/cluster/member/formats/overrides.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
 #include "node/config/parts.h"
 
 /* Applies the stored overrides. Call it once the cluster is open, before clients are served. */
@@ -21,6 +21,8 @@ void server_overrides_start(struct server *server);
 const struct overrides *server_overrides_stored(const struct server *server);
 /* Returns the same set, or an empty one if this node ignores the overrides. */
 const struct overrides *server_overrides_active(const struct server *server);
+/* Returns the version up to which the stored users may be out of date, or 0. */
+uint64_t server_overrides_stale_version(const struct server *server);
 
 /* Returns the row of the named option if it can have an override, and otherwise NULL. */
 const struct option *server_overrides_option(const struct server *server, struct span name);

@@ -82,7 +82,10 @@ static void override_user(struct update *update, const struct override *item, bo
         users_put(hidden, user_copy(own));
         mutex_unlock(&update->server->users_mutex);
     }
-    replace_user(update, item->name, user_overrides_parse(update->server, item));
+    const bool is_ignored =
+        own == NULL && item->version <= server_overrides_stale_version(update->server);
+    replace_user(update, item->name,
+                 is_ignored ? NULL : user_overrides_parse(update->server, item));
 }
 
 /* Restores the node's own definition after a reset, or deletes the user if there is none. */
@@ -100,8 +103,10 @@ static void restore_user(struct update *update, struct span name) {
     replace_user(update, name, own);
 }
 
-/* Applies the differences between BEFORE and the active overrides. */
-static void apply_differences(struct update *update, const struct overrides *before) {
+/* Applies the differences between an earlier view and the active overrides. */
+static void apply_differences(struct update *update, const struct overrides_view *earlier) {
+    const struct overrides *before = &earlier->set;
+    const uint64_t stale_version = server_overrides_stale_version(update->server);
     const struct overrides *now = server_overrides_active(update->server);
     for (size_t i = 0; i < before->count && before->items[i].subject == OVERRIDE_USER; i++) {
         if (overrides_find(now, OVERRIDE_USER, before->items[i].name) == NULL) {
@@ -110,13 +115,14 @@ static void apply_differences(struct update *update, const struct overrides *bef
     }
     for (size_t i = 0; i < now->count && now->items[i].subject == OVERRIDE_USER; i++) {
         const struct override *old = overrides_find(before, OVERRIDE_USER, now->items[i].name);
-        if (!override_equal(old, &now->items[i])) {
+        if (!override_equal(old, &now->items[i]) ||
+            (old->version <= earlier->stale_version) != (old->version <= stale_version)) {
             override_user(update, &now->items[i], old == NULL);
         }
     }
 }
 
-void user_overrides_apply(struct server *server, const struct overrides *before) {
+void user_overrides_apply(struct server *server, const struct overrides_view *before) {
     struct update update = {.server = server,
                             .users = &node_state_writable(&server->node)->users,
                             .hidden = &server->hidden_users};
@@ -128,7 +134,7 @@ void user_overrides_apply(struct server *server, const struct overrides *before)
 void user_overrides_overlay(struct server *server, struct users *fresh) {
     struct users hidden = {.count = 0};
     struct update update = {.server = server, .users = fresh, .hidden = &hidden};
-    apply_differences(&update, &(struct overrides){.count = 0});
+    apply_differences(&update, &(struct overrides_view){.serial = 0});
     mutex_lock(&server->users_mutex);
     users_free(&server->hidden_users);
     server->hidden_users = hidden;

@@ -258,10 +258,11 @@ static void leave_group(struct member *member, const char *what) {
     member_proposals_withdraw(member, reset_done);
     member_group_found_alone(member,
                              member->joining->reset.is_active && member->joining->is_reset_hard,
-                             &member_overrides(member)->set);
+                             &member_overrides(member)->set, member->overrides->stale_version);
     member->joining->reset.is_done = true;
 }
 
+/* Leaves the group if a newer topology lacks this node. */
 static void stranger_received(struct member *member, uint64_t map_index) {
     const struct map *map = member->state.map;
     if (map == NULL || member->next.phase != 0) {
@@ -270,6 +271,7 @@ static void stranger_received(struct member *member, uint64_t map_index) {
     bool is_in_map = member_me(member) != MAP_NOBODY;
     if (is_in_map ? map_index > map->index
                   : !member->joining->has_gone_over && map_index >= map->index) {
+        member_overrides_note_removal(member);
         leave_group(member, "This node was removed from the cluster (CLUSTER FORGET).");
     }
 }
@@ -690,7 +692,7 @@ static void reset_done(struct member *member, uint64_t ticket, const char *error
     } else {
         member->joining->reset.is_done = true; /* answered once it is alone */
         member_group_found_alone(member, member->joining->is_reset_hard,
-                                 &member_overrides(member)->set);
+                                 &member_overrides(member)->set, member->overrides->stale_version);
     }
 }
 
