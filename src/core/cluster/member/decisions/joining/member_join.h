@@ -51,11 +51,24 @@ struct joining_peer {
     uint64_t told_ms; /* it was last sent a hello, a welcome, MEET_BACK, or that it is a stranger */
 };
 
-/* ---- member_join.c ---- */
+/* ---- member_hello.c ---- */
 
 void member_hello_send(struct member *member, struct member_node *node);
 /* Sends the hello to a node of this group, through relays if its link is broken. */
 void member_hello_relay(struct member *member, const struct member_node *node);
+/* Repeats the hello if it has changed. */
+void member_hellos_settle(struct member *member);
+/* Takes in a hello that has come over the node's link. */
+void member_hello_received(struct member *member, struct member_node *node,
+                           const struct member_message *message);
+/* Compares the timeline in a hello of this group, and acts on the result. */
+void member_history_compare(struct member *member, struct member_node *node,
+                            const struct timeline *timeline);
+/* Stops serving and distrusts the overrides, after this node has yielded to another history. */
+void member_history_yielded(struct member *member);
+
+/* ---- member_join.c ---- */
+
 void member_foreign_received(struct member *member, struct member_node *node,
                              const struct member_message *message);
 /* An override founded a cluster anew, and the old one goes on: a node of the other is linked. */
@@ -80,11 +93,6 @@ void member_join_link_up(struct member_node *node);
 /* Tells the MEETs for this address which node has answered there. */
 void member_meets_link_up(struct member *member, const struct raft_id *id, const char *ip,
                           uint16_t bus_port);
-/* Compares the timeline in a hello of this group, and acts on the result. */
-void member_history_compare(struct member *member, struct member_node *node,
-                            const struct timeline *timeline);
-/* Stops serving and distrusts the overrides, after this node has yielded to another history. */
-void member_history_yielded(struct member *member);
 /* Forgets the merges, when this node changes its group. */
 void member_join_forget(struct member *member);
 
