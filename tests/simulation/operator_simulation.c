@@ -386,13 +386,13 @@ static void restore_former_voters(struct run *run) {
           "the restored voters elect a leader");
     pass(world, 200 + world_below(world, 6000));
     propose(old[0], world_below(world, 2) * 30);
-    disturb_history(world, true);
-    pass(world, world_below(world, 2) * 4000);
     if (world->seed % 6 == 0) {
         reconnect_in_an_outage(world);
         recovers(run, "the current nodes regain service");
         return;
     }
+    disturb_history(world, true);
+    pass(world, world_below(world, 2) * 4000);
     const bool has_outage = disturb_history(world, false);
     pass(world, world_below(world, 1000));
     const uint64_t second_turn = world_below(world, 2) * world_below(world, 600);
