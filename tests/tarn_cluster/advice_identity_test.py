@@ -97,9 +97,10 @@ class CopiedDisks(advice.Scenarios):
 
     def test_a_clone_allows_only_inspection_because_its_users_are_stale(self) -> None:
         nodes = self.create(3, "cluster-shared-config yes")
-        eventually(lambda: nodes[0].ask("ACL", "SETUSER", "former", "on", ">password", "+@all"))
+        eventually(lambda: nodes[0].ask("ACL", "OVERRIDE", "SET", "former", "on", ">password", "+@all"))
+        nodes[2].ask("CONFIG", "OVERRIDE", "SET", "timeout", 900)   # Its disk now has the commit of the user.
         self.save(nodes[2])
-        eventually(lambda: nodes[0].ask("ACL", "DELUSER", "former") is not None)
+        eventually(lambda: nodes[0].ask("ACL", "OVERRIDE", "DELETE", "former") is not None)
         clone = self.start()
         self.start_from_copy(clone)
         eventually(lambda: "same ID" in clone.log())
