@@ -68,6 +68,7 @@ struct node {
     uint64_t epoch;
     char warning[512]; /* the last one that it told */
     enum member_disk state_of_disk;
+    struct member_capacity capacity;
     uint64_t disk_latency_ms; /* of each write to the WAL or the Raft log; UINT64_MAX: it hangs */
     struct pending_save save;
     uint16_t weight;        /* cluster-rebalance-weight */

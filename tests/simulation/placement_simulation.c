@@ -5,6 +5,7 @@
  *  2. Without faults, at most one shard has fewer than three in-sync copies.
  *  3. No node that such a shard needs for its quorum is stoppable, or was so shortly before.
  *  4. In the end, each shard has one node in each zone, and nothing moves any more.
+ *  5. No swap begins with a replica that lacks disk space or cannot reach a shard.
  *
  * The world also checks leases and acknowledged writes (cluster_world.h).
  *
@@ -151,12 +152,29 @@ static void disturb(struct run *run) {
     pass(run, 30000);
 }
 
+/* Checks property 5, with obstacles that appear while the links are up. */
+static void obstruct(struct run *run, struct member_capacity of_replicas) {
+    for (uint16_t i = 0; i < NODES; i++) {
+        world_find(run->world, run->map->nodes[i].id)->capacity =
+            map_is_primary(run->map, i) ? (struct member_capacity){.data_mib = 100} : of_replicas;
+    }
+    pass(run, QUIET_MS);
+    world_that(run->world, run->moves == 0, "a swap begins only if it can end");
+    for (size_t i = 0; i < NODES; i++) {
+        run->world->nodes[i].capacity = (struct member_capacity){.data_mib = 0};
+    }
+}
+
 static void play(struct run *run) {
     for (uint64_t i = 0;
          reaches(run, is_complete, "all replicas are in sync") && i <= run->world->seed % 3; i++) {
         exchange(run);
     }
     run->is_automatic = true;
+    if (!run->has_faults && run->world->broken == NULL) {
+        obstruct(run, run->world->seed % 4 == 1 ? (struct member_capacity){.free_disk_mib = 50}
+                                                : (struct member_capacity){.lacks_shard = true});
+    }
     for (int i = 0; run->has_faults && run->world->broken == NULL && i < 2; i++) {
         pass(run, 56000 + world_below(run->world, 10000)); /* A swap is about to run. */
         disturb(run);

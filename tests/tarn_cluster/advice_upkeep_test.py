@@ -155,6 +155,16 @@ class Resources(advice.Scenarios):
         node.ask("BGSAVE")
         self.follow("BGSAVE", lambda: setattr(node.faults.directory, "error", 0))
 
+    @covers(Trouble.DISK_FAILS)
+    def a_full_sync_cannot_be_saved(self) -> None:
+        self.enable_faults()
+        primary, node = self.create(2)[0], self.start()
+        node.faults.path_part, node.faults.directory.error = b".snapshot", errno.EIO
+        primary.ask("CLUSTER", "MEET", node.address.host, node.address.port)
+        eventually(lambda: node.ask("CLUSTER", "REPLICATE", primary.row().id))
+        eventually(lambda: f"cannot take over: {node.address}" in self.check(primary)[0])
+        self.follow("its disk", lambda: setattr(node.faults.directory, "error", 0))
+
     @covers(Trouble.DISK_HANGS, nodes=2)    # The hung node rejects INFO.
     def a_disk_does_not_respond(self) -> None:
         faults = self.faulty_replica("appendfsync always").faults

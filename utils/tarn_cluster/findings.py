@@ -14,7 +14,7 @@ from .forwarding import troubles
 from .jobs import Job
 from .members import VOTERS_LEAST
 from .node import Node, brief_ranges, count_text, named, parse_peers
-from .placement import FILL, Safety, reassignments, safety_of
+from .placement import FILL, Safety, reassignments, safety_of, syncing_replicas
 from .plan import ANCHOR
 from .settings import USER, Setting, differences, is_secret
 from .sites import is_standby_down
@@ -77,6 +77,12 @@ def swap_notes(cluster: Cluster) -> List[str]:
     primaries = [primary.address for primary, *_ in living_shards(cluster) if primary.number("cluster_peers_swap")]
     return [f"Note: an automatic replica swap is pending for the shard of {named(primaries)}. Ask /health/stoppable "
             "before you stop one of its nodes."] if primaries else []
+
+
+def sync_notes(cluster: Cluster) -> List[str]:
+    """Names replicas that cannot take over yet. That is normal for a while, so it is no failure."""
+    replicas = [node.address for node in syncing_replicas(cluster)]
+    return [f"Note: these replicas are not in sync yet, and cannot take over: {named(replicas)}"] if replicas else []
 
 
 def unsharded_notes(cluster: Cluster) -> List[str]:
@@ -273,6 +279,10 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
                           either("free up disk space on the node", "if the append-only log has reached log-size-max: "
                                  + cluster.suggest("config", "set", "log-size-max", "SIZE")))
         yield from _of_room(cluster, node)
+    for node in syncing_replicas(cluster):
+        if node.info.get("aof_last_bgrewrite_status", "ok") != "ok":
+            yield Finding(Trouble.DISK_FAILS, f"{node.address} cannot finish its full sync: it could not save the data",
+                          "check its server log and its disk")
     yield from _of_cold_copies(cluster)
 
 

@@ -62,6 +62,12 @@ def safety_of(cluster: Cluster) -> Dict[str, Safety]:
     return {shard[0].id: told.get(shard[0].id) or _own_safety(shard) for shard in living_shards(cluster)}
 
 
+def syncing_replicas(cluster: Cluster) -> List[Node]:
+    """Returns one running replica of each shard that has any outside its in-sync set."""
+    names = (named_fields(row)["syncing"].decode() for row in cluster.placement.get("shards", ()))
+    return [cluster.nodes[name] for name in names if name in cluster.nodes]
+
+
 def _own_safety(shard: List[Node]) -> Safety:
     close = closeness([node.place for node in shard], shard[0].quorum)
     zones, hosts = Counter(node.zone for node in shard), Counter(node.address.host for node in shard)

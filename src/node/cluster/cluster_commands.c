@@ -11,7 +11,6 @@
 #include "node/cluster/cluster_scripts.h"
 #include "node/cluster/cluster_sites.h"
 #include "node/cluster/cluster_slot_stats.h"
-#include "node/cluster/member_options.h"
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
 #include "node/transactions/open_transactions.h"
@@ -229,11 +228,9 @@ static void links_command(struct session *session) {
 
 /* CLUSTER PLACEMENT. */
 static void placement_command(struct session *session) {
-    const struct cluster_seat *seat = seat_of(session);
+    struct cluster_seat *seat = seat_of(session);
     if (seat != NULL) {
-        cluster_placement_reply(seat->face.map,
-                                member_options_read(seat->server->options).min_replicas,
-                                session->args + 2, session->args_count - 2, session->reply);
+        cluster_placement_reply(seat, session->args + 2, session->args_count - 2, session->reply);
     }
 }
 

@@ -501,6 +501,7 @@ static void settle(struct cluster_member *part) {
 
 /* ---- what the workers know of the other nodes ---- */
 
+/* Returns the observations of a node that the workers need for their replies. */
 static struct map_peer peer_of(const struct cluster_member *part, const struct map_node *node,
                                uint64_t now, int64_t wall_ms) {
     struct raft_id id;
@@ -513,6 +514,8 @@ static struct map_peer peer_of(const struct cluster_member *part, const struct m
     return (struct map_peer){
         .pong_received_ms = has_pong ? wall_ms - (int64_t)(now - peer.heard_ms) : 0,
         .replication_offset = peer.position,
+        .data_mib = peer.capacity.data_mib,
+        .free_disk_mib = peer.capacity.free_disk_mib,
         .is_connected = peer.is_linked || peer.is_relayed,
         .is_suspected = peer.is_suspected,
         .is_loading = peer.is_loading,

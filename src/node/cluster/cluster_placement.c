@@ -3,7 +3,10 @@
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/decisions/placement/planner.h"
 #include "core/cluster/member/safety/shard_safety.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/member_options.h"
 #include "node/cluster/reply_fields.h"
+#include "node/config/parts.h"
 
 /* Writes a field with the node's ID, or with an empty string for MAP_NOBODY. */
 static void reply_node(struct reply *reply, const char *name, const struct map *map,
@@ -12,23 +15,26 @@ static void reply_node(struct reply *reply, const char *name, const struct map *
     reply_text_field(reply, name, node == MAP_NOBODY ? "" : map_id_format(id, map->nodes[node].id));
 }
 
-/* Writes what the shard survives once its running nodes are in sync. */
+/* Writes what the shard survives once its running nodes are in sync, and one that is not yet. */
 static void reply_shard(struct reply *reply, const struct planner_view *view, uint16_t shard) {
     const struct map *map = view->map;
+    uint16_t syncing = MAP_NOBODY;
     struct copies copies;
     copies_begin(&copies, map, shard, view->min_replicas);
     MAP_FOR_SHARD(map, shard, i) {
         if (view->nodes[i].presence == PLANNER_PRESENT && !map_is_remote_copy(map, i)) {
             copies_add(&copies, i);
+            syncing = map->nodes[i].is_in_sync ? syncing : i;
         }
     }
     const struct shard_safety safety = shard_safety_of(&copies);
-    reply_map(reply, 5);
+    reply_map(reply, 6);
     reply_node(reply, "primary", map, map->shards[shard].primary);
     reply_number_field(reply, "spare-copy", safety.has_spare_copy);
     reply_number_field(reply, "successor", safety.has_successor);
     reply_node(reply, "weak-zone", map, safety.weak_zone);
     reply_node(reply, "weak-host", map, safety.weak_host);
+    reply_node(reply, "syncing", map, syncing);
 }
 
 static void reply_moves(struct reply *reply, const struct planner_view *view) {
@@ -46,9 +52,16 @@ static void reply_moves(struct reply *reply, const struct planner_view *view) {
     }
 }
 
-void cluster_placement_reply(const struct map *map, uint16_t min_replicas, const struct span *args,
-                             size_t count, struct reply *reply) {
+void cluster_placement_reply(struct cluster_seat *seat, const struct span *args, size_t count,
+                             struct reply *reply) {
+    const struct map *map = seat->face.map;
     struct planner_node nodes[MAP_NODES_MAX] = {{.presence = PLANNER_PRESENT}};
+    mutex_lock(&seat->mutex);
+    for (uint16_t i = 0; i < seat->peers_count; i++) {
+        nodes[i].data_mib = seat->peers[i].data_mib;
+        nodes[i].free_disk_mib = seat->peers[i].free_disk_mib;
+    }
+    mutex_unlock(&seat->mutex);
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         nodes[i].presence = map->nodes[i].has_failed ? PLANNER_LOST : PLANNER_PRESENT;
     }
@@ -68,7 +81,10 @@ void cluster_placement_reply(const struct map *map, uint16_t min_replicas, const
             nodes[node].presence = PLANNER_LOST;
         }
     }
-    const struct planner_view view = {.map = map, .nodes = nodes, .min_replicas = min_replicas};
+    const struct planner_view view = {.map = map,
+                                      .nodes = nodes,
+                                      .min_replicas =
+                                          member_options_read(seat->server->options).min_replicas};
     reply_map(reply, 2);
     reply_bulk_string(reply, "shards");
     reply_array(reply, map->shards_count);

@@ -4,10 +4,11 @@
 #define TARN_NODE_CLUSTER_PLACEMENT_H
 
 #include "base/protocol/reply.h"
-#include "core/cluster/map/map.h"
+
+struct cluster_seat;
 
 /* Replies to the command. `args` are its arguments after the subcommand. */
-void cluster_placement_reply(const struct map *map, uint16_t min_replicas, const struct span *args,
-                             size_t count, struct reply *reply);
+void cluster_placement_reply(struct cluster_seat *seat, const struct span *args, size_t count,
+                             struct reply *reply);
 
 #endif

@@ -11,6 +11,7 @@
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/role_step.h"
 #include "node/config/parts.h"
+#include "node/forwarding/connectivity.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
@@ -34,6 +35,7 @@ struct cluster_role {
     struct disk_probe *disk_probe;
     uint64_t disk_look_ms; /* when the free disk is measured next */
     bool is_disk_low;
+    struct member_capacity capacity;
 
     struct mutex mutex; /* of what follows */
     struct role_step step;
@@ -254,13 +256,19 @@ static enum member_disk disk_of(const struct node *node) {
     return error == 0 ? MEMBER_DISK_WRITES : error == ENOSPC ? MEMBER_DISK_FULL : MEMBER_DISK_FAILS;
 }
 
-/* Measures the free room in `dir`, at most once a second. */
+/* Measures the data and the free disk space in `dir`, at most once a second. */
 static void disk_measure(struct cluster_role *role) {
     if (now_ms(role) >= role->disk_look_ms) {
         role->disk_look_ms = now_ms(role) + DISK_LOOK_MS;
         const struct disk_space space = disk_probe_measure(role->disk_probe);
-        role->is_disk_low = weakness_disk_is_low(space.free_bytes, space.size_bytes,
-                                                 cold_status_data_bytes(&role->server->node));
+        const struct node *node = &role->server->node;
+        const uint64_t data_bytes = cold_status_data_bytes(node);
+        const uint64_t free_mib = (space.free_bytes >> 20) + 1;
+        const bool is_limited = atomic_load(&node_state(node)->log_gates) &&
+                                space.size_bytes != 0 && free_mib <= UINT32_MAX;
+        role->is_disk_low = weakness_disk_is_low(space.free_bytes, space.size_bytes, data_bytes);
+        role->capacity.data_mib = (uint32_t)(data_bytes >> 20);
+        role->capacity.free_disk_mib = is_limited ? (uint32_t)free_mib : 0;
     }
 }
 
@@ -352,6 +360,8 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
     state->disk = disk_of(&server->node);
     disk_measure(role);
     state->is_disk_low = role->is_disk_low;
+    state->capacity = role->capacity;
+    state->capacity.lacks_shard = connectivity_state(seat->face.connectivity) == ENTRY_DEGRADED;
     state->followers = role->followers;
     state->follower_count = read_followers(role, map, state);
     const uint16_t me = map_find(map, self->bytes);

@@ -269,6 +269,13 @@ enum member_disk {
     MEMBER_DISK_FAILS, /* writing or syncing ends with another error, or hangs */
 };
 
+/* Measurements that decide whether a node could join another shard. All zero means unknown. */
+struct member_capacity {
+    uint32_t data_mib;
+    uint32_t free_disk_mib; /* at least 1; 0 if the node needs no disk for a full sync */
+    bool lacks_shard;       /* the node cannot connect to a primary that other nodes reach */
+};
+
 /* The local replication. Told when its role is reached, when positions advance (at each heartbeat
  * is enough; at once while a hand-over is under way), and when a follower comes or goes. */
 struct member_replication {
@@ -284,6 +291,7 @@ struct member_replication {
     uint64_t workers_ms;    /* when all workers were last seen to run */
     uint64_t awaited;       /* a transaction waits until all heirs hold this position; 0: none */
     bool awaits_sync;       /* the last such transaction needed them to sync it */
+    struct member_capacity capacity;
     struct disk_stall disk_stall;
     enum member_disk disk;
     bool is_disk_low;                        /* weakness_disk_is_low(): only people act on it */
@@ -499,6 +507,7 @@ struct member_peer {
     uint64_t heard_ms; /* a message of it came, or the leader told that it hears it; 0: never */
     uint64_t position; /* of its log */
     enum member_disk disk;
+    struct member_capacity capacity;
 };
 bool member_peer_read(const struct member *member, const struct raft_id *id,
                       struct member_peer *peer);

@@ -39,6 +39,9 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
         fields_put_u8(out, hello->is_provisional);
         fields_put_u16(out, hello->barrier);
         fields_put_u32(out, hello->memory_mib);
+        fields_put_u32(out, hello->capacity.data_mib);
+        fields_put_u32(out, hello->capacity.free_disk_mib);
+        fields_put_u8(out, hello->capacity.lacks_shard);
     }
 }
 
@@ -215,6 +218,9 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
     if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
         hello->barrier = fields_take_u16(fields);
         hello->memory_mib = fields_take_u32(fields);
+        hello->capacity.data_mib = fields_take_u32(fields);
+        hello->capacity.free_disk_mib = fields_take_u32(fields);
+        hello->capacity.lacks_shard = fields_take_u8(fields) != 0;
     }
 }
 

@@ -16,8 +16,8 @@
  *                        sender that knows FEATURES_ONE_SERVER, struct member_databases: 4, 4, 4;
  *                        from a cluster that has had two sites, map_generation_write(). A sender
  *                        that knows FEATURES_AGING always has that, and then timeline_write() and
- *                        whether its cluster is provisional 1, its migration barrier 2, and its
- *                        maxmemory in MiB 4
+ *                        whether its cluster is provisional 1, its migration barrier 2, its
+ *                        maxmemory in MiB 4, and struct member_capacity: 4, 4, 1
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
  *                        granted: sent 8
@@ -124,6 +124,7 @@ struct member_hello {
     bool is_provisional; /* peers/peers_provisional.c */
     uint16_t barrier;    /* member_placement_barrier(); 0 from an earlier version */
     uint32_t memory_mib;
+    struct member_capacity capacity;
 };
 
 enum member_pulse_flag {

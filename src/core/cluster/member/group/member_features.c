@@ -70,6 +70,7 @@ void member_features_told(struct member *member, struct member_node *node,
     node->databases = hello->databases;
     node->barrier = hello->barrier;
     node->memory_mib = hello->memory_mib;
+    node->capacity = hello->capacity;
     node->has_current_features = true;
     report_outdated(member, node);
 }

@@ -203,6 +203,7 @@ bool member_peer_read(const struct member *member, const struct raft_id *id,
         .heard_ms = is_told ? node->census_ms : node->heard_ms,
         .position = is_told ? node->census.position : node->pulse.position,
         .disk = member_disk_of(node),
+        .capacity = node->capacity,
     };
     return true;
 }

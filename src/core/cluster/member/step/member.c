@@ -302,6 +302,9 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member_addresses_beat(member);
         member_balance_beat(member);
         member_peers_beat(member);
+        if (member_placement_update_capacity(member)) {
+            member_hello_broadcast(member);
+        }
         member_placement_beat(member);
     }
     member_settle(member);
@@ -552,10 +555,8 @@ void member_set_settings(struct member *member, const struct member_settings *se
     const uint16_t barrier = member_placement_barrier(member);
     const uint32_t memory_mib = member->plan.settings.memory_mib;
     member->plan.settings = *settings;
-    const bool is_news =
-        barrier != member_placement_barrier(member) || memory_mib != settings->memory_mib;
-    for (size_t i = 1; is_news && i < member->node_count; i++) {
-        member_hello_relay(member, &member->nodes[i]);
+    if (barrier != member_placement_barrier(member) || memory_mib != settings->memory_mib) {
+        member_hello_broadcast(member);
     }
     const struct member_timing timing = member_timing_of(settings->node_timeout_ms);
     if (timing.heartbeat_ms < member->timing.heartbeat_ms) {

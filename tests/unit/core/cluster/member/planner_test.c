@@ -363,6 +363,10 @@ START_TEST(a_step_is_due_only_while_waiting_for_it_can_help) {
     join_in_sync('b', 'd');
     ck_assert(is_due_after(seen, minute_ms));
     ck_assert(!is_due_after(seen, 3 * minute_ms));
+    lose('e');
+    ck_assert(is_due_after(seen, 59 * minute_ms));
+    ck_assert(!is_due_after(seen, 60 * minute_ms));
+    ck_assert(!is_due_after(pinned, 0));
 }
 END_TEST
 
@@ -418,6 +422,11 @@ START_TEST(a_swap_does_not_begin_if_it_could_not_end) {
         [1].memory_mib = 4, [3].memory_mib = 4, [4].memory_mib = 4, [5].memory_mib = 4};
     form("112233", 3, 2);
     ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
+    struct planner_node sizes[6] = {
+        [1] = {.data_mib = 10, .free_disk_mib = 289}, [3].data_mib = 150};
+    ck_assert_str_eq(next_move(sizes, MINUTE_MS), "--");
+    sizes[1].free_disk_mib++;
+    ck_assert_str_eq(next_move(sizes, MINUTE_MS), "bd");
     maps.map->nodes[3].listing.copies = 2;
     ck_assert_str_eq(next_move((struct planner_node[6]){{0}}, MINUTE_MS), "--");
 }

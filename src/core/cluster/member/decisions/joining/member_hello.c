@@ -19,6 +19,7 @@ static struct member_message hello_of(const struct member *member, const struct 
     message.hello.facts = member->facts;
     message.hello.barrier = member_placement_barrier(member);
     message.hello.memory_mib = member->plan.settings.memory_mib;
+    message.hello.capacity = member_self(member)->capacity;
     message.hello.features = member_features(member);
     message.hello.databases = member_databases(member);
     message.hello.generation = site_generation(member);
@@ -38,6 +39,12 @@ void member_hello_send(struct member *member, struct member_node *node) {
 void member_hello_relay(struct member *member, const struct member_node *node) {
     struct member_message message = hello_of(member, node);
     member_send(member, &node->id, &message);
+}
+
+void member_hello_broadcast(struct member *member) {
+    for (size_t i = 1; i < member->node_count; i++) {
+        member_hello_relay(member, &member->nodes[i]);
+    }
 }
 
 /* Repeats a changed hello to the nodes of other groups. All nodes are told a new address, because

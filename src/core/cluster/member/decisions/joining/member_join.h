@@ -56,6 +56,8 @@ struct joining_peer {
 void member_hello_send(struct member *member, struct member_node *node);
 /* Sends the hello to a node of this group, through relays if its link is broken. */
 void member_hello_relay(struct member *member, const struct member_node *node);
+/* Does so for every node, after a change that placement needs to know. */
+void member_hello_broadcast(struct member *member);
 /* Repeats the hello if it has changed. */
 void member_hellos_settle(struct member *member);
 /* Takes in a hello that has come over the node's link. */

@@ -2,6 +2,8 @@
 
 /* A maxmemory in percent differs slightly between equal machines. */
 #define MEMORY_TOLERANCE_PART 50
+/* So does the data of equal shards. */
+#define DATA_TOLERANCE_PART 4
 /* A weak zone outweighs weak hosts in both shards of a move. */
 #define ZONE_WEIGHT 4
 /* Exceeds the zones or hosts of two shards. */
@@ -96,7 +98,17 @@ bool layout_is_movable(const struct layout *layout, uint16_t node) {
            !is_needed_for_promotion(map, node) && layout_keeps_quorum(layout, node);
 }
 
-bool layout_has_memory(const struct layout *layout, struct variant variant) {
+/* Whether the node that joins gets hardly more data than it has, or has space for two snapshots of
+ * the new data. Its old snapshot is deleted after the first one. */
+static bool has_disk(const struct layout *layout, struct variant variant) {
+    const struct planner_node *node = &layout->view->nodes[variant.with];
+    const uint64_t own = node->data_mib;
+    const uint64_t data = layout->view->nodes[layout->map->shards[variant.shard].primary].data_mib;
+    return node->free_disk_mib == 0 || data <= own + own / DATA_TOLERANCE_PART ||
+           2 * data <= node->free_disk_mib + own;
+}
+
+bool layout_has_capacity(const struct layout *layout, struct variant variant) {
     const uint64_t own = layout->view->nodes[variant.with].memory_mib;
     bool has_enough = own == 0;
     MAP_FOR_SHARD(layout->map, variant.shard, i) {
@@ -104,7 +116,7 @@ bool layout_has_memory(const struct layout *layout, struct variant variant) {
         has_enough |= i != variant.without && is_running(layout, i) && other != 0 &&
                       other <= own + own / MEMORY_TOLERANCE_PART;
     }
-    return has_enough;
+    return has_enough && has_disk(layout, variant);
 }
 
 bool layout_is_settled(const struct layout *layout, uint16_t shard) {

@@ -213,7 +213,7 @@ static bool is_suitable(const struct layout *layout, const struct need *need, st
     }
     return seen->presence == PLANNER_PRESENT && !seen->is_doubtful &&
            (!node->no_failover || need->is_overdue || need->is_forecast) &&
-           layout_has_memory(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
+           layout_has_capacity(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
 }
 
 /* Returns the best replica for the claim. Its node is MAP_NOBODY if there is none. */

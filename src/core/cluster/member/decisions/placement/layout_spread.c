@@ -46,7 +46,7 @@ static int64_t gain_of(const struct layout *layout, struct variant variant) {
         const struct shard_safety then = layout_safety(layout, sides[i]);
         if (layout_risk(then) > layout_risk(now) || (now.has_spare_copy && !then.has_spare_copy) ||
             (now.has_successor && !then.has_successor) ||
-            (sides[i].with != MAP_NOBODY && !layout_has_memory(layout, sides[i]))) {
+            (sides[i].with != MAP_NOBODY && !layout_has_capacity(layout, sides[i]))) {
             return 0;
         }
         gain += layout_cost(now) - layout_cost(then);
@@ -112,7 +112,7 @@ uint16_t layout_separating_spare(const struct layout *layout, uint16_t shard) {
         const struct variant variant = {shard, layout->spares[i], MAP_NOBODY};
         const int risk = layout_risk(layout_safety(layout, variant));
         if (risk < lowest && count.members > 1 && is_free(layout, variant.with) &&
-            layout_has_memory(layout, variant)) {
+            layout_has_capacity(layout, variant)) {
             lowest = risk;
             best = variant.with;
         }

@@ -13,6 +13,10 @@
 #define FORECAST_MS 1000
 /* Each plan compares all shards, so a primary skips a heartbeat for each so many nodes. */
 #define NODES_PER_BEAT 100U
+/* A capacity is announced when it has changed by this part. Announcements are this many heartbeats
+ * apart for each node of the cluster, which bounds their messages. */
+#define CAPACITY_CHANGE_PART 16
+#define CAPACITY_BEATS_PER_NODE 4U
 
 /* ---- shards whose replicas were removed ---- */
 
@@ -79,6 +83,28 @@ uint16_t member_placement_barrier(const struct member *member) {
     return barrier < 1 ? 1 : barrier < MAP_NODES_MAX ? barrier : MAP_NODES_MAX;
 }
 
+/* Whether a size has changed enough to be announced. */
+static bool differs(uint32_t old_mib, uint32_t mib) {
+    return (old_mib > mib ? old_mib - mib : mib - old_mib) > old_mib / CAPACITY_CHANGE_PART;
+}
+
+bool member_placement_update_capacity(struct member *member) {
+    struct placement_state *own = member->placement;
+    struct member_capacity *told = &member_self(member)->capacity;
+    const struct member_capacity *now = &member->replication.capacity;
+    const uint16_t me = member_me(member);
+    if (member->beats < own->capacity_beat || me == MAP_NOBODY ||
+        member->state.map->nodes[me].listing.copies == 0 || member->state.map->shards_count < 2 ||
+        !(differs(told->data_mib, now->data_mib) ||
+          differs(told->free_disk_mib, now->free_disk_mib) ||
+          told->lacks_shard != now->lacks_shard)) {
+        return false;
+    }
+    *told = *now;
+    own->capacity_beat = member->beats + CAPACITY_BEATS_PER_NODE * member->node_count;
+    return true;
+}
+
 /* Whether a failed node is no longer expected back. Only the leader can tell. Time in which the
  * node's whole site was unreachable does not count. */
 static bool is_lost(struct member *member, uint16_t place) {
@@ -125,8 +151,10 @@ static struct planner_view observe(struct member *member, struct planner_node *n
             .barrier = node->barrier != 0 ? node->barrier : member_placement_barrier(member),
             .memory_mib =
                 node == member_self(member) ? member->plan.settings.memory_mib : node->memory_mib,
-            .is_doubtful = member_disk_is_low(node) || node->verdict.has_other_users ||
-                           node->verdict.has_other_options,
+            .data_mib = node->capacity.data_mib,
+            .free_disk_mib = node->capacity.free_disk_mib,
+            .is_doubtful = member_disk_is_low(node) || node->capacity.lacks_shard ||
+                           node->verdict.has_other_users || node->verdict.has_other_options,
             .is_stranded = member_disk_of(node) != MEMBER_DISK_WRITES ||
                            (!node->replica->is_follower && !member->replication.is_copying),
             .is_bereft = is_bereft(member, map->shards[map->nodes[i].shard].id),

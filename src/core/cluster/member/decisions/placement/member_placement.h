@@ -7,7 +7,8 @@
 
 struct placement_state {
     struct planner planner;
-    uint64_t planned_ms; /* when it last ran */
+    uint64_t planned_ms;    /* when it last ran */
+    uint64_t capacity_beat; /* the first heartbeat that may announce this node's capacity again */
     struct planner_forecast forecast;
     uint64_t foreseen_ms; /* when the forecast was last updated */
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
@@ -22,6 +23,8 @@ struct placement_state {
 /* Notes the shards that lose a node between these two maps. `before` may be NULL. */
 void member_placement_follow(struct member *member, const struct map *before,
                              const struct map *map);
+/* With each heartbeat. Returns true if all nodes need a hello with this node's new capacity. */
+bool member_placement_update_capacity(struct member *member);
 /* Updates member->outlook for a new topology. */
 void member_placement_foresee(struct member *member);
 /* With each heartbeat: the outlook is kept current, and the leader proposes its next step. */

@@ -173,6 +173,18 @@ void planner_next(struct planner *planner, const struct planner_view *view, stru
 
 /* ---- forecasts ---- */
 
+/* Whether some shard will have a replica to give once its failed nodes are back. */
+static bool has_failed_surplus(const struct layout *layout) {
+    for (uint16_t shard = 0; shard < layout->map->shards_count; shard++) {
+        const struct headcount count = layout_count(layout, shard);
+        if (count.members > count.wanted && count.running < count.members &&
+            count.members - 1 > layout->view->nodes[layout->map->shards[shard].primary].barrier) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns the prospect of a shard below cluster-copies. A node that has not failed counts as
  * working, because a brief absence only delays the step. */
 static enum planner_prospect foresee_replica(struct layout layout) {
@@ -186,7 +198,7 @@ static enum planner_prospect foresee_replica(struct layout layout) {
     layout.view = &view;
     const uint16_t donor = layout_future_donor(&layout, view.donor);
     if (donor == MAP_NOBODY) {
-        return PLANNER_STAYS;
+        return has_failed_surplus(&layout) ? PLANNER_GETS_AFTER_SYNC : PLANNER_STAYS;
     }
     return layout_is_settled(&layout, donor) ? PLANNER_GETS : PLANNER_GETS_AFTER_SYNC;
 }

@@ -37,11 +37,13 @@ struct planner_node {
     enum planner_presence presence;
     uint16_t barrier;    /* the node's cluster-migration-barrier, or PLANNER_PINNED */
     uint32_t memory_mib; /* the node's maxmemory; 0: unlimited or unknown */
-    bool is_doubtful;    /* the disk is nearly full, or users or critical options differ */
-    bool is_stranded;    /* a replica of the planning node that is getting no data */
-    bool is_bereft;      /* a primary whose last replica was removed */
-    bool is_idle;        /* an empty primary that the operator offers as a replica */
-    uint64_t position;   /* the WAL offset of a replica of the planning node */
+    uint32_t data_mib;   /* these two are as in struct member_capacity */
+    uint32_t free_disk_mib;
+    bool is_doubtful;  /* low disk space, an unreachable shard, or other users or options */
+    bool is_stranded;  /* a replica of the planning node that is getting no data */
+    bool is_bereft;    /* a primary whose last replica was removed */
+    bool is_idle;      /* an empty primary that the operator offers as a replica */
+    uint64_t position; /* the WAL offset of a replica of the planning node */
 };
 
 struct planner_view {
