@@ -54,7 +54,7 @@ class Faults(ctypes.Structure):
 
     _fields_ = [*((name, DiskCalls) for name in ("read", "write", "sync", "directory", "lookup")),
                 ("path_part", ctypes.c_char * 64), ("includes_server_log", ctypes.c_bool), ("is_full", ctypes.c_bool),
-                ("clock_offset_seconds", ctypes.c_longlong)]
+                ("clock_offset_seconds", ctypes.c_longlong), ("signatures", DiskCalls)]
 
 
 def eventually(attempt: Callable[[], Any]) -> Any:
