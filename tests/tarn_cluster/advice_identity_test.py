@@ -58,6 +58,7 @@ class CopiedDisks(advice.Scenarios):
         replica.start()
         eventually(lambda: "old copy" in primary.log())
         third.start()
+        eventually(lambda: f"discarded writes of {primary.address}" in self.check(replica)[0])
         self.verify()
         self.assertTrue(os.listdir(f"{primary.directory}/divergence"))
 

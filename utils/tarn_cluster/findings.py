@@ -85,6 +85,14 @@ def sync_notes(cluster: Cluster) -> List[str]:
     return [f"Note: these replicas are not in sync yet, and cannot take over: {named(replicas)}"] if replicas else []
 
 
+def divergence_notes(cluster: Cluster) -> List[str]:
+    """Points out the writes that a failover has discarded. sites.replay_notes() covers the standby site."""
+    nodes = [node.address for node in cluster.nodes.values()
+             if not node.is_standby and node.number("tarn_divergence_effects")]
+    return [f"Note: a failover discarded writes of {named(nodes)}, which may include acknowledged ones. They were saved in "
+            "divergence files. See: tarn-log diverged list"] if nodes else []
+
+
 def unsharded_notes(cluster: Cluster) -> List[str]:
     """Says that additional shards stay empty, if no database is sharded."""
     if cluster.sharded_databases != frozenset() or len(cluster.shards) < 2:

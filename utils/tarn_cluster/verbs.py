@@ -16,7 +16,8 @@ from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
 from .database_set import databases_text
 from .effort import amount_of, measure_echo, plan_text
-from .findings import findings, growth_notes, quorum_notes, swap_notes, sync_notes, unsharded_notes, of_settings
+from .findings import (divergence_notes, findings, growth_notes, quorum_notes, swap_notes, sync_notes, unsharded_notes,
+                       of_settings)
 from .findings_membership import LONE_NODE_WARNING, outsider_finding
 from .findings_sites import require_leader
 from .forwarding import NO_PORTS, port_lines
@@ -109,7 +110,7 @@ class Run:
         script_notes = unsafe_scripts.check_notes(cluster)
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                     *script_notes):
+                     *divergence_notes(cluster), *script_notes):
             self.say(note)
         found = findings(cluster)
         for finding in found:
