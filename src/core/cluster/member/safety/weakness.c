@@ -168,14 +168,16 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
     const uint16_t min_replicas = view->min_replicas < MAP_NODES_MAX ? view->min_replicas : 0;
     struct copies copies;
     copies_begin(&copies, map, shard, min_replicas);
+    uint32_t running = 0; /* min-replicas-to-write also counts replicas that are not in sync */
     MAP_FOR_SHARD(map, shard, i) {
+        running += !view->nodes[i].is_away && !map_is_remote_copy(map, i);
         if (map->nodes[i].is_in_sync && !view->nodes[i].is_away) {
             copies_add(&copies, i);
         }
     }
     const struct shard_safety safety = shard_safety_of(&copies);
-    if (!safety.has_quorum) {
-        const bool lacks_quorum = copies.count < place->quorum;
+    const bool lacks_quorum = copies.count < place->quorum;
+    if (!safety.has_quorum && (lacks_quorum || running <= min_replicas)) {
         struct weakness *weakness = add_shard(found, WEAKNESS_NO_QUORUM, map, shard);
         size_t length = weakness == NULL ? 0 : strlen(weakness->name);
         if (weakness != NULL) {

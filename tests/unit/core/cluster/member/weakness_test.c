@@ -180,6 +180,11 @@ START_TEST(min_replicas_to_write_counts_like_a_write_quorum) {
     expect(&view, "The loss of one zone would stop a shard");
     view.min_replicas = 3;
     expect(&view, "The write quorum cannot be reached (10.0.0.1:6379 has 3 of 4 members for min-");
+    view.min_replicas = 2;
+    maps.map->nodes[maps_find('c')].is_in_sync = false;
+    weakness_find(&view, &found);
+    ck_assert_uint_eq(weakness_count(&found, WEAKNESS_NO_QUORUM), 0);
+    maps.map->nodes[maps_find('c')].is_in_sync = true;
     view.min_replicas = UINT16_MAX;
     expect(&view, "");
     add_node('d', "10.0.0.4", "north");
