@@ -155,7 +155,7 @@ class Resources(advice.Scenarios):
         node.ask("BGSAVE")
         self.follow("BGSAVE", lambda: setattr(node.faults.directory, "error", 0))
 
-    @covers(Trouble.DISK_FAILS)
+    @covers(Trouble.SYNC_UNSAVED)
     def a_full_sync_cannot_be_saved(self) -> None:
         self.enable_faults()
         primary, node = self.create(2)[0], self.start()

@@ -289,7 +289,7 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
         yield from _of_room(cluster, node)
     for node in syncing_replicas(cluster):
         if node.info.get("aof_last_bgrewrite_status", "ok") != "ok":
-            yield Finding(Trouble.DISK_FAILS, f"{node.address} cannot finish its full sync: it could not save the data",
+            yield Finding(Trouble.SYNC_UNSAVED, f"{node.address} cannot finish its full sync: it could not save the data",
                           "check its server log and its disk")
     yield from _of_cold_copies(cluster)
 

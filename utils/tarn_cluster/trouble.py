@@ -41,6 +41,7 @@ class Trouble(str, enum.Enum):
     REPLICA_DISCONNECTED = "replica_disconnected"
     CLOCKS_DIFFER = "clocks_differ"
     # Disk and memory
+    SYNC_UNSAVED = "sync_unsaved"
     DISK_FAILS = "disk_fails"
     DISK_HANGS = "disk_hangs"
     DISK_FULL = "disk_full"
