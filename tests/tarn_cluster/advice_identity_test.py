@@ -99,7 +99,7 @@ class CopiedDisks(advice.Scenarios):
     def test_a_clone_allows_only_inspection_because_its_users_are_stale(self) -> None:
         nodes = self.create(3, "cluster-shared-config yes")
         eventually(lambda: nodes[0].ask("ACL", "OVERRIDE", "SET", "former", "on", ">password", "+@all"))
-        nodes[2].ask("CONFIG", "OVERRIDE", "SET", "timeout", 900)   # Its disk now has the commit of the user.
+        eventually(lambda: nodes[2].ask("CONFIG", "OVERRIDE", "SET", "timeout", 900))   # Its disk now has the commit of the user.
         self.save(nodes[2])
         eventually(lambda: nodes[0].ask("ACL", "OVERRIDE", "DELETE", "former") is not None)
         clone = self.start()
@@ -110,6 +110,24 @@ class CopiedDisks(advice.Scenarios):
         self.assertIn("same ID", self.tool("check", "--node", clone, status=1))
         with closing(Link(clone.address, Access("former", "password"), advice.PATIENCE_SECONDS)) as former:
             self.assertEqual(parse_info(former.text("INFO", "stats"))["acl_access_denied_auth"], "1")
+
+    def test_a_clone_can_be_inspected_if_only_the_cluster_defines_the_administrator(self) -> None:
+        original = self.create(3, "cluster-shared-config yes")[2]
+        access = Access("admin", "password")
+        eventually(lambda: original.ask("ACL", "OVERRIDE", "SET", "admin", "on", ">password", "+@all"))
+        clone = self.start()
+        clone.kill()
+        with closing(Link(original.address, access, advice.PATIENCE_SECONDS)) as admin:
+            admin.ask("ACL", "OVERRIDE", "SET", "default", "off")
+            admin.ask("CONFIG", "OVERRIDE", "SET", "timeout", 900)      # Its disk now has the commit of the users.
+            shutil.rmtree(clone.directory)
+            shutil.copytree(f"{original.directory}/cluster", f"{clone.directory}/cluster")
+            admin.ask("ACL", "OVERRIDE", "RESET", "default")
+        clone.start("appendonly no", waits=False)
+        eventually(lambda: "same ID" in clone.log())
+        with closing(Link(clone.address, access, advice.PATIENCE_SECONDS)) as admin:
+            eventually(lambda: "same ID" in admin.text("INFO", "cluster") + admin.text("CLUSTER", "INFO"))
+        clone.kill()
 
     def test_a_site_cannot_be_renamed(self) -> None:
         for node in self.create(3, "cluster-site east"):

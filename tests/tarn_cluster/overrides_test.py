@@ -249,24 +249,22 @@ class Overrides(undo_test.Tools):
         self.assertFalse(new.login("old", "sesame-old"))
         self.assertTrue(new.login("app", "sesame-app"))
 
-    def test_a_node_that_was_removed_while_down_accepts_only_the_users_of_its_file(self) -> None:
+    def test_a_node_that_was_removed_while_down_learns_of_revoked_logins(self) -> None:
         first, _, third = self.peers(3, USERS)
         self.assertEqual(first.send("ACL SETUSER app on >sesame-app", "ACL SETUSER gone on >sesame-gone",
-                                    "ACL SETUSER shop resetpass >sesame-new", "ACL DELUSER old"), [b"OK"] * 3 + [1])
+                                    "ACL DELUSER old"), [b"OK", b"OK", 1])
         self.assertEqual(third.send("CONFIG SET timeout 900"), [b"OK"])     # Its disk now has the commit of the users.
         node_id = third.text("CLUSTER", "MYID")
         third.kill()
         wait_until("the node is removed", lambda: first.raw(f"CLUSTER FORGET {node_id}") == [b"+OK\r\n"])
-        self.assertEqual(first.send("ACL DELUSER gone"), [1])
+        self.assertEqual(first.send("ACL DELUSER gone", "ACL SETUSER shop resetpass >sesame-new"), [1, b"OK"])
         third.launch()
         wait_until("the node learns of that", lambda: "was removed" in third.log.read_text("utf-8"))
         self.assertFalse(third.login("gone", "sesame-gone"))
         third.ask("CLUSTER", "RESET")
         third.restart()
-        self.assertEqual(third.ask("ACL", "USERS"), [b"default", b"shop"])
+        self.assertEqual(third.ask("ACL", "USERS"), [b"app", b"default", b"shop"])
         self.assertEqual((third.login("shop", "sesame-shop"), third.login("shop", "sesame-new")), (False, True))
-        self.say("add", third, "--as-replica-of", first, "--yes")
-        wait_until("the node has the users again", lambda: third.ask("ACL", "USERS") == [b"app", b"default", b"shop"])
 
     def test_an_acl_file_keeps_its_own_users_and_a_flag_ends_a_lockout(self) -> None:
         users = Path(self.folder, "users.acl")

@@ -516,6 +516,7 @@ static struct map_peer peer_of(const struct cluster_member *part, const struct m
         .replication_offset = peer.position,
         .data_mib = peer.capacity.data_mib,
         .free_disk_mib = peer.capacity.free_disk_mib,
+        .is_impaired = peer.capacity.lacks_shard || peer.disk != MEMBER_DISK_WRITES,
         .is_connected = peer.is_linked || peer.is_relayed,
         .is_suspected = peer.is_suspected,
         .is_loading = peer.is_loading,

@@ -57,9 +57,10 @@ void cluster_placement_reply(struct cluster_seat *seat, const struct span *args,
     const struct map *map = seat->face.map;
     struct planner_node nodes[MAP_NODES_MAX] = {{.presence = PLANNER_PRESENT}};
     mutex_lock(&seat->mutex);
-    for (uint16_t i = 0; i < seat->peers_count; i++) {
+    for (uint32_t i = 0; i < seat->peers_count; i++) {
         nodes[i].data_mib = seat->peers[i].data_mib;
         nodes[i].free_disk_mib = seat->peers[i].free_disk_mib;
+        nodes[i].is_doubtful = seat->peers[i].is_impaired;
     }
     mutex_unlock(&seat->mutex);
     for (uint16_t i = 0; i < map->nodes_count; i++) {

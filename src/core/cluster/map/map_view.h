@@ -14,8 +14,9 @@ struct map_peer {
     int64_t ping_sent_ms; /* wall clock: the ping that waits for an answer, 0: none does */
     int64_t pong_received_ms;
     uint64_t replication_offset;
-    uint32_t data_mib; /* these two are for CLUSTER PLACEMENT; 0: unknown */
+    uint32_t data_mib; /* these three are for CLUSTER PLACEMENT; 0: unknown */
     uint32_t free_disk_mib;
+    bool is_impaired; /* it cannot write to its disk, or cannot reach a shard */
     bool is_connected;
     bool is_suspected; /* silent, and the group has not decided yet: "fail?" */
     bool is_loading;

@@ -20,8 +20,8 @@ const struct overrides *server_overrides_active(const struct server *server) {
                                                      : server_overrides_stored(server);
 }
 
-uint64_t server_overrides_stale_version(const struct server *server) {
-    return server->seat == NULL ? 0 : server->seat->overrides.shown.stale_version;
+bool server_overrides_are_stale(const struct server *server) {
+    return server->seat != NULL && server->seat->overrides.shown.freshness == OVERRIDES_MISSING;
 }
 
 const struct option *server_overrides_option(const struct server *server, struct span name) {

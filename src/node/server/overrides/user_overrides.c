@@ -37,6 +37,7 @@ struct update {
     struct server *server;
     struct users *users;
     struct users *hidden;
+    bool ignores_stored;  /* users that only the overrides define cannot log in */
     struct users removed; /* freed only after their connections have been closed */
 };
 
@@ -82,8 +83,7 @@ static void override_user(struct update *update, const struct override *item, bo
         users_put(hidden, user_copy(own));
         mutex_unlock(&update->server->users_mutex);
     }
-    const bool is_ignored =
-        own == NULL && item->version <= server_overrides_stale_version(update->server);
+    const bool is_ignored = own == NULL && update->ignores_stored;
     replace_user(update, item->name,
                  is_ignored ? NULL : user_overrides_parse(update->server, item));
 }
@@ -103,10 +103,25 @@ static void restore_user(struct update *update, struct span name) {
     replace_user(update, name, own);
 }
 
+/* Whether an override has turned the default user off. A stored user is then usually the only one
+ * that can inspect a fenced node. */
+static bool disables_default(const struct server *server) {
+    const struct override *item =
+        overrides_find(server_overrides_active(server), OVERRIDE_USER, span_of_string("default"));
+    struct user *user = item == NULL ? NULL : user_overrides_parse(server, item);
+    if (user == NULL) {
+        return false;
+    }
+    const bool is_enabled = user->is_enabled;
+    user_free(user);
+    return !is_enabled;
+}
+
 /* Applies the differences between an earlier view and the active overrides. */
 static void apply_differences(struct update *update, const struct overrides_view *earlier) {
     const struct overrides *before = &earlier->set;
-    const uint64_t stale_version = server_overrides_stale_version(update->server);
+    const bool is_stale = server_overrides_are_stale(update->server);
+    update->ignores_stored = is_stale && !disables_default(update->server);
     const struct overrides *now = server_overrides_active(update->server);
     for (size_t i = 0; i < before->count && before->items[i].subject == OVERRIDE_USER; i++) {
         if (overrides_find(now, OVERRIDE_USER, before->items[i].name) == NULL) {
@@ -115,8 +130,8 @@ static void apply_differences(struct update *update, const struct overrides_view
     }
     for (size_t i = 0; i < now->count && now->items[i].subject == OVERRIDE_USER; i++) {
         const struct override *old = overrides_find(before, OVERRIDE_USER, now->items[i].name);
-        if (!override_equal(old, &now->items[i]) ||
-            (old->version <= earlier->stale_version) != (old->version <= stale_version)) {
+        if (!override_equal(old, &now->items[i]) || is_stale ||
+            earlier->freshness == OVERRIDES_MISSING) {
             override_user(update, &now->items[i], old == NULL);
         }
     }

@@ -38,6 +38,7 @@ struct member_node {
     uint16_t barrier;                  /* likewise; 0: it has announced none */
     uint32_t memory_mib;               /* likewise */
     struct member_capacity capacity;   /* likewise, also for this node */
+    bool is_move_due;                  /* likewise */
     bool has_current_features;         /* that hello came after its link was last established */
     bool is_reported_outdated;         /* the server log says that its version is too old */
     uint64_t known_ms;                 /* since then it is in the map */

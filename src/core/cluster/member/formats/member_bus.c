@@ -42,6 +42,7 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
         fields_put_u32(out, hello->capacity.data_mib);
         fields_put_u32(out, hello->capacity.free_disk_mib);
         fields_put_u8(out, hello->capacity.lacks_shard);
+        fields_put_u8(out, hello->is_move_due);
     }
 }
 
@@ -162,7 +163,10 @@ static void put_content(struct buffer *out, const struct member_message *message
         fields_put_text(out, message->make_way.error);
         break;
     case MEMBER_STRANGER:
-        fields_put_u64(out, message->map_index);
+        fields_put_u64(out, message->stranger.map_index);
+        if (message->stranger.overrides.length > 0) {
+            fields_put_span(out, message->stranger.overrides);
+        }
         break;
     case MEMBER_CENSUS:
         fields_put_u64(out, message->census_index);
@@ -221,6 +225,7 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
         hello->capacity.data_mib = fields_take_u32(fields);
         hello->capacity.free_disk_mib = fields_take_u32(fields);
         hello->capacity.lacks_shard = fields_take_u8(fields) != 0;
+        hello->is_move_due = fields_take_u8(fields) != 0;
     }
 }
 
@@ -358,7 +363,11 @@ static void take_content(struct fields *fields, unsigned version, struct member_
         fields_take_text(fields, message->make_way.error, sizeof(message->make_way.error));
         break;
     case MEMBER_STRANGER:
-        message->map_index = fields_take_u64(fields);
+        message->stranger.map_index = fields_take_u64(fields);
+        if (fields->rest.length > 0) {
+            message->stranger.overrides = fields_take_span(fields);
+            fields->is_bad |= message->stranger.overrides.length == 0;
+        }
         break;
     case MEMBER_CENSUS:
         message->census_index = fields_take_u64(fields);

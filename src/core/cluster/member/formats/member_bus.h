@@ -17,7 +17,7 @@
  *                        from a cluster that has had two sites, map_generation_write(). A sender
  *                        that knows FEATURES_AGING always has that, and then timeline_write() and
  *                        whether its cluster is provisional 1, its migration barrier 2, its
- *                        maxmemory in MiB 4, and struct member_capacity: 4, 4, 1
+ *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, and is_move_due 1
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
  *                        granted: sent 8
@@ -31,7 +31,8 @@
  *   10    hand over      shard's epoch 8
  *   11    hand over      shard's epoch 8, error
  *         answer
- *   12    stranger       index of the map 8: the receiver is not in it
+ *   12    stranger       index of the map 8: the receiver is not in it. For a receiver that knows
+ *                        FEATURES_AGING, overrides_write() (length 4 before it)
  *   13    census         index of the map 8, a list (length 4 before it) of: position 8, flags 1
  *   18    balance        the balancer's report (length 4 before it): balance/balance_bus.h
  *   19    figures        of the sender's slots (length 4 before them): balance/balance_bus.h
@@ -125,6 +126,7 @@ struct member_hello {
     uint16_t barrier;    /* member_placement_barrier(); 0 from an earlier version */
     uint32_t memory_mib;
     struct member_capacity capacity;
+    bool is_move_due; /* this primary's shard is about to give or get a replica */
 };
 
 enum member_pulse_flag {
@@ -228,6 +230,11 @@ struct member_peering {
     bool rejects_site; /* in a status: those two fields of the query do not fit the topology */
 };
 
+struct member_stranger {
+    uint64_t map_index;
+    struct span overrides; /* encoded, or empty */
+};
+
 struct member_message {
     enum member_message_kind kind;
     struct raft_id group;
@@ -242,7 +249,7 @@ struct member_message {
         struct member_addresses addresses;
         struct member_relay relay;
         struct member_peering peering;
-        uint64_t map_index; /* STRANGER */
+        struct member_stranger stranger;
     };
     uint64_t census_index;
 };

@@ -1,5 +1,4 @@
 #include "core/cluster/member/formats/member_notes.h"
-#include "base/memory.h"
 
 /* A note's ID is the group's, with the key in its last byte. */
 #define KEY_OFFSET (RAFT_ID_BYTES - 1)
@@ -25,14 +24,6 @@ struct member_entry note_entry(const struct member_state *state, unsigned key, s
     memcpy(entry.asker.bytes, state->map->group, KEY_OFFSET);
     entry.asker.bytes[KEY_OFFSET] = (unsigned char)key;
     return entry;
-}
-
-void note_preset(struct member_state *state, unsigned key, struct note note) {
-    ASSERT(state->tickets == NULL);
-    const struct member_ticket ticket = {
-        .node = note_entry(state, key, note).asker, .session = note.major, .number = note.minor};
-    state->tickets = memory_copy(&ticket, sizeof(ticket));
-    state->ticket_count = 1;
 }
 
 bool notes_may_vanish(const struct member_state *state) {

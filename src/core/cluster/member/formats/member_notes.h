@@ -14,9 +14,8 @@
 
 /* Permanent. */
 enum note_key {
-    NOTE_STANDING = 0,    /* peers/peers_provisional.c */
-    NOTE_STALE_USERS = 1, /* config/member_overrides.h: the stale_version of a removed node */
-    NOTE_TIMELINE = 128,  /* the first of TIMELINE_MARKS_MAX keys: identity/timeline.h */
+    NOTE_STANDING = 0,   /* peers/peers_provisional.c */
+    NOTE_TIMELINE = 128, /* the first of TIMELINE_MARKS_MAX keys: identity/timeline.h */
 };
 
 /* Both numbers are 0 in a note that was never written. */
@@ -30,8 +29,6 @@ void notes_read(const struct member_state *state, unsigned first_key, struct not
                 size_t count);
 /* Returns an entry that writes the note. */
 struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note);
-/* Writes the first note into the state with which a group is about to be created. */
-void note_preset(struct member_state *state, unsigned key, struct note note);
 /* Whether the table of tickets is nearly full. All notes are dropped when it overflows, which takes
  * MEMBER_TICKETS_MAX different nodes. */
 bool notes_may_vanish(const struct member_state *state);

@@ -189,6 +189,17 @@ bool overrides_merge(struct overrides *overrides, const struct overrides *other)
     return replace_if_fitting(overrides, next, OVERRIDES_BYTES_MAX);
 }
 
+void overrides_keep_deletions(struct overrides *overrides, const struct overrides *other) {
+    for (size_t i = 0; i < other->count; i++) {
+        const struct override *item = &other->items[i];
+        if (item->action == OVERRIDE_DELETE &&
+            overrides_find(overrides, item->subject, item->name) == NULL &&
+            overrides->size_bytes + size_of(item) <= OVERRIDES_BYTES_MAX) {
+            put(overrides, item);
+        }
+    }
+}
+
 /* ---- encoding ---- */
 
 void overrides_write(const struct overrides *overrides, struct buffer *out) {

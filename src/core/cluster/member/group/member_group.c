@@ -4,7 +4,6 @@
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
-#include "core/cluster/member/formats/member_notes.h"
 #include "core/store/features.h"
 
 #include <errno.h>
@@ -263,8 +262,7 @@ struct map *member_group_placeholder(const struct member *member) {
 
 /* Prepares a group of this node alone. A node with cluster-peers records there that it has left a
  * cluster, so that it does not rejoin, not even after a crash. */
-void member_group_found_alone(struct member *member, bool is_new_id, const struct overrides *kept,
-                              uint64_t stale_version) {
+void member_group_found_alone(struct member *member, bool is_new_id, const struct overrides *kept) {
     struct raft_id id = member->file.id;
     member_proposals_end(member);
     if (is_new_id) {
@@ -287,9 +285,6 @@ void member_group_found_alone(struct member *member, bool is_new_id, const struc
     if (kept->count != 0) {
         state.overrides = overrides_copy(kept);
         state.features = state.features > FEATURES_OVERRIDES ? state.features : FEATURES_OVERRIDES;
-    }
-    if (kept->count != 0 && stale_version != 0) {
-        note_preset(&state, NOTE_STALE_USERS, (struct note){.major = stale_version});
     }
     member_state_write(&state, &bytes);
     member_state_free(&state);

@@ -63,10 +63,8 @@ void member_group_leave(struct member *member);
 /* The next time anything is settled it goes over; state is taken over. */
 void member_group_join(struct member *member, const struct raft_id *group);
 void member_group_found(struct member *member, const struct raft_id *id, struct buffer *state);
-/* The new group begins with the `kept` overrides, so that deleted users do not come back. It
- * records `stale_version` in NOTE_STALE_USERS. */
-void member_group_found_alone(struct member *member, bool is_new_id, const struct overrides *kept,
-                              uint64_t stale_version);
+/* The new group begins with the `kept` overrides, so that deleted users do not come back. */
+void member_group_found_alone(struct member *member, bool is_new_id, const struct overrides *kept);
 /* Returns a topology of this node alone, with index 0, for a node that was stopped before it
  * received its own. */
 struct map *member_group_placeholder(const struct member *member);

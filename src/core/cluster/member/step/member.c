@@ -190,7 +190,7 @@ static enum raft_store_status file_open(struct member *member, struct buffer *re
     int status = member_file_load(member->plan.disk, &member->file);
     if (status == -ENOENT) {
         member->plan.outlet.draw(member->plan.outlet.context, member->file.id.bytes, RAFT_ID_BYTES);
-        member_group_found_alone(member, false, &member_overrides(member)->set, 0);
+        member_group_found_alone(member, false, &member_overrides(member)->set);
         member_file_free(&member->file);
         member->file = member->next;
         member->next = MEMBER_FILE_EMPTY;
@@ -302,7 +302,7 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member_addresses_beat(member);
         member_balance_beat(member);
         member_peers_beat(member);
-        if (member_placement_update_capacity(member)) {
+        if (member_placement_update_hello(member)) {
             member_hello_broadcast(member);
         }
         member_placement_beat(member);

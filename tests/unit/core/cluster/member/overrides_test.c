@@ -79,6 +79,21 @@ START_TEST(a_set_that_is_full_of_users_still_takes_deletions) {
 }
 END_TEST
 
+START_TEST(an_older_set_contributes_only_its_purged_deletions) {
+    struct overrides newer = {.count = 0};
+    struct overrides older = {.count = 0};
+    APPLY(&newer, change(OVERRIDE_SET, "again", 0));
+    APPLY(&older, change(OVERRIDE_DELETE, "again", 0), change(OVERRIDE_DELETE, "purged", 0),
+          change(OVERRIDE_SET, "gone", 0));
+    overrides_keep_deletions(&newer, &older);
+    ck_assert_uint_eq(newer.count, 2);
+    ck_assert_int_eq(user(&newer, "again")->action, OVERRIDE_SET);
+    ck_assert_int_eq(user(&newer, "purged")->action, OVERRIDE_DELETE);
+    overrides_free(&older);
+    overrides_free(&newer);
+}
+END_TEST
+
 START_TEST(a_truncated_set_is_rejected) {
     struct overrides set = {.count = 0};
     struct buffer bytes = BUFFER_EMPTY;
@@ -102,6 +117,7 @@ int main(void) {
         a_deletion_is_kept_until_it_is_reset,
         one_outdated_change_rejects_the_whole_batch,
         a_set_that_is_full_of_users_still_takes_deletions,
+        an_older_set_contributes_only_its_purged_deletions,
         a_truncated_set_is_rejected,
     };
     return unit_run(unit_suite("overrides", tests, UNIT_COUNT(tests)));

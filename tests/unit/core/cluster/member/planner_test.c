@@ -326,6 +326,8 @@ START_TEST(a_spare_separates_copies_before_a_swap_does) {
     ck_assert_int_eq(name_of(moves[0].node), 'h');
     maps.map->nodes[7].listing.peers = 9;
     ck_assert_str_eq(next_move(seen, MINUTE_MS), "bd");
+    form("1112342", 3, 1);
+    ck_assert_str_eq(next_move(seen, MINUTE_MS), "bd");
     form("1123", 3, 2);
     ck_assert_str_eq(next_move(seen, MINUTE_MS), "--");
     form("112", 2, 1);
@@ -390,6 +392,9 @@ START_TEST(a_swap_needs_two_copies_the_quorum_and_consent) {
     for (size_t i = 0; i < UNIT_COUNT(obstacles); i++) {
         ck_assert_msg(next_move(obstacles[i], MINUTE_MS)[0] == '-', "obstacle %zu", i);
     }
+    const struct planner_node impaired[6] = {[1].is_doubtful = true, [2].is_doubtful = true};
+    ck_assert_uint_eq(
+        planner_advise(&(struct planner_view){.map = maps.map, .nodes = impaired}, moves), 0);
 }
 END_TEST
 
@@ -429,6 +434,13 @@ START_TEST(a_swap_does_not_begin_if_it_could_not_end) {
     ck_assert_str_eq(next_move(sizes, MINUTE_MS), "bd");
     maps.map->nodes[3].listing.copies = 2;
     ck_assert_str_eq(next_move((struct planner_node[6]){{0}}, MINUTE_MS), "--");
+    /* Data that has grown meanwhile does not keep a swap from ending. */
+    const struct planner_node grown[6] = {
+        [0].data_mib = 150, [4].free_disk_mib = 150, [5].free_disk_mib = 149};
+    form("112233", 3, 2);
+    replicate('b', 'd');
+    join_in_sync('b', 'd');
+    ck_assert_str_eq(next_move(grown, MINUTE_MS), "ea");
 }
 END_TEST
 

@@ -4,7 +4,6 @@
 #include "core/cluster/member/decisions/config/member_deletions.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
-#include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/store/features.h"
 
@@ -54,26 +53,20 @@ static bool is_confirmed(const struct member *member) {
     return raft_id_equal(&member->overrides->confirmed_group, &member->file.group);
 }
 
-void member_overrides_note_removal(struct member *member) {
-    struct member_overrides *own = member->overrides;
-    const bool was_cut_off =
-        member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
-    if (own->view.set.count != 0 && (!is_confirmed(member) || was_cut_off)) {
-        own->stale_version = own->view.set.version;
-        member_say(member, MEMBER_WARNING,
-                   "This node may have missed changes to the cluster's users. Until it joins a "
-                   "cluster, it ignores stored users that its own files do not define.");
+void member_overrides_catch_up(struct member *member, struct span encoded) {
+    struct overrides_view *view = &member->overrides->view;
+    struct fields fields = {.rest = encoded};
+    struct overrides newer = {.count = 0};
+    overrides_take(&fields, &newer);
+    if (!fields_end(&fields) || newer.version <= view->set.version) {
+        overrides_free(&newer);
+        return;
     }
-}
-
-/* Returns the version up to which the replicated state marks its users as stale, or 0. The mark
- * ends when another node joins. */
-static uint64_t noted_stale_version(const struct member *member) {
-    struct note note = {.major = 0};
-    if (member->state.absorbed_count == 0) {
-        notes_read(&member->state, NOTE_STALE_USERS, &note, 1);
-    }
-    return note.major;
+    /* The cluster has purged deletions without asking whether this node's files have the users. */
+    overrides_keep_deletions(&newer, &view->set);
+    overrides_free(&view->set);
+    view->set = newer;
+    view->serial++;
 }
 
 /* Whether the cluster has overrides, or may have acquired some while this node was down. */
@@ -104,9 +97,6 @@ static void update_view(struct member *member) {
         overrides_free(&own->view.set);
         own->view.set = overrides_copy(&member->state.overrides);
         own->view.serial++;
-    }
-    if (is_confirmed(member) || own->stale_version == 0) {
-        own->stale_version = noted_stale_version(member);
     }
 }
 
@@ -139,10 +129,7 @@ static void update_freshness(struct member *member) {
                    "No leader has confirmed the cluster's users and options. This node uses its "
                    "stored copy, which may be out of date.");
     }
-    const uint64_t stale_version = freshness == OVERRIDES_MISSING ? UINT64_MAX : own->stale_version;
-    own->view.serial +=
-        freshness != own->view.freshness || stale_version != own->view.stale_version;
-    own->view.stale_version = stale_version;
+    own->view.serial += freshness != own->view.freshness;
     own->view.freshness = freshness;
 }
 

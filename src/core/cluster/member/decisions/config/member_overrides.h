@@ -15,8 +15,6 @@
  *     That happens only after CLUSTER OVERRIDE.
  *  2. When a change succeeds, every node has applied it, except nodes that are down or that did not
  *     respond within the node timeout.
- *  3. Stored users are stale while the state is MISSING. They are also stale on a node that was
- *     removed while it was down or cut off, for as long as it stays alone.
  *
  * MEMBER_OVERRIDES on the bus: is a question (1), version (8). The receiver of a question answers
  * once it has applied that version. Only clusters at FEATURES_OVERRIDES send this message.
@@ -41,8 +39,7 @@ enum overrides_freshness { OVERRIDES_MISSING, OVERRIDES_UNCONFIRMED, OVERRIDES_U
 struct overrides_view {
     struct overrides set;
     enum overrides_freshness freshness;
-    uint64_t stale_version; /* the cluster may have deleted the users up to this version */
-    uint64_t serial;        /* increases whenever the other fields change */
+    uint64_t serial; /* increases whenever the other fields change */
 };
 
 /* Returns the current view, which is valid until the next event. */
@@ -56,7 +53,6 @@ struct member_overrides {
     struct raft_id confirmed_group; /* the group in which a Raft read last completed */
     uint64_t joined_ms;             /* when the wait for the first such read began */
     uint64_t read_due_ms;
-    uint64_t stale_version;  /* the view's, unless the state is MISSING */
     struct member_wish wish; /* the active change; is_done once it is committed */
     struct buffer changes;   /* its batch */
     bool is_proposed;
@@ -78,9 +74,9 @@ struct config_peer {
 void member_overrides_confirmed(struct member *member);
 /* Has the next leader confirm the overrides again, even if its version of them is lower. */
 void member_overrides_doubt(struct member *member);
-/* Call when another node reports this node's removal. The users become stale if this node has been
- * out of contact with the leader. */
-void member_overrides_note_removal(struct member *member);
+/* Takes the encoded overrides of the cluster that has removed this node, if they are newer. Logins
+ * that were revoked while the node was down then stop working. */
+void member_overrides_catch_up(struct member *member, struct span encoded);
 /* Whether the node has put this version of its group's overrides, or a later one, into effect. */
 bool member_overrides_has_applied(struct member *member, uint64_t version);
 /* Takes a MEMBER_OVERRIDES message. */

@@ -20,6 +20,7 @@ static struct member_message hello_of(const struct member *member, const struct 
     message.hello.barrier = member_placement_barrier(member);
     message.hello.memory_mib = member->plan.settings.memory_mib;
     message.hello.capacity = member_self(member)->capacity;
+    message.hello.is_move_due = member_self(member)->is_move_due;
     message.hello.features = member_features(member);
     message.hello.databases = member_databases(member);
     message.hello.generation = site_generation(member);

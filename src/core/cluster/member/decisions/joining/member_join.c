@@ -9,6 +9,7 @@
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/store/features.h"
 
 #include <stdio.h>
 
@@ -161,13 +162,19 @@ static void hello_received(struct member *member, struct member_node *node,
     }
 }
 
-/* Of this group, and not in its map: it was forgotten, or its own map is behind. */
+/* Tells a node of this group that the topology lacks it, and which overrides it has missed. */
 static void tell_stranger(struct member *member, struct member_node *node) {
     const struct map *map = member->state.map;
     if (map != NULL && raft_id_equal(&node->group, &member->file.group) &&
         map_find(map, node->id.bytes) == MAP_NOBODY && may_tell(member, node)) {
+        struct buffer overrides = BUFFER_EMPTY;
+        if (node->has_current_features && node->features.known >= FEATURES_AGING) {
+            overrides_write(&member->state.overrides, &overrides);
+        }
         member_send(member, &node->id,
-                    &(struct member_message){.kind = MEMBER_STRANGER, .map_index = map->index});
+                    &(struct member_message){.kind = MEMBER_STRANGER,
+                                             .stranger = {map->index, buffer_span(&overrides)}});
+        buffer_free(&overrides);
     }
 }
 
@@ -190,12 +197,13 @@ static void leave_group(struct member *member, const char *what) {
     member_proposals_withdraw(member, reset_done);
     member_group_found_alone(member,
                              member->joining->reset.is_active && member->joining->is_reset_hard,
-                             &member_overrides(member)->set, member->overrides->stale_version);
+                             &member_overrides(member)->set);
     member->joining->reset.is_done = true;
 }
 
 /* Leaves the group if a newer topology lacks this node. */
-static void stranger_received(struct member *member, uint64_t map_index) {
+static void stranger_received(struct member *member, const struct member_stranger *stranger) {
+    const uint64_t map_index = stranger->map_index;
     const struct map *map = member->state.map;
     if (map == NULL || member->next.phase != 0) {
         return;
@@ -203,7 +211,7 @@ static void stranger_received(struct member *member, uint64_t map_index) {
     bool is_in_map = member_me(member) != MAP_NOBODY;
     if (is_in_map ? map_index > map->index
                   : !member->joining->has_gone_over && map_index >= map->index) {
-        member_overrides_note_removal(member);
+        member_overrides_catch_up(member, stranger->overrides);
         leave_group(member, "This node was removed from the cluster (CLUSTER FORGET).");
     }
 }
@@ -624,7 +632,7 @@ static void reset_done(struct member *member, uint64_t ticket, const char *error
     } else {
         member->joining->reset.is_done = true; /* answered once it is alone */
         member_group_found_alone(member, member->joining->is_reset_hard,
-                                 &member_overrides(member)->set, member->overrides->stale_version);
+                                 &member_overrides(member)->set);
     }
 }
 
@@ -772,7 +780,7 @@ void member_join_received(struct member *member, struct member_node *node,
         member_peers_received(member, node, message);
         break;
     case MEMBER_STRANGER:
-        stranger_received(member, message->map_index);
+        stranger_received(member, &message->stranger);
         break;
     default:
         break;

@@ -98,17 +98,15 @@ bool layout_is_movable(const struct layout *layout, uint16_t node) {
            !is_needed_for_promotion(map, node) && layout_keeps_quorum(layout, node);
 }
 
-/* Whether the node that joins gets hardly more data than it has, or has space for two snapshots of
- * the new data. Its old snapshot is deleted after the first one. */
-static bool has_disk(const struct layout *layout, struct variant variant) {
+bool layout_has_disk(const struct layout *layout, struct variant variant, bool is_urgent) {
     const struct planner_node *node = &layout->view->nodes[variant.with];
     const uint64_t own = node->data_mib;
     const uint64_t data = layout->view->nodes[layout->map->shards[variant.shard].primary].data_mib;
     return node->free_disk_mib == 0 || data <= own + own / DATA_TOLERANCE_PART ||
-           2 * data <= node->free_disk_mib + own;
+           (is_urgent ? data : 2 * data - own) <= node->free_disk_mib;
 }
 
-bool layout_has_capacity(const struct layout *layout, struct variant variant) {
+bool layout_has_memory(const struct layout *layout, struct variant variant) {
     const uint64_t own = layout->view->nodes[variant.with].memory_mib;
     bool has_enough = own == 0;
     MAP_FOR_SHARD(layout->map, variant.shard, i) {
@@ -116,7 +114,7 @@ bool layout_has_capacity(const struct layout *layout, struct variant variant) {
         has_enough |= i != variant.without && is_running(layout, i) && other != 0 &&
                       other <= own + own / MEMORY_TOLERANCE_PART;
     }
-    return has_enough && has_disk(layout, variant);
+    return has_enough;
 }
 
 bool layout_is_settled(const struct layout *layout, uint16_t shard) {

@@ -67,9 +67,11 @@ bool layout_keeps_quorum(const struct layout *layout, uint16_t replica);
 /* Whether the options, the shard's safety and the standby site allow the node to leave its
  * shard. */
 bool layout_is_movable(const struct layout *layout, uint16_t node);
-/* Whether the node that joins has about as much memory as some running member that stays, and
- * enough disk space for the shard's data. */
-bool layout_has_capacity(const struct layout *layout, struct variant variant);
+/* Whether the node that joins has about as much memory as some running member that stays. */
+bool layout_has_memory(const struct layout *layout, struct variant variant);
+/* Whether the node that joins gets hardly more data than it has, or has disk space for a snapshot
+ * of the new data. A move that is not urgent also needs space to replace that snapshot. */
+bool layout_has_disk(const struct layout *layout, struct variant variant, bool is_urgent);
 /* Whether the shard's running nodes in the home site are all working and in sync. */
 bool layout_is_settled(const struct layout *layout, uint16_t shard);
 

@@ -211,9 +211,10 @@ static bool is_suitable(const struct layout *layout, const struct need *need, st
         !layout_is_settled(layout, node->shard)) {
         return !node->is_in_sync && seen->is_stranded;
     }
+    const struct variant variant = {need->shard, offer.node, MAP_NOBODY};
     return seen->presence == PLANNER_PRESENT && !seen->is_doubtful &&
            (!node->no_failover || need->is_overdue || need->is_forecast) &&
-           layout_has_capacity(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
+           layout_has_memory(layout, variant) && layout_has_disk(layout, variant, true);
 }
 
 /* Returns the best replica for the claim. Its node is MAP_NOBODY if there is none. */

@@ -14,14 +14,14 @@ static bool is_swappable(const struct layout *layout, uint16_t node) {
     const struct map *map = layout->map;
     const struct map_node *place = &map->nodes[node];
     if (map_is_primary(map, node) || map_is_standby(map, node) || place->has_failed ||
-        map->shards[place->shard].slots == 0 || map->nodes[map_primary_of(map, node)].has_failed) {
+        layout->view->nodes[node].is_doubtful || map->shards[place->shard].slots == 0 ||
+        map->nodes[map_primary_of(map, node)].has_failed) {
         return false;
     }
     return layout_is_advice(layout) ||
            (layout_count(layout, place->shard).wanted ==
                 layout_count(layout, layout->view->donor).wanted &&
-            place->listing.copies != 0 && !place->no_failover &&
-            !layout->view->nodes[node].is_doubtful && layout_is_movable(layout, node));
+            place->listing.copies != 0 && !place->no_failover && layout_is_movable(layout, node));
 }
 
 /* Sums how close the node is to those that stay in the variant. This is a cheap first test. */
@@ -35,6 +35,11 @@ static uint32_t nearness(const struct map *map, struct variant variant, uint16_t
     return sum;
 }
 
+/* Whether the node that joins can hold the shard's data. */
+static bool fits(const struct layout *layout, struct variant variant) {
+    return layout_has_memory(layout, variant) && layout_has_disk(layout, variant, false);
+}
+
 /* Returns by how much the variant lowers the cost of both shards together, or 0 if it adds a risk
  * to either. */
 static int64_t gain_of(const struct layout *layout, struct variant variant) {
@@ -46,7 +51,7 @@ static int64_t gain_of(const struct layout *layout, struct variant variant) {
         const struct shard_safety then = layout_safety(layout, sides[i]);
         if (layout_risk(then) > layout_risk(now) || (now.has_spare_copy && !then.has_spare_copy) ||
             (now.has_successor && !then.has_successor) ||
-            (sides[i].with != MAP_NOBODY && !layout_has_capacity(layout, sides[i]))) {
+            (sides[i].with != MAP_NOBODY && !fits(layout, sides[i]))) {
             return 0;
         }
         gain += layout_cost(now) - layout_cost(then);
@@ -100,7 +105,9 @@ static bool is_free(const struct layout *layout, uint16_t spare) {
 
 uint16_t layout_separating_spare(const struct layout *layout, uint16_t shard) {
     const struct map_shard *place = &layout->map->shards[shard];
-    if (layout->spare_count == 0 || place->slots == 0 ||
+    /* The last spare stays available for a lost member of another shard. */
+    const size_t kept = place->slots < layout->map->slots_owned;
+    if (layout->spare_count <= kept || place->slots == 0 ||
         layout->view->nodes[place->primary].barrier == PLANNER_PINNED) {
         return MAP_NOBODY;
     }
@@ -112,7 +119,7 @@ uint16_t layout_separating_spare(const struct layout *layout, uint16_t shard) {
         const struct variant variant = {shard, layout->spares[i], MAP_NOBODY};
         const int risk = layout_risk(layout_safety(layout, variant));
         if (risk < lowest && count.members > 1 && is_free(layout, variant.with) &&
-            layout_has_capacity(layout, variant)) {
+            fits(layout, variant)) {
             lowest = risk;
             best = variant.with;
         }

@@ -88,7 +88,8 @@ static bool differs(uint32_t old_mib, uint32_t mib) {
     return (old_mib > mib ? old_mib - mib : mib - old_mib) > old_mib / CAPACITY_CHANGE_PART;
 }
 
-bool member_placement_update_capacity(struct member *member) {
+/* Takes over a capacity that has changed enough. Returns true if it did. */
+static bool update_capacity(struct member *member) {
     struct placement_state *own = member->placement;
     struct member_capacity *told = &member_self(member)->capacity;
     const struct member_capacity *now = &member->replication.capacity;
@@ -103,6 +104,13 @@ bool member_placement_update_capacity(struct member *member) {
     *told = *now;
     own->capacity_beat = member->beats + CAPACITY_BEATS_PER_NODE * member->node_count;
     return true;
+}
+
+bool member_placement_update_hello(struct member *member) {
+    struct member_node *self = member_self(member);
+    const bool was_due = self->is_move_due;
+    self->is_move_due = member->role == MEMBER_PRIMARY && member->placement->forecast.is_due;
+    return update_capacity(member) || self->is_move_due != was_due;
 }
 
 /* Whether a failed node is no longer expected back. Only the leader can tell. Time in which the
@@ -250,7 +258,10 @@ void member_placement_foresee(struct member *member) {
     }
     own->foreseen_ms = member->now_ms;
     if (own->forecast.prospect == PLANNER_SWAPS) {
-        member->outlook = own->forecast.is_due ? OUTLOOK_SWAP_DUE : OUTLOOK_SWAP_PLANNED;
+        const struct member_node *primary = member_node_at(member, map_primary_of(map, me));
+        const bool is_told = primary != member_self(member) && primary->is_linked;
+        const bool is_due = is_told ? primary->is_move_due : own->forecast.is_due;
+        member->outlook = is_due ? OUTLOOK_SWAP_DUE : OUTLOOK_SWAP_PLANNED;
     } else {
         member->outlook = own->forecast.is_due ? OUTLOOK_REPLICA_DUE : OUTLOOK_STABLE;
     }

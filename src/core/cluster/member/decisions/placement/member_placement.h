@@ -23,8 +23,8 @@ struct placement_state {
 /* Notes the shards that lose a node between these two maps. `before` may be NULL. */
 void member_placement_follow(struct member *member, const struct map *before,
                              const struct map *map);
-/* With each heartbeat. Returns true if all nodes need a hello with this node's new capacity. */
-bool member_placement_update_capacity(struct member *member);
+/* With each heartbeat. Returns true if all nodes need a hello with a new capacity or forecast. */
+bool member_placement_update_hello(struct member *member);
 /* Updates member->outlook for a new topology. */
 void member_placement_foresee(struct member *member);
 /* With each heartbeat: the outlook is kept current, and the leader proposes its next step. */

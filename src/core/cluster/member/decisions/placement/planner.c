@@ -6,7 +6,7 @@
 /* A swap that keeps failing is tried about once a day. */
 #define DOUBLINGS_MAX 10
 /* A step counts as due for this long before and after its time. That covers the delay between an
- * approval and the stop, and the differences between the timers of a shard's nodes. */
+ * approval and the stop. */
 #define NOTICE_MS (LAYOUT_PATIENT_MS / 2)
 
 /* ---- automatic steps ---- */
@@ -223,17 +223,6 @@ static enum planner_prospect foresee(struct planner *planner, const struct plann
                : PLANNER_STAYS;
 }
 
-/* Whether a swap that has been possible for so long may be about to begin. Only the primary knows
- * how often its wait has doubled, so each possible wait counts. */
-static bool is_swap_near(uint64_t waited_ms) {
-    bool is_near = false;
-    for (unsigned doublings = 0; doublings <= DOUBLINGS_MAX; doublings++) {
-        const uint64_t wait_ms = (uint64_t)LAYOUT_PATIENT_MS << doublings;
-        is_near |= waited_ms >= wait_ms - NOTICE_MS && waited_ms < wait_ms + NOTICE_MS;
-    }
-    return is_near;
-}
-
 void planner_foresee(struct planner *planner, const struct planner_view *view,
                      struct planner_forecast *forecast) {
     ASSERT(view->donor < view->map->shards_count);
@@ -243,8 +232,11 @@ void planner_foresee(struct planner *planner, const struct planner_view *view,
     }
     const uint64_t waited_ms = view->now_ms - forecast->since_ms;
     if (prospect == PLANNER_SWAPS) {
-        forecast->is_due = is_swap_near(waited_ms);
-        forecast->allows_swap = waited_ms >= LAYOUT_PATIENT_MS;
+        /* A swap that has not begun in time waits again, so that it cannot block stops forever. */
+        const uint64_t wait_ms = (uint64_t)LAYOUT_PATIENT_MS << planner->failed_swaps;
+        const uint64_t phase_ms = waited_ms % (wait_ms + NOTICE_MS);
+        forecast->is_due = phase_ms >= wait_ms - NOTICE_MS;
+        forecast->allows_swap = phase_ms >= wait_ms;
     } else if (prospect == PLANNER_GETS) {
         forecast->is_due = waited_ms < LAYOUT_OVERDUE_FACTOR * LAYOUT_PATIENT_MS + NOTICE_MS;
     } else if (prospect == PLANNER_GETS_AFTER_SYNC) {

@@ -96,7 +96,8 @@ enum planner_prospect {
     PLANNER_GETS,            /* the shard will get a replica after the planner's delay */
 };
 
-/* The next step that changes a home shard. Each node of the shard keeps its own forecast. */
+/* The next step that changes a home shard. Each node of the shard keeps its own forecast, but
+ * only the primary knows when a swap is due. */
 struct planner_forecast {
     enum planner_prospect prospect;
     uint64_t since_ms;
