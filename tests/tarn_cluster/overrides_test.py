@@ -265,6 +265,7 @@ class Overrides(undo_test.Tools):
         third.restart()
         self.assertEqual(third.ask("ACL", "USERS"), [b"app", b"default", b"shop"])
         self.assertEqual((third.login("shop", "sesame-shop"), third.login("shop", "sesame-new")), (False, True))
+        self.say("add", third, "--as-replica-of", first, "--yes")
 
     def test_an_acl_file_keeps_its_own_users_and_a_flag_ends_a_lockout(self) -> None:
         users = Path(self.folder, "users.acl")

@@ -4,8 +4,8 @@
  * server.hidden_users has the node's own definition, if there is one. ACL SAVE and CONFIG REWRITE
  * write that definition, and resetting the override restores it.
  *
- * On a fenced node, an override defines no user. It still applies to a user that the node defines
- * itself, whose own definition may have a revoked password or none.
+ * On a fenced node, an override normally defines no user. It still applies to a user that the node
+ * defines itself, whose own definition may have a revoked password or none.
  *
  * Thread: as for server_overrides.h. Both tables change only with server.users_mutex held.
  */

@@ -189,13 +189,16 @@ bool overrides_merge(struct overrides *overrides, const struct overrides *other)
     return replace_if_fitting(overrides, next, OVERRIDES_BYTES_MAX);
 }
 
-void overrides_keep_deletions(struct overrides *overrides, const struct overrides *other) {
-    for (size_t i = 0; i < other->count; i++) {
-        const struct override *item = &other->items[i];
-        if (item->action == OVERRIDE_DELETE &&
-            overrides_find(overrides, item->subject, item->name) == NULL &&
-            overrides->size_bytes + size_of(item) <= OVERRIDES_BYTES_MAX) {
-            put(overrides, item);
+void overrides_keep_hiding(struct overrides *overrides, const struct overrides *other) {
+    for (size_t i = 0; i < other->count && other->items[i].subject == OVERRIDE_USER; i++) {
+        struct override item = other->items[i];
+        if (!span_equal(item.name, span_of_string("default"))) {
+            item.action = OVERRIDE_DELETE;
+            item.value.length = 0;
+        }
+        if (overrides_find(overrides, item.subject, item.name) == NULL &&
+            overrides->size_bytes + size_of(&item) <= OVERRIDES_BYTES_MAX) {
+            put(overrides, &item);
         }
     }
 }

@@ -182,7 +182,7 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
         size_t length = weakness == NULL ? 0 : strlen(weakness->name);
         if (weakness != NULL) {
             snprintf(weakness->name + length, sizeof(weakness->name) - length,
-                     " has %u of %u members%s", copies.count,
+                     " has %u of %u members%s", lacks_quorum ? copies.count : running,
                      lacks_quorum ? place->quorum : min_replicas + 1U,
                      lacks_quorum ? "" : " for min-replicas-to-write");
         }

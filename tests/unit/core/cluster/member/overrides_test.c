@@ -79,14 +79,16 @@ START_TEST(a_set_that_is_full_of_users_still_takes_deletions) {
 }
 END_TEST
 
-START_TEST(an_older_set_contributes_only_its_purged_deletions) {
+START_TEST(users_that_an_older_set_hid_stay_hidden) {
     struct overrides newer = {.count = 0};
     struct overrides older = {.count = 0};
     APPLY(&newer, change(OVERRIDE_SET, "again", 0));
     APPLY(&older, change(OVERRIDE_DELETE, "again", 0), change(OVERRIDE_DELETE, "purged", 0),
-          change(OVERRIDE_SET, "gone", 0));
-    overrides_keep_deletions(&newer, &older);
-    ck_assert_uint_eq(newer.count, 2);
+          change(OVERRIDE_SET, "gone", 0), change(OVERRIDE_SET, "default", 0));
+    overrides_keep_hiding(&newer, &older);
+    ck_assert_uint_eq(newer.count, 4);
+    ck_assert_int_eq(user(&newer, "default")->action, OVERRIDE_SET);
+    ck_assert_int_eq(user(&newer, "gone")->action, OVERRIDE_DELETE);
     ck_assert_int_eq(user(&newer, "again")->action, OVERRIDE_SET);
     ck_assert_int_eq(user(&newer, "purged")->action, OVERRIDE_DELETE);
     overrides_free(&older);
@@ -117,7 +119,7 @@ int main(void) {
         a_deletion_is_kept_until_it_is_reset,
         one_outdated_change_rejects_the_whole_batch,
         a_set_that_is_full_of_users_still_takes_deletions,
-        an_older_set_contributes_only_its_purged_deletions,
+        users_that_an_older_set_hid_stay_hidden,
         a_truncated_set_is_rejected,
     };
     return unit_run(unit_suite("overrides", tests, UNIT_COUNT(tests)));

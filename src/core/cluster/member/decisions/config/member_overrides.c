@@ -62,8 +62,8 @@ void member_overrides_catch_up(struct member *member, struct span encoded) {
         overrides_free(&newer);
         return;
     }
-    /* The cluster has purged deletions without asking whether this node's files have the users. */
-    overrides_keep_deletions(&newer, &view->set);
+    /* Overrides were reset or purged, although this node's files may still have revoked logins. */
+    overrides_keep_hiding(&newer, &view->set);
     overrides_free(&view->set);
     view->set = newer;
     view->serial++;

@@ -1,6 +1,7 @@
 #include "core/cluster/member/decisions/placement/member_placement.h"
 
 #include "core/cluster/map/map_peers.h"
+#include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/decisions/balance/member_balance.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
@@ -247,6 +248,7 @@ void member_placement_foresee(struct member *member) {
     const struct map *map = member->state.map;
     const uint16_t me = member_me(member);
     struct placement_state *own = member->placement;
+    bool is_announced = false;
     if (me == MAP_NOBODY || map->shards_count < 2 || map_is_standby(map, me) ||
         map->nodes[map_primary_of(map, me)].listing.copies == 0) {
         own->forecast = (struct planner_forecast){.prospect = PLANNER_STAYS};
@@ -255,15 +257,17 @@ void member_placement_foresee(struct member *member) {
         struct planner_view view = observe(member, nodes);
         view.donor = map->nodes[me].shard;
         planner_foresee(&own->planner, &view, &own->forecast);
+        const struct member_node *primary = member_node_at(member, map_primary_of(map, me));
+        is_announced = member_reaches(primary) && primary->is_move_due;
     }
     own->foreseen_ms = member->now_ms;
-    if (own->forecast.prospect == PLANNER_SWAPS) {
-        const struct member_node *primary = member_node_at(member, map_primary_of(map, me));
-        const bool is_told = primary != member_self(member) && primary->is_linked;
-        const bool is_due = is_told ? primary->is_move_due : own->forecast.is_due;
-        member->outlook = is_due ? OUTLOOK_SWAP_DUE : OUTLOOK_SWAP_PLANNED;
-    } else {
+    const enum planner_prospect prospect = own->forecast.prospect;
+    if (prospect == PLANNER_GETS || prospect == PLANNER_GETS_AFTER_SYNC) {
         member->outlook = own->forecast.is_due ? OUTLOOK_REPLICA_DUE : OUTLOOK_STABLE;
+    } else if (member->role == MEMBER_PRIMARY ? own->forecast.is_due : is_announced) {
+        member->outlook = OUTLOOK_SWAP_DUE;
+    } else {
+        member->outlook = prospect == PLANNER_SWAPS ? OUTLOOK_SWAP_PLANNED : OUTLOOK_STABLE;
     }
 }
 
