@@ -165,6 +165,21 @@ static void obstruct(struct run *run, struct member_capacity of_replicas) {
     }
 }
 
+/* Breaks or repairs the links between each replica and the primaries of the other shards. */
+static void cut_foreign_links(struct run *run, bool is_cut) {
+    const struct map_node *nodes = run->map->nodes;
+    struct world *world = run->world;
+    world->ends_silent_links = true;
+    for (uint16_t i = 0; i < NODES; i++) {
+        for (uint16_t j = 0; j < NODES; j++) {
+            world->network.is_cut[world_find(world, nodes[i].id) - world->nodes]
+                                 [world_find(world, nodes[j].id) - world->nodes] =
+                is_cut && nodes[i].shard != nodes[j].shard &&
+                map_is_primary(run->map, i) != map_is_primary(run->map, j);
+        }
+    }
+}
+
 static void play(struct run *run) {
     for (uint64_t i = 0;
          reaches(run, is_complete, "all replicas are in sync") && i <= run->world->seed % 3; i++) {
@@ -174,6 +189,11 @@ static void play(struct run *run) {
     if (!run->has_faults && run->world->broken == NULL) {
         obstruct(run, run->world->seed % 4 == 1 ? (struct member_capacity){.free_disk_mib = 50}
                                                 : (struct member_capacity){.lacks_shard = true});
+    }
+    if (run->world->seed % 4 == 2 && run->world->broken == NULL) {
+        cut_foreign_links(run, true);
+        obstruct(run, (struct member_capacity){.data_mib = 0});
+        cut_foreign_links(run, false);
     }
     for (int i = 0; run->has_faults && run->world->broken == NULL && i < 2; i++) {
         pass(run, 56000 + world_below(run->world, 10000)); /* A swap is about to run. */

@@ -116,7 +116,7 @@ class Run:
         for finding in found:
             self.say(f"{finding.text}\n    {finding.command}")
         if not found:
-            self.say("No other problems were found." if script_notes else "All is well.")
+            self.say("No other problems were found." if script_notes or sync_notes(cluster) else "All is well.")
         return NOT_WELL if found else 0
 
     def scripts(self) -> int:

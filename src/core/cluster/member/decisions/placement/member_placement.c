@@ -89,21 +89,35 @@ static bool differs(uint32_t old_mib, uint32_t mib) {
     return (old_mib > mib ? old_mib - mib : mib - old_mib) > old_mib / CAPACITY_CHANGE_PART;
 }
 
+/* Whether the link to some running primary is broken. Replication cannot use relays. */
+static bool lacks_link_to_primary(struct member *member) {
+    const struct map *map = member->state.map;
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        const uint16_t primary = map->shards[shard].primary;
+        if (map->shards[shard].slots > 0 && primary != member_me(member) &&
+            !map->nodes[primary].has_failed && !member_node_at(member, primary)->is_linked) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Takes over a capacity that has changed enough. Returns true if it did. */
 static bool update_capacity(struct member *member) {
-    struct placement_state *own = member->placement;
-    struct member_capacity *told = &member_self(member)->capacity;
-    const struct member_capacity *now = &member->replication.capacity;
     const uint16_t me = member_me(member);
-    if (member->beats < own->capacity_beat || me == MAP_NOBODY ||
-        member->state.map->nodes[me].listing.copies == 0 || member->state.map->shards_count < 2 ||
-        !(differs(told->data_mib, now->data_mib) ||
-          differs(told->free_disk_mib, now->free_disk_mib) ||
-          told->lacks_shard != now->lacks_shard)) {
+    if (member->beats < member->placement->capacity_beat || me == MAP_NOBODY ||
+        member->state.map->nodes[me].listing.copies == 0 || member->state.map->shards_count < 2) {
         return false;
     }
-    *told = *now;
-    own->capacity_beat = member->beats + CAPACITY_BEATS_PER_NODE * member->node_count;
+    member->placement->capacity_beat = member->beats + CAPACITY_BEATS_PER_NODE * member->node_count;
+    struct member_capacity *told = &member_self(member)->capacity;
+    struct member_capacity now = member->replication.capacity;
+    now.lacks_shard |= lacks_link_to_primary(member);
+    if (!differs(told->data_mib, now.data_mib) &&
+        !differs(told->free_disk_mib, now.free_disk_mib) && told->lacks_shard == now.lacks_shard) {
+        return false;
+    }
+    *told = now;
     return true;
 }
 
