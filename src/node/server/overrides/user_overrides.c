@@ -103,8 +103,8 @@ static void restore_user(struct update *update, struct span name) {
     replace_user(update, name, own);
 }
 
-/* Whether an override has turned the default user off. A stored user is then usually the only one
- * that can inspect a fenced node. */
+/* Whether an override has turned the default user off. A fenced node then keeps the users that
+ * only the overrides define, so that the administrator is not locked out. */
 static bool disables_default(const struct server *server) {
     const struct override *item =
         overrides_find(server_overrides_active(server), OVERRIDE_USER, span_of_string("default"));

@@ -164,7 +164,7 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
     if (view->nodes[place->primary].is_away) {
         return;
     }
-    /* move-from-redis disables writes on purpose, with a value that no shard can meet. */
+    /* Ignore the huge min-replicas-to-write with which move-from-redis blocks writes. */
     const uint16_t min_replicas = view->min_replicas < MAP_NODES_MAX ? view->min_replicas : 0;
     struct copies copies;
     copies_begin(&copies, map, shard, min_replicas);

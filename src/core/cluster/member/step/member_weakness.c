@@ -56,7 +56,7 @@ static void find(struct member *member, struct weaknesses *found) {
         .map = map,
         .nodes = nodes,
         .voters = status.voters,
-        /* A value that only this node has says nothing about the shards. */
+        /* Ignore this node's value if its options differ from those of the cluster. */
         .min_replicas =
             member_self(member)->verdict.has_other_options ? 0 : member->plan.settings.min_replicas,
         .awaits_peers = status.peers_state == MEMBER_PEERS_WAITING,

@@ -62,7 +62,7 @@ void member_overrides_catch_up(struct member *member, struct span encoded) {
         overrides_free(&newer);
         return;
     }
-    /* Overrides were reset or purged, although this node's files may still have revoked logins. */
+    /* Hide users whose overrides are gone, because this node's files may have revoked logins. */
     overrides_keep_hiding(&newer, &view->set);
     overrides_free(&view->set);
     view->set = newer;

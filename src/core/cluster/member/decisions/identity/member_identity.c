@@ -202,8 +202,9 @@ enum identity_result member_identity_compare(struct member *member, struct membe
     return is_news || timeline->wants_reply ? IDENTITY_MUST_REPLY : IDENTITY_NO_NEWS;
 }
 
-/* Fences this node because of a leader with another history. The fence outlasts an election. It
- * ends without that leader, so that an operator can recover. */
+/* Stops serving for one node timeout, because a leader has a conflicting Raft history. Callers
+ * renew the fence while that leader is present. It then expires, so that an operator can
+ * recover. */
 static void fence_as_contradicted(struct member *member) {
     struct member_identity *identity = member->identity;
     identity->contradicted_until_ms = member->now_ms + member->timing.failed_ms;
@@ -472,7 +473,7 @@ void member_identity_forget(struct member *member) {
     const bool leaves_branch = trunk.position != 0 && trunk.position == member->file.outdated_index;
     for (size_t i = 0; i < member->node_count; i++) {
         struct member_node *node = &member->nodes[i];
-        /* An earlier version would not reply. */
+        /* Earlier versions are exempt, because they cannot answer a request for a hello. */
         const bool is_suspect = leaves_branch && node->identity->has_same_history &&
                                 node->features.known >= FEATURES_AGING;
         *node->identity = (struct identity_peer){.is_suspect = is_suspect};

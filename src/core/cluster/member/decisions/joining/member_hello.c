@@ -89,7 +89,8 @@ void member_history_compare(struct member *member, struct member_node *node,
     }
 }
 
-/* Notes what a node says about itself and its group, which may have superseded this one. */
+/* Records the sender's state. Fences this node if the hello shows a newer site promotion, or a
+ * Raft history that prevails over its own. */
 void member_hello_received(struct member *member, struct member_node *node,
                            const struct member_message *message) {
     const struct member_hello *hello = &message->hello;

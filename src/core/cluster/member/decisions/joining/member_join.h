@@ -56,7 +56,7 @@ struct joining_peer {
 void member_hello_send(struct member *member, struct member_node *node);
 /* Sends the hello to a node of this group, through relays if its link is broken. */
 void member_hello_relay(struct member *member, const struct member_node *node);
-/* Does so for every node, after a change that placement needs to know. */
+/* Sends the hello to every node, so that their planners see this node's current state. */
 void member_hello_broadcast(struct member *member);
 /* Repeats the hello if it has changed. */
 void member_hellos_settle(struct member *member);

@@ -2,7 +2,7 @@
 
 /* A maxmemory in percent differs slightly between equal machines. */
 #define MEMORY_TOLERANCE_PART 50
-/* So does the data of equal shards. */
+/* A shard with at most this part more data than the replica's own needs no disk check. */
 #define DATA_TOLERANCE_PART 4
 /* A weak zone outweighs weak hosts in both shards of a move. */
 #define ZONE_WEIGHT 4

@@ -11,8 +11,8 @@
 #define LAYOUT_URGENT_MS 5000
 /* Other moves wait this long, so that they do not interfere with an operator's work. */
 #define LAYOUT_PATIENT_MS 60000
-/* A claim is overdue after this multiple of its delay. The best donor has then failed to act,
- * because it runs an earlier version, sees the nodes differently, or cannot finish a swap. */
+/* After this multiple of its delay, a shard that lacks a replica takes one from any safe donor.
+ * The best donor may run an earlier version, see the nodes differently, or be stuck in a swap. */
 #define LAYOUT_OVERDUE_FACTOR 2
 /* The longest wait for the full sync of a swap. */
 #define LAYOUT_SYNC_MS_MAX 3600000
@@ -103,8 +103,8 @@ uint16_t layout_future_donor(const struct layout *layout, uint16_t shard);
 
 /* ---- layout_spread.c ---- */
 
-/* Finds the best way to separate the copies of a home shard: a spare, or else a swap. Advice may
- * also add another shard's replica. Returns the number of moves, which is 2 for a swap. */
+/* Finds the best way to separate the copies of a home shard: a spare, or else a swap. A plan for
+ * `heal` may also add another shard's replica. Returns the number of moves: 2 for a swap. */
 size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner_move moves[2]);
 /* Returns the spare that lowers the home shard's risk most as an additional copy, or MAP_NOBODY. */
 uint16_t layout_separating_spare(const struct layout *layout, uint16_t shard);

@@ -102,7 +102,7 @@ static bool lacks_link_to_primary(struct member *member) {
     return false;
 }
 
-/* Takes over a capacity that has changed enough. Returns true if it did. */
+/* Updates the announced capacity if it has changed enough. Returns true if it did. */
 static bool update_capacity(struct member *member) {
     const uint16_t me = member_me(member);
     if (member->beats < member->placement->capacity_beat || me == MAP_NOBODY ||

@@ -23,11 +23,13 @@ struct placement_state {
 /* Notes the shards that lose a node between these two maps. `before` may be NULL. */
 void member_placement_follow(struct member *member, const struct map *before,
                              const struct map *map);
-/* With each heartbeat. Returns true if all nodes need a hello with a new capacity or forecast. */
+/* Updates the capacity and forecast that hellos announce. Returns true if they have changed, so
+ * that all nodes need a hello. Call it with each heartbeat. */
 bool member_placement_update_hello(struct member *member);
 /* Updates member->outlook for a new topology. */
 void member_placement_foresee(struct member *member);
-/* With each heartbeat: the outlook is kept current, and the leader proposes its next step. */
+/* Refreshes member->outlook, and on the leader proposes the planner's next step. Call it with each
+ * heartbeat. */
 void member_placement_beat(struct member *member);
 /* On a primary: appends the changes that give one of its replicas away, if that is due. */
 void member_placement_give(struct member *member, struct buffer *changes);
