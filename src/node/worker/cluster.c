@@ -133,7 +133,8 @@ static bool is_in_whole_database(const struct inquiry *inquiry) {
 
 /* Whether the connection may name several slots of one shard in a request. */
 static bool may_cross_slots(const struct cluster *cluster, const struct connection *connection) {
-    return cluster->allows_cross_slot || connection_sees_one_server(connection);
+    return cluster->allows_cross_slot || connection->crosses_slots ||
+           connection_sees_one_server(connection);
 }
 
 static bool is_migrating(const struct cluster *cluster, uint16_t slot) {

@@ -292,6 +292,7 @@ struct connection {
     char *library_name; /* CLIENT SETINFO, or NULL */
     char *library_version;
     bool asks_for_databases;    /* CLIENT CAPA databases */
+    bool crosses_slots;         /* CLIENT CAPA cross-slot */
     bool follows_redirects;     /* CLIENT CAPA redirect: redirection.h */
     bool poses_as_replica;      /* of FACE_STANDALONE: the client of a sentinel-replica-port */
     bool has_sentinel_password; /* it has given sentinel-requirepass: sentinel_face.h */

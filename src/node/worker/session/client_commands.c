@@ -187,6 +187,7 @@ static void capa_command(struct session *session) {
     for (uint32_t i = 2; i < session->args_count; i++) {
         session->connection->follows_redirects |= span_is(session->args[i], "redirect");
         session->connection->asks_for_databases |= span_is(session->args[i], "databases");
+        session->connection->crosses_slots |= span_is(session->args[i], "cross-slot");
     }
     reply_ok(session->reply);
 }
