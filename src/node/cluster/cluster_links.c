@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "core/cluster/member/bus/bus_publication.h"
 #include "core/cluster/member/bus/duplicate.h"
 #include "node/cluster/cluster_dials.h"
 #include "node/cluster/cluster_link_rows.h"
@@ -56,6 +57,7 @@ struct link {
     uint64_t heard_ms;
     uint64_t read_ms; /* like heard_ms, but a change of the settings does not advance it */
     uint64_t sent_ms;
+    uint64_t queued_messages; /* of Pub/Sub, since the send buffer was last empty */
     bool is_ending;
     bool is_told; /* why is for the log */
     const char *why;
@@ -77,6 +79,7 @@ struct cluster_links {
     struct list active;
     struct list handshakes; /* TLS links whose handshake can continue */
     uint64_t numbers;
+    uint64_t dropped_messages; /* see cluster_links_take_dropped() */
     size_t accepted_proving;
     bool has_ended;                    /* a link has */
     struct link *up[LINKS_PROVED_MAX]; /* by the peer's id */
@@ -282,6 +285,7 @@ static void link_close(struct link *link) {
         links->dials_ms = 0;
     }
     links->accepted_proving -= !link->is_connector && is_proving(link) ? 1 : 0;
+    links->dropped_messages += stream_waiting_bytes(&link->stream) > 0 ? link->queued_messages : 0;
     link_free(link);
     if (was_up) {
         links->outlet.down(links->outlet.context, &peer, false);
@@ -637,12 +641,18 @@ static void link_read(struct link *link) {
 /* Queues a frame, and ends the link if its send buffer cannot grow or has become too large. */
 static void frame_send(struct link *link, enum bus_kind kind, struct span body) {
     struct cluster_links *links = link->links;
+    const uint64_t messages = bus_publication_count(kind, body);
+    if (stream_waiting_bytes(&link->stream) == 0) {
+        link->queued_messages = 0;
+    }
     if (!headroom_fits_append(&link->stream.out, body.length + BUS_FRAME_BYTES)) {
+        links->dropped_messages += messages;
         atomic_fetch_add(&links->traffic->links_over_limit, 1);
         link_end(link, "there is not enough memory for its send buffer", true);
         return;
     }
     bus_link_send(link->bus, kind, body, &link->stream.out);
+    link->queued_messages += messages;
     link->sent_ms = links->now_ms;
     activate(link);
     if (stream_waiting_bytes(&link->stream) > links->settings.waiting_bytes_max) {
@@ -657,7 +667,15 @@ void cluster_links_send(struct cluster_links *links, const struct raft_id *id, e
     if (link != NULL && !link->is_ending) {
         cluster_traffic_count(links->traffic->sent, kind, body);
         frame_send(link, kind, body);
+    } else {
+        links->dropped_messages += bus_publication_count(kind, body);
     }
+}
+
+uint64_t cluster_links_take_dropped(struct cluster_links *links) {
+    const uint64_t count = links->dropped_messages;
+    links->dropped_messages = 0;
+    return count;
 }
 
 /* ---- time ---- */

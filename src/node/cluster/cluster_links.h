@@ -115,6 +115,9 @@ const char *cluster_links_refusal(const struct cluster_links *links, const char 
 /* To a node that is linked; else it is dropped. */
 void cluster_links_send(struct cluster_links *links, const struct raft_id *id, enum bus_kind kind,
                         struct span body);
+/* Returns the number of Pub/Sub messages since the last call that found no link, or whose link
+ * ended before its send buffer was empty. */
+uint64_t cluster_links_take_dropped(struct cluster_links *links);
 
 /* What was read, and what is due; then, behind all that was to be said, sends. */
 void cluster_links_step(struct cluster_links *links, uint64_t now_ms);

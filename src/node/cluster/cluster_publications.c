@@ -86,6 +86,11 @@ void cluster_publications_free(struct cluster_publications *publications) {
     memory_free(publications);
 }
 
+/* Adds to tarn_pubsub_dropped_messages. Any thread. */
+static void count_dropped(const struct cluster_publications *publications, uint64_t count) {
+    atomic_fetch_add(&publications->node->counters.dropped_messages, count);
+}
+
 /* ---- to other nodes ---- */
 
 /* Queues a message for the cluster thread, or returns false if it does not fit. A worker allocates
@@ -124,12 +129,12 @@ static bool publishes_more(const struct worker *worker) {
 
 /* A stretch wakes the cluster thread once per batch, because each wake-up writes to all nodes. If a
  * stretch is cut short, the thread's timer sends the rest. */
-void cluster_publish_message(struct worker *worker, bool is_sharded, struct span channel,
+bool cluster_publish_message(struct worker *worker, bool is_sharded, struct span channel,
                              struct span text) {
     struct cluster_seat *seat = worker->node->server->seat;
     struct cluster_publications *publications = seat->publications;
     if (seat->face.map->nodes_count == 1) {
-        return;
+        return true;
     }
     mutex_lock(&publications->mutex);
     bool is_put = message_put(publications, is_sharded, channel, text);
@@ -139,10 +144,12 @@ void cluster_publish_message(struct worker *worker, bool is_sharded, struct span
     mutex_unlock(&publications->mutex);
     if (!is_put) {
         atomic_fetch_add(&publications->lost, 1);
+        count_dropped(publications, 1);
     }
     if (wakes) {
         loop_wake(seat->loop);
     }
+    return is_put;
 }
 
 struct receivers {
@@ -272,6 +279,10 @@ void cluster_publications_send(struct cluster_publications *publications,
         }
     }
     publications->number = number;
+    const uint64_t dropped = cluster_links_take_dropped(links);
+    if (dropped != 0) {
+        count_dropped(publications, dropped);
+    }
     const size_t taken_bytes = taken.length;
     buffer_clear(&taken);
     if (taken.capacity > QUEUE_KEPT_BYTES) {
@@ -322,6 +333,7 @@ static void deliver_to(struct cluster_publications *publications, uint32_t worke
         PUBLICATIONS_BYTES_MAX) {
         atomic_fetch_sub(&publications->arriving_bytes[worker], bytes);
         atomic_fetch_add(&publications->lost, 1);
+        count_dropped(publications, 1);
         return;
     }
     struct delivery *delivery = publications->deliveries[worker];
@@ -361,6 +373,7 @@ void cluster_publications_receive_relayed(struct cluster_publications *publicati
         deliver(publications, &publication);
     } else {
         publications->overtaken++;
+        count_dropped(publications, 1);
     }
 }
 
@@ -373,6 +386,7 @@ bool cluster_publications_receive(struct cluster_publications *publications,
     }
     if (bus_order_link_is_overtaken(&publications->order, source)) {
         publications->overtaken++;
+        count_dropped(publications, 1);
     } else {
         deliver(publications, &publication);
     }

@@ -9,8 +9,8 @@
  * (core/cluster/member/bus/bus_order.h).
  *
  * Bounds: PUBLICATIONS_BYTES_MAX wait for the thread, and as many for a worker; a message is no
- * larger than BUS_PUBLICATION_BYTES_MAX. What is beyond that is lost for the other nodes; the log
- * says so.
+ * larger than BUS_PUBLICATION_BYTES_MAX. What is beyond that is lost for the other nodes; the
+ * server log and tarn_pubsub_dropped_messages report it.
  *
  * Thread: the cluster's, but for cluster_publish_message().
  */
@@ -32,8 +32,8 @@ struct cluster_publications *cluster_publications_new(struct node *node);
 /* The workers have ended. */
 void cluster_publications_free(struct cluster_publications *publications);
 
-/* For node->publish: on a worker. */
-void cluster_publish_message(struct worker *worker, bool is_sharded, struct span channel,
+/* For node->publish: on a worker. Returns false if the message was dropped. */
+bool cluster_publish_message(struct worker *worker, bool is_sharded, struct span channel,
                              struct span text);
 
 /* Sends what waits to the nodes of the map, or of this node's shard. */

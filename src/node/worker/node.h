@@ -185,6 +185,7 @@ struct node_counters {
     atomic_uint_least32_t blocked_clients;      /* blocking.h, CLIENT PAUSE */
     atomic_uint_least32_t blocked_with_timeout; /* those of them that do not wait without end */
     atomic_uint_least64_t quorum_timeouts;      /* replies whose outcome was unknown */
+    atomic_uint_least64_t dropped_messages;     /* Pub/Sub messages, for any reason */
     atomic_uint_least64_t quorum_messages_lost; /* pushes left out for want of a quorum */
     atomic_uint_least64_t link_read_bytes;      /* from the primary, and ... */
     atomic_uint_least64_t link_written_bytes;   /* ... to replicas */
@@ -243,8 +244,9 @@ struct node {
     /* Called after FLUSHALL. Returns the wait for a snapshot if the reply needs one, else NULL.
      * The function pointer may be NULL, too. */
     struct blocked *(*save_after_flush)(struct connection *connection);
-    /* With a cluster: PUBLISH, or SPUBLISH, tells the other nodes. */
-    void (*publish)(struct worker *worker, bool is_sharded, struct span channel, struct span text);
+    /* With a cluster: PUBLISH, or SPUBLISH, tells the other nodes. Returns false if the message was
+     * dropped. */
+    bool (*publish)(struct worker *worker, bool is_sharded, struct span channel, struct span text);
     /* For LATENCY: an event took long enough for latency-monitor-threshold. May be NULL. */
     void (*latency_event)(struct node *node, const char *event, int64_t duration_ms);
     /* Why the connection may not run this COMMAND_PROTECTED command, or NULL. NULL allows all. */

@@ -201,6 +201,7 @@ static void resetstat_command(struct session *session) {
     atomic_store(&node->counters.clients_over_query, 0);
     atomic_store(&node->counters.quorum_timeouts, 0);
     atomic_store(&node->counters.quorum_messages_lost, 0);
+    atomic_store(&node->counters.dropped_messages, 0);
     atomic_store(&node->counters.link_read_bytes, 0);
     atomic_store(&node->counters.link_written_bytes, 0);
     for (uint32_t slot = 0; node->slot_loads != NULL && slot < SLOTS; slot++) {

@@ -329,6 +329,8 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
                   atomic_load(&node->denials.totals[DENIED_DATABASE]));
     info_unsigned(info, "quorum_timeouts", atomic_load(&node->counters.quorum_timeouts));
     info_unsigned(info, "quorum_messages_lost", atomic_load(&node->counters.quorum_messages_lost));
+    info_unsigned(info, "tarn_pubsub_dropped_messages",
+                  atomic_load(&node->counters.dropped_messages));
     info_unsigned(info, "tarn_stops", stop_count(&server->node.stop));
 }
 

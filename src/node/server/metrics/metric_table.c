@@ -156,6 +156,10 @@ const struct metric metric_table[] = {
     {GAUGE("redis_pubsub_patterns",
            "Pub/Sub patterns, counted once for each worker that has subscribers."),
      .field = "pubsub_patterns"},
+    {COUNTER("tarn_pubsub_dropped_messages_total",
+             "Times a Pub/Sub message was dropped because of its size, a full queue, an "
+             "unreachable node, a route change or a missing quorum."),
+     .field = "tarn_pubsub_dropped_messages"},
 
     {SECTION("Commands")},
     {COUNTER("redis_commands_processed_total", "Commands processed."),

@@ -547,6 +547,7 @@ static void drop_messages(struct connection *connection, const struct reply *pus
         next = reply_skip(pushes, begin);
         if (is_message(pushes, begin.at)) {
             atomic_fetch_add(&connection->home->node->counters.quorum_messages_lost, 1);
+            atomic_fetch_add(&connection->home->node->counters.dropped_messages, 1);
         } else {
             reply_append_part(&connection->reply, pushes, begin, next);
         }

@@ -148,6 +148,9 @@ void notices_add(struct worker *worker, uint64_t targets, enum notice kind, stru
         struct notices *target = worker->node->workers[i]->notices;
         if (!may_send(target, sizeof(header) + channel.length + text.length)) {
             atomic_fetch_or(&target->lost, 1U << kind);
+            if (kind == NOTICE_PUBLISH || kind == NOTICE_SPUBLISH) {
+                atomic_fetch_add(&worker->node->counters.dropped_messages, 1);
+            }
             continue;
         }
         struct notices_post *post = worker->notices->posts[i];

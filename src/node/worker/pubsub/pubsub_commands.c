@@ -1,6 +1,7 @@
 #include "node/worker/pubsub/pubsub.h"
 
 #include "base/glob.h"
+#include "core/cluster/member/bus/bus_publication.h"
 #include "node/worker/pubsub/returned_messages.h"
 
 /* ---- subscribing ---- */
@@ -114,9 +115,22 @@ static uint32_t remote_receivers(const struct connection *connection) {
     return is_request ? list->items[list->next].remote_receivers : 0;
 }
 
-/* Runs one worker's part of PUBLISH or SPUBLISH. The last part passes the message on. */
+/* Runs one worker's part of PUBLISH or SPUBLISH. The last part passes the message on, and counts
+ * the subscribers of other nodes only if that succeeds. */
 static void publish(struct session *session, enum pubsub_kind kind) {
     struct gather *gather = session->gather;
+    if (UNLIKELY(bus_publication_bytes(session->args[1], session->args[2]) >
+                 BUS_PUBLICATION_BYTES_MAX) &&
+        remote_receivers(session->connection) > 0) {
+        if (gather_is_last(gather)) {
+            reply_error_format(
+                session->reply,
+                "ERR The message was not published: it has subscribers on other nodes, and exceeds "
+                "the limit of %zu bytes between nodes. Publish smaller messages",
+                BUS_PUBLICATION_BYTES_MAX);
+        }
+        return;
+    }
     const bool is_returned = returned_messages_fit(session);
     if (UNLIKELY(session->connection->remote.only_counts || is_returned)) {
         gather->count += pubsub_receivers(session->worker, kind, session->args[1]);
@@ -132,13 +146,13 @@ static void publish(struct session *session, enum pubsub_kind kind) {
     if (gather_is_last(gather)) {
         const struct node *node = session_node(session);
         if (node->publish != NULL) {
-            node->publish(session->worker, kind == PUBSUB_SHARD_CHANNEL, session->args[1],
-                          session->args[2]);
+            const bool is_sent = node->publish(session->worker, kind == PUBSUB_SHARD_CHANNEL,
+                                               session->args[1], session->args[2]);
+            gather->count += is_sent ? remote_receivers(session->connection) : 0;
         } else if (!node_is_led(node)) {
             pubsub_tell_replicas(session->worker, kind, session->args[1], session->args[2]);
         }
-        reply_integer(session->reply,
-                      (int64_t)gather->count + remote_receivers(session->connection));
+        reply_integer(session->reply, (int64_t)gather->count);
     }
 }
 

@@ -1,5 +1,6 @@
 #include "node/worker/pubsub/returned_messages.h"
 
+#include "core/cluster/member/bus/bus_publication.h"
 #include "core/forwarding/mux.h"
 #include "node/worker/pubsub/notices.h"
 
@@ -10,6 +11,7 @@ bool returned_messages_fit(const struct session *session) {
     /* Only a forwarded client has `messages`. Its PUBLISH needs returning only inside a transaction
      * or script, because the entry node itself delivers any other PUBLISH. */
     return connection->remote.messages != NULL && (connection->flags & CONNECTION_IN_GROUP) != 0 &&
+           bus_publication_bytes(session->args[1], session->args[2]) <= BUS_PUBLICATION_BYTES_MAX &&
            connection->remote.messages->length + bytes <= MUX_MESSAGES_BYTES_MAX;
 }
 

@@ -12,7 +12,8 @@
 #include "node/worker/pubsub/pubsub.h"
 
 /* Whether the session's PUBLISH or SPUBLISH is to be returned. A message that exceeds the size
- * limit of the batch is not, and is published on this node. */
+ * limit of the batch or of the cluster bus is not. It is published on this node, whose subscribers
+ * the reply counts. */
 bool returned_messages_fit(const struct session *session);
 /* Keeps the session's message for the entry node. */
 void returned_messages_add(struct session *session, enum pubsub_kind kind);

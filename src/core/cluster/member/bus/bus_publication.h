@@ -49,6 +49,8 @@ struct bus_relayed {
 /* Takes the next piece, as the body for member_relay(). False: nothing is left. */
 bool bus_publication_next_relayed(struct bus_relayed *message, struct buffer *body);
 
+/* Returns the number of messages that end in a frame of any kind, not counting relayed ones. */
+uint64_t bus_publication_count(enum bus_kind kind, struct span body);
 /* Tells whether the body of a frame carries a message of SPUBLISH, not of PUBLISH. */
 bool bus_publication_is_sharded(struct span body);
 
