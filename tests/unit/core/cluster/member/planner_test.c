@@ -457,6 +457,51 @@ START_TEST(a_swap_that_is_stuck_is_undone_or_takes_a_spare) {
 }
 END_TEST
 
+/* Runs the primaries of two shards for some minutes, and returns their moves. Shard a cannot feed
+ * the replicas in `unfed`, once they have moved. */
+static const char *moves_within(uint64_t minutes, const char *unfed) {
+    static char moves[64];
+    static struct planner planners[2];
+    struct planner_node seen[6] = {{0}};
+    memset(planners, 0, sizeof(planners));
+    memset(moves, 0, sizeof(moves));
+    for (uint64_t second = 1; second < 60 * minutes; second++) {
+        const struct planner_view view = {.map = maps.map,
+                                          .nodes = seen,
+                                          .now_ms = 1000 * second,
+                                          .donor = (uint16_t)((second + 1) % 2),
+                                          .may_swap = true};
+        struct buffer changes = BUFFER_EMPTY;
+        struct buffer note = BUFFER_EMPTY;
+        planner_next(&planners[view.donor], &view, &changes, &note);
+        struct span rest = buffer_span(&changes);
+        for (struct map_change change; map_change_read(&rest, &change);) {
+            const char move[] = {(char)change.node[0], (char)change.peer[0], ' '};
+            if (change.kind == MAP_REPLICATE) {
+                ck_assert_uint_lt(strlen(moves) + sizeof(move), sizeof(moves));
+                memcpy(moves + strlen(moves), move, sizeof(move));
+                replicate(move[0], move[1]);
+                seen[maps_find(move[0])].is_stranded =
+                    move[1] == 'a' && strchr(unfed, move[0]) != NULL;
+                if (!seen[maps_find(move[0])].is_stranded) {
+                    join_in_sync(move[0], move[1]);
+                }
+            }
+        }
+        buffer_free(&changes);
+        buffer_free(&note);
+    }
+    return moves;
+}
+
+START_TEST(a_second_replica_that_gets_no_data_goes_back_once) {
+    form("112233", 3, 2);
+    ck_assert_str_eq(moves_within(20, "e"), "bd ea ed fa ");
+    form("112233", 3, 2);
+    ck_assert_str_eq(moves_within(20, "bcef"), "bd ea ed fa ");
+}
+END_TEST
+
 START_TEST(the_donor_that_can_still_lose_a_node_is_first_but_not_the_only_one) {
     const struct planner_node seen[9] = {{0}};
     form("112112323", 3, 2);
@@ -521,6 +566,7 @@ int main(void) {
         a_donor_keeps_a_replica_that_can_write_and_take_over,
         a_swap_does_not_begin_if_it_could_not_end,
         a_swap_that_is_stuck_is_undone_or_takes_a_spare,
+        a_second_replica_that_gets_no_data_goes_back_once,
         the_donor_that_can_still_lose_a_node_is_first_but_not_the_only_one,
         swaps_end_with_all_copies_apart,
     };

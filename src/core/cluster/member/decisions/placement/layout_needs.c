@@ -163,18 +163,29 @@ static size_t list_offers(const struct layout *layout, struct offer *offers) {
     return count;
 }
 
+/* Whether this primary gave the replica away last, so that its move was undone. */
+static bool has_come_back(const struct layout *layout, const struct map_node *node) {
+    return !layout_is_advice(layout) && node->shard == layout->view->donor &&
+           memcmp(node->id, layout->planner->given, MAP_ID_BYTES) == 0;
+}
+
 /* Prefers a donor that can still lose a node, then the lower cost, then the larger donor, and then
  * the replica with less of the WAL. Offsets decide only within a shard, so that all nodes choose
- * the same donor. */
-static bool is_better(const struct layout *layout, struct offer one, struct offer other) {
+ * the same donor. There, a surplus replica that has come back is the last choice. */
+static bool is_better(const struct layout *layout, const struct need *need, struct offer one,
+                      struct offer other) {
+    const struct map_node *a = &layout->map->nodes[one.node];
+    const struct map_node *b = &layout->map->nodes[other.node];
     if (one.weakens_donor != other.weakens_donor) {
         return other.weakens_donor;
+    }
+    if (need->claim == CLAIM_SHORT && a->shard == b->shard &&
+        has_come_back(layout, a) != has_come_back(layout, b)) {
+        return has_come_back(layout, b);
     }
     if (one.cost != other.cost || one.running != other.running) {
         return one.cost != other.cost ? one.cost < other.cost : one.running > other.running;
     }
-    const struct map_node *a = &layout->map->nodes[one.node];
-    const struct map_node *b = &layout->map->nodes[other.node];
     if (a->is_in_sync != b->is_in_sync) {
         return b->is_in_sync;
     }
@@ -226,7 +237,7 @@ static struct offer best_offer(const struct layout *layout, const struct need *n
         if (is_suitable(layout, need, offer)) {
             ASSERT(layout->map->nodes[offer.node].shard != need->shard);
             offer.cost += added_cost(layout, (struct variant){need->shard, offer.node, MAP_NOBODY});
-            best = best.node == MAP_NOBODY || is_better(layout, offer, best) ? offer : best;
+            best = best.node == MAP_NOBODY || is_better(layout, need, offer, best) ? offer : best;
         }
     }
     return best;

@@ -47,13 +47,17 @@ static void put_move(const struct layout *layout, struct planner_move move) {
         map_change_write(&guard, layout->changes);
     }
     map_peers_put_replica(map, node, move.primary, layout->changes);
+    if (!is_spare) {
+        memcpy(layout->planner->proposed, node->id, MAP_ID_BYTES);
+    }
     char id[MAP_ID_TEXT_BYTES];
     char primary[MAP_ID_TEXT_BYTES];
     buffer_format(layout->note, "%s %s to primary %s, %s.",
                   is_spare ? "Assigning spare node" : "Reassigning replica",
                   map_id_format(id, node->id), map_id_format(primary, map->nodes[move.primary].id),
-                  move.reason == PLANNER_FILLS ? "which has too few replicas"
-                  : is_spare                   ? "whose copies share a zone or host"
+                  move.reason == PLANNER_FILLS       ? "which has too few replicas"
+                  : move.reason == PLANNER_EXCHANGES ? "because it gets no data from this node"
+                  : is_spare                         ? "whose copies share a zone or host"
                              : "because it shares a zone or host with another copy");
 }
 
@@ -111,6 +115,43 @@ static void separate_with_spare(struct layout *layout) {
     }
 }
 
+/* Notes that the replica whose move was proposed has left this primary's shard. */
+static void note_departure(struct planner *planner, const struct planner_view *view) {
+    const uint16_t node = map_find(view->map, planner->proposed);
+    if (node != MAP_NOBODY && view->map->nodes[node].shard != view->donor) {
+        planner->has_sent_back |= planner->has_swapped && planner->stranded_since_ms != 0;
+        memcpy(planner->given, planner->proposed, MAP_ID_BYTES);
+        memset(planner->proposed, 0, MAP_ID_BYTES);
+    }
+}
+
+/* Undoes the second half of a swap, once, if the shard is left with a replica that gets no data.
+ * The other shard then has a surplus again, and gives a different replica (layout_needs.c). */
+static void send_back(const struct layout *layout) {
+    const struct map *map = layout->map;
+    const struct planner_view *view = layout->view;
+    struct planner *planner = layout->planner;
+    const uint16_t given = map_find(map, planner->given);
+    struct variant variant =
+        variant_of(given == MAP_NOBODY ? view->donor : map->nodes[given].shard);
+    MAP_FOR_SHARD(map, view->donor, i) {
+        if (variant.shard != view->donor && !map->nodes[i].is_in_sync && !map_is_standby(map, i) &&
+            view->nodes[i].is_stranded && layout_is_movable(layout, i)) {
+            variant.with = i;
+        }
+    }
+    if (variant.with == MAP_NOBODY) {
+        planner->stranded_since_ms = 0;
+    } else if (planner->stranded_since_ms == 0) {
+        planner->stranded_since_ms = view->now_ms;
+    } else if (view->now_ms - planner->stranded_since_ms >= LAYOUT_PATIENT_MS &&
+               !map->nodes[map_primary_of(map, given)].has_failed &&
+               layout_has_memory(layout, variant)) {
+        put_move(layout, (struct planner_move){variant.with, map_primary_of(map, given),
+                                               PLANNER_EXCHANGES});
+    }
+}
+
 /* Begins a swap for this primary's shard once the cluster has been calm for a while. If several
  * primaries do so at once, MAP_EXPECT lets only one succeed. */
 static void separate(struct layout *layout) {
@@ -121,6 +162,9 @@ static void separate(struct layout *layout) {
         const struct headcount count = layout_count(layout, view->donor);
         planner->has_swapped |= planner->cost_before != 0 && count.members < count.wanted;
         planner->calm_since_ms = view->now_ms;
+        if (planner->has_swapped && !planner->has_sent_back && count.members == count.wanted) {
+            send_back(layout);
+        }
         return;
     }
     const int64_t cost = layout_cost(layout_safety(layout, variant_of(view->donor)));
@@ -129,7 +173,8 @@ static void separate(struct layout *layout) {
             cost < planner->cost_before
                 ? 0
                 : planner->failed_swaps + (planner->failed_swaps < DOUBLINGS_MAX);
-        planner->has_swapped = false;
+        planner->has_swapped = planner->has_sent_back = false;
+        planner->stranded_since_ms = 0;
         planner->cost_before = 0;
     }
     struct planner_move moves[2];
@@ -152,6 +197,9 @@ void planner_next(struct planner *planner, const struct planner_view *view, stru
     const bool leads = view->donor == MAP_NOBODY;
     struct layout layout = {
         .view = view, .map = map, .planner = planner, .changes = changes, .note = note};
+    if (!leads) {
+        note_departure(planner, view);
+    }
     if (leads && layout_remove_replaced(&layout)) {
         return;
     }

@@ -77,7 +77,12 @@ struct planner {
     /* The last swap of this primary's shard. */
     int64_t cost_before; /* the shard's layout_cost(); 0: no swap was proposed */
     bool has_swapped;
+    uint64_t stranded_since_ms; /* a replica has been getting no data since then; 0: none */
+    bool has_sent_back;
     unsigned failed_swaps; /* consecutive failures; each doubles the wait for the next swap */
+    /* The replica that was last proposed to leave this primary's shard, and the last that did. */
+    unsigned char proposed[MAP_ID_BYTES];
+    unsigned char given[MAP_ID_BYTES];
     /* A replica that is to move, and the offset that another one must reach first. */
     uint16_t marked_node;
     uint64_t mark;
