@@ -458,6 +458,7 @@ static void tell(struct node *node) {
     state.written = server->copy.count;
     state.synced = server->copy.count - server->copy.unsynced;
     state.position = server->copy.count;
+    state.durable = state.is_whole ? state.synced : 0;
     state.workers_ms = server->workers_ms;
     state.disk = node->state_of_disk;
     state.capacity = node->capacity;

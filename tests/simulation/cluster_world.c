@@ -121,10 +121,13 @@ static void outlet_targets(void *context) {
     (void)context; /* they are looked at in each turn */
 }
 
+/* Keeps the last warning, and checks that a reported rollback is real. */
 static void outlet_say(void *context, enum member_weight weight, const char *text) {
     struct node *node = context;
     if (weight == MEMBER_WARNING) {
         snprintf(node->warning, sizeof(node->warning), "%s", text);
+        world_that(node->world, node->was_wiped || strstr(text, "lacks writes that it had") == NULL,
+                   "a crash or power failure is no rollback");
     }
     if (getenv("CLUSTER_SIMULATION_LOG") != NULL) {
         printf("%8llu node %zu: %s\n", (unsigned long long)node->world->now_ms, node->number, text);
@@ -297,6 +300,7 @@ void world_wipe(struct node *node) {
     node->simulated = simulated_disk_new(world_below(world, UINT64_MAX));
     node->disk = simulated_disk_interface(node->simulated);
     node->id = RAFT_ID_NONE;
+    node->was_wiped = true;
     node->server.copy.count = 0;
     node->server.copy.history = (struct history){.epoch = 0};
     for (size_t i = 0; i < world->count; i++) {

@@ -63,6 +63,7 @@ struct node {
     uint64_t process;                                /* higher for a process that started later */
     bool has_left_bus;                               /* as a duplicate, until it restarts */
     struct map *map;
+    bool was_wiped;             /* its disk was emptied or restored at some time */
     bool has_own_history;       /* it ran from an old disk, so its maps may differ and go back */
     enum member_role_kind role; /* as its member tells */
     uint64_t epoch;

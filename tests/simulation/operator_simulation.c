@@ -593,6 +593,78 @@ static void lose_only_writes(struct run *run) {
     recovers(run, "a node gets its writes back from the other copies");
 }
 
+/* Forms two shards whose voters survive the loss of two nodes, and keeps an old image of each
+ * node. */
+static bool forms_with_old_images(struct run *run) {
+    run->world->voters = 0;
+    run->world->migrates_replicas = false;
+    if (!forms(run, NODES_MAX)) {
+        return false;
+    }
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        save_image(run, &run->world->nodes[i]);
+    }
+    pass(run->world, 4000);
+    return true;
+}
+
+/* Two nodes have the latest writes. One stops, perhaps as a reserve, and the other is restored. */
+static void restore_beside_a_stopped_copy(struct run *run) {
+    struct world *world = run->world;
+    if (!forms_with_old_images(run)) {
+        return;
+    }
+    struct node *primary = primary_of(any_member(run));
+    struct node *behind = mate_of(primary, 2);
+    behind->server.lags_until = UINT64_MAX;
+    if (world_below(world, 2) == 0) {
+        world_stop(behind, false);
+    }
+    pass(world, 8000);
+    const bool restores_primary = world_below(world, 2) == 0;
+    struct node *stopped = mate_of(primary, restores_primary);
+    struct node *restored = mate_of(primary, !restores_primary);
+    world_stop(stopped, false);
+    pass(world, restores_primary * world_below(world, 2) * 4000);
+    restart_from_image(run, restored);
+    AWAIT(world, world_status(restored).is_rolled_back, "a node learns that it was restored");
+    pass(world, world_below(world, 20000));
+    behind->server.lags_until = 0;
+    restart_soon(behind);
+    restart_soon(stopped);
+    recovers(run, "the shard waits for the copy with the acknowledged writes");
+}
+
+/* The primary's image is from its time in another shard, which has had more failovers. */
+static void restore_another_shard(struct run *run) {
+    if (!forms_with_old_images(run)) {
+        return;
+    }
+    struct node *primary = primary_of(any_member(run));
+    struct image *image = &run->images[primary->number];
+    const struct copy *other =
+        &run->world->nodes[(primary->number + COPIES) % NODES_MAX].server.copy;
+    buffer_clear(&image->writes);
+    buffer_append(&image->writes, other->writes, other->count * sizeof(*other->writes));
+    image->history = other->history;
+    image->history.epoch += 5;
+    restart_from_image(run, primary);
+    recovers(run, "the data of another shard wins no election");
+}
+
+/* No copy has the later writes, so waiting would not help. */
+static void restore_a_whole_shard(struct run *run) {
+    if (!forms_with_old_images(run)) {
+        return;
+    }
+    run->world->is_split = true;
+    const struct node *node = any_member(run);
+    for (size_t i = 0; i < COPIES; i++) {
+        restart_from_image(run, mate_of(node, i));
+    }
+    recovers(run, "a shard continues from its restored disks");
+}
+
 /* ---- clones ---- */
 
 /* Starts the node's image on another machine, and returns that machine. */
@@ -644,6 +716,7 @@ static void clone_a_restarting_node(struct run *run) {
     pass(world, 500);
     world_stop(node, false);
     struct node *clone = start_clone(run, node);
+    node->was_wiped = true; /* It will lack what the clone has synced under its ID. */
     const bool is_race = world_below(world, 2) == 0;
     pass(world, is_race ? 0 : 300 + world_below(world, 3000));
     restart_soon(node);
@@ -927,6 +1000,9 @@ static bool run_seed(uint64_t seed, void *totals) {
         restart_the_only_voter,
         lose_the_hellos_of_a_replica,
         lose_only_writes,
+        restore_beside_a_stopped_copy,
+        restore_another_shard,
+        restore_a_whole_shard,
         clone_a_running_node,
         clone_a_restarting_node,
         delete_the_cluster_directory,

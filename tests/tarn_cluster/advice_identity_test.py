@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import time
 from contextlib import closing
 from typing import Tuple
 
@@ -61,6 +62,30 @@ class CopiedDisks(advice.Scenarios):
         eventually(lambda: f"discarded writes of {primary.address}" in self.check(replica)[0])
         self.verify()
         self.assertTrue(os.listdir(f"{primary.directory}/divergence"))
+
+    def restore_beside_a_lost_copy(self, restores_primary: bool) -> Tuple[Machine, Machine]:
+        """Of a shard's two nodes, stops one and restores the other. Returns them in that order."""
+        nodes = self.create(6, "write-quorum 2", "appendfsync always", "cluster-allow-replica-migration no", shards=3)
+        lost, restored = nodes[restores_primary], nodes[not restores_primary]
+        shutil.copytree(restored.directory, f"{self.folder}/copy")
+        self.write("later")
+        time.sleep(3)   # The other nodes learn within a second what a node has synced.
+        self.lose(lost, restored)
+        self.start_from_copy(restored)
+        eventually(lambda: restored.info("tarn_cluster_is_rolled_back") == "1")
+        return lost, restored
+
+    def test_a_restored_replica_waits_for_its_primary(self) -> None:
+        lost, _ = self.restore_beside_a_lost_copy(False)
+        self.advice("recover", Trouble.SHARD_DOWN)
+        lost.start()
+        self.verify()
+
+    def test_recover_accepts_the_loss_of_a_restored_primary(self) -> None:
+        _, restored = self.restore_beside_a_lost_copy(True)
+        self.advice("recover", Trouble.SHARD_DOWN)
+        self.assertIn("writes that did not reach", self.tool("recover", "--node", restored, "--yes"))
+        eventually(lambda: self.write("again") is None)
 
     def test_a_clone_of_the_only_voter_never_serves(self) -> None:
         primary, replica = self.save_the_only_voter()

@@ -95,6 +95,7 @@ struct cluster_figures {
     char leader[MAP_ID_TEXT_BYTES]; /* "": nobody is known to lead */
     bool is_leader;
     bool is_voter;
+    bool is_rolled_back;
     bool is_refilled; /* see struct member_status */
     uint64_t voters;
     uint64_t quorum; /* of the shard: members that have each confirmed write */

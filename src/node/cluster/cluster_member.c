@@ -568,6 +568,7 @@ static void figures_show(struct cluster_member *part) {
     struct cluster_figures figures = {
         .is_leader = status.is_leader,
         .is_voter = status.is_voter,
+        .is_rolled_back = status.is_rolled_back,
         .is_refilled = status.is_refilled,
         .voters = status.voters,
         .quorum = status.quorum,

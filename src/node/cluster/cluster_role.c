@@ -314,14 +314,17 @@ static size_t read_followers(struct cluster_role *role, const struct map *map,
     return found;
 }
 
-/* Reads what a node reports to the other site. A remote node syncs its WAL without delay while
+/* Reads how much of the WAL is written and synced. A remote node syncs its WAL without delay while
  * its primary waits for it: before the node is complete, and while slots migrate to the shard. */
 static void read_durability(const struct server *server, const struct map *map, uint16_t me,
                             struct member_replication *state) {
     struct slot_set arriving = {.bits = {0}};
-    map_add_arriving_slots(map, map->nodes[me].shard, &arriving);
+    const bool is_remote = map_is_remote(map, me);
+    if (is_remote) {
+        map_add_arriving_slots(map, map->nodes[me].shard, &arriving);
+    }
     const bool is_awaited =
-        map_is_remote(map, me) && (!map->nodes[me].is_complete || !slot_set_is_empty(&arriving));
+        is_remote && (!map->nodes[me].is_complete || !slot_set_is_empty(&arriving));
     const bool has_disk = atomic_load(&node_state(&server->node)->log_gates);
     const struct follower_progress log =
         replication_log_progress(server->replication, has_disk && is_awaited);
@@ -331,6 +334,9 @@ static void read_durability(const struct server *server, const struct map *map, 
     const unsigned signs = replica_signs(server->replica);
     state->is_whole &= (signs & REPLICA_WHOLE) != 0;
     state->lacks_base = (signs & REPLICA_LACKS_BASE) != 0;
+    if (has_disk && state->is_whole && !state->lacks_base) {
+        state->durable = log.synced < state->position ? log.synced : state->position;
+    }
 }
 
 void cluster_role_read(struct cluster_seat *seat, const struct map *map, const struct raft_id *self,
@@ -368,7 +374,7 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
     const bool is_remote = me != MAP_NOBODY && map_is_remote(map, me);
     atomic_store(&server->replica->has_sites, map_has_standby(map));
     atomic_store(&server->replica->is_remote, is_remote);
-    if (me != MAP_NOBODY && map_has_standby(map)) {
+    if (me != MAP_NOBODY) {
         read_durability(server, map, me, state);
     }
 }

@@ -288,6 +288,7 @@ struct member_replication {
     uint64_t role_epoch;    /* of the role that it has taken last */
     struct history history; /* its log's current one */
     uint64_t position;      /* and where it ends */
+    uint64_t durable;       /* the offset that survives a power failure; 0: none does */
     uint64_t workers_ms;    /* when all workers were last seen to run */
     uint64_t awaited;       /* a transaction waits until all heirs hold this position; 0: none */
     bool awaits_sync;       /* the last such transaction needed them to sync it */
@@ -431,11 +432,12 @@ struct member_status {
     struct raft_id leader; /* none: nobody is known to lead */
     bool is_leader;
     bool is_voter;
-    bool is_refilled;   /* its Raft log has caught up since startup, and agrees with the leader */
-    bool lacks_leader;  /* for cluster-node-timeout: this is no election, but a loss ... */
-    bool lacks_primary; /* ... and this replica's primary is silent, too */
-    bool lacks_owner;   /* ... and a primary of another shard with slots is */
-    bool is_held_up;    /* an in-sync member of a shard with slots is suspected, and still is one */
+    bool is_rolled_back; /* it has restarted with less data than it had synced */
+    bool is_refilled;    /* its Raft log has caught up since startup, and agrees with the leader */
+    bool lacks_leader;   /* for cluster-node-timeout: this is no election, but a loss ... */
+    bool lacks_primary;  /* ... and this replica's primary is silent, too */
+    bool lacks_owner;    /* ... and a primary of another shard with slots is */
+    bool is_held_up; /* an in-sync member of a shard with slots is suspected, and still is one */
     uint16_t voters;
     uint64_t term;
     uint64_t applied;

@@ -398,6 +398,7 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_text(info, "tarn_cluster_leader", cluster.leader);
     info_bool(info, "tarn_cluster_is_leader", cluster.is_leader);
     info_bool(info, "tarn_cluster_is_voter", cluster.is_voter);
+    info_bool(info, "tarn_cluster_is_rolled_back", cluster.is_rolled_back);
     info_unsigned(info, "tarn_cluster_voters", cluster.voters);
     info_unsigned(info, "tarn_cluster_quorum", cluster.quorum);
     info_unsigned(info, "tarn_cluster_topology_index", cluster.map_index);

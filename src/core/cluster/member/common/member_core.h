@@ -48,7 +48,8 @@ struct member_node {
     bool is_pulse_stale;   /* it is older than the link, so it may come from an earlier process */
     uint64_t started_ms;   /* when its process was first heard */
     uint64_t missed_until; /* the WAL offset that shows that this process replicates; 0: reached */
-    struct member_count census; /* what the leader told of it */
+    struct member_watermark watermark; /* outlasts its process: member_watermarks.h */
+    struct member_count census;        /* what the leader told of it */
     uint64_t census_ms;
     struct profile *profile;        /* owned; NULL: the node has sent none */
     struct profile_verdict verdict; /* of the leader */
@@ -134,6 +135,7 @@ struct member {
     struct databases_state *databases;
     struct member_profiles *profiles;
     struct disk_state *disk;
+    struct watermark_state *watermark;
     struct moves_state *moves;
     struct member_peers *peers;
     struct member_sites *sites;

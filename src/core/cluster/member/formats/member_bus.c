@@ -15,6 +15,12 @@
 
 /* ---- writing ---- */
 
+void member_watermark_write(const struct member_watermark *watermark, struct buffer *out) {
+    fields_put_u64(out, watermark->epoch);
+    fields_put_u64(out, watermark->history);
+    fields_put_u64(out, watermark->position);
+}
+
 /* Appends a hello with the optional fields that the sender has. */
 static void put_hello(struct buffer *out, const struct member_hello *hello) {
     fields_put_u16(out, hello->nodes);
@@ -43,9 +49,11 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
         fields_put_u32(out, hello->capacity.free_disk_mib);
         fields_put_u8(out, hello->capacity.lacks_shard);
         fields_put_u8(out, hello->is_move_due);
+        member_watermark_write(&hello->watermark, out);
     }
 }
 
+/* Appends a pulse, with its watermark if it has one. */
 static void put_pulse(struct buffer *out, const struct member_pulse *pulse) {
     fields_put_u16(out, (uint16_t)pulse->flags);
     fields_put_id(out, &pulse->start);
@@ -58,6 +66,10 @@ static void put_pulse(struct buffer *out, const struct member_pulse *pulse) {
     fields_put_u64(out, pulse->lease_sent_ms);
     fields_put_u32(out, pulse->lease_ms);
     fields_put_u64(out, pulse->granted_ms);
+    if (pulse->watermark.epoch != 0) {
+        member_watermark_write(&pulse->watermark, out);
+        fields_put_u8(out, pulse->is_rolled_back);
+    }
 }
 
 static void put_adopt(struct buffer *out, const struct member_message *message) {
@@ -171,13 +183,22 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_CENSUS:
         fields_put_u64(out, message->census_index);
         fields_put_span(out, message->bytes);
+        if (message->census_watermarks.length > 0) {
+            fields_put_span(out, message->census_watermarks);
+        }
         break;
     }
 }
 
+/* Whether the message has fields that version 1 of the format lacks. */
+static bool is_extended(const struct member_message *message) {
+    return (message->kind == MEMBER_HELLO && message->hello.features.known != 0) ||
+           (message->kind == MEMBER_PULSE && message->pulse.watermark.epoch != 0) ||
+           (message->kind == MEMBER_CENSUS && message->census_watermarks.length > 0);
+}
+
 void member_message_write(const struct member_message *message, struct buffer *out) {
-    bool has_features = message->kind == MEMBER_HELLO && message->hello.features.known != 0;
-    fields_put_u8(out, has_features ? MEMBER_BUS_VERSION_HELLO : MEMBER_BUS_VERSION);
+    fields_put_u8(out, is_extended(message) ? MEMBER_BUS_VERSION_HELLO : MEMBER_BUS_VERSION);
     fields_put_u8(out, message->kind);
     fields_put_id(out, &message->group);
     put_content(out, message);
@@ -195,6 +216,13 @@ void member_count_write(const struct member_count *count, struct buffer *out) {
 }
 
 /* ---- reading ---- */
+
+struct member_watermark member_watermark_take(struct fields *fields) {
+    struct member_watermark watermark = {.epoch = fields_take_u64(fields)};
+    watermark.history = fields_take_u64(fields);
+    watermark.position = fields_take_u64(fields);
+    return watermark;
+}
 
 /* Reads a hello. Fields that the sender lacks stay zero. */
 static void take_hello(struct fields *fields, unsigned version, struct member_hello *hello) {
@@ -226,10 +254,12 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
         hello->capacity.free_disk_mib = fields_take_u32(fields);
         hello->capacity.lacks_shard = fields_take_u8(fields) != 0;
         hello->is_move_due = fields_take_u8(fields) != 0;
+        hello->watermark = member_watermark_take(fields);
     }
 }
 
-static void take_pulse(struct fields *fields, struct member_pulse *pulse) {
+/* Reads a pulse. Only version 2 can have a watermark. */
+static void take_pulse(struct fields *fields, unsigned version, struct member_pulse *pulse) {
     pulse->flags = fields_take_u16(fields) & (unsigned)MEMBER_PULSE_FLAGS;
     pulse->start = fields_take_id(fields);
     pulse->map_index = fields_take_u64(fields);
@@ -241,6 +271,10 @@ static void take_pulse(struct fields *fields, struct member_pulse *pulse) {
     pulse->lease_sent_ms = fields_take_u64(fields);
     pulse->lease_ms = fields_take_u32(fields);
     pulse->granted_ms = fields_take_u64(fields);
+    if (version > MEMBER_BUS_VERSION && fields->rest.length > MEMBER_WATERMARK_BYTES) {
+        pulse->watermark = member_watermark_take(fields);
+        pulse->is_rolled_back = fields_take_u8(fields) != 0;
+    }
 }
 
 static void take_adopt(struct fields *fields, struct member_message *message) {
@@ -313,7 +347,7 @@ static void take_content(struct fields *fields, unsigned version, struct member_
         take_hello(fields, version, &message->hello);
         break;
     case MEMBER_PULSE:
-        take_pulse(fields, &message->pulse);
+        take_pulse(fields, version, &message->pulse);
         break;
     case MEMBER_FORWARD:
     case MEMBER_RAFT:
@@ -373,6 +407,9 @@ static void take_content(struct fields *fields, unsigned version, struct member_
         message->census_index = fields_take_u64(fields);
         message->bytes = fields_take_span(fields);
         fields->is_bad |= message->bytes.length % MEMBER_COUNT_BYTES != 0;
+        if (version > MEMBER_BUS_VERSION && fields->rest.length > MEMBER_WATERMARK_BYTES) {
+            message->census_watermarks = fields_take_span(fields);
+        }
         break;
     default:
         fields->is_bad = true;

@@ -3,7 +3,7 @@
  *
  * A message; numbers are little endian
  *   OFFSET  SIZE  MEANING
- *   0       1     version of the format: MEMBER_BUS_VERSION, of a hello MEMBER_BUS_VERSION_HELLO
+ *   0       1     version of the format: MEMBER_BUS_VERSION or MEMBER_BUS_VERSION_HELLO
  *   1       1     kind: enum member_message_kind, permanent
  *   2       20    group of the sender
  *   22      ...   by kind
@@ -17,10 +17,11 @@
  *                        from a cluster that has had two sites, map_generation_write(). A sender
  *                        that knows FEATURES_AGING always has that, and then timeline_write() and
  *                        whether its cluster is provisional 1, its migration barrier 2, its
- *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, and is_move_due 1
+ *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, is_move_due 1, and
+ *                        the receiver's struct member_watermark: 8, 8, 8
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
- *                        granted: sent 8
+ *                        granted: sent 8; in version 2, the sender's watermark, is rolled back 1
  *   3     forward        an entry (member_state.h), for the leader
  *   4     raft           a message of raft_message.h, its seed zero
  *   5     welcome        absorbed group 20, number of its merge 8
@@ -33,7 +34,8 @@
  *         answer
  *   12    stranger       index of the map 8: the receiver is not in it. For a receiver that knows
  *                        FEATURES_AGING, overrides_write() (length 4 before it)
- *   13    census         index of the map 8, a list (length 4 before it) of: position 8, flags 1
+ *   13    census         index of the map 8, a list (length 4 before it) of: position 8, flags 1;
+ *                        in version 2, a list (length 4 before it) of watermarks
  *   18    balance        the balancer's report (length 4 before it): balance/balance_bus.h
  *   19    figures        of the sender's slots (length 4 before them): balance/balance_bus.h
  *   20    where          nothing: the sender knows no leader, and asks for addresses
@@ -113,6 +115,13 @@ enum member_message_kind {
     MEMBER_DELETIONS = 33,
 };
 
+/* How much of its WAL a node has synced: member_watermarks.h. */
+struct member_watermark {
+    uint64_t epoch;    /* of its shard; 0: there is no watermark */
+    uint64_t history;  /* a hash of its struct history */
+    uint64_t position; /* 0: nothing is known to be synced */
+};
+
 struct member_hello {
     uint16_t nodes;
     uint64_t merge;
@@ -126,7 +135,8 @@ struct member_hello {
     uint16_t barrier;    /* member_placement_barrier(); 0 from an earlier version */
     uint32_t memory_mib;
     struct member_capacity capacity;
-    bool is_move_due; /* this primary's shard is about to give or get a replica */
+    bool is_move_due;                  /* this primary's shard is about to give or get a replica */
+    struct member_watermark watermark; /* of the receiver */
 };
 
 enum member_pulse_flag {
@@ -162,6 +172,8 @@ struct member_pulse {
     uint64_t lease_sent_ms; /* a primary asks for a lease: when, by its clock; 0: it does not */
     uint32_t lease_ms;      /* for how long it asks, or grants */
     uint64_t granted_ms;    /* it is granted, for the ask that was sent then; 0: none is */
+    struct member_watermark watermark;
+    bool is_rolled_back; /* the sender lacks the data of that watermark */
 };
 
 enum member_verdict { MEMBER_ADOPTED, MEMBER_ADOPT_REFUSED, MEMBER_VERDICTS };
@@ -252,6 +264,7 @@ struct member_message {
         struct member_stranger stranger;
     };
     uint64_t census_index;
+    struct span census_watermarks; /* one for each node of the topology, or none */
 };
 
 void member_message_write(const struct member_message *message, struct buffer *out);
@@ -273,5 +286,9 @@ struct member_count {
 #define MEMBER_COUNT_BYTES 9
 void member_count_write(const struct member_count *count, struct buffer *out);
 struct member_count member_count_at(struct span list, size_t i);
+
+#define MEMBER_WATERMARK_BYTES 24
+void member_watermark_write(const struct member_watermark *watermark, struct buffer *out);
+struct member_watermark member_watermark_take(struct fields *fields);
 
 #endif

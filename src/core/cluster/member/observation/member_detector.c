@@ -1,6 +1,8 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/observation/member_watermarks.h"
 
 /* A new leader, or a node that did not run for a while, gives those that it has not heard so many
  * heartbeats. */
@@ -45,6 +47,7 @@ void member_pulse_note(struct member *member, struct member_node *node,
     node->heard_ms = member->now_ms;
     note_catching_up(member, node, pulse);
     node->pulse = *pulse;
+    member_watermark_note(node, pulse->watermark);
     node->is_pulse_stale = false;
     if ((pulse->flags & MEMBER_PULSE_STOPS) == 0) {
         node->stops_ms = 0;
@@ -60,6 +63,7 @@ void member_observations_forget(struct member *member) {
         node->is_heard = false;
         node->known_ms = 0;
         node->pulse = (struct member_pulse){.flags = 0};
+        node->watermark = (struct member_watermark){.epoch = 0};
         node->census_ms = 0;
         node->verdict = (struct profile_verdict){.lacks_user = false};
     }
@@ -140,9 +144,11 @@ bool member_disk_is_low(const struct member_node *node) {
 
 /* ---- the leader tells what it hears ---- */
 
+/* Only voters get the watermarks, because one of them leads next. */
 void member_census_send(struct member *member) {
     ASSERT(member->leads_since_ms != 0);
     struct buffer list = BUFFER_EMPTY;
+    struct buffer watermarks = BUFFER_EMPTY;
     const struct map *map = member->state.map;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const struct member_node *node = member_node_at(member, i);
@@ -157,6 +163,7 @@ void member_census_send(struct member *member) {
                 .disk = disk_told(&node->pulse),
             },
             &list);
+        member_watermark_write(&node->watermark, &watermarks);
     }
     struct member_message message = {
         .kind = MEMBER_CENSUS, .bytes = buffer_span(&list), .census_index = map->index};
@@ -164,22 +171,31 @@ void member_census_send(struct member *member) {
     for (uint64_t i = member->beats % beats; i < map->nodes_count; i += beats) {
         const struct member_node *node = member_node_at(member, (uint16_t)i);
         if (node != member_self(member) && member_reaches(node)) {
+            message.census_watermarks =
+                member_is_voter(member, &node->id) ? buffer_span(&watermarks) : (struct span){0};
             member_send(member, &node->id, &message);
         }
     }
     buffer_free(&list);
+    buffer_free(&watermarks);
 }
 
+/* Stores the leader's observations, if they refer to this node's topology. */
 void member_census_received(struct member *member, const struct member_message *message) {
     const struct map *map = member->state.map;
     if (map == NULL || message->census_index != map->index ||
         message->bytes.length != map->nodes_count * (size_t)MEMBER_COUNT_BYTES) {
         return; /* of another map than this one: the next will do */
     }
+    struct fields watermarks = {.rest = message->census_watermarks};
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         struct member_node *node = member_node_at(member, i);
         node->census = member_count_at(message->bytes, i);
         node->verdict = node->census.verdict;
+        const struct member_watermark watermark = member_watermark_take(&watermarks);
+        if (!watermarks.is_bad && !member_is_heard(member, node)) {
+            member_watermark_note(node, watermark);
+        }
         if (node->census.is_heard) {
             node->census_ms = member->now_ms;
         }

@@ -10,6 +10,7 @@
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/observation/member_watermarks.h"
 
 /* Describes this node and its group to another node. */
 static struct member_message hello_of(const struct member *member, const struct member_node *node) {
@@ -21,6 +22,7 @@ static struct member_message hello_of(const struct member *member, const struct 
     message.hello.memory_mib = member->plan.settings.memory_mib;
     message.hello.capacity = member_self(member)->capacity;
     message.hello.is_move_due = member_self(member)->is_move_due;
+    message.hello.watermark = member_watermark_for(member, node);
     message.hello.features = member_features(member);
     message.hello.databases = member_databases(member);
     message.hello.generation = site_generation(member);
@@ -108,6 +110,9 @@ void member_hello_received(struct member *member, struct member_node *node,
     node->is_provisional = hello->is_provisional;
     if (raft_id_equal(&message->group, &member->file.group)) {
         member_history_compare(member, node, &hello->timeline);
+        if (!node->has_diverged) {
+            member_watermark_told(member, hello->watermark);
+        }
     } else {
         member_identity_forget_node(node);
     }

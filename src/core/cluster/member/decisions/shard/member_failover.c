@@ -19,6 +19,9 @@
  * If the in-sync set cannot elect anybody, the shard's reserves take part. They have promised
  * nothing, so the primary's lease must be over: the primary has reported itself, or the map has
  * shown it as failed for as long as the voters' lease lasts (member_lease.c).
+ *
+ * A node that is rolled back (member_watermarks.h) may lack writes that it has acknowledged. Its
+ * report counts only as a last resort, when no other member is left to wait for.
  */
 
 /* ---- a node of the shard ---- */
@@ -58,8 +61,8 @@ void member_refusal_settle(struct member *member) {
     }
 }
 
-/* The leader asks for a report. A reserve waits until the primary has failed or yields: a primary
- * that has only restarted goes on without an election among the reserves. */
+/* The leader asks for a report. A reserve waits until the primary has failed, yields or is rolled
+ * back: a primary that has only restarted goes on without an election among the reserves. */
 void member_reports_asked(struct member *member, const struct member_pulse *pulse) {
     const struct map_shard *shard = member_shard(member);
     if (shard == NULL || pulse->asked_epoch == 0 || pulse->asked_epoch != shard->epoch ||
@@ -71,7 +74,8 @@ void member_reports_asked(struct member *member, const struct member_pulse *puls
                    (primary->pulse.flags & MEMBER_PULSE_WAITS) != 0;
     const struct map_node *nodes = member->state.map->nodes;
     bool is_needed = !nodes[member_me(member)].is_reserve || nodes[shard->primary].has_failed ||
-                     (primary->pulse.flags & MEMBER_PULSE_YIELDS) != 0;
+                     (primary->pulse.flags & MEMBER_PULSE_YIELDS) != 0 ||
+                     primary->pulse.is_rolled_back;
     if (is_gone && is_needed && member->now_ms >= member->lease->promised_until_ms) {
         member_refuse_epoch(member, pulse->asked_index);
     }
@@ -99,8 +103,9 @@ struct election {
     const struct map *map;
     uint16_t shard;
     uint64_t epoch;
-    bool has_reserves; /* they count as members */
-    uint32_t members;  /* of the in-sync set */
+    bool has_reserves;    /* they count as members */
+    bool has_rolled_back; /* the reports of such nodes count */
+    uint32_t members;     /* of the in-sync set */
     uint32_t reports;
     uint32_t above;   /* of these, hold more than the best: they take over by hand only */
     uint32_t awaited; /* could report, and have not */
@@ -116,6 +121,11 @@ static bool has_reported(struct member *member, const struct election *election,
                          const struct member_node *node) {
     return is_of_epoch(election, node) && (node->pulse.flags & MEMBER_PULSE_REPORTS) != 0 &&
            !member_is_silent(member, node, member->timing.silent_ms);
+}
+
+/* Whether the election disregards the node's report. */
+static bool is_distrusted(const struct election *election, const struct member_node *node) {
+    return node->pulse.is_rolled_back && !election->has_rolled_back;
 }
 
 /* Whom the leader misses: silent, or waiting. */
@@ -150,6 +160,9 @@ static void look_at(struct member *member, struct election *election, uint16_t i
     bool is_primary = election->map->shards[election->shard].primary == i;
     election->members++;
     if (has_reported(member, election, node)) {
+        if (is_distrusted(election, node)) {
+            return;
+        }
         election->reports++;
         if ((node->pulse.flags & MEMBER_PULSE_YIELDS) != 0) {
             node->election->yielded_ms = member->now_ms;
@@ -189,6 +202,7 @@ static bool is_of_set(const struct election *election, uint16_t i) {
     return node->is_in_sync || (election->has_reserves && node->is_reserve);
 }
 
+/* Counts the members' reports, and finds the best candidate. */
 static void election_hold(struct member *member, struct election *election) {
     const struct map *map = election->map;
     MAP_FOR_SHARD(map, election->shard, i) {
@@ -199,7 +213,7 @@ static void election_hold(struct member *member, struct election *election) {
     MAP_FOR_SHARD(map, election->shard, i) {
         const struct member_node *node = member_node_at(member, i);
         election->above += election->best != MAP_NOBODY && is_of_set(election, i) &&
-                           has_reported(member, election, node) &&
+                           has_reported(member, election, node) && !is_distrusted(election, node) &&
                            compare(node, member_node_at(member, election->best)) > 0;
     }
 }
@@ -322,6 +336,44 @@ static bool has_lost_voters(struct member *member, const struct election *electi
              member->now_ms - primary->election->failed_ms >= member_voters_promise_ms()));
 }
 
+/* Holds the election in the in-sync set, and also among the reserves if that yields no intact
+ * winner. */
+static struct election count_reports(struct member *member, const struct election *blank,
+                                     const struct member_node *primary) {
+    struct election election = *blank;
+    election_hold(member, &election);
+    if ((has_result(&election) && !member_node_at(member, election.best)->pulse.is_rolled_back) ||
+        !map_has_reserves(election.map, election.shard)) {
+        return election;
+    }
+    struct election wider = *blank;
+    if (!has_lost_voters(member, &election, primary)) {
+        return wider;
+    }
+    wider.has_reserves = true;
+    election_hold(member, &wider);
+    return has_result(&wider) ? wider : election;
+}
+
+/* Notes whether a member or reserve is down or loading. Returns true if one may still report. A
+ * node that runs without reporting, as in an unfinished full sync, is awaited only for a while. */
+static bool await_members(struct member *member, const struct election *election,
+                          struct election_peer *primary) {
+    bool lacks_report = false;
+    MAP_FOR_SHARD(election->map, election->shard, i) {
+        const struct map_node *place = &election->map->nodes[i];
+        const struct member_node *node = member_node_at(member, i);
+        if ((place->is_in_sync || place->is_reserve) && !place->listing.is_replaced &&
+            !has_reported(member, election, node)) {
+            lacks_report = true;
+            if (!member_is_heard(member, node) || (node->pulse.flags & MEMBER_PULSE_LOADING) != 0) {
+                primary->incomplete_ms = member->now_ms;
+            }
+        }
+    }
+    return lacks_report && member->now_ms - primary->incomplete_ms < member_wish_ms(member);
+}
+
 /* Replaces the shard's primary if it is missing, and enough members have reported. A leader that
  * receives nothing decides nothing: its entries may still arrive, and the next leader would commit
  * them. */
@@ -340,16 +392,15 @@ static void lead_shard(struct member *member, uint16_t shard) {
     if (primary->election->missing_epoch != election.epoch) {
         primary->election->missing_epoch = election.epoch;
         primary->election->missing_ms = member->now_ms;
+        primary->election->incomplete_ms = member->now_ms;
         primary->election->proposed_ms = 0;
         member->is_beating = true;
     }
-    struct election wider = election;
-    election_hold(member, &election);
-    if (!has_result(&election) && map_has_reserves(election.map, shard) &&
-        has_lost_voters(member, &election, primary)) {
-        election = wider;
-        election.has_reserves = true;
-        election_hold(member, &election);
+    struct election blank = election;
+    election = count_reports(member, &blank, primary);
+    if (!has_result(&election) && !await_members(member, &blank, primary->election)) {
+        blank.has_rolled_back = true;
+        election = count_reports(member, &blank, primary);
     }
     bool waits = election.awaited > 0 &&
                  member->now_ms - primary->election->missing_ms < 2 * member->timing.lease_ms;

@@ -10,6 +10,7 @@
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/observation/member_watermarks.h"
 
 /* ---- pulses ---- */
 
@@ -51,6 +52,7 @@ static unsigned flags_of(struct member *member) {
            (member->leads_since_ms != 0 ? (unsigned)MEMBER_PULSE_LEADS : 0);
 }
 
+/* Fills in the fields that are the same for every receiver. */
 static void pulse_fill(struct member *member, struct member_pulse *pulse) {
     *pulse = (struct member_pulse){
         .flags = flags_of(member),
@@ -59,6 +61,8 @@ static void pulse_fill(struct member *member, struct member_pulse *pulse) {
         .epoch = member->epoch,
         .history_epoch = member->replication.history.epoch,
         .position = member->replication.position,
+        .watermark = member_self(member)->watermark,
+        .is_rolled_back = member_is_rolled_back(member),
     };
 }
 
@@ -72,12 +76,17 @@ void member_pulse_own(struct member *member) {
     }
 }
 
+/* A report waits for the hello on a new link, which may show that this node is rolled back. */
 void member_pulse_send(struct member *member, const struct member_node *node) {
     if (member->state.map == NULL || !member_reaches(node)) {
         return;
     }
     struct member_message message = {.kind = MEMBER_PULSE};
     pulse_fill(member, &message.pulse);
+    if (node->is_linked && !node->is_greeted && !member->watermark->is_own &&
+        !node->route->is_used) {
+        message.pulse.flags &= ~(unsigned)MEMBER_PULSE_REPORTS;
+    }
     member_lease_ask(member, node, &message.pulse);
     message.pulse.asked_epoch = member_epoch_asked(member, node);
     message.pulse.asked_index = member->state.map->index;
@@ -208,6 +217,7 @@ void member_detector_beat(struct member *member) {
     if (member->state.map == NULL) {
         return;
     }
+    member_watermark_beat(member);
     member_pulse_own(member);
     member_moves_beat(member);
     if (!is_deaf(member)) {
