@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/config/member_briefing.h"
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/store/features.h"
@@ -412,6 +413,12 @@ static bool refuse_duplicate(struct node *node, struct node *newcomer) {
                                           .heard_ms = node->whole_ms[old],
                                           .drain_ms = WORLD_LINK_SILENCE_MS};
     const unsigned flags = duplicate_judge(&node->watches[old], &claim);
+    if (flags != 0) {
+        struct buffer briefing = BUFFER_EMPTY;
+        member_briefing_write(node->member, &briefing);
+        member_briefing_take(newcomer->member, buffer_span(&briefing));
+        buffer_free(&briefing);
+    }
     if (flags != 0 && member_duplicate_told(newcomer->member, flags)) {
         newcomer->has_left_bus = true;
         unlink_node(newcomer, false);

@@ -121,20 +121,23 @@ class CopiedDisks(advice.Scenarios):
             each.start()
         self.verify()
 
-    def test_a_clone_allows_only_inspection_because_its_users_are_stale(self) -> None:
-        nodes = self.create(3, "cluster-shared-config yes")
+    def test_a_clone_allows_only_inspection_by_the_current_users(self) -> None:
+        nodes = self.create(3, "cluster-shared-config yes", "user filed on >password +@all")
         eventually(lambda: nodes[0].ask("ACL", "OVERRIDE", "SET", "former", "on", ">password", "+@all"))
         eventually(lambda: nodes[2].ask("CONFIG", "OVERRIDE", "SET", "timeout", 900))   # Its disk now has the commit of the user.
         self.save(nodes[2])
-        eventually(lambda: nodes[0].ask("ACL", "OVERRIDE", "DELETE", "former") is not None)
+        eventually(lambda: nodes[0].ask("ACL", "OVERRIDE", "DELETE", "former", "filed") is not None)
+        # The long rule makes the briefing larger than one write to a new socket.
+        nodes[0].ask("ACL", "OVERRIDE", "SET", "admin", "on", ">password", "+@all", "~" + "k" * 100_000)
         clone = self.start()
         self.start_from_copy(clone)
         eventually(lambda: "same ID" in clone.log())
         self.assertRaisesRegex(NodeError, "LOADING", clone.ask, "ACL", "LIST")
         self.assertFalse(clone.ask("CONFIG", "GET", "cluster-secret"))
         self.assertIn("same ID", self.tool("check", "--node", clone, status=1))
-        with closing(Link(clone.address, Access("former", "password"), advice.PATIENCE_SECONDS)) as former:
-            self.assertEqual(parse_info(former.text("INFO", "stats"))["acl_access_denied_auth"], "1")
+        for user, denials in (("admin", "0"), ("former", "1"), ("filed", "2")):
+            with closing(Link(clone.address, Access(user, "password"), advice.PATIENCE_SECONDS)) as link:
+                self.assertEqual(parse_info(link.text("INFO", "stats"))["acl_access_denied_auth"], denials)
 
     def test_a_clone_can_be_inspected_if_only_the_cluster_defines_the_administrator(self) -> None:
         original = self.create(3, "cluster-shared-config yes")[2]

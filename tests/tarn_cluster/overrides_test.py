@@ -250,20 +250,23 @@ class Overrides(undo_test.Tools):
         self.assertTrue(new.login("app", "sesame-app"))
 
     def test_a_node_that_was_removed_while_down_learns_of_revoked_logins(self) -> None:
-        first, _, third = self.peers(3, USERS)
+        first, _, third = self.peers(3, USERS + "user admin on >sesame-admin\n")
         self.assertEqual(first.send("ACL SETUSER app on >sesame-app", "ACL SETUSER gone on >sesame-gone",
-                                    "ACL DELUSER old"), [b"OK", b"OK", 1])
+                                    "ACL DELUSER old", "ACL SETUSER admin +get", "ACL SETUSER default -get"),
+                         [b"OK", b"OK", 1, b"OK", b"OK"])
         self.assertEqual(third.send("CONFIG SET timeout 900"), [b"OK"])     # Its disk now has the commit of the users.
         node_id = third.text("CLUSTER", "MYID")
         third.kill()
         wait_until("the node is removed", lambda: first.raw(f"CLUSTER FORGET {node_id}") == [b"+OK\r\n"])
-        self.assertEqual(first.send("ACL DELUSER gone", "ACL SETUSER shop resetpass >sesame-new"), [1, b"OK"])
+        self.assertEqual(first.send("ACL DELUSER gone", "ACL SETUSER shop resetpass >sesame-new",
+                                    "ACL OVERRIDE RESET admin default"), [1, b"OK", 2])
         third.launch()
         wait_until("the node learns of that", lambda: "was removed" in third.log.read_text("utf-8"))
         self.assertFalse(third.login("gone", "sesame-gone"))
         third.ask("CLUSTER", "RESET")
         third.restart()
-        self.assertEqual(third.ask("ACL", "USERS"), [b"app", b"default", b"shop"])
+        self.assertEqual(third.ask("ACL", "USERS"), [b"admin", b"app", b"default", b"shop"])
+        self.assertEqual(third.ask("ACL", "DRYRUN", "default", "GET", "k"), b"OK")
         self.assertEqual((third.login("shop", "sesame-shop"), third.login("shop", "sesame-new")), (False, True))
         self.say("add", third, "--as-replica-of", first, "--yes")
 

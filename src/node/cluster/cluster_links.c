@@ -10,6 +10,7 @@
 #include "base/random.h"
 #include "core/cluster/member/bus/bus_publication.h"
 #include "core/cluster/member/bus/duplicate.h"
+#include "core/cluster/raft/fields.h"
 #include "node/cluster/cluster_dials.h"
 #include "node/cluster/cluster_link_rows.h"
 
@@ -58,6 +59,7 @@ struct link {
     uint64_t read_ms; /* like heard_ms, but a change of the settings does not advance it */
     uint64_t sent_ms;
     uint64_t queued_messages; /* of Pub/Sub, since the send buffer was last empty */
+    bool is_refused;          /* it stays open only until the peer has read its BUS_DUPLICATE */
     bool is_ending;
     bool is_told; /* why is for the log */
     const char *why;
@@ -490,8 +492,13 @@ static bool refuse_duplicate(struct link *old, struct link *young) {
         return false;
     }
     cluster_links_send(links, &old->peer, BUS_PING, span_of(NULL, 0));
-    bus_link_send(young->bus, BUS_DUPLICATE, span_of(&flags, 1), &young->stream.out);
-    link_end(young, "", false);
+    struct buffer notice = BUFFER_EMPTY;
+    fields_put_u8(&notice, flags);
+    links->outlet.brief(links->outlet.context, &notice);
+    bus_link_send(young->bus, BUS_DUPLICATE, buffer_span(&notice), &young->stream.out);
+    buffer_free(&notice);
+    young->is_refused = true;
+    young->sent_ms = links->now_ms;
     if ((flags & DUPLICATE_IS_CERTAIN) != 0) {
         char name[NETWORK_ADDRESS_BYTES];
         tell_refusal(links, young->is_connector, name_of(young, name),
@@ -557,6 +564,8 @@ static void link_frame(struct link *link, const struct bus_frame *frame) {
     if (link->is_up &&
         !links->outlet.receive(links->outlet.context, &link->peer, frame->kind, frame->body)) {
         link_end(link, "the peer sent a message that this version cannot decode", true);
+    } else if (frame->kind == BUS_DUPLICATE) {
+        link_end(link, "the peer is connected to another process with this node's ID", true);
     }
 }
 
@@ -599,7 +608,7 @@ static void link_left(struct link *link) {
     if (tls_failure != NULL) {
         link_end(link, tls_failure, true);
     } else if (!is_proving(link)) {
-        link_end(link, "closed by the peer", true);
+        link_end(link, "closed by the peer", !link->is_refused);
     } else if (is_greeted && link->is_connector) {
         link_end(
             link,
@@ -693,6 +702,10 @@ static void link_check(struct link *link) {
             link->turns < HANDSHAKE_EXTENSIONS_MAX ? link->turns : HANDSHAKE_EXTENSIONS_MAX;
         if (now_ms - link->began_ms >= (1 + extensions) * LINKS_PROOF_MS + extra_ms) {
             link_end(link, "the handshake timed out", !link->is_connecting);
+        }
+    } else if (link->is_refused) {
+        if (now_ms - link->sent_ms >= links->settings.silence_ms) {
+            link_end(link, "", false);
         }
     } else if (now_ms - link->heard_ms >= links->settings.silence_ms) {
         link_end(link, "the node is not responding", true);

@@ -64,6 +64,8 @@ struct cluster_links_outlet {
     void (*down)(void *context, const struct raft_id *id, bool is_dead);
     /* False: that is no message of this version; the link is closed. */
     bool (*receive)(void *context, const struct raft_id *id, unsigned kind, struct span body);
+    /* Appends the briefing for a process that is refused as a duplicate. */
+    void (*brief)(void *context, struct buffer *out);
 };
 
 struct cluster_links_settings {

@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/site_scope.h"
+#include "core/cluster/member/decisions/config/member_briefing.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/safety/member_stop.h"
 #include "core/cluster/member/safety/weakness.h"
@@ -343,6 +344,9 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
         correction_receive(part, id, body);
         return true;
     case BUS_DUPLICATE:
+        if (body.length > 1) {
+            member_briefing_take(part->member, span_of(body.bytes + 1, body.length - 1));
+        }
         if (body.length > 0 && member_duplicate_told(part->member, (uint8_t)body.bytes[0])) {
             cluster_links_withdraw(part->links);
         }
@@ -351,6 +355,12 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
         part->unknown_messages++;
         return true;
     }
+}
+
+/* Appends the cluster's users for a clone. */
+static void link_brief(void *context, struct buffer *out) {
+    const struct cluster_member *part = context;
+    member_briefing_write(part->member, out);
 }
 
 static void publications_step(const struct cluster_member *part) {
@@ -812,7 +822,8 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
                    .dialed = link_dialed,
                    .up = link_up,
                    .down = link_down,
-                   .receive = link_receive},
+                   .receive = link_receive,
+                   .brief = link_brief},
         .settings = &settings->links,
     });
     part->address_checks = address_checks_new(seat->loop, part->links);

@@ -20,10 +20,6 @@ const struct overrides *server_overrides_active(const struct server *server) {
                                                      : server_overrides_stored(server);
 }
 
-bool server_overrides_are_stale(const struct server *server) {
-    return server->seat != NULL && server->seat->overrides.shown.freshness == OVERRIDES_MISSING;
-}
-
 const struct option *server_overrides_option(const struct server *server, struct span name) {
     const struct option *row =
         command_reach_overrides_option(name) ? config_row(server->config, name) : NULL;
@@ -126,7 +122,7 @@ static void apply(struct server *server, const struct overrides_view *before) {
         return;
     }
     if (before->set.count != 0 || server_overrides_active(server)->count != 0) {
-        user_overrides_apply(server, before);
+        user_overrides_apply(server, &before->set);
         apply_options(server, &before->set);
         cluster_profile_changed(server);
     }

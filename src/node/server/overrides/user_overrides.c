@@ -37,7 +37,6 @@ struct update {
     struct server *server;
     struct users *users;
     struct users *hidden;
-    bool ignores_stored;  /* users that only the overrides define cannot log in */
     struct users removed; /* freed only after their connections have been closed */
 };
 
@@ -83,9 +82,7 @@ static void override_user(struct update *update, const struct override *item, bo
         users_put(hidden, user_copy(own));
         mutex_unlock(&update->server->users_mutex);
     }
-    const bool is_ignored = own == NULL && update->ignores_stored;
-    replace_user(update, item->name,
-                 is_ignored ? NULL : user_overrides_parse(update->server, item));
+    replace_user(update, item->name, user_overrides_parse(update->server, item));
 }
 
 /* Restores the node's own definition after a reset, or deletes the user if there is none. */
@@ -103,25 +100,8 @@ static void restore_user(struct update *update, struct span name) {
     replace_user(update, name, own);
 }
 
-/* Whether an override has turned the default user off. A fenced node then keeps the users that
- * only the overrides define, so that the administrator is not locked out. */
-static bool disables_default(const struct server *server) {
-    const struct override *item =
-        overrides_find(server_overrides_active(server), OVERRIDE_USER, span_of_string("default"));
-    struct user *user = item == NULL ? NULL : user_overrides_parse(server, item);
-    if (user == NULL) {
-        return false;
-    }
-    const bool is_enabled = user->is_enabled;
-    user_free(user);
-    return !is_enabled;
-}
-
-/* Applies the differences between an earlier view and the active overrides. */
-static void apply_differences(struct update *update, const struct overrides_view *earlier) {
-    const struct overrides *before = &earlier->set;
-    const bool is_stale = server_overrides_are_stale(update->server);
-    update->ignores_stored = is_stale && !disables_default(update->server);
+/* Applies the differences between BEFORE and the active overrides. */
+static void apply_differences(struct update *update, const struct overrides *before) {
     const struct overrides *now = server_overrides_active(update->server);
     for (size_t i = 0; i < before->count && before->items[i].subject == OVERRIDE_USER; i++) {
         if (overrides_find(now, OVERRIDE_USER, before->items[i].name) == NULL) {
@@ -130,14 +110,13 @@ static void apply_differences(struct update *update, const struct overrides_view
     }
     for (size_t i = 0; i < now->count && now->items[i].subject == OVERRIDE_USER; i++) {
         const struct override *old = overrides_find(before, OVERRIDE_USER, now->items[i].name);
-        if (!override_equal(old, &now->items[i]) || is_stale ||
-            earlier->freshness == OVERRIDES_MISSING) {
+        if (!override_equal(old, &now->items[i])) {
             override_user(update, &now->items[i], old == NULL);
         }
     }
 }
 
-void user_overrides_apply(struct server *server, const struct overrides_view *before) {
+void user_overrides_apply(struct server *server, const struct overrides *before) {
     struct update update = {.server = server,
                             .users = &node_state_writable(&server->node)->users,
                             .hidden = &server->hidden_users};
@@ -149,7 +128,7 @@ void user_overrides_apply(struct server *server, const struct overrides_view *be
 void user_overrides_overlay(struct server *server, struct users *fresh) {
     struct users hidden = {.count = 0};
     struct update update = {.server = server, .users = fresh, .hidden = &hidden};
-    apply_differences(&update, &(struct overrides_view){.serial = 0});
+    apply_differences(&update, &(struct overrides){.count = 0});
     mutex_lock(&server->users_mutex);
     users_free(&server->hidden_users);
     server->hidden_users = hidden;

@@ -4,9 +4,6 @@
  * server.hidden_users has the node's own definition, if there is one. ACL SAVE and CONFIG REWRITE
  * write that definition, and resetting the override restores it.
  *
- * On a fenced node, an override normally defines no user. It still applies to a user that the node
- * defines itself, whose own definition may have a revoked password or none.
- *
  * Thread: as for server_overrides.h. Both tables change only with server.users_mutex held.
  */
 #ifndef TARN_SERVER_USER_OVERRIDES_H
@@ -21,7 +18,7 @@ void user_overrides_describe(const struct user *user, struct buffer *rules);
 struct user *user_overrides_parse(const struct server *server, const struct override *item);
 
 /* Applies the user overrides that differ from BEFORE, and closes the affected connections. */
-void user_overrides_apply(struct server *server, const struct overrides_view *before);
+void user_overrides_apply(struct server *server, const struct overrides *before);
 /* Applies all active overrides to FRESH, which was just read from the node's files. */
 void user_overrides_overlay(struct server *server, struct users *fresh);
 

@@ -62,7 +62,7 @@ enum bus_kind {
     BUS_FORWARDING = 5,         /* a message of reachability.h; earlier versions skip it */
     BUS_PUBLICATION_NUMBER = 6, /* bus_order.h; earlier versions skip it */
     BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h; needs FEATURES_SHARDING */
-    BUS_DUPLICATE = 8, /* flags 1 of identity/duplicate.h; then the sender closes the link */
+    BUS_DUPLICATE = 8, /* flags 1 of duplicate.h, member_briefing.h; the receiver disconnects */
     BUS_ADDRESS = 9,   /* the two texts of an address_correction; earlier versions skip it */
 };
 

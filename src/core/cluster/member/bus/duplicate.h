@@ -1,5 +1,5 @@
 /* Two processes with one node ID, after a running node's disk was cloned. A node that is linked
- * with one of them keeps that link. It answers the other with BUS_DUPLICATE, and disconnects it.
+ * with one of them keeps that link. It answers the other with BUS_DUPLICATE, which ends its link.
  *
  * A restarted node looks the same until its old link has ended. So the first notices only keep a
  * process from serving while no member accepts it. A notice is certain once the linked process has

@@ -175,10 +175,7 @@ static void put_content(struct buffer *out, const struct member_message *message
         fields_put_text(out, message->make_way.error);
         break;
     case MEMBER_STRANGER:
-        fields_put_u64(out, message->stranger.map_index);
-        if (message->stranger.overrides.length > 0) {
-            fields_put_span(out, message->stranger.overrides);
-        }
+        fields_put_u64(out, message->map_index);
         break;
     case MEMBER_CENSUS:
         fields_put_u64(out, message->census_index);
@@ -397,11 +394,7 @@ static void take_content(struct fields *fields, unsigned version, struct member_
         fields_take_text(fields, message->make_way.error, sizeof(message->make_way.error));
         break;
     case MEMBER_STRANGER:
-        message->stranger.map_index = fields_take_u64(fields);
-        if (fields->rest.length > 0) {
-            message->stranger.overrides = fields_take_span(fields);
-            fields->is_bad |= message->stranger.overrides.length == 0;
-        }
+        message->map_index = fields_take_u64(fields);
         break;
     case MEMBER_CENSUS:
         message->census_index = fields_take_u64(fields);

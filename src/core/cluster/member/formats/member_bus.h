@@ -32,8 +32,7 @@
  *   10    hand over      shard's epoch 8
  *   11    hand over      shard's epoch 8, error
  *         answer
- *   12    stranger       index of the map 8: the receiver is not in it. For a receiver that knows
- *                        FEATURES_AGING, overrides_write() (length 4 before it)
+ *   12    stranger       index of the map 8: the receiver is not in it
  *   13    census         index of the map 8, a list (length 4 before it) of: position 8, flags 1;
  *                        in version 2, a list (length 4 before it) of watermarks
  *   18    balance        the balancer's report (length 4 before it): balance/balance_bus.h
@@ -242,11 +241,6 @@ struct member_peering {
     bool rejects_site; /* in a status: those two fields of the query do not fit the topology */
 };
 
-struct member_stranger {
-    uint64_t map_index;
-    struct span overrides; /* encoded, or empty */
-};
-
 struct member_message {
     enum member_message_kind kind;
     struct raft_id group;
@@ -261,7 +255,7 @@ struct member_message {
         struct member_addresses addresses;
         struct member_relay relay;
         struct member_peering peering;
-        struct member_stranger stranger;
+        uint64_t map_index; /* STRANGER */
     };
     uint64_t census_index;
     struct span census_watermarks; /* one for each node of the topology, or none */

@@ -78,9 +78,9 @@ const char *overrides_apply(struct overrides *overrides, struct span changes);
 /* Adds the items of OTHER. If both have a name, a deletion wins, and otherwise the own item stays.
  * Returns false and changes nothing if the result would be too large. */
 bool overrides_merge(struct overrides *overrides, const struct overrides *other);
-/* Adds a deletion for each user that only OTHER has, as far as they fit. The default user cannot be
- * deleted, so its item is copied. */
-void overrides_keep_hiding(struct overrides *overrides, const struct overrides *other);
+/* Adds a deletion of OLD's user if the set lacks that name, and the deletion fits. The default user
+ * cannot be deleted, so it gets no rules instead, which disables it. */
+void overrides_keep_hiding(struct overrides *overrides, const struct override *old);
 
 /* Appends the encoded set. */
 void overrides_write(const struct overrides *overrides, struct buffer *out);

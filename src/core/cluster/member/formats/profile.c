@@ -105,6 +105,11 @@ struct profile *profile_new(const struct users *users, struct span key) {
     return profile;
 }
 
+bool profile_has_user(const struct profile *profile, struct span name) {
+    const uint64_t hash = hash_of(name, 0);
+    return bsearch(&hash, profile->names, profile->name_count, sizeof(hash), compare_names) != NULL;
+}
+
 bool profile_equal(const struct profile *profile, const struct profile *other) {
     return profile->name_count == other->name_count &&
            memcmp(profile, other, size_for(profile->name_count)) == 0;

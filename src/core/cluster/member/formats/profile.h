@@ -47,6 +47,8 @@ void profile_write(const struct profile *profile, struct buffer *out);
 /* Returns NULL if the bytes are no profile. */
 struct profile *profile_read(struct span bytes);
 bool profile_equal(const struct profile *profile, const struct profile *other);
+/* Whether the node has an enabled user with this name. */
+bool profile_has_user(const struct profile *profile, struct span name);
 
 struct profile_verdict {
     bool has_other_users;   /* than most nodes; also if lacks_user */

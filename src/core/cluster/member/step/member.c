@@ -113,6 +113,7 @@ void member_settle(struct member *member) {
             member_voters_lead(member);
         }
         member_features_settle(member);
+        member_briefing_settle(member, member_is_stranger(member));
         member_overrides_settle(member);
         is_moving |= member_deletions_settle(member);
         is_moving |= member_proposals_settle(member);

@@ -1,12 +1,14 @@
 /* The cluster's overrides in simulated clusters: single scenarios, and a property under faults. */
 #include "core/cluster/member/decisions/config/member_overrides.h"
 
+#include "core/access/users.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_deletions.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 
 #include <stdio.h>
+#include <sys/uio.h>
 
 #define SEEDS 6
 #define ROUNDS 20
@@ -548,6 +550,130 @@ START_TEST(no_fault_purges_a_deletion_without_every_member) {
 }
 END_TEST
 
+/* ---- briefings ---- */
+
+/* Removes the last node, which is down, from the cluster. */
+static void remove_last(void) {
+    struct map_change change = {.kind = MAP_NODE_REMOVE};
+    memcpy(change.node, at(world->count - 1)->id.bytes, MAP_ID_BYTES);
+    world_propose(at(0), &change, 1, TICKET);
+    ck_assert_str_eq(await(), "");
+    pass_ms(500);
+}
+
+/* Cuts or restores the connection between two nodes. */
+static void set_cut(size_t one, size_t other, bool is_cut) {
+    world->network.is_cut[one][other] = is_cut;
+    world->network.is_cut[other][one] = is_cut;
+}
+
+/* Runs for longer than any wait for a briefing. The node must never check a login without the
+ * deletion of user "a". */
+static void expect_deletion_before_logins(const struct node *node) {
+    for (int i = 0; i < 2 * BRIEFING_WAIT_MS / WORLD_TURN_MS; i++) {
+        turn(world->count);
+        ck_assert(member_overrides(node->member)->freshness == OVERRIDES_UNCONFIRMED ||
+                  has(node, OVERRIDE_DELETE, "a"));
+    }
+    ck_assert_int_ne(member_overrides(node->member)->freshness, OVERRIDES_UNCONFIRMED);
+}
+
+START_TEST(a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answers_first) {
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        const bool lags = seed % 2 == 0;
+        start_nodes(seed, 4);
+        restart_as(at(2), lags ? FEATURES_KNOWN : FEATURES_SITES);
+        form();
+        commit(at(0), OVERRIDE_SET, "a");
+        world_stop(at(3), false);
+        remove_last();
+        for (size_t i = 0; i < 2; i++) {
+            set_cut(i, 2, lags);
+            set_cut(i, 3, true);
+        }
+        pass_ms(3000);
+        commit(at(0), OVERRIDE_DELETE, "a");
+        world_start(at(3));
+        pass_ms(1000);
+        set_cut(0, 3, false);
+        set_cut(1, 3, false);
+        expect_deletion_before_logins(at(3));
+        restart_as(at(3), FEATURES_KNOWN);
+        ck_assert(nodes_of(at(3)) == 1 && has(at(3), OVERRIDE_DELETE, "a"));
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_removed_node_hides_only_the_reset_users_that_the_members_lack) {
+    static const char *const names[] = {"default", "gone"};
+    start_nodes(2, 4);
+    form();
+    struct users users;
+    users_init(&users);
+    for (size_t i = 0; i < 3; i++) {
+        member_set_profile(at(i)->member, profile_new(&users, span_of_string("")));
+        commit(at(0), OVERRIDE_SET, names[i % 2]);
+    }
+    users_free(&users);
+    world_stop(at(3), false);
+    remove_last();
+    commit(at(0), OVERRIDE_RESET, "default");
+    commit(at(0), OVERRIDE_RESET, "gone");
+    world_start(at(3));
+    AWAIT(nodes_of(at(3)) == 1);
+    ck_assert(user_at(at(3), "default") == NULL && has(at(3), OVERRIDE_DELETE, "gone"));
+    end();
+}
+END_TEST
+
+/* Replaces the disk of a stopped node with a copy of another node's cluster files. */
+static void copy_disk(const struct node *source, struct node *target) {
+    static const char *const names[] = {MEMBER_FILE_NAME, RAFT_STORE_NAME};
+    world_wipe(target);
+    target->has_own_history = true;
+    for (size_t i = 0; i < UNIT_COUNT(names); i++) {
+        int error = 0;
+        struct buffer bytes = BUFFER_EMPTY;
+        struct disk_file *file = source->disk.open(source->disk.context, names[i], false, &error);
+        const size_t size = (size_t)source->disk.size(file);
+        source->disk.read(file, buffer_reserve(&bytes, size), size, 0);
+        source->disk.close(file);
+        file = target->disk.open(target->disk.context, names[i], true, &error);
+        target->disk.write(file, &(struct iovec){bytes.bytes, size}, 1, 0);
+        target->disk.close(file);
+        buffer_free(&bytes);
+    }
+}
+
+START_TEST(a_cloned_or_restored_node_checks_logins_against_the_current_users) {
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        start_nodes(seed, 3);
+        world_stop(at(2), false);
+        world->count = 2;
+        meet_all();
+        ck_assert_str_eq(give_slot(at(0), 0), "");
+        pass_ms(1000);
+        struct node *voter = world_leader(world);
+        commit(voter, OVERRIDE_SET, "a");
+        copy_disk(voter, at(2));
+        commit(voter, OVERRIDE_DELETE, "a");
+        commit(voter, OVERRIDE_SET, "admin");
+        struct node *fenced = seed % 2 == 0 ? voter : at(2);
+        if (fenced == voter) {
+            world_stop(voter, false);
+            copy_disk(at(2), voter);
+        } else {
+            world->count = 3;
+        }
+        world_start(fenced);
+        expect_deletion_before_logins(fenced);
+        ck_assert(!is_usable(fenced) && has(fenced, OVERRIDE_SET, "admin"));
+        end();
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_change_is_answered_once_every_running_node_has_applied_it,
@@ -565,6 +691,9 @@ int main(void) {
         an_answer_counts_only_for_its_own_round,
         a_node_that_joins_before_the_purge_is_asked_too,
         no_fault_purges_a_deletion_without_every_member,
+        a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answers_first,
+        a_removed_node_hides_only_the_reset_users_that_the_members_lack,
+        a_cloned_or_restored_node_checks_logins_against_the_current_users,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));
 }

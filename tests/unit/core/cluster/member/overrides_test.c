@@ -85,7 +85,9 @@ START_TEST(users_that_an_older_set_hid_stay_hidden) {
     APPLY(&newer, change(OVERRIDE_SET, "again", 0));
     APPLY(&older, change(OVERRIDE_DELETE, "again", 0), change(OVERRIDE_DELETE, "purged", 0),
           change(OVERRIDE_SET, "gone", 0), change(OVERRIDE_SET, "default", 0));
-    overrides_keep_hiding(&newer, &older);
+    for (size_t i = 0; i < older.count; i++) {
+        overrides_keep_hiding(&newer, &older.items[i]);
+    }
     ck_assert_uint_eq(newer.count, 4);
     ck_assert_int_eq(user(&newer, "default")->action, OVERRIDE_SET);
     ck_assert_int_eq(user(&newer, "gone")->action, OVERRIDE_DELETE);

@@ -53,24 +53,15 @@ static bool is_confirmed(const struct member *member) {
     return raft_id_equal(&member->overrides->confirmed_group, &member->file.group);
 }
 
-void member_overrides_catch_up(struct member *member, struct span encoded) {
+void member_overrides_adopt(struct member *member, const struct overrides *set) {
     struct overrides_view *view = &member->overrides->view;
-    struct fields fields = {.rest = encoded};
-    struct overrides newer = {.count = 0};
-    overrides_take(&fields, &newer);
-    if (!fields_end(&fields) || newer.version <= view->set.version) {
-        overrides_free(&newer);
-        return;
-    }
-    /* Hide users whose overrides are gone, because this node's files may have revoked logins. */
-    overrides_keep_hiding(&newer, &view->set);
     overrides_free(&view->set);
-    view->set = newer;
+    view->set = overrides_copy(set);
     view->serial++;
+    member_overrides_doubt(member);
 }
 
-/* Whether the cluster has overrides, or may have acquired some while this node was down. */
-static bool expects_overrides(const struct member *member) {
+bool member_overrides_are_expected(const struct member *member) {
     return member->plan.shares_config || member->state.overrides.version != 0 ||
            member->overrides->view.set.version != 0;
 }
@@ -116,14 +107,14 @@ static void update_freshness(struct member *member) {
         own->joined_ms = member->now_ms;
     }
     enum overrides_freshness freshness = OVERRIDES_UNCONFIRMED;
-    if (expects_overrides(member) && member_distrusts_users(member)) {
-        freshness = OVERRIDES_MISSING;
-    } else if (own->view.freshness == OVERRIDES_USABLE || !expects_overrides(member) ||
+    if (member_overrides_are_expected(member) && member_distrusts_users(member)) {
+        freshness = member_briefing_is_awaited(member) ? OVERRIDES_UNCONFIRMED : OVERRIDES_MISSING;
+    } else if (own->view.freshness == OVERRIDES_USABLE || !member_overrides_are_expected(member) ||
                is_confirmed(member)) {
         freshness = OVERRIDES_USABLE;
     } else if (!has_joined(member)) {
         freshness = OVERRIDES_MISSING;
-    } else if (is_confirmation_overdue(member)) {
+    } else if (is_confirmation_overdue(member) && !member_briefing_is_awaited(member)) {
         freshness = OVERRIDES_USABLE;
         member_say(member, MEMBER_WARNING,
                    "No leader has confirmed the cluster's users and options. This node uses its "
@@ -135,15 +126,23 @@ static void update_freshness(struct member *member) {
 
 /* ---- acknowledgments ---- */
 
-/* Sends a MEMBER_OVERRIDES message. */
-static void send_version(struct member *member, const struct member_node *node, bool is_question,
-                         uint64_t version) {
+void member_overrides_send(struct member *member, const struct member_node *node,
+                           enum overrides_step step, struct span body) {
     struct buffer bytes = BUFFER_EMPTY;
-    fields_put_u8(&bytes, is_question);
-    fields_put_u64(&bytes, version);
+    fields_put_u8(&bytes, step);
+    buffer_append_span(&bytes, body);
     member_send(member, &node->id,
                 &(struct member_message){.kind = MEMBER_OVERRIDES, .bytes = buffer_span(&bytes)});
     buffer_free(&bytes);
+}
+
+/* Sends a question or an answer. */
+static void send_version(struct member *member, const struct member_node *node, bool is_question,
+                         uint64_t version) {
+    char body[sizeof(version)];
+    bytes_store_u64(body, version);
+    member_overrides_send(member, node, is_question ? OVERRIDES_QUESTION : OVERRIDES_ANSWER,
+                          span_of(body, sizeof(body)));
 }
 
 /* Answers the node's pending question if this node has applied that version. */
@@ -157,13 +156,18 @@ static void acknowledge(struct member *member, struct member_node *node) {
 
 void member_overrides_received(struct member *member, struct member_node *node, struct span bytes) {
     struct fields fields = {.rest = bytes};
-    const bool is_question = fields_take_u8(&fields) != 0;
+    const unsigned step = fields_take_u8(&fields);
+    const struct span body = fields.rest;
     const uint64_t version = fields_take_u64(&fields);
-    if (!fields.is_bad && is_question) {
+    if (step == OVERRIDES_QUESTION && !fields.is_bad) {
         node->config->overrides_awaited = version;
         acknowledge(member, node);
-    } else if (!fields.is_bad) {
+    } else if (step == OVERRIDES_ANSWER && !fields.is_bad) {
         node->config->overrides_applied = version;
+    } else if (step == OVERRIDES_BRIEFING_REQUEST) {
+        member_briefing_requested(member, node, body);
+    } else if (step == OVERRIDES_BRIEFING) {
+        member_briefing_received(member, node, body);
     }
 }
 
@@ -339,7 +343,7 @@ void member_overrides_change_begin(struct member *member, uint64_t ticket, struc
 }
 
 void member_overrides_settle(struct member *member) {
-    if (expects_overrides(member) && has_joined(member)) {
+    if (member_overrides_are_expected(member) && has_joined(member)) {
         request_confirmation(member);
         update_view(member);
         /* Enabling the level needs word from every node, so it must not wait until one is down. A

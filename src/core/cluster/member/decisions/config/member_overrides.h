@@ -5,6 +5,8 @@
  *   MISSING -> UNCONFIRMED   the node has joined its cluster
  *   UNCONFIRMED -> USABLE    a Raft read has completed, or no leader has answered in time
  *   any -> MISSING           the node is fenced, because a disk was restored or cloned
+ * A node that awaits a briefing (member_briefing.h) is UNCONFIRMED, unless it was USABLE and is not
+ * fenced.
  *
  * A change
  *   wait for a leader and the feature level -> commit -> wait until the nodes report it as applied
@@ -12,12 +14,13 @@
  *
  * Invariants
  *  1. The overrides in use never go back to an older version, unless a leader has confirmed them.
- *     That happens only after CLUSTER OVERRIDE.
+ *     That happens only after the node has left a Raft history, where a briefing also suffices.
  *  2. When a change succeeds, every node has applied it, except nodes that are down or that did not
  *     respond within the node timeout.
  *
- * MEMBER_OVERRIDES on the bus: is a question (1), version (8). The receiver of a question answers
- * once it has applied that version. Only clusters at FEATURES_OVERRIDES send this message.
+ * MEMBER_OVERRIDES on the bus: enum overrides_step (1), and a body. That of a question or an answer
+ * is a version (8). The receiver of a question answers once it has applied that version. Only
+ * clusters at FEATURES_OVERRIDES send these two steps. The others need FEATURES_AGING.
  *
  * Thread: the member's.
  */
@@ -25,6 +28,7 @@
 #define TARN_MEMBER_MEMBER_OVERRIDES_H
 
 #include "core/cluster/member/common/member_wish.h"
+#include "core/cluster/member/decisions/config/member_briefing.h"
 #include "core/cluster/member/formats/overrides.h"
 
 struct member_node;
@@ -47,6 +51,14 @@ const struct overrides_view *member_overrides(const struct member *member);
 
 /* ---- for the other parts of the member ---- */
 
+/* These values are permanent. */
+enum overrides_step {
+    OVERRIDES_ANSWER = 0,
+    OVERRIDES_QUESTION = 1,
+    OVERRIDES_BRIEFING_REQUEST = 2,
+    OVERRIDES_BRIEFING = 3,
+};
+
 struct member_overrides {
     struct overrides_view view;
     struct raft_id view_group;      /* the last confirmed group whose overrides the view took */
@@ -60,11 +72,13 @@ struct member_overrides {
     uint64_t tried_version; /* the last version into which it did not fit */
     uint64_t committed;     /* the version that the nodes must apply */
     uint64_t ask_due_ms;
+    struct briefing_state briefing;
 };
 
 struct config_peer {
     uint64_t overrides_applied; /* the version that the node has reported */
     uint64_t overrides_awaited; /* it waits for this node to apply that version; 0: it does not */
+    struct briefing_peer briefing;
 };
 
 /* The id of the Raft read that confirms a node's overrides. */
@@ -74,9 +88,13 @@ struct config_peer {
 void member_overrides_confirmed(struct member *member);
 /* Has the next leader confirm the overrides again, even if its version of them is lower. */
 void member_overrides_doubt(struct member *member);
-/* Takes the encoded overrides of the cluster that has removed this node, if they are newer. Logins
- * that were revoked while the node was down then stop working. */
-void member_overrides_catch_up(struct member *member, struct span encoded);
+/* Uses a copy of SET until the Raft log has newer or confirmed overrides. */
+void member_overrides_adopt(struct member *member, const struct overrides *set);
+/* Whether the cluster has overrides, or may have acquired some while this node was down. */
+bool member_overrides_are_expected(const struct member *member);
+/* Sends a MEMBER_OVERRIDES message. */
+void member_overrides_send(struct member *member, const struct member_node *node,
+                           enum overrides_step step, struct span body);
 /* Whether the node has put this version of its group's overrides, or a later one, into effect. */
 bool member_overrides_has_applied(struct member *member, uint64_t version);
 /* Takes a MEMBER_OVERRIDES message. */

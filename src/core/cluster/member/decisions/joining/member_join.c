@@ -162,19 +162,13 @@ static void hello_received(struct member *member, struct member_node *node,
     }
 }
 
-/* Tells a node of this group that the topology lacks it, and which overrides it has missed. */
+/* Tells a node of this group that the topology lacks it. */
 static void tell_stranger(struct member *member, struct member_node *node) {
     const struct map *map = member->state.map;
     if (map != NULL && raft_id_equal(&node->group, &member->file.group) &&
         map_find(map, node->id.bytes) == MAP_NOBODY && may_tell(member, node)) {
-        struct buffer overrides = BUFFER_EMPTY;
-        if (node->has_current_features && node->features.known >= FEATURES_AGING) {
-            overrides_write(&member->state.overrides, &overrides);
-        }
         member_send(member, &node->id,
-                    &(struct member_message){.kind = MEMBER_STRANGER,
-                                             .stranger = {map->index, buffer_span(&overrides)}});
-        buffer_free(&overrides);
+                    &(struct member_message){.kind = MEMBER_STRANGER, .map_index = map->index});
     }
 }
 
@@ -201,18 +195,38 @@ static void leave_group(struct member *member, const char *what) {
     member->joining->reset.is_done = true;
 }
 
-/* Leaves the group if a newer topology lacks this node. */
-static void stranger_received(struct member *member, const struct member_stranger *stranger) {
-    const uint64_t map_index = stranger->map_index;
+/* Whether a topology with this index, which lacks this node, shows that the node was removed. */
+static bool shows_removal(const struct member *member, uint64_t map_index) {
     const struct map *map = member->state.map;
-    if (map == NULL || member->next.phase != 0) {
-        return;
+    if (map_index == 0 || map == NULL || member->next.phase != 0) {
+        return false;
     }
-    bool is_in_map = member_me(member) != MAP_NOBODY;
-    if (is_in_map ? map_index > map->index
-                  : !member->joining->has_gone_over && map_index >= map->index) {
-        member_overrides_catch_up(member, stranger->overrides);
+    return member_me(member) != MAP_NOBODY
+               ? map_index > map->index
+               : !member->joining->has_gone_over && map_index >= map->index;
+}
+
+bool member_is_stranger(const struct member *member) {
+    return shows_removal(member, member->joining->stranger_index);
+}
+
+/* Leaves the group that has removed this node, once the node has the group's current users. */
+static void settle_stranger(struct member *member) {
+    if (member_is_stranger(member) &&
+        (member->joining->reset.is_active || !member_briefing_is_awaited(member))) {
+        if (!member->joining->reset.is_active) {
+            member_briefing_warn_if_missed(member);
+        }
         leave_group(member, "This node was removed from the cluster (CLUSTER FORGET).");
+    }
+}
+
+/* Begins to leave the group if a newer topology lacks this node. */
+static void stranger_received(struct member *member, uint64_t map_index) {
+    if (shows_removal(member, map_index)) {
+        member->joining->stranger_index = map_index;
+        member_briefing_settle(member, true);
+        settle_stranger(member);
     }
 }
 
@@ -780,7 +794,7 @@ void member_join_received(struct member *member, struct member_node *node,
         member_peers_received(member, node, message);
         break;
     case MEMBER_STRANGER:
-        stranger_received(member, &message->stranger);
+        stranger_received(member, message->map_index);
         break;
     default:
         break;
@@ -795,6 +809,7 @@ bool member_join_settle(struct member *member) {
     if (member->state.merge.number != 0) {
         member->joining->merge_group = member->state.merge.group;
     }
+    settle_stranger(member);
     bool is_in_map = member_me(member) != MAP_NOBODY;
     if (member->state.map != NULL && member->joining->was_in_map && !is_in_map &&
         member->next.phase == 0) {
@@ -827,6 +842,7 @@ void member_join_link_up(struct member_node *node) {
 void member_join_forget(struct member *member) {
     member->joining->has_gone_over = member->file.phase == MEMBER_JOINS;
     member->joining->was_in_map = false;
+    member->joining->stranger_index = 0;
     member->joining->ask_count = 0;
     member->joining->is_ending_merge = false;
 }

@@ -26,7 +26,8 @@ struct member_ask {
 
 struct joining_state {
     bool was_in_map;
-    bool has_gone_over; /* by joining, in this process, and is not in the map yet */
+    bool has_gone_over;      /* by joining, in this process, and is not in the map yet */
+    uint64_t stranger_index; /* of a topology that lacks this node, or 0 */
     struct member_meet *meets;
     size_t meet_count;
     struct member_ask asks[MEMBER_ASKS_MAX];
@@ -83,6 +84,8 @@ void member_join_applied(struct member *member, const struct member_entry *entry
                          enum member_outcome outcome, const char *error);
 bool member_join_settle(struct member *member);
 void member_meets_free(struct member *member);
+/* Whether this node has been told of its removal, but has not left the group yet. */
+bool member_is_stranger(const struct member *member);
 /* Starts member_meet(). */
 void member_meet_begin(struct member *member, uint64_t ticket,
                        const struct member_meeting *meeting);

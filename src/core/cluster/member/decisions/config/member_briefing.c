@@ -1,0 +1,174 @@
+#include "core/cluster/member/decisions/config/member_briefing.h"
+#include "base/memory.h"
+#include "core/cluster/member/bus/member_links.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
+#include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/store/features.h"
+
+/* The pause between two requests to one node. */
+#define ASK_MS 500
+
+_Static_assert(OVERRIDES_BYTES_MAX + (PROFILE_USERS_MAX + PROFILE_DIGESTS) * sizeof(uint64_t) +
+                       128 <=
+                   MEMBER_MESSAGE_BYTES_MAX,
+               "a briefing and its headers fit into a message");
+
+/* ---- the sender ---- */
+
+void member_briefing_write(const struct member *member, struct buffer *out) {
+    if (member_me(member) == MAP_NOBODY || member->next.phase != 0 ||
+        member_distrusts_users(member) || member->overrides->briefing.deadline_ms != 0) {
+        return;
+    }
+    fields_put_id(out, &member->file.group);
+    fields_put_u8(out, member->leads_since_ms != 0);
+    overrides_write(&member->state.overrides, out);
+    if (member_self(member)->profile != NULL) {
+        profile_write(member_self(member)->profile, out);
+    }
+}
+
+void member_briefing_requested(struct member *member, const struct member_node *node,
+                               struct span body) {
+    struct fields fields = {.rest = body};
+    struct buffer briefing = BUFFER_EMPTY;
+    if (fields_take_u64(&fields) <= member->state.overrides.version && !fields.is_bad) {
+        member_briefing_write(member, &briefing);
+    }
+    if (briefing.length != 0) {
+        member_overrides_send(member, node, OVERRIDES_BRIEFING, buffer_span(&briefing));
+    }
+    buffer_free(&briefing);
+}
+
+/* ---- the receiver ---- */
+
+/* Whether this node has given up its Raft history, and is still fenced for that. */
+static bool is_outdated(const struct member *member) {
+    return member->file.outdated_index != 0 || member->next.outdated_index != 0;
+}
+
+/* Implements invariant 3. If the sender's users are unknown, only earlier deletions stay. */
+static void keep_hidden(struct overrides *newer, const struct overrides *older,
+                        struct span encoded_profile) {
+    struct profile *profile = profile_read(encoded_profile);
+    const bool knows_users = profile != NULL && profile->digests[PROFILE_RULES] != 0;
+    for (size_t i = 0; i < older->count && older->items[i].subject == OVERRIDE_USER; i++) {
+        const struct override *item = &older->items[i];
+        if (knows_users ? !profile_has_user(profile, item->name)
+                        : item->action == OVERRIDE_DELETE) {
+            overrides_keep_hiding(newer, item);
+        }
+    }
+    memory_free(profile);
+}
+
+void member_briefing_take(struct member *member, struct span bytes) {
+    struct briefing_state *own = &member->overrides->briefing;
+    const struct overrides *used = &member_overrides(member)->set;
+    struct fields fields = {.rest = bytes};
+    struct overrides told = {.count = 0};
+    const struct raft_id group = fields_take_id(&fields);
+    const bool is_from_leader = fields_take_u8(&fields) != 0;
+    overrides_take(&fields, &told);
+    if (!fields.is_bad && raft_id_equal(&group, &member->file.group)) {
+        /* The versions of two histories cannot be compared. */
+        if (told.version > used->version || (is_outdated(member) && !own->has_answer)) {
+            keep_hidden(&told, used, fields.rest);
+            member_overrides_adopt(member, &told);
+        }
+        own->has_answer = true;
+        own->has_leader_answer |= is_from_leader;
+    }
+    overrides_free(&told);
+}
+
+void member_briefing_received(struct member *member, struct member_node *node, struct span body) {
+    if (member->overrides->briefing.deadline_ms != 0) {
+        node->config->briefing.has_answered = true;
+        member_briefing_take(member, body);
+    }
+}
+
+/* Whether the cluster may have overrides, as far as this node or the hellos of others show. */
+static bool may_have_overrides(const struct member *member) {
+    bool may = member_overrides_are_expected(member);
+    for (size_t i = 1; i < member->node_count; i++) {
+        may |= member->nodes[i].features.used >= FEATURES_OVERRIDES;
+    }
+    return may;
+}
+
+/* Sends a request to the node if one is due, and the node's version can answer it. */
+static void ask(struct member *member, struct member_node *node) {
+    struct briefing_peer *peer = &node->config->briefing;
+    if (member_reaches(node) && node->has_current_features && !node->has_diverged &&
+        node->features.known >= FEATURES_AGING && member->now_ms >= peer->ask_due_ms) {
+        char wanted[sizeof(uint64_t)];
+        bytes_store_u64(wanted, peer->has_answered ? member_overrides(member)->set.version + 1 : 0);
+        peer->ask_due_ms = member->now_ms + ASK_MS;
+        member_overrides_send(member, node, OVERRIDES_BRIEFING_REQUEST,
+                              span_of(wanted, sizeof(wanted)));
+    }
+}
+
+void member_briefing_settle(struct member *member, bool is_removed) {
+    struct briefing_state *own = &member->overrides->briefing;
+    if (!(is_removed || is_outdated(member)) || member->plan.features < FEATURES_AGING ||
+        !may_have_overrides(member)) {
+        *own = (struct briefing_state){.deadline_ms = 0};
+        return;
+    }
+    if (own->deadline_ms == 0) {
+        *own = (struct briefing_state){.deadline_ms = member->now_ms + BRIEFING_WAIT_MS};
+        for (size_t i = 1; i < member->node_count; i++) {
+            member->nodes[i].config->briefing = (struct briefing_peer){.ask_due_ms = 0};
+        }
+    }
+    for (size_t i = 1; i < member->node_count; i++) {
+        ask(member, &member->nodes[i]);
+    }
+}
+
+/* Whether a node of the last known topology has not answered yet, but still may. */
+static bool may_get_answer(const struct member *member) {
+    const struct map *map = member->map;
+    if (map == NULL || map->nodes_count == 1) {
+        return !member->overrides->briefing.has_answer;
+    }
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        struct raft_id id;
+        memcpy(id.bytes, map->nodes[i].id, RAFT_ID_BYTES);
+        const struct member_node *node = member_node_find(member, &id);
+        if (node == NULL ||
+            (node != member_self(member) && !node->is_dead &&
+             !node->config->briefing.has_answered &&
+             !(node->has_current_features && node->features.known < FEATURES_AGING))) {
+            return true;
+        }
+    }
+    /* Nodes that have joined later may have been asked, too. */
+    for (size_t i = 1; i < member->node_count; i++) {
+        const struct briefing_peer *peer = &member->nodes[i].config->briefing;
+        if (peer->ask_due_ms != 0 && !peer->has_answered) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool member_briefing_is_awaited(const struct member *member) {
+    const struct briefing_state *own = &member->overrides->briefing;
+    return member->now_ms < own->deadline_ms && !own->has_leader_answer && may_get_answer(member);
+}
+
+void member_briefing_warn_if_missed(struct member *member) {
+    const struct briefing_state *own = &member->overrides->briefing;
+    if (own->deadline_ms != 0 && !own->has_answer) {
+        member_say(member, MEMBER_WARNING,
+                   "No member has sent the cluster's current users, which needs version 0.4.0. "
+                   "Logins that were revoked while this node was down still work here. Stop this "
+                   "node, or repeat those changes on it.");
+    }
+}
