@@ -72,8 +72,8 @@ static int append_login(const struct migrate_plan *plan, bool selects, struct bu
     return count;
 }
 
-/* Reads the answer to HELLO, which names the program: arrays of texts, or an error of a server that
- * knows no HELLO. False: the connection is of no use any more. */
+/* Reads the reply to HELLO, and notes whether it names Valkey. The reply is nested arrays of
+ * strings and integers, or an error. Returns false if the connection is no longer usable. */
 static bool read_program(struct migrate_target *target) {
     struct span line;
     int64_t lines = 0;
@@ -86,7 +86,7 @@ static bool read_program(struct migrate_target *target) {
         }
         char kind = line.bytes[0];
         number_parse(span_of(line.bytes + 1, line.length - 1), &count);
-        if (count > HELLO_LINES_MAX) {
+        if (kind == '*' && count > HELLO_LINES_MAX) {
             return false;
         }
         if (kind == '*' && count > 0) {
