@@ -9,8 +9,9 @@ import socket
 import tempfile
 import threading
 import unittest
+from unittest import mock
 
-from tarn_cluster.backup import Backup, Shard, read_backup, sources, verify
+from tarn_cluster.backup import Backup, Shard, Source, read_backup, sources, verify
 from tarn_cluster.link import Access, Address, NodeError
 from tarn_cluster.rdb import fetch
 from tarn_cluster.restore import slot_of
@@ -94,6 +95,17 @@ class Fetching(unittest.TestCase):
             with self.assertRaisesRegex(NodeError, f"{second.address}: .*closed before"):
                 Backup(nodes, os.path.join(top, "new")).run()
             self.assertEqual(os.listdir(top), [])
+
+    def test_a_replica_that_lacks_acknowledged_writes_is_not_used(self):
+        with tempfile.TemporaryDirectory() as top, FakeNode(SENT) as fake:
+            nodes = cluster(WHOLE)
+            replica, primary = nodes.nodes[C], nodes.nodes[nodes.nodes[C].primary_id]
+            primary.address, replica.address = fake.address, fake.address
+            primary.info["master_repl_offset"], replica.info["slave_repl_offset"] = "101", "100"
+            job = Backup(nodes, os.path.join(top, "new"), [Source(primary.slots, (replica, primary))])
+            with mock.patch("tarn_cluster.backup.CATCH_UP_SECONDS_MAX", -1), mock.patch.object(job, "_conclude", dict):
+                job.run()
+            self.assertIn("lacks the latest writes", "".join(job.notes))
 
     def test_two_runs_do_not_write_the_same_backup(self):
         with tempfile.TemporaryDirectory() as top:

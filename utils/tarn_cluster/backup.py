@@ -13,6 +13,7 @@ import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import asdict
 from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple
 
@@ -21,7 +22,7 @@ from .cluster import Cluster, read_again
 from .database_set import DatabaseSet, databases_text, from_threshold, parse_databases, threshold_of
 from .effort import Amount
 from .link import NodeError
-from .node import Node, parse_slots, slot_ranges
+from .node import Node, parse_info, parse_slots, slot_ranges
 from .rdb import CHUNK_BYTES, Fetched, FileError, fetch
 from .versions import version_of
 
@@ -31,6 +32,8 @@ FORMAT = 1
 FORMAT_WITH_SET = 2             # earlier tools would skip keys, because "spread_databases" cannot express the set
 LANES = 4                       # shards that are fetched at once
 LAG_BYTES_MAX = 1 << 20         # a replica that is further behind is not asked
+CATCH_UP_SECONDS_MAX = 5.0
+POLL_SECONDS = 0.02
 NOTE = "Each file is a consistent snapshot of one shard. The snapshots were taken at different times."
 
 
@@ -190,9 +193,20 @@ class Backup:
             os.fsync(file.fileno())
             return fetched
 
-    def _receive(self, _source: Source, node: Node, file: IO[bytes]) -> Fetched:
+    def _receive(self, source: Source, node: Node, file: IO[bytes]) -> Fetched:
         """Writes the node's data to the file."""
+        self._await_offset(node, source.nodes[-1].number("master_repl_offset"))
         return fetch(node.address, self.cluster.access, file, self._count)
+
+    def _await_offset(self, node: Node, offset: int) -> None:
+        """Waits until a replica has the writes that its primary had when the backup began."""
+        deadline, applied = time.monotonic() + CATCH_UP_SECONDS_MAX, node.number("slave_repl_offset")
+        with closing(self.cluster.link(node)) as link:
+            while node.primary_id and applied < offset:
+                if time.monotonic() > deadline:
+                    raise NodeError(f"{node.address} lacks the latest writes of its primary")
+                time.sleep(POLL_SECONDS)
+                applied = int(parse_info(link.text("INFO", "replication")).get("slave_repl_offset", 0))
 
     def _keys_about(self, source: Source) -> int:
         return sum(self.cluster.keys[slot] for slot in source.slots)
