@@ -188,7 +188,8 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/copier.py utils/tarn_cluster/fence.py utils/tarn_cluster/fingerprint.py \
 	utils/tarn_cluster/follow_copier.py utils/tarn_cluster/key_copier.py utils/tarn_cluster/key_watch.py \
 	utils/tarn_cluster/replica_copier.py utils/tarn_cluster/sentinel_group.py \
-	utils/tarn_cluster/fence_override.py \
+	utils/tarn_cluster/fence_override.py utils/tarn_cluster/libraries.py \
+	utils/tarn_cluster/server.py utils/tarn_cluster/visible_settings.py \
 	utils/tarn_cluster/server_side.py utils/tarn_cluster/shard_move.py utils/tarn_cluster/shard_side.py \
 	utils/tarn_cluster/side.py utils/tarn_cluster/wire.py \
 	utils/tarn_cluster/backup_config.py utils/tarn_cluster/backup_verbs.py \

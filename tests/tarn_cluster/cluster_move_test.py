@@ -415,7 +415,7 @@ class Faults(TwoClusters):
         pairs = [f"{{busy}}{number}" for number in range(50)]
         ask(self.redis[0], "MSET", *pairs)
         move = self.new_move()
-        comparison = Comparison(mock.Mock(source=move.source, target=move.target), None)
+        comparison = Comparison(move.source, move.target, lambda tick: None, None)
         comparison.compare_serving(lambda: None)
         ask(self.tarn[0], "MSET", *pairs)
         comparison.compare_paused(0, lambda: None)

@@ -303,7 +303,7 @@ class Tool(unittest.TestCase):
             with open(single, "wb") as file:
                 file.write(TWO_DATABASES)
             self.assertIn("2 keys restored" if self.program == TARN_SERVER else "1 key of database 1",
-                          self.tool("restore", single, "--yes"))
+                          self.tool("restore", single, "--yes", status=int(self.program != TARN_SERVER)))
             self.assertEqual((target.ask("GET", "a"), target.ask("GET", "b")), (b"x", None))
             # One file has copies of keys whose slots its shard did not own, as during an atomic move.
             with open(os.path.join(folder, "cluster.json"), "r+", encoding="utf-8") as file:

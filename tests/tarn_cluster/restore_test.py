@@ -11,7 +11,7 @@ from unittest import mock
 
 from compat.cluster import wait_until
 from tarn_cluster.link import Link, NodeError
-from tarn_cluster.node import own_row
+from tarn_cluster.node import own_row, read_libraries
 from tarn_cluster.rdb_batches import Batch, BatchReader
 from undo_test import DATA, TARN_SERVER, Tools
 
@@ -21,7 +21,7 @@ LIBRARY = b"#!lua name=a\nredis.register_function('f',function()return 7 end)"
 EXPIRED = b"\xfc" + struct.pack("<q", 1000) + b"\x00\x05key:1\x03old"
 EMPTY_SET = b"\x02\x05empty\x00"
 ABSENT_DATABASE = b"\xfe\x3f\x00\x01a\x01b"
-REFUSED = 69
+INCOMPLETE, REFUSED = 1, 69
 
 
 def rdb_string(text: bytes) -> bytes:
@@ -68,7 +68,7 @@ class Restoring(Tools):
         self.assertEqual(self.data(), DATA)
 
         said = self.restore(rdb_file(MANY, EXPIRED + EMPTY_SET + b"\xf5" + rdb_string(LIBRARY) + ABSENT_DATABASE),
-                            "--replace")
+                            "--replace", status=INCOMPLETE)
         self.assertRegex(said, "6,000 keys restored.*\n1 key of database 63 ")
         self.assertEqual(self.data(), {**DATA, **MANY})
         self.assertEqual(node.ask("FCALL", "f", 0), 7)
@@ -81,7 +81,8 @@ class Restoring(Tools):
 
         self.assertNotIn("Warning", said)
         node.ask("CONFIG", "SET", "maxmemory", int(node.info("used_memory")) + 4_000_000, "maxmemory-policy", "allkeys-lru")
-        self.assertIn(" evicted ", self.restore(rdb_file({b"large:%d" % i: os.urandom(4000) for i in range(3000)})))
+        self.assertIn(" evicted ", self.restore(rdb_file({b"large:%d" % i: os.urandom(4000) for i in range(3000)}),
+                                                status=INCOMPLETE))
         node.ask("CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "noeviction")
         with mock.patch("tarn_cluster.restore_by_batches.PATIENCE_SECONDS", 0):
             self.assertIn("did not accept 1 key: OOM", self.restore(rdb_file({b"full": b"1"}), status=REFUSED))
@@ -121,12 +122,12 @@ class Restoring(Tools):
             wait_until("the replica has taken over", lambda: heir.info("role") == "master")
             self.settle()
         with before_the_first_batch(move_and_fail_over):
-            self.assertRegex(self.restore(rdb_file(MANY)), "6,000 keys restored.*\nWarning: .* was replaced")
+            self.assertRegex(self.restore(rdb_file(MANY), status=INCOMPLETE), "6,000 keys restored.*\nWarning: .* was replaced")
         self.assertEqual(self.data(), {**DATA, **MANY})
 
     def test_functions_and_databases_wait_for_a_primary_that_does_not_answer(self) -> None:
         self.create(1)
-        ask_each, failing = Link.ask_each, [("FUNCTION", "RESTORE"), ("SELECT", 63)]
+        ask_each, failing = Link.ask_each, [("FUNCTION", "LOAD"), ("SELECT", 63)]
 
         def fail_once(link: Link, commands: Sequence[Any]) -> Any:
             if commands and commands[-1][:2] in failing:
@@ -134,8 +135,37 @@ class Restoring(Tools):
                 raise NodeError("no answer")
             return ask_each(link, commands)
         with mock.patch.object(Link, "ask_each", fail_once):
-            self.restore(rdb_file({}, b"\xf5" + rdb_string(LIBRARY) + ABSENT_DATABASE))
+            self.restore(rdb_file({}, b"\xf5" + rdb_string(LIBRARY) + ABSENT_DATABASE), status=INCOMPLETE)
         self.assertEqual((failing, self.nodes[0].ask("FCALL", "f", 0)), ([], 7))
+
+    def test_each_library_is_restored_kept_or_reported(self) -> None:
+        node = self.start()
+        long = LIBRARY.replace(b"=a", b"=long").replace(b"'f'", b"'g'") + b"\n-- server.call" * 2000
+
+        def libraries(*codes: bytes) -> bytes:
+            return rdb_file({}, b"".join(b"\xf5" + rdb_string(code) for code in codes))
+        for method in (), ("--server", TARN_SERVER), ("--server", "redis-server"):
+            node.ask_in_turn([("FUNCTION", "FLUSH"), ("FUNCTION", "LOAD", LIBRARY.replace(b"7", b"8"))])
+            self.assertRegex(self.restore(libraries(LIBRARY, long), *method), "Kept .* 'a' has different code")
+            self.assertEqual((node.ask("FCALL", "f", 0), read_libraries(node)[b"long"]), (8, long))
+        for code, text in ((b"#!lua name=b\nabsent()", "'b' is missing: .*absent"),
+                           (LIBRARY.replace(b"=a", b"=b"), "'b' is missing: .*f already exists"),
+                           (LIBRARY.replace(b"7", b"server.call('PING')"), "'a' uses server.call")):
+            for method in (), ("--server", TARN_SERVER):
+                self.assertRegex(self.restore(libraries(code), "--replace", *method, status=INCOMPLETE), text)
+
+    def test_the_libraries_of_all_shards_are_restored(self) -> None:
+        self.create(2)
+        for node, code in zip(self.nodes, (LIBRARY, LIBRARY.replace(b"=a", b"=b").replace(b"'f'", b"'g'"))):
+            node.ask("FUNCTION", "LOAD", code)
+        target = self.start()
+        self.tool("backup", f"{self.folder}/first")
+        self.tool("restore", f"{self.folder}/first", "--yes", "--node", target)
+        self.assertCountEqual(read_libraries(target), (b"a", b"b"))
+        self.nodes[1].ask("FUNCTION", "LOAD", LIBRARY.replace(b"7", b"8"))
+        self.tool("backup", f"{self.folder}/second")
+        self.assertIn("'a' has different code in another file",
+                      self.tool("restore", f"{self.folder}/second", "--yes", "--node", target, status=INCOMPLETE))
 
     def test_tarn_snapshot_names_wrong_input(self) -> None:
         program = os.path.join(os.path.dirname(TARN_SERVER), "tarn-snapshot")

@@ -66,7 +66,7 @@ class SavedCopyTest(unittest.TestCase):
             for is_saving, status in saving]
         work = server_move.ServerMove(source, target, False, print)
         with mock.patch.multiple(work, _missing_bytes=mock.Mock(return_value=0), _take_over=mock.DEFAULT,
-                                 _retire=mock.DEFAULT) as steps:
+                                 _note_rejected=mock.DEFAULT, _verify=mock.DEFAULT, _retire=mock.DEFAULT) as steps:
             work.run()
         return steps["_take_over"].called, target.info.call_count
 

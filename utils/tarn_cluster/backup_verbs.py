@@ -18,7 +18,7 @@ from .link import Access, NodeError
 from .local_server import find_program, find_snapshot_tool
 from .node import brief_ranges, count_text, printable
 from .rdb_batches import check_file
-from .restore import ALL_SLOTS, Restore, Wishes, check_target, loss_warnings
+from .restore import ALL_SLOTS, Restore, Wishes, check_target
 from .restore_by_batches import FILES_MAX, BatchRestore
 from .restore_by_server import ServerRestore
 from .restore_config import ConfigRestore
@@ -62,7 +62,7 @@ class BackupRun:
         return 0
 
     def restore(self) -> int:
-        """Checks the backup, restores its keys, and then its users and overrides if requested."""
+        """Checks the backup, restores and verifies its data, and then restores its users and overrides if requested."""
         when, shards = read_backup(self.args.folder)
         cluster = read_servers(self.args.node, self.access, follows_replication=False)
         check_target(cluster)
@@ -88,11 +88,14 @@ class BackupRun:
         if not is_agreed:
             return 0
         seconds = watch(self.console, job, total, "Stopping after the current batch of keys.")
-        self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.", *job.notes, *loss_warnings(cluster))
+        job.verify()
+        self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.", *job.problems, *job.notes)
         self._list_kept(job, target, wishes)
         if config:
             self.say(*["Users and options were not restored."] if job.stop.is_set() else config.apply())
-        return NOT_FINISHED if job.stop.is_set() or config and config.problems else 0
+        if job.problems:
+            self.say(f"The {target} may lack part of the backup: see above.")
+        return NOT_FINISHED if job.stop.is_set() or job.problems or config and config.problems else 0
 
     def _plan_config(self) -> Tuple[Optional[ConfigRestore], List[str]]:
         """Returns the changes for --with-config, and the lines that describe them."""

@@ -7,9 +7,10 @@ from typing import List, Set
 from .database_set import databases_text
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION
+from .libraries import libraries_of, valkey_dependencies
 from .link import NodeError
 from .node import Node, printable
-from .server_move import can_follow, program_of
+from .server import can_follow, program_of
 from .side import Side
 
 
@@ -60,6 +61,14 @@ def check_databases(source: Side, target: Side) -> None:
         elif highest >= int(target.server(node).option("cluster-databases") or 1):
             raise NodeError(f"Database {highest} contains keys, so {node.address} needs cluster-databases "
                             f"{highest + 1}. Tarn and Valkey 9 support this option")
+
+
+def check_libraries(source: Side, target: Side) -> None:
+    """Refuses function libraries that cannot be read, or that work only on the source."""
+    for node in source.primaries:
+        libraries = libraries_of(source.link(node))
+        if "valkey_version" in node.info and (problems := valkey_dependencies(libraries)):
+            raise NodeError("\n    ".join([f"{node.address} has functions that would fail on the {target.title}:", *problems]))
 
 
 def check_memory(target: Side) -> None:

@@ -22,23 +22,24 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Callable, Iterator, List, NamedTuple, Optional
 
-from .cluster_fit import check_at_rest, check_databases, check_memory, check_no_fence_override, missing_users
-from .comparison import Comparison
+from .cluster_fit import check_at_rest, check_databases, check_libraries, check_memory, check_no_fence_override
+from .comparison import SAMPLE_KEYS, Comparison
 from .copier import Copier, TryAgain
 from .effort import size_text, time_text
 from .fence import OPTIONS, Stage
 from .fence_override import close_target, store_fence
 from .link import NodeError
 from .node import Node, count_text
-from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS, can_follow, program_of
+from .server import can_follow, program_of
+from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS
 from .side import Side, Tick
 from .source_types import check_types
+from .visible_settings import settings_lines
 
 PAUSE_MS = 900
 USABLE_PART = 0.8       # of a pause, for steps 2 to 4
 COMPARING_PART = 0.15   # of a pause, for the keys that change all the time
 CLOSED_PAUSES_MAX = 2   # steps 3 and 4 may keep the source closed for so many times the pause
-SAMPLE_KEYS = 100_000   # of each shard; this process compares far more slowly than the servers copy
 WATCH_SECONDS = 1.0
 REST_SECONDS = 1.0      # between two pauses
 APPROACHES_MAX = 10
@@ -75,7 +76,7 @@ class ClusterMove:
         self.copier = copier
         self.choices = choices
         self.say = say
-        self._comparison = Comparison(copier, choices.sample)
+        self._comparison = Comparison(self.source, self.target, copier.catch_up, choices.sample)
         self._is_committed = Stage.MOVED in self.source.stages
 
     # ---- before anything changes ----
@@ -97,6 +98,7 @@ class ClusterMove:
         check_no_fence_override(self.source)
         check_databases(self.source, self.target)
         self.copier.check()
+        check_libraries(self.source, self.target)
         for node in self.source.primaries:
             check_types(self.source.link(node), self.target.link(self.target.nodes[0]))
 
@@ -117,10 +119,7 @@ class ClusterMove:
             *([] if is_whole else [f"Verification counts all keys and compares {sample:,} per shard: see --sample."]),
             f"Writes are paused for at most {self.choices.pause_ms} ms during the switchover.",
             f"Then the old {self.source.noun} {self._end_text()}."])
-        users = missing_users(self.source, self.target)
-        if users:
-            text += (f"\nACL users are not copied. These users are missing on nodes of the new {self.target.noun}: "
-                     f"{', '.join(users)}.")
+        text = "\n".join([text, *settings_lines(self.source, self.target)])
         return text + (f"\n{self._deletion_text(doomed)}" if doomed else "")
 
     def _deletion_text(self, keys: int) -> str:

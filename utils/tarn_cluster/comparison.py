@@ -1,4 +1,4 @@
-"""Compares two clusters while clients write to the source, so that a difference is found before the switch.
+"""Compares the keys and functions of both sides while clients write, so that a difference is found before the switch.
 
 A key that differs may only have changed between the two reads. It becomes a suspect, and is read again after the target
 has caught up. Keys that change all the time are compared in the pause, as far as its time allows.
@@ -7,15 +7,18 @@ has caught up. Keys that change all the time are compared in the pause, as far a
 from __future__ import annotations
 
 import time
-from typing import Dict, Iterable, List, NamedTuple, Optional, Tuple
+from typing import Callable, Dict, Iterable, List, NamedTuple, Optional, Tuple
 
-from .copier import Copier, TryAgain
+from .cluster_fit import check_libraries
+from .copier import TryAgain
 from .fingerprint import Fingerprint, read_fingerprints
-from .link import NodeError
+from .libraries import Libraries, differences as library_differences, libraries_of
+from .link import NodeError, RefusedError
 from .node import count_text, info_lines, printable
-from .server_move import can_follow
+from .server import can_follow
 from .side import BATCH_KEYS, Batch, Side, Tick
 
+SAMPLE_KEYS = 100_000   # of each shard; this process compares far more slowly than the servers copy
 ROUNDS = 3
 PAUSED_BATCH_KEYS = 10
 
@@ -45,26 +48,43 @@ def _lasting_keys(side: Side) -> int:
     return sum(int(row["keys"]) - int(row["expires"]) for info in infos for row in info_lines(info, "db"))
 
 
+def _libraries(side: Side) -> Dict[str, Libraries]:
+    """Returns the libraries of each primary, by its ID."""
+    return dict(side.each(side.primaries, lambda node: (node.id, libraries_of(side.link(node)))))
+
+
 class Comparison:
     """First compare_serving(), then compare_paused() in each pause."""
 
-    def __init__(self, copier: Copier, sample: Optional[int]) -> None:
-        self._copier = copier
-        self._source, self._target = copier.source, copier.target
+    def __init__(self, source: Side, target: Side, catch_up: Callable[[Tick], None], sample: Optional[int]) -> None:
+        """`catch_up` returns when the target has all writes that the source had at the call."""
+        self._source, self._target = source, target
+        self._catch_up = catch_up
         self._sample = sample
         self._suspects: List[Place] = []
         self._cleared = 0       # so many suspects were equal in a pause
+        self._has_libraries = False
         self.count = 0
 
     def compare_serving(self, tick: Tick) -> None:
-        """Compares all keys or the sample, and then the suspects."""
+        """Compares the functions, all keys or the sample, and then the suspects."""
+        # A lasting difference is reported without a pause. A library that was just loaded arrives within the rounds.
+        for left in reversed(range(ROUNDS)):
+            self._catch_up(tick)
+            if not (problem := self._compare_libraries()):
+                break
+            if not left:
+                raise NodeError(problem)
         first: Differences = {}
-        for batch in self._source.scan(self._sample):
-            first.update(self._compare([batch], True, tick))
-            self.count += len(batch.keys)
+        try:
+            for batch in self._source.scan(self._sample):
+                first.update(self._compare([batch], True, tick))
+                self.count += len(batch.keys)
+        except RefusedError as error:
+            raise NodeError(f"Cannot verify the copy: {error}. With --sample 0, keys are only counted") from None
         last = steady = first
-        for _ in range(ROUNDS):
-            self._copier.catch_up(tick)
+        for _ in range(ROUNDS if first else 0):
+            self._catch_up(tick)
             last = self._compare(self._batches(last), True, tick)
             steady = {place: pair for place, pair in steady.items() if last.get(place) == pair}
         # The pause is too short for large values. A small one, such as a lock, may repeat its states by chance.
@@ -74,8 +94,8 @@ class Comparison:
         self._suspects = sorted(last, key=lambda place: place not in steady)
 
     def compare_paused(self, seconds: float, tick: Tick) -> None:
-        """Compares suspects for about so long, and the numbers of keys. The target has caught up. After a difference,
-        the next call begins with the same keys."""
+        """Compares suspects for about so long, the numbers of keys, and the functions. The target has caught up. After
+        a difference, the next call begins with the same keys."""
         until = time.monotonic() + seconds
         while self._cleared < len(self._suspects):
             places = self._suspects[self._cleared:self._cleared + PAUSED_BATCH_KEYS]
@@ -90,11 +110,25 @@ class Comparison:
         old, new = _lasting_keys(self._source), _lasting_keys(self._target)
         if old != new:
             raise TryAgain(f"The copy has {count_text(new, 'key')} without an expiry, but the source has {old:,}")
+        check_libraries(self._source, self._target)
+        if problem := self._compare_libraries():
+            raise TryAgain(problem)
+
+    def _compare_libraries(self) -> str:
+        """Describes a difference, if there is one. Each primary needs the libraries of its slots' previous owners."""
+        old, new = _libraries(self._source), _libraries(self._target)
+        self._has_libraries = any(old.values())
+        for source_id, target_id in sorted(set(zip(self._source.cluster.owners, self._target.cluster.owners))):
+            if source_id and target_id and (found := library_differences(old[source_id], new[target_id])):
+                return (f"The copy on {self._target.cluster.nodes[target_id].address} differs from the source: "
+                        f"{', '.join(found)}. See its server log for the cause")
+        return ""
 
     def result_text(self) -> str:
         """Tells what was compared."""
         left = len(self._suspects) - self._cleared
         return (f"Compared {count_text(self.count - left, 'key')}: no differences."
+                + (" The functions are equal too." if self._has_libraries else "")
                 + (f" {left:,} more changed too often to be compared." if left else ""))
 
     def _batches(self, places: Iterable[Place]) -> List[Batch]:

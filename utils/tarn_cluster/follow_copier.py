@@ -8,7 +8,7 @@ from typing import Dict, List, Set
 from .copier import Copier
 from .link import NodeError, Refusal, Word
 from .node import Node, count_text, owners_of, ranges_of, read_nodes
-from .server_move import FILTER_OPTIONS, check_same_options, is_local
+from .server import REPLAY_OPTIONS, check_same_options, is_local
 from .side import Side, Tick, wait_for
 
 DOWN_SECONDS_MAX = 5.0      # a link that has failed for so long ends the run
@@ -47,8 +47,7 @@ class FollowCopier(Copier):
             source = self._pairs[node.id]
             if is_local(source.address) and not is_local(node.address):
                 raise NodeError(f"{node.address} cannot reach a primary that announces itself as {source.address}")
-            check_same_options(self.source.server(source), self.target.server(node),
-                               (*FILTER_OPTIONS, "hll-sparse-max-bytes"))
+            check_same_options(self.source.server(source), self.target.server(node), REPLAY_OPTIONS)
 
     def plan_lines(self) -> List[str]:
         lines = []

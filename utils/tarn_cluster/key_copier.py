@@ -65,13 +65,15 @@ class KeyCopier(Copier):
     def copy(self, tick: Tick) -> None:
         for node in self.source.primaries:
             self._watches.append(KeyWatch(self.source, node))
+        libraries = self._read_libraries()
+        names = ["FLUSHALL", "FUNCTION FLUSH", *(f"the function library '{printable(name)}'" for name in libraries)]
         commands: List[Command] = [("FLUSHALL", "ASYNC"), ("FUNCTION", "FLUSH"),
-                                   *(("FUNCTION", "LOAD", code) for code in self._read_libraries().values())]
+                                   *(("FUNCTION", "LOAD", code) for code in libraries.values())]
         for node in self.target.primaries:
             close_blocked_clients(self.target.link(node))
-            for words, reply in zip(commands, self._write(node, 0, commands)):
+            for name, reply in zip(names, self._write(node, 0, commands)):
                 if isinstance(reply, Refusal):
-                    raise NodeError(f"{node.address} rejected {words[0]!s}: {reply}")
+                    raise NodeError(f"{node.address} rejected {name}: {reply}")
         for batch in self.source.scan():
             self._copy_keys(batch)
             tick()

@@ -8,7 +8,7 @@ from typing import Dict, List, Optional, Set
 
 from .link import NodeError
 from .node import Node, printable
-from .server_move import replicas_of
+from .server import replicas_of
 from .side import BATCH_KEYS, Batch, Side
 from .wire import Wire
 

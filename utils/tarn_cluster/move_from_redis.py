@@ -8,14 +8,16 @@ import time
 from typing import Optional, Sequence, Union
 
 from . import tls
-from .cluster_move import PAUSE_MS, SAMPLE_KEYS, Choices, ClusterMove
+from .cluster_move import PAUSE_MS, Choices, ClusterMove
 from .command_line import Parser, add_plan_options, agreed, checked, find_access, load_tls, run
+from .comparison import SAMPLE_KEYS
 from .follow_copier import FollowCopier
 from .key_copier import KeyCopier
 from .link import Address, Link, LoadingError, NodeError
 from .sentinel_group import SentinelGroup
 from .sentinel_move import Sentinel, SentinelMove
-from .server_move import END_SIGNALS, POLL_SECONDS, Server, ServerMove, program_of
+from .server import POLL_SECONDS, Server, program_of
+from .server_move import END_SIGNALS, ServerMove
 from .server_side import ServerSide
 from .shard_move import Parties, ShardMove
 from .shard_side import ShardSide, node_address
@@ -53,8 +55,7 @@ def new_parser() -> Parser:
                         help="maximum time to pause writes during the switchover, if Tarn is a cluster "
                              f"(default: {PAUSE_MS})")
     parser.add_argument("--sample", type=checked(_sample), default=SAMPLE_KEYS, metavar="KEYS",
-                        help="number of keys to verify per shard, or 'all', if Tarn is a cluster "
-                             f"(default: {SAMPLE_KEYS})")
+                        help=f"number of keys to verify per shard, or 'all' (default: {SAMPLE_KEYS})")
     for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
         parser.add_argument(option, default="", metavar="NAME", help=f"authenticate to {name} as this ACL user")
     parser.add_version()
@@ -160,11 +161,11 @@ def new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
         return _new_cluster_move(args, redis, Side(node, tarn.access))
     if node is not None:
         return _new_shard_move(args, redis, ShardSide(node, tarn.access), sentinels)
-    if not is_redis_cluster and (args.pause is not None or args.sample != SAMPLE_KEYS):
-        raise NodeError(f"--pause and --sample apply only to clusters, but {tarn.address} is a standalone server")
+    if not is_redis_cluster and args.pause is not None:
+        raise NodeError(f"--pause applies only to clusters, but {tarn.address} is a standalone server")
     if sentinel is not None:
-        return SentinelMove(sentinel, redis, tarn, args.end, _say)
-    return ServerMove(*(tarn, redis) if args.back else (redis, tarn), args.end, _say)
+        return SentinelMove(sentinel, redis, tarn, args.end, _say, args.sample)
+    return ServerMove(*(tarn, redis) if args.back else (redis, tarn), args.end, _say, args.sample)
 
 
 def move(args: argparse.Namespace) -> int:

@@ -12,7 +12,7 @@ from typing import Dict, List, Optional, Tuple
 from .copier import Copier
 from .fence import read_clients
 from .link import NodeError
-from .server_move import can_follow, is_local, replicas_of
+from .server import can_follow, is_local, replicas_of
 from .server_side import ServerSide
 from .shard_side import ShardSide, aliases
 from .side import Tick, wait_for

@@ -6,14 +6,15 @@ import binascii
 import threading
 import time
 from contextlib import closing, suppress
-from typing import Callable, FrozenSet, List, NamedTuple, Optional, Sequence, Set, Tuple, TypeVar
+from typing import Callable, Dict, FrozenSet, List, NamedTuple, Optional, Sequence, Set, Tuple, TypeVar
 
 from .backup import Shard
 from .cluster import Cluster
 from .database_set import is_sharded
 from .effort import Amount
+from .libraries import Libraries, differences, libraries_of, parse_dump, valkey_dependencies
 from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError
-from .node import count_text, owners_of, parse_info, read_nodes
+from .node import count_text, owners_of, parse_info, printable, read_nodes
 from .plan import ANCHOR, SLOTS
 
 PATIENCE_SECONDS = 60           # slots may move meanwhile, and a replica may take over
@@ -48,7 +49,8 @@ class Restore:
         self.restored = 0               # keys
         self.kept_count = 0             # keys that exist in the cluster, and were left alone
         self.kept: Set[Tuple[int, bytes]] = set()   # their databases and names; at least as many as are listed
-        self.notes: List[str] = []      # what else was not restored
+        self.notes: List[str] = []      # libraries that were kept
+        self.problems: List[str] = []   # why the target lacks, or may lack, a part of the backup
         self.stop = threading.Event()   # ends after the batches under way
         self._shards = shards
         self._program = program
@@ -58,7 +60,9 @@ class Restore:
         self._addresses = {node.id: node.address for node in cluster.nodes.values() if not node.failed}
         self._owners = cluster.owners
         self._sharded_databases = cluster.sharded_databases
-        self._has_functions = False
+        self._libraries: Libraries = {}     # of the files so far
+        self._kept_libraries: Set[bytes] = set()
+        self._library_errors: Dict[bytes, str] = {}
         self._is_tarn = all(node.is_tarn and node.dialect for node in cluster.nodes.values() if not node.failed)
         self._lock = threading.RLock()
 
@@ -128,27 +132,68 @@ class Restore:
 
     def _note_left_out(self, shard: Shard, database: int, count: int, refusal: str) -> None:
         """Reports keys of a database that the cluster lacks."""
-        self.notes.append(f"{count_text(count, 'key')} of database {database} in {shard.path} not restored: {refusal}")
+        self.problems.append(f"{count_text(count, 'key')} of database {database} in {shard.path} not restored: {refusal}")
 
-    def _restore_functions(self, payload: bytes) -> None:
-        """Sends functions to all primaries. Only the first call counts, because each shard has the same ones.
-        A restore of some slots skips them, because it must not change the other shards."""
+    def _restore_functions(self, shard: Shard, payload: bytes) -> None:
+        """Sends a file's libraries to all primaries, unless an earlier file had them. A restore of some slots skips
+        them, because it must not change the other shards."""
+        if self._wishes.slots != ALL_SLOTS:
+            return
+        libraries = parse_dump(payload)
         with self._lock:
-            if self._has_functions or self._wishes.slots != ALL_SLOTS:
-                return
-            self._has_functions = True
+            new = {name: code for name, code in libraries.items() if name not in self._libraries}
+            self._libraries.update(new)
+            self.problems += [f"Not restored from {shard.path}: {text} in another file of the backup."
+                              for text in differences(libraries, self._libraries)]
+        if new:
+            self._on_primaries(lambda link: self._load_libraries(link, new))
+
+    def _load_libraries(self, link: Link, libraries: Libraries) -> None:
+        """Loads libraries one by one, so that an existing or invalid one does not keep out the others."""
         policy = ["REPLACE"] if self._wishes.replaces else []
+        replies = link.ask_each([("FUNCTION", "LOAD", *policy, code) for code in libraries.values()])
+        for name, reply in zip(libraries, replies):
+            if isinstance(reply, Refusal) and f"Library '{printable(name)}' already exists" in str(reply):
+                self._kept_libraries.add(name)
+            elif isinstance(reply, Refusal):
+                self._library_errors[name] = printable(str(reply).partition(", with args")[0].encode())
+
+    def verify(self) -> None:
+        """Adds to `problems` after run(). The primaries have acknowledged each key, so this looks for events that
+        can have removed keys since, and reads the libraries back."""
+        self.problems += loss_warnings(self._cluster)
+        if self._libraries:
+            self._on_primaries(self._verify_libraries)
+        if not any("valkey_version" in node.info for node in self._cluster.nodes.values()):
+            used = {name: code for name, code in self._libraries.items() if name not in self._kept_libraries}
+            self.problems += [f"Warning: {text}." for text in valkey_dependencies(used)]
+
+    def _verify_libraries(self, link: Link) -> None:
+        """Compares a primary's libraries with those of the backup."""
+        try:
+            found = libraries_of(link)
+        except RefusedError as error:
+            self.problems.append(str(error))
+            return
+        for name, code in sorted(self._libraries.items()):
+            for text in differences({name: code}, found):
+                if name in found and name in self._kept_libraries:
+                    self.notes.append(f"Kept on {link.address}: {text}; use --replace to overwrite it.")
+                else:
+                    self.problems.append(f"Not restored on {link.address}: {text}: "
+                                         + self._library_errors.get(name, "run restore again"))
+
+    def _on_primaries(self, work: Callable[[Link], None]) -> None:
+        """Does the work once on each current owner of slots, and waits for failovers."""
         served: Set[str] = set()
 
-        def send() -> None:
+        def serve() -> None:
             for owner in sorted(set(self._owners) - served):
-                with closing(Link(self._addresses[owner], self._access)) as node:
-                    answer = node.ask_each([("FUNCTION", "RESTORE", payload, *policy)])[0]
+                with closing(Link(self._addresses[owner], self._access)) as link:
+                    work(link)
                 served.add(owner)
-                if isinstance(answer, Refusal):
-                    self.notes.append(f"functions not restored on {node.address}: {answer}")
         self._look_again()
-        self._patiently(send)
+        self._patiently(serve)
 
     def _look_again(self) -> None:
         """Asks any node who owns the slots now."""
@@ -171,11 +216,11 @@ class Restore:
 def loss_warnings(before: Cluster) -> List[str]:
     """Returns the reasons why keys may be gone that the primaries have taken since `before` was read."""
     warnings = []
-    for node in (shard[0] for shard in before.shards if shard[0].slots):
+    for node in (shard[0] for shard in before.shards if not shard[0].failed):
         info = {}
         with closing(before.link(node)) as link, suppress(NodeError):
             info = parse_info(link.text("INFO"))
-        if any(info.get(name) != node.info.get(name) for name in ("run_id", "role")):
+        if node.slots and any(info.get(name) != node.info.get(name) for name in ("run_id", "role")):
             warnings.append(f"Warning: {node.address} failed or was replaced during the restore, so recently restored "
                             "keys may be lost. Run restore again without --replace to add any missing keys.")
         elif (evicted := int(info.get("evicted_keys", 0)) - node.number("evicted_keys")) > 0:

@@ -131,7 +131,7 @@ class BatchRestore(Restore):
         try:
             while not self.stop.is_set() and (batch := source.reader.take()):
                 if batch.has_functions:
-                    self._restore_functions(batch.content)
+                    self._restore_functions(source.shard, batch.content)
                     continue
                 if address := self._destination(source, batch):
                     self._send(wires, address, batch)

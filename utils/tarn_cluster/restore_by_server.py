@@ -80,7 +80,7 @@ class ServerRestore(Restore):
                     if self.stop.is_set():
                         return
                 with closing(server.link()) as link:
-                    self._send_functions(link)
+                    self._send_functions(shard, link)
                     sizes = database_keys(parse_info(link.text("INFO", "keyspace")))
                 self._key_bytes = shard.size_bytes / max(sum(sizes.values()), 1)
                 for database in sorted(sizes):
@@ -120,11 +120,11 @@ class ServerRestore(Restore):
         database at the cluster's port."""
         return bool(self._access.tls) or self._is_whole(self._database)
 
-    def _send_functions(self, link: Link) -> None:
-        """Sends the functions of the loaded file to all primaries."""
-        library = link.ask_each([("FUNCTION", "DUMP")])[0]
-        if isinstance(library, bytes) and link.ask_each([("FUNCTION", "LIST")])[0]:
-            self._restore_functions(library)
+    def _send_functions(self, shard: Shard, link: Link) -> None:
+        """Sends the functions of the loaded file to all primaries, even those that the local server cannot run."""
+        payload = link.ask_each([("FUNCTION", "DUMP")])[0]
+        if isinstance(payload, bytes):
+            self._restore_functions(shard, payload)
 
     def _send(self, server: LocalServer, link: Link, slots: Set[int]) -> None:
         """Lists all keys, and has a few batches under way. Keys of other slots than the shard's are left out.

@@ -18,7 +18,7 @@ from .fence import read_clients
 from .link import Address, Link, NodeError, ip_address
 from .node import STANDALONE
 from .sentinel_move import Sentinel
-from .server_move import is_local
+from .server import is_local
 from .server_side import ServerSide
 from .shard_side import ShardSide, aliases
 from .side import Side, wait_for

@@ -8,11 +8,12 @@ make the other replicas follow Tarn.
 from __future__ import annotations
 
 import time
-from typing import Any, Callable, Dict, List
+from typing import Any, Callable, Dict, List, Optional
 
 from .link import Address, Link, NodeError, RefusedError
 from .node import count_text, parse_info
-from .server_move import POLL_SECONDS, ROLE_SECONDS_MAX, NotPromoted, Server, ServerMove, can_follow
+from .server import POLL_SECONDS, ROLE_SECONDS_MAX, Server, can_follow
+from .server_move import NotPromoted, ServerMove
 
 NEVER = "0"                     # values of replica-priority
 FIRST = "1"
@@ -67,8 +68,8 @@ class SentinelMove(ServerMove):
     """One move of a group. The source is the group's primary."""
 
     def __init__(self, sentinel: Sentinel, source: Server, target: Server, ends_source: bool,
-                 say: Callable[[str], None]) -> None:
-        super().__init__(source, target, ends_source, say)
+                 say: Callable[[str], None], sample: Optional[int]) -> None:
+        super().__init__(source, target, ends_source, say, sample)
         self.sentinel = sentinel
         self._target_id = target.info()["run_id"]
         self._priority = target.option("replica-priority")

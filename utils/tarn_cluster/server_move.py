@@ -1,4 +1,4 @@
-"""Puts one server in the place of another: it copies it as a replica, and takes over in a short pause.
+"""Puts one server in the place of another: it copies it as a replica, verifies the copy, and takes over in a pause.
 
 No write is lost, whatever fails. During the pause the source is made a replica before the target becomes a
 primary. So writes that the pause held are refused by the source, and no two servers take writes.
@@ -8,27 +8,31 @@ from __future__ import annotations
 
 import signal
 import time
-from dataclasses import dataclass
-from typing import Callable, Dict, List, Sequence
+from functools import cached_property
+from typing import Callable, Dict, Optional, Tuple
 
+from .cluster_fit import check_libraries, check_memory
+from .comparison import SAMPLE_KEYS, Comparison
+from .copier import TryAgain
 from .effort import size_text, time_text
-from .link import LOCAL_HOST, Access, Address, Link, NodeError
-from .node import count_text, database_keys, info_lines, parse_info
+from .link import LOCAL_HOST, Address, NodeError
+from .node import count_text
+from .server import (POLL_SECONDS, REPLAY_OPTIONS, Server, can_follow, check_same_options, is_local, keys_of, program_of,
+                     replicas_of)
+from .server_side import LoneServer
+from .side import Tick, wait_for
 from .source_types import check_types
-from .suggestion import suggest
+from .visible_settings import settings_lines
 
 PAUSE_SECONDS = 10.0            # how long writes wait if this program dies
 CATCH_UP_SECONDS = 4.0          # of a pause, for the last writes to arrive
+COMPARING_SECONDS = 0.1         # of a pause, for the keys that change all the time
 PAUSES_MAX = 5
 NEAR_BYTES = 1 << 20            # so close behind, the target catches up within a pause
-POLL_SECONDS = 0.02
 TELL_SECONDS = 5.0
 LINK_SECONDS_MAX = 60.0         # without a link and without a sync, the copy has failed
-ROLE_SECONDS_MAX = 30.0
 END_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 NOWHERE = (LOCAL_HOST, 0)       # a replica of this address is read-only and copies nobody
-# A primary replicates BF.ADD as it came, so a replica creates the filter with its own defaults.
-FILTER_OPTIONS = ("bf-error-rate", "bf-initial-size", "bf-expansion-factor")
 
 
 class HalfDone(NodeError):
@@ -39,90 +43,26 @@ class NotPromoted(NodeError):
     """The target is certain to be a replica still, so the source may take writes again."""
 
 
-@dataclass
-class Server:
-    """One of the two."""
-
-    link: Link
-    access: Access
-
-    @property
-    def address(self) -> Address:
-        """Where clients reach it."""
-        return self.link.address
-
-    def info(self) -> Dict[str, str]:
-        """INFO as it is now."""
-        return parse_info(self.link.text("INFO"))
-
-    def option(self, name: str) -> str:
-        """The value of an option; nothing if the server does not tell, as without the command CONFIG."""
-        answer = self.link.ask_each([("CONFIG", "GET", name)])[0]
-        return bytes(answer[1]).decode(errors="replace") if isinstance(answer, list) and answer else ""
-
-    def follow(self, host: str, port: int) -> None:
-        """Makes it a replica."""
-        self.link.ask("REPLICAOF", host, port)
-
-    def lead(self) -> None:
-        """Makes it a primary, and waits until it is one."""
-        self.link.ask("REPLICAOF", "NO", "ONE")
-        until = time.monotonic() + ROLE_SECONDS_MAX
-        while self.info()["role"] != "master":
-            if time.monotonic() > until:
-                raise NodeError(f"timed out waiting for {self.address} to become a primary")
-            time.sleep(POLL_SECONDS)
-
-    def let_in(self, other: Server) -> None:
-        """Gives it the password of the server that it is to copy, or takes away one that this server would refuse.
-        It speaks TLS to that server if we do."""
-        if (self.option("tls-replication") == "yes") != bool(other.access.tls):
-            self.link.ask("CONFIG", "SET", "tls-replication", "yes" if other.access.tls else "no")
-        for option, value in (("masteruser", other.access.user), ("masterauth", other.access.password)):
-            if self.option(option) != value:
-                self.link.ask("CONFIG", "SET", option, value)
-
-    def keep_role(self) -> bool:
-        """Writes its role to its configuration file, if it has one."""
-        try:
-            self.link.ask("CONFIG", "REWRITE")
-            return True
-        except NodeError:
-            return False
-
-
-def program_of(info: Dict[str, str]) -> str:
-    """Its name and version."""
-    names = {"tarn_version": "Tarn", "valkey_version": "valkey-server", "redis_version": "redis-server"}
-    return next(f"{name} {info[field]}" for field, name in names.items() if field in info)
-
-
-def keys_of(info: Dict[str, str]) -> int:
-    """How many keys all databases have."""
-    return sum(database_keys(info).values())
-
-
-def replicas_of(info: Dict[str, str]) -> List[Dict[str, str]]:
-    """The rows of a primary's replicas."""
-    return info_lines(info, "slave")
-
-
-def check_same_options(source: Server, target: Server, names: Sequence[str]) -> None:
-    """Refuses numeric options with which the target would make other values of the source's commands."""
-    values = ((name, source.option(name), target.option(name)) for name in names)
-    words = [word for name, old, new in values if old and new and float(old) != float(new) for word in (name, old)]
-    if words:
-        raise NodeError(f"{target.address} must use the same settings as {source.address} to replicate from it: "
-                        + suggest(target.address, target.access, "tarn-cluster", "config", "set", *words))
-
-
 class ServerMove:
     """One move, of which each step is told."""
 
-    def __init__(self, source: Server, target: Server, ends_source: bool, say: Callable[[str], None]) -> None:
+    def __init__(self, source: Server, target: Server, ends_source: bool, say: Callable[[str], None],
+                 sample: Optional[int] = SAMPLE_KEYS) -> None:
         self.source, self.target = source, target
         self.ends_source = ends_source
         self.say = say
+        self._sample = sample
+        self._rejected_before = 0       # replicated commands that failed on the target before this run
+
+    @cached_property
+    def _sides(self) -> Tuple[LoneServer, LoneServer]:
+        """The source and the target, for the checks that all migrations share."""
+        return LoneServer(self.source), LoneServer(self.target)
+
+    @cached_property
+    def _comparison(self) -> Comparison:
+        """Compares the target with the source."""
+        return Comparison(*self._sides, self._catch_up, self._sample)
 
     # ---- before anything changes ----
 
@@ -140,13 +80,14 @@ class ServerMove:
                             "migrate that primary instead")
         self._check_watchers()
         if "tarn_version" not in source:
-            check_same_options(self.source, self.target, FILTER_OPTIONS)
+            check_same_options(self.source, self.target, REPLAY_OPTIONS)
         if is_local(self.source.address) and not is_local(self.target.address):
             raise NodeError(f"{self.target.address} cannot reach the other server at the loopback address "
                             f"{self.source.address}: specify its network address")
-        if "tarn_version" in source and "tarn_version" not in target and _major(target) < 7:
+        if "tarn_version" in source and not can_follow(target):
             raise NodeError(f"{self.target.address} is too old: migrating from Tarn requires redis-server 7.0 or later")
         check_types(self.source.link, self.target.link)
+        check_libraries(*self._sides)
 
     def _check_watchers(self) -> None:
         """Refuses a source that a Sentinel watches."""
@@ -160,9 +101,11 @@ class ServerMove:
         source, target = self.source.info(), self.target.info()
         size = int(source["used_memory"]) + int(source.get("tarn_cold_bytes", 0))
         text = (f"{program_of(target)} at {self.target.address} will replace {program_of(source)} at "
-                f"{self.source.address}:\n  It copies {count_text(keys_of(source), 'key')} ({size_text(size)}). "
+                f"{self.source.address}:\n  It copies {count_text(keys_of(source), 'key')} ({size_text(size)}) and verifies "
+                f"{'them' if self._sample is None or keys_of(source) <= self._sample else 'a sample (see --sample)'}. "
                 "Clients are served during the copy.\n  Writes are paused briefly while it becomes the primary.\n  "
                 f"Then {self.source.address} {self._end_of(source)}.")
+        text = "\n".join([text, *settings_lines(*self._sides)])
         if keys_of(target):
             text += f"\n{count_text(keys_of(target), 'key')} on {self.target.address} will be DELETED."
         return text + self._orphans_text(source)
@@ -207,6 +150,8 @@ class ServerMove:
         return f"Clients must use {place} now."
 
     def _copy(self) -> None:
+        """Makes the target a replica, waits until it is nearly current, and verifies its data."""
+        self._note_rejected()
         self.target.let_in(self.source)
         self.target.follow(*self.source.address)
         started = told = linked = time.monotonic()
@@ -231,6 +176,49 @@ class ServerMove:
                          + (f": {problem}" if problem and not is_busy else ""))
             time.sleep(POLL_SECONDS * 10)
         self.say(f"Copied in {time_text(time.monotonic() - started)}.")
+        self._verify()
+
+    def _count_rejected(self) -> int:
+        """Returns how many replicated commands have failed on the target. Redis still acknowledges them."""
+        return int(self.target.info().get("unexpected_error_replies", 0))
+
+    def _note_rejected(self) -> None:
+        """Forces a full sync if the target's present copy may lack a write."""
+        self._rejected_before = self._count_rejected()
+        if self._rejected_before:
+            self.target.lead()
+
+    def _verify(self) -> None:
+        """Compares keys and functions while clients are served."""
+        told = linked = time.monotonic()
+
+        def tick() -> None:
+            nonlocal told, linked
+            now = time.monotonic()
+            if self._row(self.source.info()).get("state") == "online" and self.target.info()["role"] != "master":
+                linked = now
+            if now - linked > LINK_SECONDS_MAX:
+                raise NodeError(f"{self.target.address} has stopped replicating from {self.source.address}: see its "
+                                "server log for the cause")
+            if now - told > TELL_SECONDS:
+                told = now
+                self.say(f"  {count_text(self._comparison.count, 'key')} compared")
+        self._check_target()
+        self._comparison.compare_serving(tick)
+        for side in self._sides:
+            side.close_wires()
+
+    def _check_target(self) -> None:
+        """Refuses a target that has skipped a write, or that would evict keys as a primary."""
+        if self._count_rejected() > self._rejected_before:
+            raise NodeError(f"{self.target.address} rejected a replicated command, so its copy is incomplete. Its server "
+                            "log names the command. Stop using that command, or upgrade the server")
+        check_memory(self._sides[1])
+
+    def _catch_up(self, tick: Tick) -> None:
+        """Returns when the target has all writes that the source had at the call."""
+        offset = int(self.source.info()["master_repl_offset"])
+        wait_for(lambda: not self._missing_bytes() or int(self._row(self.source.info()).get("offset", -1)) >= offset, tick)
 
     def _is_saved(self, info: Dict[str, str]) -> bool:
         """Whether the target has its copy on disk, if it keeps a log: as a primary it would let writes wait for that."""
@@ -239,21 +227,27 @@ class ServerMove:
         return info["aof_rewrite_in_progress"] == "0"
 
     def _take_over(self) -> Address:
-        """Changes the roles. Answers where the source reaches the target."""
+        """Pauses writes, completes the comparison, and changes the roles. Returns where the source reaches the target."""
+        problem = ""
         for _ in range(PAUSES_MAX):
+            if problem:
+                self.say(f"  {problem}. Writes have resumed, and the switchover will be retried.")
+                time.sleep(CATCH_UP_SECONDS)
             began = time.monotonic()
             self.source.link.ask("CLIENT", "PAUSE", int(PAUSE_SECONDS * 1000), "WRITE")
             try:
-                while self._missing_bytes() and time.monotonic() - began < CATCH_UP_SECONDS:
+                while self._missing_bytes():
+                    if time.monotonic() - began > CATCH_UP_SECONDS:
+                        raise TryAgain(f"{self.target.address} cannot keep up with the write rate")
                     time.sleep(POLL_SECONDS)
-                if not self._missing_bytes():
-                    return self._change_roles(began)
+                self._check_target()
+                self._comparison.compare_paused(COMPARING_SECONDS, lambda: None)
+                return self._change_roles(began)
+            except TryAgain as reason:
+                problem = str(reason)
             finally:
                 self.source.link.ask("CLIENT", "UNPAUSE")
-            self.say("  The new server did not catch up during the pause. Writes have resumed, and the switchover will "
-                     "be retried.")
-            time.sleep(CATCH_UP_SECONDS)
-        raise NodeError(f"{self.target.address} cannot keep up with the write rate: the switchover was canceled")
+        raise NodeError(f"{problem}: the switchover was canceled")
 
     def _change_roles(self, began: float) -> Address:
         # Ended between the next steps, this program would leave nobody who takes writes. They take seconds at most.
@@ -274,6 +268,7 @@ class ServerMove:
                            "does not return master, shut that server down, then send REPLICAOF NO ONE to "
                            f"{self.source.address}") from None
         self.say(f"Writes were paused for {(time.monotonic() - began) * 1000:.0f} ms.")
+        self.say(self._comparison.result_text())
         # A replica tells its port of the kind that its own link has.
         is_other_kind = bool(self.source.access.tls) != bool(self.target.access.tls)
         return Address(row["ip"], self.target.address.port if is_other_kind else int(row["port"]))
@@ -325,20 +320,6 @@ class ServerMove:
             raise NodeError(f"{self.source.address} has several replicas on port {port}: specify the new server by its "
                             "network address")
         return (named or rows or [{}])[0]
-
-
-def is_local(address: Address) -> bool:
-    """Whether only this machine reaches the address."""
-    return address.host in (LOCAL_HOST, "::1", "localhost")
-
-
-def can_follow(source: Dict[str, str]) -> bool:
-    """Whether it could read data of Tarn."""
-    return "tarn_version" in source or _major(source) >= 7
-
-
-def _major(info: Dict[str, str]) -> int:
-    return int(info["redis_version"].split(".")[0])
 
 
 def _progress(info: Dict[str, str]) -> str:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from contextlib import closing
-from typing import List, Optional, Tuple
+from typing import Dict, List, Optional, Tuple
 
 from .cluster import Cluster, read_info
-from .fence import Stage
+from .fence import Fence, Stage
 from .link import Access, Address, Link, NodeError
 from .node import Node
 from .plan import SLOTS
+from .server import Server
 from .side import Side
 
 
@@ -37,6 +38,24 @@ def _read_servers(address: Address, access: Access) -> Tuple[List[Node], List[st
             if replica.info["role"] == "slave" and nodes.setdefault(replica.id, replica) is replica:
                 waiting.append(replica)
     return list(nodes.values()), problems
+
+
+class LoneServer(Side):
+    """A server without its replicas, for comparisons. It has no fence, so it need not allow CONFIG."""
+
+    noun = "server"
+
+    def __init__(self, server: Server) -> None:
+        node = _read_server(server.address, server.access, "")
+        super().__init__(server.address, server.access, Cluster({node.id: node}, server.access, is_single=True))
+        self._links[node.id] = server.link
+
+    @property
+    def title(self) -> str:
+        return f"server {self.address}"
+
+    def _read_fences(self) -> Dict[str, Fence]:
+        return {}
 
 
 class ServerSide(Side):

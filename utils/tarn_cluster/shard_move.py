@@ -20,7 +20,8 @@ from .link import Address, NodeError
 from .node import Node, count_text
 from .replica_copier import ReplicaCopier
 from .sentinel_group import SentinelGroup, check_login, sentinel_users
-from .server_move import NOWHERE, can_follow, program_of
+from .server import can_follow, program_of
+from .server_move import NOWHERE
 from .server_side import ServerSide
 from .shard_side import ShardSide
 from .suggestion import suggest

@@ -8,7 +8,7 @@ from typing import List, Optional, Set
 from .link import Address, NodeError
 from .node import SENTINEL, STANDALONE, Node, check_port, count_text
 from .plan import SLOTS
-from .server_move import Server
+from .server import Server
 from .side import Side
 
 

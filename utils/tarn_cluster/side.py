@@ -13,7 +13,7 @@ from .link import Access, Address, Link, NodeError, Word
 from .node import Node, database_keys, parse_info, parse_nodes
 from .plan import ANCHOR
 from .restore import slot_of
-from .server_move import Server
+from .server import Server
 from .wire import Wire
 
 BATCH_KEYS = 500
@@ -54,7 +54,7 @@ class Side:
         self._links = {node.id: self.cluster.link(node) for node in self.nodes}
         self._wires: Dict[str, Wire] = {}
         self._threads = ThreadPoolExecutor(READERS)
-        self._fences = {node.id: Fence.read(self.link(node)) for node in self.nodes}
+        self._fences = self._read_fences()
         self._owners = self.cluster.owners
 
     @property
@@ -80,6 +80,11 @@ class Side:
         """Makes the next commands use new connections, because a failover or restart may have closed the old ones."""
         for link in self._links.values():
             link.close()
+
+    def close_wires(self) -> None:
+        """Closes the connections for keys, which a server's idle timeout could break. wire() opens new ones."""
+        while self._wires:
+            self._wires.popitem()[1].close()
 
     def wire(self, node: Node, database: int = 0) -> Wire:
         """The connection for keys."""
@@ -108,6 +113,10 @@ class Side:
         return Server(self.link(node), self.cluster.access)
 
     # ---- the fence ----
+
+    def _read_fences(self) -> Dict[str, Fence]:
+        """Returns the fence of each node, by its ID."""
+        return {node.id: Fence.read(self.link(node)) for node in self.nodes}
 
     @property
     def stages(self) -> Set[Stage]:

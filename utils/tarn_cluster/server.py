@@ -1,0 +1,108 @@
+"""One server that takes part in a migration, and what its INFO says about it."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+from typing import Dict, List, Sequence
+
+from .link import LOCAL_HOST, Access, Address, Link, NodeError
+from .node import database_keys, info_lines, parse_info
+from .suggestion import suggest
+
+POLL_SECONDS = 0.02
+ROLE_SECONDS_MAX = 30.0
+# A primary replicates BF.ADD as it came, so a replica creates the filter with its own defaults.
+FILTER_OPTIONS = ("bf-error-rate", "bf-initial-size", "bf-expansion-factor")
+REPLAY_OPTIONS = (*FILTER_OPTIONS, "hll-sparse-max-bytes")
+
+
+@dataclass
+class Server:
+    """The source or the target."""
+
+    link: Link
+    access: Access
+
+    @property
+    def address(self) -> Address:
+        """Where clients reach it."""
+        return self.link.address
+
+    def info(self) -> Dict[str, str]:
+        """INFO as it is now."""
+        return parse_info(self.link.text("INFO"))
+
+    def option(self, name: str) -> str:
+        """The value of an option; nothing if the server does not tell, as without the command CONFIG."""
+        answer = self.link.ask_each([("CONFIG", "GET", name)])[0]
+        return bytes(answer[1]).decode(errors="replace") if isinstance(answer, list) and answer else ""
+
+    def follow(self, host: str, port: int) -> None:
+        """Makes it a replica."""
+        self.link.ask("REPLICAOF", host, port)
+
+    def lead(self) -> None:
+        """Makes it a primary, and waits until it is one."""
+        self.link.ask("REPLICAOF", "NO", "ONE")
+        until = time.monotonic() + ROLE_SECONDS_MAX
+        while self.info()["role"] != "master":
+            if time.monotonic() > until:
+                raise NodeError(f"timed out waiting for {self.address} to become a primary")
+            time.sleep(POLL_SECONDS)
+
+    def let_in(self, other: Server) -> None:
+        """Gives it the password of the server that it is to copy, or takes away one that this server would refuse.
+        It speaks TLS to that server if we do."""
+        if (self.option("tls-replication") == "yes") != bool(other.access.tls):
+            self.link.ask("CONFIG", "SET", "tls-replication", "yes" if other.access.tls else "no")
+        for option, value in (("masteruser", other.access.user), ("masterauth", other.access.password)):
+            if self.option(option) != value:
+                self.link.ask("CONFIG", "SET", option, value)
+
+    def keep_role(self) -> bool:
+        """Writes its role to its configuration file, if it has one."""
+        try:
+            self.link.ask("CONFIG", "REWRITE")
+            return True
+        except NodeError:
+            return False
+
+
+def program_of(info: Dict[str, str]) -> str:
+    """Its name and version."""
+    names = {"tarn_version": "Tarn", "valkey_version": "valkey-server", "redis_version": "redis-server"}
+    return next(f"{name} {info[field]}" for field, name in names.items() if field in info)
+
+
+def keys_of(info: Dict[str, str]) -> int:
+    """How many keys all databases have."""
+    return sum(database_keys(info).values())
+
+
+def replicas_of(info: Dict[str, str]) -> List[Dict[str, str]]:
+    """The rows of a primary's replicas."""
+    return info_lines(info, "slave")
+
+
+def check_same_options(source: Server, target: Server, names: Sequence[str]) -> None:
+    """Refuses numeric options with which the target would make other values of the source's commands."""
+    values = ((name, source.option(name), target.option(name)) for name in names)
+    words = [word for name, old, new in values if old and new and float(old) != float(new) for word in (name, old)]
+    if words:
+        raise NodeError(f"{target.address} must use the same settings as {source.address} to replicate from it: "
+                        + suggest(target.address, target.access, "tarn-cluster", "config", "set", *words))
+
+
+def is_local(address: Address) -> bool:
+    """Whether only this machine reaches the address."""
+    return address.host in (LOCAL_HOST, "::1", "localhost")
+
+
+def can_follow(source: Dict[str, str]) -> bool:
+    """Whether it could read data of Tarn."""
+    return "tarn_version" in source or _major(source) >= 7
+
+
+def _major(info: Dict[str, str]) -> int:
+    return int(info["redis_version"].split(".")[0])
