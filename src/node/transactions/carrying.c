@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "node/transactions/narrowing.h"
 #include "node/transactions/scratch.h"
+#include "node/transactions/shard_clocks.h"
 #include "node/worker/tracking/trackers.h"
 
 #define NO_MEMORY "OOM there is not enough memory to copy the keys between shards"
@@ -248,6 +249,7 @@ struct carrying *carrying_new(struct plan *plan) {
     struct carrying *carrying = memory_alloc_zeroed(sizeof(*carrying));
     struct mentions *mentions = &carrying->mentions;
     carrying->plan = plan;
+    carrying->clocks = memory_alloc_zeroed((plan->parts_count + 1) * sizeof(*carrying->clocks));
     mentions_list(mentions, plan);
     carrying->ways = memory_alloc_zeroed(plan->commands_count * sizeof(*carrying->ways));
     carrying->fetch_of =
@@ -284,6 +286,7 @@ void carrying_free(struct carrying *carrying) {
     buffer_free(&carrying->marks);
     buffer_free(&carrying->items);
     buffer_free(&carrying->items_key);
+    memory_free(carrying->clocks);
     memory_free(carrying->ways);
     memory_free(carrying->fetch_of);
     memory_free(carrying);
@@ -356,6 +359,9 @@ static void ask(struct carrying *carrying) {
                                    .database = key.database,
                                    .args_count = 5,
                                    .is_taken = true};
+        if (fetch->is_for_scratch) {
+            shard_clocks_ask(carrying, key);
+        }
         const char view = (char)fetch->view;
         struct reply *out = plan_add(plan, &piece);
         reply_bulk_string(out, CARRIAGE_FETCH);
@@ -391,6 +397,9 @@ static bool take_answers(struct carrying *carrying) {
         if (fetch->is_asked) {
             const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
             struct plan_part *part = plan_part_of_key(plan, key.database, key.key);
+            if (fetch->is_for_scratch) {
+                shard_clocks_take(carrying, key);
+            }
             buffer_clear(&fetch->effects);
             fetch->is_due = plan_take_string(part, &fetch->effects) != '$';
             carrying->was_share_small |= fetch->is_due;
@@ -620,6 +629,7 @@ static bool make_parts(struct carrying *carrying) {
     for (size_t i = 0; i < fetches_count(carrying) && is_loaded; i++) {
         const struct fetch *fetch = fetch_at(carrying, i);
         is_loaded = !fetch->is_for_scratch || scratch_load(scratch, buffer_span(&fetch->effects));
+        shard_clocks_note_loaded(carrying, scratch, mentions_key(&carrying->mentions, fetch->key));
     }
     for (uint32_t i = 0; i < plan->commands_count && is_loaded && plan->error == NULL; i++) {
         struct plan_command *planned = &plan->commands[i];
@@ -630,6 +640,7 @@ static bool make_parts(struct carrying *carrying) {
                 plan->error = carrying->output_bytes > bytes_max ? CARRIAGE_TOO_LARGE : NO_MEMORY;
                 break;
             }
+            shard_clocks_apply(carrying, scratch, i);
             run_in_scratch(carrying, scratch, planned, bytes_max);
             replies_bytes += reply_own_bytes(&planned->fixed);
         }
@@ -639,6 +650,7 @@ static bool make_parts(struct carrying *carrying) {
             add_on_streams(carrying, i);
         } else if (way == WAY_PREVIEW || way == WAY_EACH_KEY) {
             carrying->tracks_reads = false;
+            shard_clocks_apply(carrying, scratch, i);
             narrowing_finish(carrying, scratch, i);
             flush_items(carrying);
         } else if (way == WAY_CUT || way == WAY_FLUSH) {

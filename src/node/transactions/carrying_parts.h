@@ -1,4 +1,4 @@
-/* The state that carrying.c and narrowing.c share. */
+/* The state that carrying.c, narrowing.c and shard_clocks.c share. */
 #ifndef TARN_TRANSACTIONS_CARRYING_PARTS_H
 #define TARN_TRANSACTIONS_CARRYING_PARTS_H
 
@@ -42,8 +42,20 @@ struct fetch {
     char event;
 };
 
+/* The time at which a shard runs its part: shard_clocks.h. */
+struct shard_clock {
+    enum {
+        SHARD_CLOCK_UNKNOWN,
+        SHARD_CLOCK_ASKED,
+        SHARD_CLOCK_REPORTED,
+        SHARD_CLOCK_ESTIMATED
+    } state;
+    int64_t now_ms;
+};
+
 struct carrying {
     struct plan *plan;
+    struct shard_clock *clocks; /* by part */
     struct mentions mentions;
     enum way *ways;     /* by command */
     uint32_t *fetch_of; /* by mention: its fetch */

@@ -21,6 +21,8 @@ struct scratch {
     struct buffer item;
     enum event told; /* the event of the last effect, which its item has already */
     int64_t used_ms; /* steady_ms */
+    int64_t now_ms;  /* scratch_set_time(), as is the next field */
+    bool expires;
 };
 
 static struct store *store_of(const struct scratch *scratch) {
@@ -119,6 +121,7 @@ struct scratch *scratch_begin(struct worker *worker, const struct scratch_listen
     }
     scratch->listener = *listener;
     scratch->used_ms = worker->steady_ms;
+    scratch_set_time(scratch, worker->now_ms, true);
     store_tick(store_of(scratch), worker->now_ms);
     return scratch;
 }
@@ -142,6 +145,18 @@ const struct entry *scratch_find(const struct scratch *scratch, struct scratch_k
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 
+void scratch_set_time(struct scratch *scratch, int64_t now_ms, bool expires) {
+    scratch->now_ms = now_ms;
+    scratch->expires = expires;
+}
+
+void scratch_expire(struct scratch *scratch, struct scratch_key key, int64_t now_ms) {
+    struct call call = {
+        .environment = &scratch->environment, .database = key.database, .now_ms = now_ms};
+    struct place place;
+    call_place(&call, key.key, &place);
+}
+
 /* Whether a reply is an error for lack of memory. That of a Bloom filter has the code ERR. */
 static bool lacks_memory(struct span reply) {
     return span_starts_with(reply, span_of_string("-OOM ")) ||
@@ -160,7 +175,8 @@ bool scratch_run(struct scratch *scratch, const struct scratch_run *run) {
         .args_count = run->command->args_count,
         .database = run->database,
         .reply = run->reply,
-        .now_ms = scratch->worker->now_ms,
+        .now_ms = scratch->now_ms,
+        .is_of_primary = !scratch->expires,
         .is_confined = permission_confines(run->connection, run->command),
         .sees_all_databases = true,
         .reader = scratch->listener.read != NULL,

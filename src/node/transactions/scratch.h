@@ -43,6 +43,11 @@ bool scratch_load(struct scratch *scratch, struct span effects);
 /* Returns the entry of a key that has been loaded, or NULL. */
 const struct entry *scratch_find(const struct scratch *scratch, struct scratch_key key);
 
+/* Sets the Unix time of the commands that follow. Without `expires`, they see no key as expired. */
+void scratch_set_time(struct scratch *scratch, int64_t now_ms, bool expires);
+/* Deletes the key if it has expired at this time. */
+void scratch_expire(struct scratch *scratch, struct scratch_key key, int64_t now_ms);
+
 struct scratch_run {
     const struct connection *connection; /* whose command it is */
     const struct queued_command *command;

@@ -283,6 +283,10 @@ static void fetch(struct call *call) {
     struct buffer effects = BUFFER_EMPTY;
     struct place place;
     char mark[STREAM_ID_TEXT_BYTES_MAX];
+    if (view == CARRIAGE_CLOCK) {
+        reply_bulk_integer(call->reply, call->now_ms);
+        return;
+    }
     if (view != CARRIAGE_TRACK) {
         call->reader = 0;
     }
@@ -411,12 +415,13 @@ static void await(struct call *call) {
 
 /* ---- rows ---- */
 
-/* Three views show nothing of a value that can be cold. */
+/* These views show nothing of a value that can be cold. */
 static bool fetch_skips_value(const struct span *args, uint32_t args_count, struct span key) {
     (void)args_count;
     (void)key;
     const int view = args[2].length == 1 ? args[2].bytes[0] : 0;
-    return view == CARRIAGE_STUB || view == CARRIAGE_MARK || view == CARRIAGE_TRACK;
+    return view == CARRIAGE_STUB || view == CARRIAGE_MARK || view == CARRIAGE_TRACK ||
+           view == CARRIAGE_CLOCK;
 }
 
 const struct command carriage_commands[CARRIAGE_COMMANDS] = {

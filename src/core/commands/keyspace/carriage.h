@@ -17,6 +17,8 @@
  *   member member         whether a set has the member, and whether it has any other
  *   mark   -              no effects, but the text of a stream's last id; "0-0" for anything else
  *   track  -              nothing. Only this view has the key tracked for the client's cache
+ *   clock  -              no effects, but the Unix time in ms by which the shard judges expiration
+ *                         in this transaction. Versions before 0.4.0 answer with the stub
  *
  * These views need FEATURES_SHARDING. Numbers are varints, and strings follow their lengths.
  *
@@ -58,6 +60,7 @@ enum carriage_view {
     CARRIAGE_MEMBER = 'm',
     CARRIAGE_MARK = 'k',
     CARRIAGE_TRACK = 't',
+    CARRIAGE_CLOCK = 'c',
     CARRIAGE_PROBE = 'p',
     CARRIAGE_SUBSET = 'u',
     CARRIAGE_PREVIEW = 'v',
