@@ -31,6 +31,7 @@ struct base {
     int64_t end_ms;   /* the earliest moment that it serves */
     int64_t saved_ms; /* when the snapshot was ended, as its file says */
     uint64_t size_bytes;
+    int64_t listed_ms; /* for the list's owner: when it first saw the base, on a monotonic clock */
 };
 
 struct bases {

@@ -69,6 +69,7 @@ struct saving_undo {
     struct bases bases;
     int64_t read_ms; /* when these were listed */
     struct former_logs former;
+    int64_t former_ms; /* boot clock: when the newest former log was made or first seen, or 0 */
     int64_t told_short_ms;
     bool has_told_short;
     bool has_told_read;

@@ -52,6 +52,31 @@ static void clean(struct saving *saving, const struct bases *staying) {
                undo_folder_clean(&saving->home, staying));
 }
 
+/* Sets listed_ms in a new list. Bases that the previous list had keep their value. */
+static void date_bases(struct bases *bases, const struct bases *previous) {
+    for (size_t i = 0; i < bases->count; i++) {
+        struct base *base = &bases->list[i];
+        base->listed_ms = clock_boot_ms();
+        for (size_t j = 0; j < previous->count; j++) {
+            if (previous->list[j].end == base->end &&
+                previous->list[j].saved_ms == base->saved_ms) {
+                base->listed_ms = previous->list[j].listed_ms;
+            }
+        }
+    }
+}
+
+/* Counts the newest bases that this process has known for less than the window. */
+static size_t count_young(const struct bases *bases, int64_t window_ms) {
+    const int64_t now_ms = clock_boot_ms();
+    size_t count = 0;
+    while (count < bases->count &&
+           now_ms - bases->list[bases->count - 1 - count].listed_ms < window_ms) {
+        count++;
+    }
+    return count;
+}
+
 /* False: the files cannot be read now, and the list is as it was. */
 static bool list_bases(struct saving *saving) {
     struct saving_undo *undo = &saving->undo;
@@ -65,6 +90,7 @@ static bool list_bases(struct saving *saving) {
                                                                  .started_ms = undo->began_ms},
                                             &bases, &report);
     if (is_read) {
+        date_bases(&bases, &undo->bases);
         bases_free(&undo->bases);
         undo->bases = bases;
     } else if (!undo->has_told_read) {
@@ -127,6 +153,7 @@ void saving_undo_follow(struct saving *saving) {
         clean(saving, &undo->bases);
     }
     former_logs_load(&undo->former, &saving->home);
+    undo->former_ms = undo->former_ms != 0 ? undo->former_ms : clock_boot_ms();
     while (undo->former.count > 0 && !has_kept_log(saving) && !saving_options(saving)->appendonly) {
         former_logs_remove_oldest(&undo->former, &saving->home);
     }
@@ -165,6 +192,7 @@ void saving_undo_keep_former(struct saving *saving) {
     }
     const struct past_files files = {
         .home = &saving->home, .snapshot = saving->start_name, .log = saving->log_folder};
+    saving->undo.former_ms = clock_boot_ms();
     const int error = former_log_keep(&files, clock_wall_ms());
     if (error != 0) {
         log_warning("This node cannot retain point-in-time recovery data for the shard it is "
@@ -268,15 +296,16 @@ static struct undo_kept fit_snapshots(struct saving *saving, const struct undo_w
     return kept;
 }
 
-/* Removes the former logs that the window has passed, or for which the limit has no room. Returns
- * the bytes of those that stay. */
+/* Removes the former logs that the window has passed on both clocks, or for which the limit has no
+ * room. Returns the bytes of those that stay. */
 static uint64_t fit_former(struct saving *saving, const struct undo_window *window,
                            const struct limit *limit) {
     struct former_logs *former = &saving->undo.former;
     const uint64_t room = less(limit->bytes, undo_window_held(window, &saving->undo.bases));
     while (former->count > 0) {
-        const bool is_wanted =
-            window->keeps_all || window->now_ms - former->list[0].id < window->window_ms;
+        const bool is_wanted = window->keeps_all ||
+                               window->now_ms - former->list[0].id < window->window_ms ||
+                               clock_boot_ms() - saving->undo.former_ms < window->window_ms;
         if (is_wanted && former_logs_bytes(former) <= room) {
             break;
         }
@@ -302,6 +331,7 @@ void saving_undo_trim(struct saving *saving, const struct retention *retention, 
     if (clock_boot_ms() - undo->read_ms >= UNDO_READ_MS && list_bases(saving)) {
         clean(saving, &undo->bases);
     }
+    window.young_count = count_young(&undo->bases, window.window_ms);
     struct limit limit = limit_of(saving, &window);
     if (must_go) {
         limit_lower(&limit, 0, "the disk is full");

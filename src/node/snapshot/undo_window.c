@@ -42,7 +42,8 @@ static size_t first_wanted(const struct undo_window *window, const struct bases 
     if (window->window_ms == 0) {
         return bases->count;
     }
-    size_t first = bases->count;
+    ASSERT(window->young_count <= bases->count);
+    size_t first = bases->count - window->young_count;
     while (first > 0 && bases->list[--first].end_ms > window->now_ms - window->window_ms) {
     }
     return first;

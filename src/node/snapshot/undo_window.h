@@ -7,6 +7,7 @@
  *
  * 1. The first base that stays is the newest one that is at least as old as the window. The log
  *    stays from there on. With two sites, that base also ends before the earliest possible fork.
+ *    The wall clock may be wrong, so a base must also be that old by the monotonic clock.
  * 2. A snapshot between the first base and the last one stays if it saves a rebuild much work: the
  *    log since the base before it is at least as large as the snapshot, or a quarter of the window
  *    has passed since that base.
@@ -22,6 +23,7 @@
 struct undo_window {
     int64_t window_ms;  /* 0: nothing is kept for undo */
     int64_t now_ms;     /* wall clock */
+    size_t young_count; /* the newest bases that the monotonic clock cannot prove old enough */
     bool keeps_all;     /* somebody reads the past: rules 1 and 2 remove nothing */
     uint64_t bytes_max; /* for what only the window needs; UINT64_MAX: no limit */
     uint64_t needed;    /* a start or a replica needs the log from this position on */
