@@ -18,6 +18,7 @@ MINUTES = 70
 # The series of a node without trouble: the first value, and what each minute adds.
 HEALTHY = {
     "up": "1+0",
+    "tarn_clock_seconds": "1+60",
     "tarn_workers": "4+0",
     "redis_uptime_in_seconds": "90000+60",
     'tarn_certificate_expires_in_seconds{use="server"}': "2000000-60",
@@ -83,6 +84,7 @@ CUT_OFF = {**HEALTHY, "redis_cluster_state": "0+0", "redis_master_link_up": "0+0
 TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnDown": ("up", "0+0"),
     "TarnCertificateExpiring": ('tarn_certificate_expires_in_seconds{use="server"}', "1000000-60"),
+    "TarnClockSkew": ("tarn_clock_seconds", "40+60"),
     "TarnWorkerStuck": ('tarn_worker_silent_seconds{worker="0"}', "0+60"),
     "TarnClientsNearLimit": ("redis_connected_clients", "950+0"),
     "TarnConnectionsRejected": ("redis_rejected_connections_total", "5+1"),

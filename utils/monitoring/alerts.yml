@@ -11,6 +11,14 @@ groups:
         annotations:
           summary: "The node is not responding."
           description: "On {{ $labels.instance }}. See TarnDown in docs/operations.md."
+      - alert: TarnClockSkew
+        expr: "abs(tarn_clock_seconds - timestamp(tarn_clock_seconds)) > 2"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock differs from that of Prometheus by {{ $value | printf \"%.0f\" }} seconds."
+          description: "On {{ $labels.instance }}. See TarnClockSkew in docs/operations.md."
       - alert: TarnCertificateExpiring
         expr: "tarn_certificate_expires_in_seconds / 86400 < 14"
         for: 5m

@@ -33,6 +33,10 @@ void source_start_time(struct exposition *exposition) {
     exposition_add_value(exposition, floor((double)started_ms / MS_PER_SECOND));
 }
 
+void source_clock(struct exposition *exposition) {
+    exposition_add_value(exposition, (double)clock_wall_ms() / MS_PER_SECOND);
+}
+
 void source_options(struct exposition *exposition) {
     const struct span prefix = SPAN_LITERAL(SURVEY_OPTION_PREFIX);
     struct span rest = buffer_span(&exposition->input->survey->info);

@@ -11,6 +11,7 @@
 struct exposition;
 
 void source_start_time(struct exposition *exposition);
+void source_clock(struct exposition *exposition);
 void source_options(struct exposition *exposition);
 void source_figures_age(struct exposition *exposition);
 void source_silent_workers(struct exposition *exposition);
