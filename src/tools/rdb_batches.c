@@ -301,6 +301,13 @@ static bool has_flag(int argc, char **argv, const char *flag) {
 }
 
 int rdb_batches_run(int argc, char **argv) {
+    int64_t now_ms = clock_wall_ms();
+    if (argc >= 5 && strcmp(argv[argc - 2], "--now") == 0) {
+        if (!number_parse(span_of_string(argv[argc - 1]), &now_ms) || now_ms < 0) {
+            return EX_USAGE;
+        }
+        argc -= 2;
+    }
     const bool replaces = has_flag(argc, argv, "--replace");
     const bool sets_strings = has_flag(argc, argv, "--set");
     const bool checks = has_flag(argc, argv, "--check");
@@ -312,7 +319,7 @@ int rdb_batches_run(int argc, char **argv) {
     batches->replaces = replaces;
     batches->sets_strings = sets_strings;
     batches->only_counts = only_counts;
-    batches->now_ms = clock_wall_ms();
+    batches->now_ms = now_ms;
     batches->check = checks ? rdb_check_new(batches->now_ms) : NULL;
     const int code = only_counts || read_groups(batches) ? convert(batches, argv[2]) : EX_DATAERR;
     if (code != EX_OK) {

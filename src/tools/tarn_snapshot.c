@@ -23,7 +23,7 @@ static const char usage[] = "usage: tarn-snapshot verify FILE\n"
                             "       tarn-snapshot import FILE SNAPSHOT [--databases COUNT]\n"
                             "       tarn-snapshot export SNAPSHOT FILE\n"
                             "       tarn-snapshot batches FILE [--replace] [--set] "
-                            "[--count | --check]\n"
+                            "[--count | --check] [--now MS]\n"
                             "       tarn-snapshot --help | --version\n";
 
 static const char help[] =

@@ -18,7 +18,7 @@ from .link import Access, NodeError
 from .local_server import find_program, find_snapshot_tool
 from .node import brief_ranges, count_text, printable
 from .rdb_batches import check_file
-from .restore import ALL_SLOTS, Restore, Wishes, check_target
+from .restore import ALL_SLOTS, Restore, Wishes, check_target, target_now_ms
 from .restore_by_batches import FILES_MAX, BatchRestore
 from .restore_by_server import ServerRestore
 from .restore_config import ConfigRestore
@@ -123,7 +123,8 @@ class BackupRun:
                 try:
                     if not tool:
                         raise NodeError("tarn-snapshot is not installed on this machine")
-                    contents = list(pool.map(partial(check_file, tool), [shard.path for shard in shards]))
+                    contents = list(pool.map(partial(check_file, tool, target_now_ms(cluster)),
+                                             [shard.path for shard in shards]))
                     shards = [shard._replace(keys=content.keys) for shard, content in zip(shards, contents)]
                     return BatchRestore(cluster, dict(zip(shards, contents)), tool, wishes), shards
                 except NodeError as error:

@@ -62,10 +62,10 @@ class Content(NamedTuple):
     samples: List[Sample]       # the smallest value of each format
 
 
-def check_file(program: str, path: str) -> Content:
+def check_file(program: str, now_ms: int, path: str) -> Content:
     """Decodes every value in the file. Raises NodeError if Tarn cannot decode one."""
-    done = subprocess.run([program, "batches", path, "--check"], stdin=subprocess.DEVNULL, capture_output=True,
-                          check=False)
+    done = subprocess.run([program, "batches", path, "--check", "--now", str(now_ms)], stdin=subprocess.DEVNULL,
+                          capture_output=True, check=False)
     if done.returncode:
         raise _failure(program, done.returncode, done.stderr)
     stream = io.BytesIO(done.stdout)

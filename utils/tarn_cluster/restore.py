@@ -213,6 +213,17 @@ class Restore:
                 return
 
 
+def target_lead_seconds(cluster: Cluster) -> float:
+    """The most by which the clock of the slowest primary can be ahead of this machine's."""
+    return min((node.clock_ahead_seconds[1] for node in cluster.nodes.values()
+                if node.slots and "server_time_usec" in node.info), default=0)
+
+
+def target_now_ms(cluster: Cluster) -> int:
+    """A time that all primaries have reached. Only keys that expired before it may be left out."""
+    return min((node.number("server_time_usec") // 1000 for node in cluster.nodes.values() if node.slots), default=0)
+
+
 def loss_warnings(before: Cluster) -> List[str]:
     """Returns the reasons why keys may be gone that the primaries have taken since `before` was read."""
     warnings = []

@@ -17,7 +17,7 @@ from .link import Address, NodeError, Refusal
 from .node import count_text, printable
 from .plan import ANCHOR, SLOTS
 from .rdb_batches import Batch, BatchReader, Command, Content, commands_of
-from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, Wishes, slot_of
+from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, Wishes, slot_of, target_now_ms
 from .restore_probe import Probe
 from .wire import READ_BYTES, Wire
 
@@ -86,7 +86,7 @@ class BatchRestore(Restore):
         """Returns when all keys have been sent, or after `stop`."""
         sets_strings = self._patiently(lambda: all(self._suits_set(self._addresses[owner])
                                                    for owner in set(self._owners)))
-        flags = ["--replace"] * self._wishes.replaces + ["--set"] * sets_strings
+        flags = ["--replace"] * self._wishes.replaces + ["--set"] * sets_strings + ["--now", str(target_now_ms(self._cluster))]
         self._run_all([partial(self._restore_file, shard, flags) for shard in self._shards], FILES_MAX)
 
     def _suits_set(self, address: Address) -> bool:

@@ -19,12 +19,13 @@ from .local_server import LocalServer
 from .node import count_text, database_keys, parse_info
 from .plan import ANCHOR, SLOTS
 from .rdb_batches import Sample
-from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, slot_of
+from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, slot_of, target_lead_seconds
 from .restore_probe import Probe
 
 LANES = 4                       # batches that are sent at once
 LISTED_KEYS = 1000              # in one batch
 MIGRATED_KEYS = 100             # in one command
+AHEAD_SECONDS_MAX = 1           # of this machine's clock
 MIGRATE_TIMEOUT_MS = 60000
 # One step of SCAN. Returns the cursor and the keys to probe. Small strings all have one format, so most are skipped.
 PROBED_KEYS_SCRIPT = """
@@ -45,7 +46,11 @@ class ServerRestore(Restore):
     _carries_expiries = False       # ... and whether its keys with an expiry must do without MIGRATE
 
     def check(self, probes_target: bool) -> None:
-        """Loads each file once. The local server may accept values that the target rejects, so these are probed."""
+        """Loads each file once. The local server may accept values that the target rejects, so these are probed.
+        It also expires keys by this machine's clock, which therefore must not be fast."""
+        if (ahead_seconds := -target_lead_seconds(self._cluster)) > AHEAD_SECONDS_MAX:
+            raise NodeError(f"this machine's clock is {ahead_seconds:.1f} s ahead of the target's, so the local server would "
+                            "drop keys that have not expired: synchronize the clocks")
         for shard in self._shards:
             with self._load(shard) as server:
                 while not server.is_ready():

@@ -75,7 +75,8 @@ enum import_status conversion_to_snapshot(const struct conversion_plan *plan,
         .environment = &environment,
         .commands = commands,
         .disk = plan->source,
-        .now_ms = plan->now_ms,
+        /* Only the server that loads the snapshot decides which keys have expired. */
+        .now_ms = is_rdb(plan) ? 1 : plan->now_ms,
         .takes_truncated = plan->takes_truncated,
     };
     enum import_status status = is_rdb(plan)
