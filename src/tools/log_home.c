@@ -127,13 +127,13 @@ int log_home_complain(struct buffer *report, int code) {
     return code;
 }
 
-int log_home_find_moment(const struct log_home *home, int64_t time_ms, struct moment *moment) {
-    const struct moment_wish wish = {.time_ms = time_ms, .position = MOMENT_BY_TIME};
+int log_home_find_moment(const struct log_home *home, const struct moment_wish *wish,
+                         struct moment *moment) {
     struct buffer report = BUFFER_EMPTY;
     buffer_append_string(&report, "cannot recover to ");
-    moment_time_append(&report, time_ms);
+    moment_time_append(&report, wish->time_ms);
     buffer_append_string(&report, ": ");
-    if (moment_find(&home->files, &wish, &(struct past_pace){0}, moment, &report) != MOMENT_FOUND) {
+    if (moment_find(&home->files, wish, &(struct past_pace){0}, moment, &report) != MOMENT_FOUND) {
         return log_home_complain(&report, EX_DATAERR);
     }
     buffer_free(&report);

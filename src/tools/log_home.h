@@ -36,7 +36,8 @@ int log_home_open(struct log_home *home, const char *log_folder, const struct di
 void log_home_close(struct log_home *home);
 
 /* With 0 the moment is to be closed. */
-int log_home_find_moment(const struct log_home *home, int64_t time_ms, struct moment *moment);
+int log_home_find_moment(const struct log_home *home, const struct moment_wish *wish,
+                         struct moment *moment);
 
 /* Says the report, and frees it. Answers the code. */
 int log_home_complain(struct buffer *report, int code);

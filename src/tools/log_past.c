@@ -150,7 +150,7 @@ static uint64_t room_for_scratch(const char *file) {
     return bytes > 0 ? bytes : 1;
 }
 
-int log_past_export(const struct log_home *home, int64_t time_ms, const char *file) {
+int log_past_export(const struct log_home *home, const struct moment_wish *wish, const char *file) {
     if (!ends_with(file, ".rdb") && !ends_with(file, LOG_HOME_SNAPSHOT_SUFFIX)) {
         fprintf(stderr, "tarn-log: \"%s\" must end in .rdb or " LOG_HOME_SNAPSHOT_SUFFIX "\n",
                 file);
@@ -166,7 +166,7 @@ int log_past_export(const struct log_home *home, int64_t time_ms, const char *fi
     if (code != 0) {
         return code;
     }
-    code = log_home_find_moment(home, time_ms, &moment);
+    code = log_home_find_moment(home, wish, &moment);
     if (code == 0) {
         code = export_moment(home, &moment, &target, room_for_scratch(file));
         moment_close(&moment);

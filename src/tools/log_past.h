@@ -9,8 +9,8 @@
 /* Prints how far back the files reach, the notes of large changes, and the sums of each minute. */
 int log_past_history(const struct log_home *home, int64_t since_ms);
 
-/* Writes the data as of time_ms to a new file: an RDB file if its name ends in .rdb, a snapshot if
+/* Writes the data as of the wish to a new file: an RDB file if its name ends in .rdb, a snapshot if
  * it ends in .snapshot. */
-int log_past_export(const struct log_home *home, int64_t time_ms, const char *file);
+int log_past_export(const struct log_home *home, const struct moment_wish *wish, const char *file);
 
 #endif

@@ -62,6 +62,7 @@ static const char exit_codes[] =
     "  0   success\n"
     "  64  invalid arguments\n"
     "  65  corrupt or incomplete WAL or snapshot, no suitable snapshot for cut, or TIME too early\n"
+    "      or ambiguous\n"
     "  66  directory, file or WAL not found\n"
     "  69  the WAL is in use by a server, or the primary is unavailable\n"
     "  73  the output file cannot be created\n"
@@ -103,7 +104,7 @@ struct arguments {
     uint64_t from;        /* or the position of a cut */
     uint64_t to;
     const char *time; /* as the user gave it, or NULL */
-    int64_t time_ms;
+    struct moment_wish wish;
     bool has_from;
     bool forces;
     bool keeps_copy;
@@ -301,7 +302,7 @@ static int cut(struct walk *walk, const struct log_home *home) {
     uint64_t position = arguments->from;
     if (arguments->time != NULL) {
         struct moment moment;
-        int code = log_home_find_moment(home, arguments->time_ms, &moment);
+        int code = log_home_find_moment(home, &arguments->wish, &moment);
         if (code != EX_OK) {
             return code;
         }
@@ -380,10 +381,9 @@ static int act_in_home(struct walk *walk, const struct segments *segments) {
     if (arguments->action == ACTION_CUT) {
         code = cut(walk, &home);
     } else if (arguments->action == ACTION_HISTORY) {
-        code = log_past_history(&home, arguments->time_ms);
+        code = log_past_history(&home, arguments->time != NULL ? arguments->wish.time_ms : 0);
     } else {
-        code = log_past_export(
-            &home, arguments->time != NULL ? arguments->time_ms : clock_wall_ms(), arguments->file);
+        code = log_past_export(&home, &arguments->wish, arguments->file);
     }
     if (arguments->action != ACTION_CUT) {
         (void)check_tail(walk, OPLOG_READ_ALL); /* Only a warning: earlier history is valid. */
@@ -516,13 +516,16 @@ static bool parse(int argc, char **argv, struct arguments *arguments) {
            (more < 2 || parse_position(argv[4], &arguments->to));
 }
 
-/* False: standard error says what is wrong with the TIME. */
+/* Parses the TIME. "now", the default, is the end of the log whatever the clock says. False:
+ * standard error says what is wrong. */
 static bool read_time(struct arguments *arguments) {
-    if (arguments->time == NULL) {
-        return true;
-    }
-    struct span text = span_of_string(arguments->time);
-    const char *problem = time_wish_read(text, clock_wall_ms(), &arguments->time_ms);
+    struct moment_wish *wish = &arguments->wish;
+    struct span text = span_of_string(arguments->time != NULL ? arguments->time : "now");
+    wish->now_ms = clock_wall_ms();
+    wish->position = span_is(text, "now") ? MOMENT_LATEST : MOMENT_BY_TIME;
+    struct span time = text;
+    const char *problem = time_wish_read(log_offsets_split(&time, &wish->offsets) ? time : text,
+                                         wish->now_ms, &wish->time_ms);
     if (problem != NULL) {
         struct buffer report = BUFFER_EMPTY;
         option_quote(text, &report);

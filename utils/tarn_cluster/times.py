@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from datetime import date, datetime, time, timedelta, timezone
-from typing import NamedTuple, Optional
+from typing import NamedTuple, Optional, Union
 
 UNIT_MS = {"s": 1000, "m": 60000, "h": 3600000, "d": 86400000}
 YEARS = range(1969, 9999)
@@ -13,6 +13,24 @@ _AGO = re.compile(r"(\d{1,11}) ?([smhd]) ago", re.ASCII)
 _UNIX = re.compile(r"@(\d{1,11})(?:\.(\d+))?", re.ASCII)
 _CLOCK = re.compile(r"(?:(\d{4}-\d\d-\d\d)[ t])?(\d\d?):(\d\d)(?::(\d\d)(?:\.(\d+))?)?"
                     r"(?: ?(z|utc|[+-](?:[01]\d|2[0-3]):?[0-5]\d))?", re.ASCII)
+_OFFSETS = re.compile(r"([^/]+)/([0-9a-f]{8}:\d{1,18}(?:,[0-9a-f]{8}:\d{1,18})*)", re.ASCII)
+
+
+class Point(NamedTuple):
+    """A recovery point. A node uses the time only if none of the offsets is of its WAL: src/core/undo/log_offsets.h."""
+
+    time_ms: int
+    offsets: str = ""
+
+    @property
+    def word(self) -> Union[int, str]:
+        """The argument for UNDO."""
+        return f"{self.time_ms}/{self.offsets}" if self.offsets else self.time_ms
+
+    @property
+    def text(self) -> str:
+        """The argument for the command line."""
+        return moment_text(self.time_ms) + (f"/{self.offsets}" if self.offsets else "")
 
 
 class When(NamedTuple):
@@ -21,6 +39,7 @@ class When(NamedTuple):
     unix_ms: Optional[int] = None
     time_of_day: Optional[time] = None
     ago_ms: int = 0
+    offsets: str = ""
 
     @property
     def is_now(self) -> bool:
@@ -43,6 +62,8 @@ class When(NamedTuple):
 def parse_time(text: str) -> When:
     """Reads any form of a time. Raises ValueError."""
     plain = " ".join(text.lower().split())
+    if found := _OFFSETS.fullmatch(plain):
+        return parse_time(found[1])._replace(offsets=found[2])
     if plain == "now":
         return When()
     if found := _AGO.fullmatch(plain):

@@ -44,7 +44,7 @@ class Functions:
         ends: Sequence[Optional[Step]] = [None] * len(steps)
         if goal.keeps_newer:
             noted = [step.moment.note.time_ms for step in steps if step.moment.note]
-            ends = self._find(Goal(max([goal.until_ms or goal.time_ms, *noted])))
+            ends = self._find(Goal(max([goal.until_ms or goal.time_ms, *noted]), goal.until_offsets))
         self._pasts = jobs.all(lambda pair: Past(pair[0].slots[0], self._read(pair[0]),
                                                  self._read(pair[1]) if pair[1] else None), list(zip(steps, ends)))
         self._found = jobs.all(self._compare, self._pasts)

@@ -28,6 +28,10 @@ class FinalError(NodeError):
     """Another attempt would not help, or is not wanted."""
 
 
+class AmbiguousTime(FinalError):
+    """A time can mean several recovery points. The message lists them."""
+
+
 class UndoJob:
     """A job that a node has begun."""
 
@@ -44,6 +48,11 @@ class UndoJob:
     def has_ended(self) -> bool:
         """The node has told the job's last numbers."""
         return self.status["state"] in ("done", "failed")
+
+    @property
+    def offset(self) -> str:
+        """The WAL offset of the job's recovery point; empty for an older version."""
+        return str(self.status.get("offset", b"").decode())
 
     def slots(self, name: str) -> Set[int]:
         """A field of the status that lists slots."""
@@ -65,6 +74,8 @@ class UndoJob:
                 error = printable(self.status["error"]).rstrip(".")
                 if error == "cancelled":
                     raise FinalError(f"another client canceled the undo job on {self._link.address}")
+                if " is ambiguous" in error:
+                    raise AmbiguousTime(f"{self._link.address}: " + error.replace(": ", ":\n  ").replace("; ", "\n  "))
                 raise (FinalError if error.startswith("too many") else NodeError)(f"{self._link.address}: {error}")
 
     def read(self) -> bytes:

@@ -9,6 +9,7 @@ from .link import Word
 from .node import Node
 
 EARLIEST = "tarn_undo_earliest_ms"
+OFFSET = "tarn_undo_offset"
 FORMER_COUNT = "tarn_undo_former_logs"
 
 

@@ -11,9 +11,10 @@ from .link import NodeError, Word
 from .node import Node
 from .plan import ANCHOR
 from .undo_job import UndoJobs
-from .undo_logs import FormerLog, former_logs
+from .undo_logs import OFFSET, FormerLog, former_logs
 from .undo_notes import Goal
-from .undo_shards import Shards, check_keeps_newer, fence_ms, why_unfit
+from .undo_points import present
+from .undo_shards import Shards, check_keeps_newer, why_unfit
 
 GAP_MS_MAX = 1000               # between two logs of a slot. The clocks of their nodes differ
 RECORD_HEADER = struct.Struct("<HI")
@@ -71,7 +72,7 @@ class Marks:
                 return b"".join(iter(job.read, b"")), Cover.parse(job.status["cover"].decode(), is_current)
 
         self.failures: List[NodeError] = []
-        self._complete_ms = fence_ms(jobs, [node for node in shards.primaries if not why_unfit(node)])
+        self._complete = present(jobs, [node for node in shards.primaries if not why_unfit(node)])
         self._records: Dict[int, List[bytes]] = {}      # by the slot of the keys' names
         covers = []
         # A replica may lag, so its log counts only together with its primary's. Each former log counts alone.
@@ -86,10 +87,11 @@ class Marks:
                 covers.append(cover)
         self.unknown = uncovered(covers, slots, goal.until_ms or goal.time_ms)
 
-    def words(self, slots: Sequence[int]) -> List[Word]:
+    def words(self, owner: Node, slots: Sequence[int]) -> List[Word]:
         """The marks in a command about these slots. The anchor has whole databases, with names of any slot."""
         wanted = self._records if ANCHOR in slots else slots
-        return ["UNTIL", self._complete_ms, "MARKS", b"".join(b"".join(self._records.get(slot, ())) for slot in wanted)]
+        until = self._complete.word if OFFSET in owner.info else self._complete.time_ms
+        return ["UNTIL", until, "MARKS", b"".join(b"".join(self._records.get(slot, ())) for slot in wanted)]
 
     def _add(self, records: bytes) -> None:
         offset = 0

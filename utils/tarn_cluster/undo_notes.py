@@ -8,9 +8,9 @@ from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple, Union
 from .link import NodeError, Word
 from .node import Node, count_text, printable
 from .suggestion import suggest
-from .times import moment_text
+from .times import Point, moment_text
 from .undo_job import UndoJobs
-from .undo_logs import EARLIEST, log_words
+from .undo_logs import EARLIEST, OFFSET, log_words
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
@@ -177,35 +177,44 @@ class Moment(NamedTuple):
     time_ms: int
     note: Optional[Note] = None
     log: Tuple[Word, ...] = ()      # the words that name a former log
+    offsets: Optional[str] = None   # as in Point; None if the node is too old for them
 
     @property
     def words(self) -> Tuple[Word, ...]:
         """The moment in a command."""
         if self.note:
             return ("AT", self.note.time_ms, "POSITION", self.note.position, *self.log)
-        return ("AT", self.time_ms, *self.log)
+        return ("AT", Point(self.time_ms, self.offsets or "").word, *self.log)
+
+    def word_of(self, point: Point) -> Word:
+        """Another point in a form that the same node accepts."""
+        return point.time_ms if self.offsets is None else point.word
 
 
 class Goal:
-    """One time for all nodes."""
+    """One recovery point for all nodes."""
 
-    def __init__(self, time_ms: int) -> None:
+    def __init__(self, time_ms: int, offsets: str = "") -> None:
         self.time_ms = time_ms
+        self.offsets = offsets
+        self.found_offsets: Dict[str, str] = {}     # by node ID; they save searching a WAL for the time again
         self.command = ""
         self.transaction = ""                   # the cross-shard transaction that every shard stops before
         self.keeps_newer = False
         self.until_ms: Optional[int] = None     # the end of the damage, unless the damage is the command alone
+        self.until_offsets = ""
         self.remarks: List[str] = []    # for the plan
 
     def moment_at(self, node: Node) -> Moment:
         """The moment that a node goes back to."""
-        return Moment(self.time_ms, None, log_words(node))
+        offsets = self.found_offsets.get(node.id, self.offsets) if OFFSET in node.info else None
+        return Moment(self.time_ms, None, log_words(node), offsets)
 
     def until_words(self, moment: Moment) -> Tuple[Word, ...]:
         """The end of the damage in a command. A shard that has not run the command has no damage."""
-        if moment.note and (self.until_ms is None or self.until_ms < moment.note.time_ms):
+        if moment.note and not self.until_offsets and (self.until_ms is None or self.until_ms < moment.note.time_ms):
             return ()
-        return "UNTIL", self.until_ms or self.time_ms
+        return "UNTIL", moment.word_of(Point(self.until_ms or self.time_ms, self.until_offsets))
 
     def may_cut_transactions(self) -> bool:
         """Whether a shard may have the writes of a transaction that is still open on another shard."""
@@ -269,7 +278,7 @@ class GoalBefore(Goal):
             notes = history.notes
             self._own[node.id] = own_note(self._sought.among(notes, self._latest), self._latest)
         note = self._own[node.id]
-        return Moment(note.before_ms if note else self.time_ms, note, log_words(node))
+        return super().moment_at(node)._replace(time_ms=note.before_ms if note else self.time_ms, note=note)
 
     def may_cut_transactions(self) -> bool:
         """A flush over shards pins all slots. So the flush is the only open transaction, and no shard has run it."""
@@ -294,9 +303,9 @@ class GoalBefore(Goal):
 
 
 def latest_note(notes: Sequence[Note]) -> Optional[Note]:
-    """The latest note that changed keys, or else the latest. A FLUSHALL that was sent twice lost the data the first
-    time."""
-    return max(notes, key=lambda note: (note.has_changed, note.time_ms, note.position)) if notes else None
+    """Of one shard's notes, the last one in the WAL that changed keys, or else the last one. A FLUSHALL that was sent
+    twice lost the data the first time."""
+    return max(notes, key=lambda note: (note.has_changed, note.position)) if notes else None
 
 
 def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
@@ -349,7 +358,8 @@ def _search(jobs: UndoJobs, shards: Sequence[Sequence[Node]], others: Sequence[S
     while True:
         since_ms = since_ms if since_ms > max(earliest_ms, 0) else 0
         histories = _read_joined(jobs, shards, others, since_ms)
-        latest = latest_note([note for history in histories for note in history.notes if sought.fits(note)])
+        lasts = [last for history in histories if (last := latest_note(list(filter(sought.fits, history.notes))))]
+        latest = max(lasts, key=lambda note: (note.has_changed, note.time_ms, note.position), default=None)
         if latest and (latest.has_changed or not since_ms):
             needed_ms = _begin_ms(latest) - EARLIER_MS
             if not since_ms or since_ms <= needed_ms:

@@ -12,7 +12,7 @@ from .times import parse_time
 
 TIME_TEXT = ("TIME formats: 10:42, 10:42:05.250, '2026-12-26 10:42:05' (each with an optional UTC offset such as "
              "+01:00 or Z), @1798281725 (Unix time), '10m ago' (s, m, h or d), or now. A time without an offset is "
-             "local time.")
+             "local time. A time that the tool prints may end in /ID:OFFSET,..., which selects exact WAL offsets.")
 
 
 class _Once(argparse.Action):

@@ -7,7 +7,7 @@ from typing import AbstractSet, Dict, List, NamedTuple, Sequence, Set, Tuple
 from .link import NodeError
 from .node import Node, slot_ranges
 from .times import moment_text
-from .undo_job import UndoJobs
+from .undo_job import AmbiguousTime, UndoJobs
 from .undo_logs import EARLIEST, FormerLog, former_logs
 from .undo_notes import Goal, Moment
 from .undo_shards import Shards, no_past_text, read_info, why_unfit
@@ -130,19 +130,25 @@ class Sources:
                 self.missing -= taken
 
     def _find(self, node: Node) -> Set[int]:
+        """The slots that the node had at the recovery point."""
         if why_unfit(node):
             raise NodeError(why_unfit(node))
         if node.number(EARLIEST) < 0:
             raise TooEarly(node, -1)
         moment = self._goal.moment_at(node)
         try:
-            return self._jobs.finish(node.address, "FIND", *moment.words).slots("slots")
+            job = self._jobs.finish(node.address, "FIND", *moment.words)
+        except AmbiguousTime:
+            raise
         except NodeError:
             info = node.info if isinstance(node, FormerLog) else read_info(node.address, self._jobs.access)
             earliest_ms = int(info.get(EARLIEST, -1))
             if not 0 <= earliest_ms <= moment.time_ms:
                 raise TooEarly(node, earliest_ms) from None
             raise
+        if not node.primary_id:     # A replica may not have received all writes yet.
+            self._goal.found_offsets[node.id] = job.offset
+        return job.slots("slots")
 
 
 def slots_text(slots: Sequence[int]) -> str:

@@ -209,7 +209,7 @@ class Pass:
         removed others, which may have come later in its order."""
         words = [*self._slots_words(step), *self._choice.words(step.slots)]
         if self._goal.keeps_newer:
-            words += ["KEEPNEWER", *(marks.words(step.slots) if marks else self._goal.until_words(step.moment))]
+            words += ["KEEPNEWER", *(marks.words(step.owner, step.slots) if marks else self._goal.until_words(step.moment))]
         job = self._run_job(step, words, is_last=False)
         if "existing" not in job.status:
             self._existing = None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import AbstractSet, Callable, Dict, List, NamedTuple, Sequence
 
 from .cluster import Cluster, read_cluster
@@ -16,7 +16,7 @@ from .undo_logs import EARLIEST, FORMER_COUNT, former_shards, widest
 CHAIN_MAX = 8                   # replicas of replicas
 APART_MS_MAX = 100              # harmless between the clocks of two nodes ...
 AHEAD_MS_MAX = 1000             # ... and between a node's and this machine's
-FENCE_MS_MAX = 2000             # how long a run waits for the slowest clock
+CLOCK_SAMPLES = 4
 JOIN_SECONDS_MAX = 10           # how long a run waits for a node that copies its data
 JOIN_PAUSE_SECONDS = 0.2
 
@@ -180,20 +180,25 @@ class Clock(NamedTuple):
     ahead_ms_min: float
     ahead_ms_max: float
 
+    def lead_ms(self, other: Clock) -> int:
+        """How far this clock is ahead of the other one; 0 unless they certainly differ."""
+        least_ms, most_ms = self.ahead_ms_min - other.ahead_ms_max, self.ahead_ms_max - other.ahead_ms_min
+        return 0 if least_ms <= 0 <= most_ms else round((least_ms + most_ms) / 2)
+
 
 def read_clocks(jobs: UndoJobs, nodes: Sequence[Node]) -> List[Clock]:
-    """The clocks of these nodes."""
-    def read(node: Node) -> Clock:
-        link = Link(node.address, jobs.access)
-        try:
-            link.ask("PING")    # to connect is no part of the round trip
-            asked_ms = time.time() * 1000
-            seconds, microseconds = link.ask("TIME")
-            answered_ms = time.time() * 1000
-        finally:
-            link.close()
+    """The clocks of these nodes, each from the fastest of a few round trips."""
+    def sample(link: Link) -> Clock:
+        asked_ms = time.time() * 1000
+        seconds, microseconds = link.ask("TIME")
+        answered_ms = time.time() * 1000
         now_ms = int(seconds) * 1000 + int(microseconds) / 1000
-        return Clock(node.address, int(now_ms), now_ms - answered_ms, now_ms - asked_ms)
+        return Clock(link.address, int(now_ms), now_ms - answered_ms, now_ms - asked_ms)
+
+    def read(node: Node) -> Clock:
+        with closing(Link(node.address, jobs.access)) as link:
+            samples = [sample(link) for _ in range(CLOCK_SAMPLES)]
+        return min(samples, key=lambda clock: clock.ahead_ms_max - clock.ahead_ms_min)._replace(now_ms=samples[-1].now_ms)
     return jobs.all(read, nodes)
 
 
@@ -204,18 +209,9 @@ def clock_warnings(clocks: Sequence[Clock]) -> List[str]:
     found = []
     if (apart_ms := fast.ahead_ms_min - slow.ahead_ms_max) > APART_MS_MAX:
         found.append(f"Warning: the clock on {fast.address} is {apart_ms / 1000:.1f} s ahead of the clock on "
-                     f"{slow.address}. Their recovery points differ by the same amount.")
+                     f"{slow.address}. Their timestamps differ by the same amount.")
     off_ms, clock, side = max((fast.ahead_ms_min, fast, "ahead of"), (-slow.ahead_ms_max, slow, "behind"))
     if off_ms > AHEAD_MS_MAX:
         found.append(f"Warning: the clock on {clock.address} is {off_ms / 1000:.1f} s {side} this machine's. All times "
                      "refer to the server clocks.")
     return found
-
-
-def fence_ms(jobs: UndoJobs, nodes: Sequence[Node]) -> int:
-    """A time that all these nodes have passed, so no later write is part of its moment. All earlier writes are,
-    unless a clock is more than FENCE_MS_MAX ahead of another."""
-    times = [clock.now_ms for clock in read_clocks(jobs, nodes)]
-    fence = min(max(times), min(times) + FENCE_MS_MAX)
-    time.sleep((fence - min(times) + 2) / 1000)
-    return fence

@@ -24,16 +24,17 @@ from .plan import ANCHOR, SLOTS
 from .restore import slot_of
 from .screen import watch
 from .suggestion import suggest
-from .times import When, moment_text
+from .times import Point, When, moment_text
 from .undo_functions import Functions
 from .undo_job import UndoJobs
 from .undo_logs import EARLIEST, FormerLog, has_past
 from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, join_parts, read_shard_history
 from .undo_plan import NO_MARKS, NO_SOURCE, Sources
+from .undo_points import are_skewed, check_past, find_offsets, is_ambiguous, present, resolve, time_of
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
 from .undo_screen import (diff_json, history_json, history_lines, kept_lines, left_lines, name_lines, plan_lines, tally_lines,
                           transaction_lines)
-from .undo_shards import Shards, check_fit, check_keeps_newer, clock_warnings, fence_ms, no_past_text, read_clocks, why_unfit
+from .undo_shards import Clock, Shards, check_fit, check_keeps_newer, clock_warnings, no_past_text, read_clocks, why_unfit
 
 # The options that a printed command repeats.
 REPEATED = ("match", "keys", "db", "shard")
@@ -52,6 +53,7 @@ class UndoRun:
         self.shards = Shards(args.node, access)
         self.shards.wait_for_joiners(self.say)
         self._warnings: List[str] = []  # about clocks
+        self._clocks: List[Clock] = []  # as read last
         if self.shards.is_single and self.shards.primaries[0].address != args.node:
             self.say(f"{args.node} is a replica. Using its primary, {self.shards.primaries[0].address}.")
 
@@ -71,9 +73,10 @@ class UndoRun:
         if not able:
             raise NodeError(why_unfit(nodes[0]) or no_past_text(nodes[0]))
         now_ms = self._read_clocks(able)
-        since_ms = _resolve(self.args.since, now_ms) if self.args.since else 0
+        since_ms = check_past(time_of(self.args.since, now_ms), now_ms) if self.args.since else 0
         if key_history.is_wanted(self.args):
-            until_ms = self._read_time(self.args.until, able) if self.args.until else None
+            until = self.args.until
+            until_ms = check_past(time_of(until, now_ms), now_ms) if until and not until.is_now else None
             return key_history.KeyHistory(self.jobs, self.args, since_ms, until_ms).show(shards, self.console.is_terminal)
 
         def read(logs: Sequence[Node]) -> History:
@@ -219,9 +222,11 @@ class UndoRun:
         check_keeps_newer(nodes)
         goal.keeps_newer = True
         if self.args.until:
-            goal.until_ms = self._read_time(self.args.until, nodes)
-            if goal.until_ms < goal.time_ms:
-                raise NodeError(f"--until {moment_text(goal.until_ms)} is before the recovery point, "
+            until = self._read_point(self.args.until, nodes)
+            find_offsets(self.jobs, [(node, until) for node in nodes])      # fails before any shard is changed
+            goal.until_ms, goal.until_offsets = until
+            if until.time_ms < goal.time_ms and not until.offsets:
+                raise NodeError(f"--until {until.text} is before the recovery point, "
                                 f"{moment_text(goal.time_ms)}")
 
     def _read_goal(self, nodes: Sequence[Node], slots: FrozenSet[int] = frozenset(range(SLOTS))) -> Goal:
@@ -232,11 +237,22 @@ class UndoRun:
         check_fit(nodes)
         if not any(map(self.shards.logs_of, nodes)):
             raise NodeError(no_past_text(nodes[0]))
-        return self._find_command(nodes, slots) if self.args.before else Goal(self._read_time(self.args.at, nodes))
+        if not self.args.before:
+            return Goal(*self._read_point(self.args.at, nodes))
+        goal = self._find_command(nodes, slots)
+        by_time = [node for node in nodes if not goal.moment_at(node).note]
+        noted = [node for node in nodes if goal.moment_at(node).note]
+        if by_time and (are_skewed(self._clocks) or is_ambiguous(self.jobs, noted, goal.time_ms)):
+            self.say(*self._warnings)
+            raise NodeError(f"the recovery point of {by_time[0].address} is ambiguous: a clock is or was wrong, and that "
+                            f"node has no {goal.command} at {moment_text(goal.time_ms)}. Select one shard at a time "
+                            "with --shard NODE, or use --to")
+        return goal
 
-    def _read_time(self, when: When, nodes: Sequence[Node]) -> int:
-        now_ms = self._read_clocks(nodes)
-        return fence_ms(self.jobs, nodes) if when.is_now else _resolve(when, now_ms)
+    def _read_point(self, when: When, nodes: Sequence[Node]) -> Point:
+        """The recovery point that a time means on these primaries."""
+        self._read_clocks(nodes)
+        return resolve(self.jobs, nodes, self._clocks, when)
 
     def _find_command(self, owners: Sequence[Node], slots: FrozenSet[int]) -> Goal:
         """The goal of --before. The latest command of all shards counts if it has hit the chosen slots, wherever those
@@ -258,9 +274,9 @@ class UndoRun:
 
     def _read_clocks(self, nodes: Sequence[Node]) -> int:
         """Answers the time of the slowest clock, which is in no node's future."""
-        clocks = read_clocks(self.jobs, nodes)
-        self._warnings = clock_warnings(clocks)
-        return min(clock.now_ms for clock in clocks)
+        self._clocks = read_clocks(self.jobs, nodes)
+        self._warnings = clock_warnings(self._clocks)
+        return min(clock.now_ms for clock in self._clocks)
 
     def _choice_text(self, choice: Choice) -> str:
         text = "all keys" if choice.keys is None else count_text(len(set().union(*choice.keys.values())), "named key")
@@ -334,7 +350,7 @@ class UndoRun:
 
     def _apply_functions(self, functions: Functions) -> bool:
         """Writes the old libraries back, and tells how to get the present ones again. False: a shard has failed."""
-        began = moment_text(fence_ms(self.jobs, self.shards.owners(self._shard_slots())))
+        began = present(self.jobs, self.shards.owners(self._shard_slots())).text
         words = ["undo", "--to", began, "--only-functions", *(["--shard", self.args.shard] if self.args.shard else [])]
         self.say("To revert this change to the function libraries: "
                  f"{suggest(self.args.node, self.jobs.access, 'tarn-cluster', *words)}")
@@ -342,12 +358,12 @@ class UndoRun:
 
     def _apply(self, work: Pass, goal: Goal, choice: Choice, functions: Functions) -> int:
         """Runs the undo, and tells how it ended and how to take it back."""
-        began_ms = fence_ms(self.jobs, self.shards.owners(choice.slots))
-        self.jobs.client_name = RUN_NAME.format(began_ms)
+        began = present(self.jobs, self.shards.owners(choice.slots))
+        self.jobs.client_name = RUN_NAME.format(began.time_ms)
 
         def say_way_back() -> None:
-            keeping = ("--keep-newer", "--until", moment_text(began_ms)) if goal.keeps_newer else ()
-            self.say(f"To take this undo back: {self._command_text(choice, '--to', moment_text(began_ms), *keeping)}")
+            keeping = ("--keep-newer", "--until", began.text) if goal.keeps_newer else ()
+            self.say(f"To take this undo back: {self._command_text(choice, '--to', began.text, *keeping)}")
         say_way_back()
         lacks_functions = functions.are_different and not self._apply_functions(functions)
         seconds = self._watch(work, "Canceling the undo jobs.")
@@ -368,16 +384,6 @@ class UndoRun:
         else:
             self.say(f"There was nothing to undo{' in the other slots' if work.left else ''}.")
         return NOT_FINISHED if is_half or work.left else 0
-
-
-def _resolve(when: When, now_ms: int) -> int:
-    try:
-        time_ms = when.resolve(now_ms)
-    except ValueError as error:
-        raise NodeError(str(error)) from None
-    if time_ms > now_ms:
-        raise NodeError(f"{moment_text(time_ms)} is in the future: the server time is {moment_text(now_ms)}")
-    return time_ms
 
 
 def _by_slot(keys: Iterable[bytes], slots: FrozenSet[int]) -> Dict[int, List[bytes]]:
@@ -401,7 +407,8 @@ def _moment_options(goal: Goal) -> List[str]:
     or of this undo. But only --before tells the command from the writes around it."""
     is_command_alone = goal.keeps_newer and not goal.until_ms and goal.command != "UNDO"
     is_before = goal.command in FLUSHES or is_command_alone
-    words = ["--before", goal.command] if is_before else ["--to", moment_text(goal.time_ms)]
+    words = ["--before", goal.command] if is_before else ["--to", Point(goal.time_ms, goal.offsets).text]
     if goal.keeps_newer:
-        words += ["--keep-newer", *(() if is_command_alone else ("--until", moment_text(goal.until_ms or goal.time_ms)))]
+        until = Point(goal.until_ms or goal.time_ms, goal.until_offsets)
+        words += ["--keep-newer", *(() if is_command_alone else ("--until", until.text))]
     return words

@@ -293,16 +293,20 @@ static bool was_trimmed(const struct disk *log, uint64_t position) {
     return is_gone;
 }
 
-/* Where segments are trimmed ahead of the cursor, it goes on with the oldest one that is left. */
+/* Where segments are trimmed ahead of the cursor, it goes on with the oldest one that is left.
+ * Frames after the first wanted one count whatever their time, as the clock may have been set
+ * back. */
 static bool read_frames(struct reading *reading, const struct log_cursor_plan *plan) {
     const size_t reported = plan->report->length;
+    bool has_begun = false;
     for (;;) {
         struct log_cursor cursor;
         struct oplog_frame frame;
         bool is_sound = true;
         log_cursor_open(&cursor, plan);
         while (is_sound && log_cursor_next(&cursor, &frame)) {
-            is_sound = frame.time_ms < plan->since_ms || read_frame(reading, &frame, plan->report);
+            has_begun |= frame.time_ms >= plan->since_ms;
+            is_sound = !has_begun || read_frame(reading, &frame, plan->report);
         }
         if (log_cursor_close(&cursor)) {
             return is_sound;

@@ -86,8 +86,8 @@ struct reading {
     struct later_writes *writes;
     const struct later_writes_plan *plan;
     struct later_writes_cover *cover;
-    uint64_t groups;     /* that have begun since the moment */
-    bool is_after_until; /* stays set if the clock goes back */
+    uint64_t groups; /* that have begun since the moment */
+    bool is_after_until;
     bool is_in_undo;
     int64_t noted_ms;          /* the time of the last slots note, or of the moment */
     struct slot_set importing; /* MIGRATE has brought keys, and the slots are not whole yet */
@@ -147,7 +147,7 @@ static bool read_frame(struct reading *reading, const struct oplog_frame *frame)
     enum effect_read_status status;
     reading->is_in_undo = false;
     while ((status = effect_read(&rest, &record)) == EFFECT_READ_DONE) {
-        reading->is_after_until |= frame->time_ms > reading->plan->until_ms;
+        reading->is_after_until = frame->position >= reading->plan->until;
         reading->groups += !record.is_joined;
         if (note_read(&record.effect, &note)) {
             take_note(reading, &note, frame->time_ms);

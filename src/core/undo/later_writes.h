@@ -36,9 +36,9 @@ void later_writes_mark(const struct later_writes *writes, const struct effect_re
 struct later_writes_plan {
     const struct past_files *files;
     const struct moment *moment;
-    /* The damage ends before the first frame with a later time than this ... */
-    int64_t until_ms;
-    bool begins_with_damage; /* ... but includes the group at the moment, whatever its time */
+    /* The damage ends before the frame at this position ... */
+    uint64_t until;
+    bool begins_with_damage; /* ... but includes the group at the moment */
     const struct past_pace *pace;
     struct buffer *report;
 };

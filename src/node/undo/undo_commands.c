@@ -33,6 +33,16 @@ static bool is_permitted(const struct session *session) {
 
 /* ---- beginning a job ---- */
 
+/* Whether the request has a time that is yet to come. A position or an offset needs no clock. */
+static bool is_in_future(const struct undo_request *request) {
+    const struct moment_wish *wish = &request->wish;
+    const int64_t now_ms = clock_wall_ms();
+    const bool is_by_time =
+        wish->position == MOMENT_BY_TIME && wish->offsets.length == 0 && !request->is_supplied;
+    return (is_by_time && wish->time_ms > now_ms) ||
+           (request->until_offsets.length == 0 && request->until_ms > now_ms);
+}
+
 /* Why this node cannot carry out the request, or NULL. */
 static const char *refusal_of(const struct node *node, const struct undo_request *request) {
     const uint32_t database = request->choice.database;
@@ -45,8 +55,7 @@ static const char *refusal_of(const struct node *node, const struct undo_request
     if (request->is_supplied && !request->keeps_newer) {
         return NULL;
     }
-    if (request->kind != UNDO_HISTORY &&
-        (request->wish.time_ms > clock_wall_ms() || request->until_ms > clock_wall_ms())) {
+    if (request->kind != UNDO_HISTORY && is_in_future(request)) {
         return "ERR The requested time is in the future according to this node's clock";
     }
     return node_state(node)->log != NULL && node_state(node)->log_gates
@@ -226,7 +235,7 @@ static const struct command subcommands[] = {
         .session = find_command,
         .summary = "Starts a job that finds a point in time in the append-only log, and reports "
                    "which slots this shard owned at that time.",
-        .syntax = MOMENT_SYNTAX " [FUNCTIONS] [FORMER id]",
+        .syntax = MOMENT_SYNTAX " [FUNCTIONS] [FORMER id] [ADVANCE]",
     },
     {COMMAND_HELP, UNDO_ROW, .session = session_help},
     {

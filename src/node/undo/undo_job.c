@@ -23,7 +23,8 @@ static bool copy_arguments(struct undo_job *job) {
     struct undo_request *request = &job->request;
     const size_t spans_bytes = request->keys_count * sizeof(struct span);
     size_t size_bytes = spans_bytes + request->choice.pattern.length + request->marks.length +
-                        request->transactions.length + 1;
+                        request->transactions.length + request->wish.offsets.length +
+                        request->until_offsets.length + 1;
     for (uint32_t i = 0; i < request->keys_count; i++) {
         size_bytes += request->keys[i].length;
     }
@@ -38,6 +39,8 @@ static bool copy_arguments(struct undo_job *job) {
     }
     request->keys = keys;
     request->choice.pattern = copy_to(&job->arguments, request->choice.pattern);
+    request->wish.offsets = copy_to(&job->arguments, request->wish.offsets);
+    request->until_offsets = copy_to(&job->arguments, request->until_offsets);
     request->marks = copy_to(&job->arguments, request->marks);
     request->transactions = copy_to(&job->arguments, request->transactions);
     return true;
@@ -50,6 +53,7 @@ static void read_node(struct undo_job *job) {
     job->options = job->server->options->store; /* Plain numbers. */
     job->compresses = job->server->options->server.rdbcompression;
     job->log_end = state->log == NULL ? 0 : oplog_end_position(state->log);
+    job->has_own_times = job->request.former_id == 0 && !node_is_led(node);
     job->demotions = state->demotions;
     job->request.wish.wants_slots = node->cluster != NULL;
     if (job->request.former_id == 0) {

@@ -47,6 +47,7 @@ struct undo_job {
     uint64_t log_end;
     uint64_t demotions;
     bool compresses;
+    bool has_own_times; /* this node's clock stamps the log that the job reads */
 
     /* For each name of KEYS, '1' once a key of that name was found, else '0'. A lane writes the
      * bytes of its own slots. Others read them when the job is done. */
@@ -59,8 +60,9 @@ struct undo_job {
     struct buffer error;
     uint32_t slots_done;
     uint32_t slots_total;
-    int64_t position;           /* of the moment, or -1 */
-    struct slot_set slots_then; /* that the shard had whole at the moment */
+    int64_t position;                   /* of the moment, or -1 */
+    char offset[LOG_OFFSET_TEXT_BYTES]; /* of the moment, or empty */
+    struct slot_set slots_then;         /* that the shard had whole at the moment */
     struct slot_set left;
     uint64_t counts[DIFFERENCE_KINDS];
     uint64_t same_count;

@@ -98,27 +98,38 @@ void undo_newer_free(struct undo_newer *newer) {
 
 /* ---- the log ---- */
 
+/* Returns the wish for the end of the damage. */
+static struct moment_wish until_of(const struct undo_request *request) {
+    struct moment_wish wish = request->wish;
+    wish.time_ms = request->until_ms;
+    wish.offsets = request->until_offsets;
+    wish.position = MOMENT_BY_TIME;
+    return wish;
+}
+
 /* Finds the place from which the log is read. UNDO MARKS also takes a log that begins after the
  * moment, because the client puts several logs together. */
 static bool find_start(const struct undo_request *request, struct later_writes_plan *plan,
                        struct moment *start) {
-    struct moment_wish wish = request->wish;
-    if (request->has_marks) {
-        wish.time_ms = request->until_ms;
-        wish.position = MOMENT_BY_TIME;
-    }
+    struct moment_wish wish = request->has_marks ? until_of(request) : request->wish;
     enum moment_status status = moment_find(plan->files, &wish, plan->pace, start, plan->report);
-    struct bases bases = {.list = NULL};
-    if (status == MOMENT_TOO_EARLY && request->kind == UNDO_MARKS &&
-        bases_list(plan->files, &bases, plan->report) && bases.count > 0) {
-        wish.time_ms = bases.list[0].end_ms;
-        wish.position = MOMENT_BY_TIME;
+    plan->begins_with_damage = status == MOMENT_FOUND && wish.position != MOMENT_BY_TIME;
+    if (status == MOMENT_TOO_EARLY && request->kind == UNDO_MARKS) {
+        wish.position = MOMENT_EARLIEST;
         buffer_clear(plan->report);
         status = moment_find(plan->files, &wish, plan->pace, start, plan->report);
     }
-    bases_free(&bases);
-    plan->begins_with_damage = wish.position != MOMENT_BY_TIME;
     return status == MOMENT_FOUND;
+}
+
+/* Finds the end of the damage. Returns false if its time is ambiguous. */
+static bool find_until(const struct undo_request *request, struct later_writes_plan *plan) {
+    const struct moment_wish wish = until_of(request);
+    struct moment end = {.frame = plan->moment->frame};
+    const bool is_found = request->has_marks || request->until_ms == 0 ||
+                          moment_advance(plan->files, &wish, plan->pace, &end, plan->report);
+    plan->until = end.frame;
+    return is_found;
 }
 
 bool undo_newer_read(struct undo_newer *newer, const struct past_files *files,
@@ -131,15 +142,13 @@ bool undo_newer_read(struct undo_newer *newer, const struct past_files *files,
     struct buffer report = BUFFER_EMPTY;
     struct moment start;
     struct later_writes_cover cover = {.lines = BUFFER_EMPTY};
-    struct later_writes_plan plan = {.files = files,
-                                     .moment = &start,
-                                     .until_ms = job->request.until_ms,
-                                     .pace = pace,
-                                     .report = &report};
+    struct later_writes_plan plan = {
+        .files = files, .moment = &start, .pace = pace, .report = &report};
     bool is_read = find_start(&job->request, &plan, &start);
     if (is_read) {
         newer->logged.whole = start.has_slots ? start.slots : job->whole;
-        is_read = later_writes_read(&newer->logged, &plan, &cover);
+        is_read =
+            find_until(&job->request, &plan) && later_writes_read(&newer->logged, &plan, &cover);
         moment_close(&start);
     }
     if (!is_read) {

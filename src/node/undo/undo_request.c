@@ -27,6 +27,7 @@ enum word {
     WORD_UNTIL,
     WORD_MARKS,
     WORD_PARTS,
+    WORD_ADVANCE,
     WORDS,
 };
 
@@ -52,10 +53,19 @@ static const struct word_row {
     [WORD_UNTIL] = {"until", COMPARISONS | 1U << UNDO_MARKS, true},
     [WORD_MARKS] = {"marks", COMPARISONS, true},
     [WORD_PARTS] = {"parts", 1U << UNDO_HISTORY, true},
+    [WORD_ADVANCE] = {"advance", 1U << UNDO_FIND, false},
 };
 
 static bool parse_up_to(struct span text, int64_t most, int64_t *number) {
     return number_parse(text, number) && *number >= 0 && *number <= most;
+}
+
+/* Parses a time that may have WAL offsets. Returns an error, or NULL. */
+static const char *parse_point(struct span text, int64_t *time_ms, struct span *offsets) {
+    if (!log_offsets_split(&text, offsets)) {
+        return "ERR Invalid WAL offsets: expected time/id:offset[,id:offset ...]";
+    }
+    return parse_up_to(text, INT64_MAX, time_ms) ? NULL : WRONG_TIME;
 }
 
 /* Ranges must not overlap, which bounds the work by the number of slots. */
@@ -102,8 +112,12 @@ static const char *take_word(struct undo_request *request, enum word word,
     int64_t number = 0;
     const char *error = NULL;
     switch (word) {
-    case WORD_SINCE:
     case WORD_AT:
+        return parse_point(values[0], &request->wish.time_ms, &request->wish.offsets);
+    case WORD_ADVANCE:
+        request->wish.advances = true;
+        return NULL;
+    case WORD_SINCE:
         return parse_up_to(values[0], INT64_MAX, &request->wish.time_ms) ? NULL : WRONG_TIME;
     case WORD_POSITION:
         error = parse_up_to(values[0], INT64_MAX, &number) ? NULL : "ERR Invalid position";
@@ -147,7 +161,7 @@ static const char *take_word(struct undo_request *request, enum word word,
         request->keeps_newer = true;
         return NULL;
     case WORD_UNTIL:
-        return parse_up_to(values[0], INT64_MAX, &request->until_ms) ? NULL : WRONG_TIME;
+        return parse_point(values[0], &request->until_ms, &request->until_offsets);
     case WORD_MARKS:
         request->has_marks = true;
         request->marks = values[0];
@@ -193,7 +207,7 @@ static const char *check_words(const struct undo_request *request, const bool is
                    : "ERR The end of the time range to undo is missing: specify UNTIL "
                      "unix-time-milliseconds";
     }
-    return request->until_ms < request->wish.time_ms
+    return request->until_ms < request->wish.time_ms && request->until_offsets.length == 0
                ? "ERR The UNTIL time must not be earlier than the AT time"
                : NULL;
 }

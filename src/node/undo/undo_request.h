@@ -20,6 +20,7 @@ struct undo_request {
     bool keeps_newer;
     /* The end of the damage. With marks: the time up to which the marks are complete. */
     int64_t until_ms;
+    struct span until_offsets; /* among the arguments, as are those of the wish */
     bool has_marks;
     struct span marks;                   /* core/undo/key_marks.h; among the arguments */
     struct span transactions;            /* of HISTORY; among the arguments */

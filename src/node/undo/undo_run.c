@@ -72,7 +72,8 @@ static void spare_disk(struct run *run) {
 /* ---- the moment ---- */
 
 /* The files must have all that the log had when the job began. Otherwise the slots that the shard
- * had at that time would not be those at the end of the files. */
+ * had at that time would not be those at the end of the files. The clock is read
+ * afterwards, so that no frame is later unless the clock was set back. */
 static bool open_past(struct run *run, struct saving_past *past) {
     const struct timespec pause = {.tv_nsec = LOG_TRY_NS};
     for (int tries = 0; tries < LOG_TRIES && undo_job_goes_on(run->job); tries++) {
@@ -80,6 +81,7 @@ static bool open_past(struct run *run, struct saving_past *past) {
             return fail(run);
         }
         if (run->job->request.kind == UNDO_HISTORY || past->files.log_end >= run->job->log_end) {
+            run->job->request.wish.now_ms = run->job->has_own_times ? clock_wall_ms() : 0;
             return true;
         }
         saving_past_close(run->saving, past);
@@ -98,6 +100,7 @@ static bool open_files(struct run *run) {
 static void show_moment(struct run *run, const struct slot_set *slots) {
     mutex_lock(&run->job->mutex);
     run->job->position = (int64_t)run->moment.position;
+    memcpy(run->job->offset, run->moment.offset, sizeof(run->job->offset));
     run->job->slots_then = *slots;
     mutex_unlock(&run->job->mutex);
 }

@@ -1,5 +1,6 @@
 #include "base/io/clock.h"
 #include "base/units.h"
+#include "core/undo/log_offsets.h"
 #include "node/server/info/info.h"
 #include "node/server/persistence.h"
 #include "node/worker/worker.h"
@@ -39,6 +40,16 @@ static void append_log(struct buffer *info, const struct server *server,
     info_unsigned(info, "tarn_log_syncs", log->syncs);
     info_unsigned(info, "tarn_log_failures", log->failures);
     info_unsigned(info, "tarn_log_writes_held", status->has_log ? writes_held : 0);
+}
+
+/* Appends the end of the WAL as a recovery point. The field is empty without a WAL. */
+static void append_undo_offset(struct buffer *info, struct oplog *log) {
+    char offset[LOG_OFFSET_TEXT_BYTES] = "";
+    if (log != NULL) {
+        const struct history_origin origin = oplog_origin(log);
+        log_offset_format(offset, &origin.history, oplog_end_position(log));
+    }
+    info_text(info, "tarn_undo_offset", offset);
 }
 
 /* How far back moments can be rebuilt, and what that takes on disk. */
@@ -141,6 +152,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_unsigned(info, "tarn_disk_max_bytes",
                   status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
     append_undo(info, server, &status.undo);
+    append_undo_offset(info, status.has_log ? node_state(&server->node)->log : NULL);
     info_unsigned(info, "tarn_cut_early_buckets", status.early_buckets);
     info_unsigned(info, "tarn_cut_writes_held", status.writes_held);
     if (is_loading) {

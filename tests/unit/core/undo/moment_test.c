@@ -3,6 +3,7 @@
 
 #include "core/commands/note.h"
 #include "core/oplog/segments.h"
+#include "core/undo/time_candidates.h"
 #include "tests/unit/core/undo/written_node.h"
 #include "tests/unit/unit.h"
 
@@ -100,7 +101,7 @@ START_TEST(the_moment_is_before_the_first_later_frame_and_has_the_newest_base) {
 }
 END_TEST
 
-START_TEST(only_the_segments_around_the_moment_are_read) {
+START_TEST(damage_matters_only_around_the_moment) {
     struct written_node *node = written_node_new(1, SEGMENT_BYTES);
     uint64_t ends[41] = {0};
     for (int i = 1; i <= 40; i++) {
@@ -131,7 +132,11 @@ static void check_step_back(int64_t step_ms) {
         for (int i = 0; i < 10; i++) {
             write_at(node, SECOND(100) - step_ms);
         }
-        ck_assert_uint_eq(find(node, at(SECOND(100))).position, end);
+        if (step_ms < TIME_STEP_IGNORED_MS) {
+            ck_assert_uint_eq(find(node, at(SECOND(100))).position, end);
+        } else {
+            expect_none(node, at(SECOND(100)), MOMENT_FAILED, "is ambiguous");
+        }
         written_node_free(node);
     }
 }
@@ -143,6 +148,47 @@ END_TEST
 
 START_TEST(a_clock_that_steps_back_does_not_hide_a_later_frame) {
     check_step_back(60000);
+}
+END_TEST
+
+START_TEST(an_ambiguous_time_lists_offsets_that_select_each_candidate) {
+    /* The candidates for second 15 follow the writes with these indexes. It is second 40 now. */
+    static const struct {
+        int seconds[6];
+        int first;
+        int last;
+    } cases[] = {
+        {{10, 99, 11, 12, 20, 21}, 0, 3}, {{10, 97, 98, 99, 20, 21}, 0, 3},
+        {{9, 10, 1, 2, 20, 21}, 1, 3},    {{9, 10, 96, 97, 98, 99}, 1, 5},
+        {{10, 1, 12, 20, 99, 30}, 2, 2},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(cases) * 6; i++) {
+        struct written_node *node = written_node_new(1, SEGMENT_BYTES);
+        uint64_t ends[6];
+        for (size_t j = 0; j < 6; j++) {
+            ends[j] = write_at(node, SECOND(cases[i / 6].seconds[j]));
+            if (j == i % 6) {
+                save_at(node, SECOND(cases[i / 6].seconds[j]));
+            }
+        }
+        const struct moment latest =
+            find(node, (struct moment_wish){SECOND(15), .position = MOMENT_LATEST});
+        const uint64_t positions[] = {ends[cases[i / 6].first], ends[cases[i / 6].last]};
+        ck_assert_uint_eq(latest.position, ends[5]);
+        for (size_t j = 0; j < 2; j++) {
+            struct moment_wish wish = at(SECOND(15));
+            char offset[LOG_OFFSET_TEXT_BYTES];
+            snprintf(offset, sizeof(offset), "%.8s:%llu", latest.offset,
+                     (unsigned long long)positions[j]);
+            wish.now_ms = SECOND(40);
+            if (positions[0] != positions[1]) {
+                expect_none(node, wish, MOMENT_FAILED, offset);
+                wish.offsets = span_of_string(offset);
+            }
+            ck_assert_uint_eq(find(node, wish).position, positions[j]);
+        }
+        written_node_free(node);
+    }
 }
 END_TEST
 
@@ -261,9 +307,10 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_moment_is_before_the_first_later_frame_and_has_the_newest_base,
-        only_the_segments_around_the_moment_are_read,
+        damage_matters_only_around_the_moment,
         frames_that_pass_each_other_do_not_hide_a_later_one,
         a_clock_that_steps_back_does_not_hide_a_later_frame,
+        an_ambiguous_time_lists_offsets_that_select_each_candidate,
         a_base_of_a_replica_whose_clock_is_behind_is_not_taken_for_older,
         the_oldest_base_of_a_replica_that_lagged_serves_times_before_its_own,
         a_damaged_base_gives_way_to_an_older_one,
