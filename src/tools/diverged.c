@@ -8,6 +8,7 @@
 #include "tools/diverged_folder.h"
 #include "tools/diverged_reach.h"
 #include "tools/diverged_replay.h"
+#include "tools/primaries.h"
 #include "tools/time_text.h"
 #include "tools/tool_input.h"
 
@@ -25,7 +26,7 @@ const char diverged_usage[] =
     "       tarn-log diverged dump DIR [FILE]\n"
     "       tarn-log diverged export-aof DIR TARGET [FILE]\n"
     "       tarn-log diverged replay DIR HOST PORT [FILE] [--last-writer-wins] [--write]\n"
-    "                                [--user NAME] [TLS]\n";
+    "                                [--evidence DIR]... [--user NAME] [TLS]\n";
 
 const char diverged_help[] =
     "\n"
@@ -43,7 +44,10 @@ const char diverged_help[] =
     "                cluster. --write restores them. Keys written there since the divergence are\n"
     "                skipped, unless --last-writer-wins is given and the saved write is newer by\n"
     "                the nodes' clocks. Without FILE, replays all divergences, newest first.\n"
-    "                It is safe to repeat: restored keys are skipped the next time\n"
+    "                It is safe to repeat: restored keys are skipped the next time.\n"
+    "                Any other write that is not restored is named, with a nonzero exit code.\n"
+    "                --evidence DIR reads another shard's divergence files to find out whether\n"
+    "                cross-shard transactions were committed\n"
     "              A file listed as copy-of-slot contains a replica's version of a slot that was\n"
     "              overwritten after a consistency check could not determine the correct copy.\n"
     "              It is replayed only if FILE names it\n"
@@ -56,6 +60,8 @@ const char diverged_help[] =
 struct options {
     const char *words[4]; /* that are no options, in their order; NULL: not given */
     const char *user;
+    const char *evidence[PRIMARIES_MAX]; /* directories */
+    size_t evidence_count;
     struct tool_tls tls;
     bool by_time;
     bool writes;
@@ -254,6 +260,35 @@ static int export_commands(struct diverged_folder *folder, const struct diverged
 
 /* ---- replay ---- */
 
+static bool frame_add_evidence(void *changes, const struct history *history,
+                               const struct oplog_frame *frame) {
+    (void)history;
+    diverged_changes_add_evidence(changes, frame->content);
+    return true;
+}
+
+/* Reads what the divergence files in a directory prove about transactions. Returns an exit code. */
+static int read_evidence(const char *directory, struct diverged_changes *changes) {
+    int code;
+    char *path = tool_input_find("tarn-log", directory, INPUT_DIVERGENCE, &code);
+    if (path == NULL) {
+        return code;
+    }
+    struct diverged_folder folder;
+    code = diverged_folder_open(&folder, path);
+    memory_free(path);
+    if (code != EX_OK) {
+        return code;
+    }
+    for (size_t i = 0; code == EX_OK && i < folder.files.count; i++) {
+        code = diverged_chain_read(&folder, &(struct diverged_chain){.files = &i, .count = 1},
+                                   frame_add_evidence, changes);
+    }
+    diverged_folder_close(&folder);
+    return code;
+}
+
+/* Replays one divergence. Returns an exit code. */
 static int replay(struct diverged_folder *folder, const struct diverged_chain *chain,
                   const struct options *options) {
     struct diverged_changes *changes = NULL;
@@ -262,16 +297,14 @@ static int replay(struct diverged_folder *folder, const struct diverged_chain *c
         return EX_USAGE;
     }
     int code = diverged_chain_changes(folder, chain, &changes);
-    if (code == EX_OK && diverged_changes_has_swap(changes)) {
-        fprintf(stderr,
-                "tarn-log: cannot replay divergence files that contain a SWAPDB, because keys "
-                "could be restored to the wrong database. Use diverged export-aof instead\n");
-        code = EX_DATAERR;
+    for (size_t i = 0; code == EX_OK && i < options->evidence_count; i++) {
+        code = read_evidence(options->evidence[i], changes);
     }
     if (code == EX_OK) {
         plan.fork = diverged_chain_fork(folder, chain);
         plan.changes = changes;
-        code = diverged_replay(&plan) ? EX_OK : EX_UNAVAILABLE;
+        code = diverged_replay(&plan);
+        fflush(stdout);
         if (code != EX_OK) {
             fprintf(stderr, "tarn-log: %.*s\n", (int)folder->report.length, folder->report.bytes);
         }
@@ -372,6 +405,9 @@ static bool parse(int count, char *const *words, enum action *action, struct opt
             options->by_time = true;
         } else if (strcmp(words[i], "--write") == 0) {
             options->writes = true;
+        } else if (strcmp(words[i], "--evidence") == 0 && i + 1 < count &&
+                   options->evidence_count < PRIMARIES_MAX) {
+            options->evidence[options->evidence_count++] = words[++i];
         } else if (is_user && i + 1 < count) {
             options->user = words[++i];
         } else if (is_option || given == sizeof(options->words) / sizeof(options->words[0])) {

@@ -1,4 +1,5 @@
 #include "base/memory.h"
+#include "core/commands/note.h"
 #include "core/store/slot.h"
 #include "tools/diverged_parts.h"
 
@@ -6,7 +7,9 @@
 #include <string.h>
 
 struct diverged_changes *diverged_changes_new(void) {
-    return memory_alloc_zeroed(sizeof(struct diverged_changes));
+    struct diverged_changes *changes = memory_alloc_zeroed(sizeof(*changes));
+    changes->begin_ms = INT64_MAX;
+    return changes;
 }
 
 void diverged_changes_free(struct diverged_changes *changes) {
@@ -16,62 +19,94 @@ void diverged_changes_free(struct diverged_changes *changes) {
         memory_free(changes->keys);
         memory_free(changes->places);
         memory_free(changes->steps);
+        diverged_transactions_free(&changes->transactions);
+        diverged_libraries_free(&changes->libraries);
         memory_free(changes);
     }
 }
 
 /* ---- the files ---- */
 
-static void change_add(struct diverged_changes *changes, struct span bytes, int64_t time_ms) {
+/* Appends a change, and a copy of its record. */
+static void change_add(struct diverged_changes *changes, struct span bytes,
+                       struct diverged_change change) {
     if (changes->changes_count == changes->changes_capacity) {
         changes->changes_capacity =
             changes->changes_capacity == 0 ? 64 : changes->changes_capacity * 2;
         changes->changes = memory_realloc(changes->changes, changes->changes_capacity *
                                                                 sizeof(struct diverged_change));
     }
-    changes->changes[changes->changes_count++] = (struct diverged_change){
-        .begin = changes->bytes.length,
-        .length = bytes.length,
-        .time_ms = time_ms,
-    };
+    change.begin = changes->bytes.length;
+    change.length = bytes.length;
+    changes->changes[changes->changes_count++] = change;
     buffer_append_span(&changes->bytes, bytes);
 }
 
-/* Whether the group at the front of the content changes a record of a transaction over shards. */
-static bool group_has_record(struct span content) {
-    struct effect_record record;
-    for (bool is_first = true;
-         effect_read(&content, &record) == EFFECT_READ_DONE && (is_first || record.is_joined);
-         is_first = false) {
-        if (effect_is_of_record(record.effect.kind)) {
-            return true;
-        }
+/* Follows a slots note of the files, and ignores other records. */
+static void follow_note(struct diverged_changes *changes, const struct effect *effect) {
+    struct note note;
+    if (note_read(effect, &note) && note.kind == NOTE_SLOTS) {
+        slot_set_add_all(&changes->departed, &note.slots);
+        slot_set_remove_all(&changes->departed, &note.slots_after);
+        changes->sharded = note.sharded_after;
     }
-    return false;
+}
+
+/* Whether the record only deletes the copy of a key that has migrated to another shard. */
+static bool is_cleanup(const struct diverged_changes *changes, const struct effect_record *record) {
+    return record->effect.kind == EFFECT_KEY_DELETE && record->effect.event == EVENT_NONE &&
+           slot_set_has(&changes->departed, database_set_has(&changes->sharded, record->database)
+                                                ? record->slot
+                                                : SLOT_ANCHOR);
+}
+
+/* Adds the changes of one group of log records. */
+static void records_add(struct diverged_changes *changes, const struct diverged_group *group,
+                        int64_t time_ms) {
+    struct diverged_change change = {
+        .time_ms = time_ms,
+        .transaction = group->transaction.length == 0 ? DIVERGED_NONE : changes->bytes.length};
+    buffer_append_span(&changes->bytes, group->transaction);
+    struct span rest = group->records;
+    struct effect_record record;
+    for (struct span before = rest; effect_read(&rest, &record) == EFFECT_READ_DONE;
+         before = rest) {
+        const struct effect *effect = &record.effect;
+        follow_note(changes, effect);
+        if (!effect_changes_data(effect->kind) || is_cleanup(changes, &record)) {
+            continue;
+        }
+        if (effect_is_of_library(effect->kind)) {
+            diverged_libraries_add(&changes->libraries, effect, time_ms);
+        }
+        changes->has_swap |= effect->kind == EFFECT_DATABASE_SWAP;
+        changes->flushes += effect->kind == EFFECT_DATABASE_FLUSH;
+        change.may_migrate = diverged_group_may_migrate(group, effect);
+        change_add(changes, span_of(before.bytes, before.length - rest.length), change);
+    }
 }
 
 bool diverged_changes_add(struct diverged_changes *changes, const struct diverged_frame *frame,
                           struct buffer *report) {
     struct span content = frame->content;
-    struct effect_record record;
-    enum effect_read_status status;
-    bool is_promised = false;
-    for (struct span before = content;
-         (status = effect_read(&content, &record)) == EFFECT_READ_DONE; before = content) {
-        is_promised = record.is_joined ? is_promised : group_has_record(before);
-        changes->has_swap |= record.effect.kind == EFFECT_DATABASE_SWAP;
-        if (!effect_changes_data(record.effect.kind) || effect_is_of_library(record.effect.kind) ||
-            record.effect.kind == EFFECT_DATABASE_SWAP) {
-            continue;
+    for (struct diverged_group group; diverged_group_take(&content, &group);) {
+        if (changes->begin_ms == INT64_MAX &&
+            (group.changes_data || group.transaction.length != 0)) {
+            changes->begin_ms = frame->time_ms;
         }
-        changes->flushes += record.effect.kind == EFFECT_DATABASE_FLUSH;
-        change_add(changes, span_of(before.bytes, before.length - content.length), frame->time_ms);
-        changes->changes[changes->changes_count - 1].is_promised = is_promised;
+        diverged_transactions_observe(&changes->transactions, &group, ORIGIN_FILES);
+        records_add(changes, &group, frame->time_ms);
     }
-    if (status == EFFECT_READ_DAMAGED) {
+    if (content.length > 0) {
         buffer_append_string(report, "the divergence files contain a corrupt record batch");
     }
-    return status == EFFECT_READ_END;
+    return content.length == 0;
+}
+
+void diverged_changes_add_evidence(struct diverged_changes *changes, struct span content) {
+    for (struct diverged_group group; diverged_group_take(&content, &group);) {
+        diverged_transactions_observe(&changes->transactions, &group, ORIGIN_OTHER_FILES);
+    }
 }
 
 struct effect_record diverged_record(const struct diverged_changes *changes, size_t index) {
@@ -114,7 +149,7 @@ static void keys_sort(struct diverged_changes *changes) {
     changes->keys_count = count;
     for (size_t i = 0; i < count; i++) {
         changes->keys[i].group = i;
-        changes->keys[i].whole = DIVERGED_NONE;
+        changes->keys[i].next = DIVERGED_NONE;
         changes->keys[i].steps = DIVERGED_NONE;
         changes->keys[i].slot = slot_of_key(changes->keys[i].key);
     }
@@ -126,7 +161,7 @@ static void keys_make(struct diverged_changes *changes) {
         memory_alloc_zeroed((2 * changes->changes_count + 1) * sizeof(struct diverged_entry));
     for (size_t i = 0; i < changes->changes_count; i++) {
         struct effect_record record = diverged_record(changes, i);
-        if (record.effect.kind == EFFECT_DATABASE_FLUSH) {
+        if (record.slot == EFFECT_NODE_SLOT) {
             continue;
         }
         changes->keys[changes->keys_count++] =
@@ -170,37 +205,32 @@ static void step_add(struct diverged_changes *changes, const struct diverged_ste
     }
     struct diverged_entry *key = &changes->keys[step->key];
     key->bytes += step->change == DIVERGED_NONE ? 0 : changes->changes[step->change].length;
-    if (step->is_whole) {
-        key->whole = changes->steps_count;
-    }
     changes->steps[changes->steps_count] = *step;
     changes->steps[changes->steps_count].before = key->steps;
     key->steps = changes->steps_count++;
 }
 
-static void delete_add(struct diverged_changes *changes, size_t key, int64_t time_ms) {
-    step_add(changes, &(struct diverged_step){.change = DIVERGED_NONE,
-                                              .key = key,
-                                              .other = DIVERGED_NONE,
-                                              .time_ms = time_ms,
-                                              .is_whole = true});
-}
-
-/* Keeps the key from being replayed if the change is part of a transaction over shards. */
-static void hold_if_promised(struct diverged_changes *changes, size_t key,
-                             const struct diverged_change *change) {
-    if (change->is_promised) {
-        changes->keys[key].seen.held = DIVERGED_PROMISED;
+/* Returns a step with the time and transaction of a change. */
+static struct diverged_step step_of(const struct diverged_changes *changes, size_t index) {
+    const struct diverged_change *change = &changes->changes[index];
+    struct diverged_step step = {
+        .change = index, .other = DIVERGED_NONE, .time_ms = change->time_ms};
+    if (change->transaction != DIVERGED_NONE) {
+        step.transaction = diverged_transactions_find(
+            &changes->transactions,
+            span_of(changes->bytes.bytes + change->transaction, PROMISE_ID_BYTES));
     }
+    return step;
 }
 
 /* Adds a deletion for each key of the database that the files name. */
 static void flush_add(struct diverged_changes *changes, uint64_t database,
-                      const struct diverged_change *flush) {
-    for (size_t i = 0; i < changes->keys_count; i++) {
-        if (changes->keys[i].database == database) {
-            delete_add(changes, i, flush->time_ms);
-            hold_if_promised(changes, i, flush);
+                      struct diverged_step step) {
+    step.change = DIVERGED_NONE;
+    step.is_whole = true;
+    for (step.key = 0; step.key < changes->keys_count; step.key++) {
+        if (changes->keys[step.key].database == database) {
+            step_add(changes, &step);
         }
     }
 }
@@ -215,7 +245,7 @@ static bool is_whole(const struct effect *effect) {
 /* Stable: keys of a slot stay in their order. */
 static void places_make(struct diverged_changes *changes) {
     size_t *ends = memory_alloc_zeroed((SLOTS + 1) * sizeof(size_t));
-    changes->places = memory_alloc((changes->keys_count + 1) * sizeof(size_t));
+    changes->places = memory_realloc(changes->places, (changes->keys_count + 1) * sizeof(size_t));
     for (size_t i = 0; i < changes->keys_count; i++) {
         ends[changes->keys[i].slot + 1]++;
     }
@@ -228,35 +258,80 @@ static void places_make(struct diverged_changes *changes) {
     memory_free(ends);
 }
 
+/* Adds the step of a change to one key, or of a rename. */
+static void write_add(struct diverged_changes *changes, const struct effect_record *record,
+                      struct diverged_step step) {
+    const struct effect *effect = &record->effect;
+    step.key = diverged_find(changes, record->database, record->key);
+    step.is_whole = is_whole(effect);
+    step.keeps_expiry = effect->kind == EFFECT_JSON_PUT;
+    if (effect->kind == EFFECT_KEY_MOVE) {
+        step.other = diverged_find(changes, (uint32_t)effect->number, effect->field);
+        group_join(changes, step.key, step.other);
+    }
+    struct diverged_entry *key = &changes->keys[step.key];
+    const bool may_migrate = changes->changes[step.change].may_migrate;
+    key->begins_like_copy |= key->effects == 0 && may_migrate;
+    key->is_from_client |= !may_migrate;
+    key->changes_field_expiry |= effect->kind == EFFECT_FIELD_EXPIRE_AT;
+    step_add(changes, &step);
+}
+
+/* Marks the keys of the steps from `first` on, if their database has been swapped. */
+static void mark_swapped(struct diverged_changes *changes, size_t first, const bool *swapped) {
+    for (size_t i = first; i < changes->steps_count; i++) {
+        const size_t keys[] = {changes->steps[i].key, changes->steps[i].other};
+        for (int j = 0; j < 2 && keys[j] != DIVERGED_NONE; j++) {
+            struct diverged_entry *key = &changes->keys[keys[j]];
+            key->follows_swap |= swapped[key->database % STORE_DATABASES_MAX];
+        }
+    }
+}
+
+/* Turns the changes into steps of their keys. */
+static void steps_make(struct diverged_changes *changes) {
+    bool *swapped = memory_alloc_zeroed(STORE_DATABASES_MAX * sizeof(bool));
+    for (size_t i = 0; i < changes->changes_count; i++) {
+        const struct effect_record record = diverged_record(changes, i);
+        const uint64_t number = (uint64_t)record.effect.number;
+        const size_t first = changes->steps_count;
+        if (record.effect.kind == EFFECT_DATABASE_FLUSH) {
+            flush_add(changes, number, step_of(changes, i));
+        } else if (record.effect.kind == EFFECT_DATABASE_SWAP) {
+            swapped[(number >> DIVERGED_SWAP_SHIFT) % STORE_DATABASES_MAX] = true;
+            swapped[number % STORE_DATABASES_MAX] = true;
+        } else if (record.slot != EFFECT_NODE_SLOT) {
+            write_add(changes, &record, step_of(changes, i));
+        }
+        mark_swapped(changes, first, swapped);
+    }
+    memory_free(swapped);
+}
+
 void diverged_changes_finish(struct diverged_changes *changes) {
+    diverged_transactions_finish(&changes->transactions);
     keys_make(changes);
     places_make(changes);
-    for (size_t i = 0; i < changes->changes_count; i++) {
-        struct effect_record record = diverged_record(changes, i);
-        int64_t time_ms = changes->changes[i].time_ms;
-        if (record.effect.kind == EFFECT_DATABASE_FLUSH) {
-            flush_add(changes, (uint64_t)record.effect.number, &changes->changes[i]);
-            continue;
-        }
-        struct diverged_step step = {
-            .change = i,
-            .key = diverged_find(changes, record.database, record.key),
-            .other = DIVERGED_NONE,
-            .time_ms = time_ms,
-            .is_whole = is_whole(&record.effect),
-        };
-        if (record.effect.kind == EFFECT_KEY_MOVE) {
-            step.other =
-                diverged_find(changes, (uint32_t)record.effect.number, record.effect.field);
-            group_join(changes, step.key, step.other);
-        }
-        step_add(changes, &step);
-        hold_if_promised(changes, step.key, &changes->changes[i]);
-    }
+    steps_make(changes);
     for (size_t i = 0; i < changes->keys_count; i++) {
-        changes->keys[i].group = group_of(changes, i);
-        changes->keys[changes->keys[i].group].group_keys++;
+        struct diverged_entry *key = &changes->keys[i];
+        key->group = group_of(changes, i);
+        struct diverged_entry *first = &changes->keys[key->group];
+        first->group_keys++;
+        if (key != first) {
+            key->next = first->next;
+            first->next = i;
+        }
     }
+}
+
+void diverged_changes_route(struct diverged_changes *changes, const struct database_set *sharded) {
+    for (size_t i = 0; i < changes->keys_count; i++) {
+        if (!database_set_has(sharded, changes->keys[i].database)) {
+            changes->keys[i].slot = SLOT_ANCHOR;
+        }
+    }
+    places_make(changes);
 }
 
 size_t diverged_changes_keys(const struct diverged_changes *changes) {
@@ -269,10 +344,6 @@ uint64_t diverged_changes_flushes(const struct diverged_changes *changes) {
 
 bool diverged_changes_has_swap(const struct diverged_changes *changes) {
     return changes->has_swap;
-}
-
-int64_t diverged_changes_begin_ms(const struct diverged_changes *changes) {
-    return changes->changes_count == 0 ? INT64_MAX : changes->changes[0].time_ms;
 }
 
 void diverged_changes_key(const struct diverged_changes *changes, size_t index,

@@ -10,11 +10,8 @@
  * written can only be replaced whole, by what an effect that says all of the value began: by time,
  * if it is asked for.
  *
- * In a cluster a slot may have gone to another primary since. Its log tells of writes, too: there a
- * key that came by RESTORE, and was deleted at the primary that took over, has only moved.
- *
- * A group of the log that changes a record is part of a transaction over shards. The successor has
- * aborted that transaction or run it again. So its keys stay, with all their later changes.
+ * diverged_seen.c says which records of the primaries count as writes. The writes of a cross-shard
+ * transaction need evidence of its commit (diverged_transactions.h).
  *
  * Keys that were moved onto each other are a group: all of it goes, or nothing. A flush stands for
  * the deletion of those keys that the files name. Memory: about what the files hold. No I/O; one
@@ -25,6 +22,8 @@
 
 #include "base/buffer.h"
 #include "base/span.h"
+#include "core/store/database_set.h"
+#include "core/store/slot_set.h"
 
 #include <stddef.h>
 #include <stdint.h>
@@ -35,12 +34,26 @@ enum diverged_choice {
     DIVERGED_WRITTEN,   /* stays: the primary has written it */
     DIVERGED_OLDER,     /* stays: the primary's last write is not older */
     DIVERGED_PARTIAL,   /* stays: newer, but only part of the value is known */
-    DIVERGED_UNKNOWN,   /* stays: its slot went to a primary whose log begins later */
-    DIVERGED_UNSERVED,  /* stays: no primary has its slot */
-    DIVERGED_APART,     /* stays: renamed to another slot, which a cluster cannot do */
-    DIVERGED_PROMISED,  /* stays: a transaction over shards wrote it, which the successor ends */
+    DIVERGED_PROMISED,  /* stays: its transaction was aborted, or applied again */
+    DIVERGED_EXPIRED,   /* stays: it would have expired with the saved writes too */
+    DIVERGED_COPIED,    /* stays: only a slot migration wrote it */
+    /* The remaining choices make a replay incomplete. diverged_report.c explains them. */
+    DIVERGED_UNKNOWN,
+    DIVERGED_FOREIGN,
+    DIVERGED_APART,
+    DIVERGED_IN_DOUBT,
+    DIVERGED_SWAPPED,
+    DIVERGED_BASELESS,
+    DIVERGED_UNSERVED,
+    DIVERGED_REFUSED,
+    DIVERGED_UNTRIED,
+    DIVERGED_UNCERTAIN,
     DIVERGED_CHOICES,
 };
+
+static inline bool diverged_is_restorable(enum diverged_choice choice) {
+    return choice == DIVERGED_UNWRITTEN || choice == DIVERGED_NEWER;
+}
 
 struct diverged_key {
     struct span key;
@@ -52,11 +65,22 @@ struct diverged_key {
     enum diverged_choice choice;
 };
 
+/* The state of reading one cluster primary's WAL. Its owner sets is_successor, and frees
+ * `pending`. */
+struct diverged_source {
+    bool is_successor;
+    bool has_note;
+    struct slot_set slots; /* of the shard, by its last slots note */
+    struct buffer pending;
+};
+
 /* Frames of either side. */
 struct diverged_frame {
     struct span content;
     int64_t time_ms;
-    bool is_elsewhere; /* seen in the log of a primary that did not take over */
+    bool is_elsewhere;              /* seen in the log of a primary that did not take over */
+    bool is_current;                /* written since that primary's last promotion or restart */
+    struct diverged_source *source; /* NULL for files, and outside a cluster */
 };
 
 struct diverged_changes;
@@ -69,14 +93,15 @@ bool diverged_changes_add(struct diverged_changes *changes, const struct diverge
                           struct buffer *report);
 /* All have been added. */
 void diverged_changes_finish(struct diverged_changes *changes);
+/* Assigns the keys of unsharded databases to SLOT_ANCHOR. Before anything is seen. */
+void diverged_changes_route(struct diverged_changes *changes, const struct database_set *sharded);
+/* Takes a record batch of another shard's divergence as evidence about transactions. */
+void diverged_changes_add_evidence(struct diverged_changes *changes, struct span content);
 /* Keys in their order, by database and then by name; flushes that the files hold. */
 size_t diverged_changes_keys(const struct diverged_changes *changes);
 uint64_t diverged_changes_flushes(const struct diverged_changes *changes);
-/* Databases were swapped: behind that, keys are not where the primary has them, and nothing of it
- * may go there. */
+/* Whether the files contain a SWAPDB. */
 bool diverged_changes_has_swap(const struct diverged_changes *changes);
-/* When the first of them was written; INT64_MAX: there are none. */
-int64_t diverged_changes_begin_ms(const struct diverged_changes *changes);
 void diverged_changes_key(const struct diverged_changes *changes, size_t index,
                           struct diverged_key *key);
 
@@ -84,11 +109,14 @@ void diverged_changes_key(const struct diverged_changes *changes, size_t index,
  * appended. */
 bool diverged_changes_seen(struct diverged_changes *changes, const struct diverged_frame *frame,
                            struct buffer *report);
+/* The WAL has been read to its current end. `owned` has the shard's slots by the topology. */
+void diverged_changes_seen_all(struct diverged_changes *changes, struct diverged_source *source,
+                               const struct slot_set *owned);
 /* The key, and its group, stay whatever is seen. */
 void diverged_changes_hold(struct diverged_changes *changes, size_t index,
                            enum diverged_choice why);
-/* Groups with keys of several slots stay. */
-void diverged_changes_hold_apart(struct diverged_changes *changes);
+/* Groups with keys on several shards stay. `owners` has a number for each slot. */
+void diverged_changes_hold_apart(struct diverged_changes *changes, const uint16_t *owners);
 /* Again after more has been seen. */
 void diverged_changes_choose(struct diverged_changes *changes, bool by_time);
 
@@ -99,23 +127,39 @@ struct diverged_batch {
     size_t groups;
     size_t next; /* the first place of the next batch; diverged_changes_keys(): there is none */
 };
-#define DIVERGED_BATCH_KEYS 256
+#define DIVERGED_BATCH_KEYS 1024
 #define DIVERGED_BATCH_BYTES ((size_t)1024 * 1024)
 
-enum diverged_extent { DIVERGED_MANY, DIVERGED_ONE_SLOT, DIVERGED_ONE_GROUP };
+struct diverged_limits {
+    size_t groups_max;
+    const uint16_t *owners; /* by slot; a batch has one owner. NULL: there is only one */
+    bool is_one_slot;
+};
 
 void diverged_changes_batch(const struct diverged_changes *changes, size_t place,
-                            enum diverged_extent extent, struct diverged_batch *batch);
+                            const struct diverged_limits *limits, struct diverged_batch *batch);
 /* As diverged_changes_choose(), of these keys only. */
 void diverged_changes_choose_batch(struct diverged_changes *changes,
                                    const struct diverged_batch *batch, bool by_time);
 /* The batch was written: what is seen of its keys from then on changes nothing. */
 void diverged_changes_settle(struct diverged_changes *changes, const struct diverged_batch *batch);
+/* Records why the key's group was not written, unless it is settled or skipped already. */
+void diverged_changes_fail(struct diverged_changes *changes, size_t index,
+                           enum diverged_choice why);
 void diverged_batch_free(struct diverged_batch *batch);
-/* Appends the commands that bring the batch's keys to the primary, in the order of the files, for a
- * connection in any database. Keys of it that do not go any more are left out. Answers the
- * effects. */
-uint64_t diverged_changes_commands(const struct diverged_changes *changes,
-                                   const struct diverged_batch *batch, struct buffer *commands);
+
+struct diverged_commands {
+    struct buffer bytes;
+    size_t *keys; /* for each appended command, the index of its key */
+    size_t count;
+    size_t capacity;
+    uint64_t effects;
+};
+
+/* Appends the commands for the batch's restorable keys, in the order of the files. They must run as
+ * one transaction, which may start in any database. */
+void diverged_changes_commands(struct diverged_changes *changes, const struct diverged_batch *batch,
+                               struct diverged_commands *commands);
+void diverged_commands_free(struct diverged_commands *commands);
 
 #endif

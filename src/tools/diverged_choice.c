@@ -1,123 +1,137 @@
+/* Decides which keys of a divergence are restored, and divides them into batches. */
 #include "base/memory.h"
-#include "core/commands/log_export.h"
 #include "tools/diverged_parts.h"
 
-#include <stdlib.h>
-
-/* ---- the primary's log ---- */
-
-static void write_seen(struct diverged_changes *changes, size_t index, int64_t time_ms) {
-    if (index != DIVERGED_NONE) {
-        struct diverged_seen *seen = &changes->keys[index].seen;
-        seen->is_written = true;
-        seen->written_ms = time_ms > seen->written_ms ? time_ms : seen->written_ms;
-    }
-}
-
-static void database_seen(struct diverged_changes *changes, uint64_t database, int64_t time_ms) {
-    for (size_t i = 0; i < changes->keys_count; i++) {
-        if (changes->keys[i].database == database) {
-            write_seen(changes, i, time_ms);
-        }
-    }
-}
-
-/* False: it says nothing of a move of the key's slot. */
-static bool move_seen(struct diverged_changes *changes, const struct effect_record *record,
-                      const struct diverged_frame *frame) {
-    bool arrives = frame->is_elsewhere && record->effect.kind == EFFECT_VALUE_RESTORE;
-    bool leaves = record->effect.kind == EFFECT_KEY_DELETE;
-    size_t index =
-        arrives || leaves ? diverged_find(changes, record->database, record->key) : DIVERGED_NONE;
-    if (index != DIVERGED_NONE) {
-        struct diverged_entry *key = &changes->keys[index];
-        key->arrivals += arrives;
-        key->departures += leaves;
-        key->deletions += leaves && !frame->is_elsewhere;
-        key->moved_ms = frame->time_ms > key->moved_ms ? frame->time_ms : key->moved_ms;
-    }
-    return arrives || leaves;
-}
-
-static void effect_seen(struct diverged_changes *changes, const struct effect_record *record,
-                        const struct diverged_frame *frame) {
-    const struct effect *effect = &record->effect;
-    uint64_t number = (uint64_t)effect->number;
-    int64_t time_ms = frame->time_ms;
-    if (move_seen(changes, record, frame)) {
-        return;
-    }
-    switch (effect->kind) {
-    case EFFECT_DATABASE_FLUSH:
-        database_seen(changes, number, time_ms);
-        break;
-    case EFFECT_DATABASE_SWAP:
-        database_seen(changes, number >> 32, time_ms);
-        database_seen(changes, number & UINT32_MAX, time_ms);
-        break;
-    case EFFECT_SLOT_DIGEST:
-    case EFFECT_MESSAGE:
-    case EFFECT_LIBRARY_PUT:
-    case EFFECT_LIBRARY_DELETE:
-    case EFFECT_RECORD_PUT:
-    case EFFECT_RECORD_DELETE:
-        break;
-    case EFFECT_KEY_MOVE:
-        write_seen(changes, diverged_find(changes, (uint32_t)number, effect->field), time_ms);
-        write_seen(changes, diverged_find(changes, record->database, record->key), time_ms);
-        break;
-    default:
-        write_seen(changes, diverged_find(changes, record->database, record->key), time_ms);
-        break;
-    }
-}
-
-bool diverged_changes_seen(struct diverged_changes *changes, const struct diverged_frame *frame,
-                           struct buffer *report) {
-    struct span content = frame->content;
-    struct effect_record record;
-    enum effect_read_status status;
-    while ((status = effect_read(&content, &record)) == EFFECT_READ_DONE) {
-        effect_seen(changes, &record, frame);
-    }
-    if (status == EFFECT_READ_DAMAGED) {
-        buffer_append_string(report, "the primary's WAL contains a corrupt record batch");
-    }
-    return status == EFFECT_READ_END;
-}
+/* A migration copies a key before its slot changes owner. This allows for clock skew. */
+#define COPY_SKEW_MS 2000
 
 /* ---- choosing ---- */
+
+static enum diverged_outcome outcome_of(const struct diverged_changes *changes, size_t step) {
+    return diverged_transactions_outcome(&changes->transactions, changes->steps[step].transaction);
+}
+
+/* Sets the steps that restore the key: from its last complete value on, without aborted
+ * transactions at the end. A renamed key needs all steps. Returns what prevents their replay, or
+ * DIVERGED_UNWRITTEN. */
+static enum diverged_choice select_steps(const struct diverged_changes *changes,
+                                         struct diverged_entry *key) {
+    const bool is_alone = changes->keys[key->group].group_keys == 1;
+    key->last = key->steps;
+    key->whole = DIVERGED_NONE;
+    while (is_alone && outcome_of(changes, key->last) == TRANSACTION_ABORTED) {
+        key->last = changes->steps[key->last].before;
+        if (key->last == DIVERGED_NONE) {
+            return DIVERGED_PROMISED;
+        }
+    }
+    if (key->last != DIVERGED_NONE && is_alone && key->seen.lacks_base &&
+        outcome_of(changes, key->last) == TRANSACTION_REPEATED) {
+        return DIVERGED_PROMISED;
+    }
+    for (size_t at = key->last; at != DIVERGED_NONE; at = changes->steps[at].before) {
+        const enum diverged_outcome outcome = outcome_of(changes, at);
+        if (outcome != TRANSACTION_COMMITTED && outcome != TRANSACTION_REPEATED) {
+            return DIVERGED_IN_DOUBT;
+        }
+        key->first = at;
+        if (is_alone && changes->steps[at].is_whole) {
+            key->whole = at;
+            if (!changes->steps[at].keeps_expiry) {
+                break;
+            }
+        }
+    }
+    return key->follows_swap ? DIVERGED_SWAPPED : DIVERGED_UNWRITTEN;
+}
+
+/* Whether a key that expired on the primary would also have expired with the saved partial updates.
+ * Updates of different kinds may have emptied and recreated it, which drops the TTL. */
+static bool expires_anyway(const struct diverged_changes *changes,
+                           const struct diverged_entry *key) {
+    enum effect_kind kind = EFFECT_KINDS;
+    for (size_t at = key->last; at != DIVERGED_NONE; at = changes->steps[at].before) {
+        const struct effect effect = diverged_record(changes, changes->steps[at].change).effect;
+        if (effect.kind == EFFECT_KEY_EXPIRE_AT) {
+            return effect.expiry_ms != ENTRY_NO_EXPIRY && effect.expiry_ms <= changes->latest_ms;
+        }
+        if (kind != EFFECT_KINDS && kind != effect.kind) {
+            return false;
+        }
+        kind = effect.kind;
+    }
+    return true;
+}
+
+/* Returns why the key must be skipped whatever was written since, or DIVERGED_UNWRITTEN. */
+static enum diverged_choice hold_of(const struct diverged_changes *changes,
+                                    const struct diverged_entry *key) {
+    if (key->begins_like_copy && changes->knows_fork_slots &&
+        !slot_set_has(&changes->fork_slots, key->slot)) {
+        return key->is_from_client ? DIVERGED_FOREIGN : DIVERGED_COPIED;
+    }
+    /* A late first copy came from a shard that has left the cluster with its WAL. */
+    const bool has_gap = key->left_ms != 0 && key->copied_ms > key->left_ms + COPY_SKEW_MS;
+    return has_gap && !key->seen.is_written ? DIVERGED_UNKNOWN : key->seen.held;
+}
 
 /* As often as it came to another primary it was deleted where it had been: nobody wrote it. */
 static bool has_only_moved(const struct diverged_entry *key) {
     return key->arrivals == key->departures && (key->arrivals == 0 || key->deletions > 0);
 }
 
-static int64_t later(int64_t one, int64_t other) {
-    return one > other ? one : other;
-}
-
+/* Adds what is known about a key to what is known about its group. */
 static void group_add_seen(struct diverged_seen *group, const struct diverged_entry *key) {
     bool was_moved = has_only_moved(key);
     int64_t written_ms = was_moved ? 0 : key->moved_ms;
     group->is_written |= key->seen.is_written || !was_moved;
-    group->written_ms = later(group->written_ms, later(written_ms, key->seen.written_ms));
-    group->time_ms = later(group->time_ms, key->seen.time_ms);
-    group->held = group->held == DIVERGED_UNWRITTEN ? key->seen.held : group->held;
+    group->lacks_base |= key->seen.lacks_base;
+    group->written_ms =
+        diverged_later(group->written_ms, diverged_later(written_ms, key->seen.written_ms));
+    group->time_ms = diverged_later(group->time_ms, key->seen.time_ms);
 }
 
-static enum diverged_choice choice_of(const struct diverged_entry *key,
-                                      const struct diverged_seen *group, bool by_time) {
-    if (group->held != DIVERGED_UNWRITTEN || !group->is_written) {
-        return group->held;
+/* Decides for the group that begins with this key. */
+static enum diverged_choice decide(struct diverged_changes *changes, size_t first, bool by_time) {
+    struct diverged_seen seen = {.held = DIVERGED_UNWRITTEN};
+    enum diverged_choice obstacle = DIVERGED_UNWRITTEN;
+    for (size_t i = first; i != DIVERGED_NONE; i = changes->keys[i].next) {
+        struct diverged_entry *member = &changes->keys[i];
+        group_add_seen(&seen, member);
+        seen.held = seen.held == DIVERGED_UNWRITTEN ? hold_of(changes, member) : seen.held;
+        obstacle = obstacle == DIVERGED_UNWRITTEN ? select_steps(changes, member) : obstacle;
     }
-    if (!by_time) {
-        return DIVERGED_WRITTEN;
+    struct diverged_entry *key = &changes->keys[first];
+    key->first = seen.is_written || seen.lacks_base ? key->whole : key->first;
+    if (seen.held != DIVERGED_UNWRITTEN) {
+        return seen.held;
     }
-    if (group->time_ms <= group->written_ms) {
-        return DIVERGED_OLDER;
+    if (seen.is_written && (!by_time || seen.time_ms <= seen.written_ms)) {
+        return by_time ? DIVERGED_OLDER : DIVERGED_WRITTEN;
     }
-    return key->group_keys > 1 || key->whole == DIVERGED_NONE ? DIVERGED_PARTIAL : DIVERGED_NEWER;
+    if (obstacle != DIVERGED_UNWRITTEN) {
+        return obstacle;
+    }
+    if (seen.is_written) {
+        return key->whole == DIVERGED_NONE ? DIVERGED_PARTIAL : DIVERGED_NEWER;
+    }
+    if (!seen.lacks_base || key->whole != DIVERGED_NONE) {
+        return DIVERGED_UNWRITTEN;
+    }
+    return key->group_keys == 1 && key->has_expired && expires_anyway(changes, key)
+               ? DIVERGED_EXPIRED
+               : DIVERGED_BASELESS;
+}
+
+/* Sets the choice of a group, if this is its first key and the choice is not final. */
+static void choose(struct diverged_changes *changes, size_t first, bool by_time) {
+    if (changes->keys[first].group != first || changes->keys[first].is_settled) {
+        return;
+    }
+    const enum diverged_choice choice = decide(changes, first, by_time);
+    for (size_t i = first; i != DIVERGED_NONE; i = changes->keys[i].next) {
+        changes->keys[i].choice = choice;
+    }
 }
 
 void diverged_changes_hold(struct diverged_changes *changes, size_t index,
@@ -126,102 +140,64 @@ void diverged_changes_hold(struct diverged_changes *changes, size_t index,
     changes->keys[index].seen.held = why;
 }
 
-void diverged_changes_hold_apart(struct diverged_changes *changes) {
+void diverged_changes_hold_apart(struct diverged_changes *changes, const uint16_t *owners) {
     for (size_t i = 0; i < changes->keys_count; i++) {
         struct diverged_entry *key = &changes->keys[i];
-        if (key->slot != changes->keys[key->group].slot) {
+        if (owners[key->slot] != owners[changes->keys[key->group].slot]) {
             key->seen.held = DIVERGED_APART;
         }
     }
 }
 
-/* These keys, with all of their groups; NULL: all. */
-static void choose(struct diverged_changes *changes, const size_t *keys, size_t count,
-                   bool by_time) {
-    for (size_t i = 0; i < count; i++) {
-        changes->keys[keys == NULL ? i : keys[i]].of_group = (struct diverged_seen){0};
-    }
-    for (size_t i = 0; i < count; i++) {
-        const struct diverged_entry *key = &changes->keys[keys == NULL ? i : keys[i]];
-        group_add_seen(&changes->keys[key->group].of_group, key);
-    }
-    for (size_t i = 0; i < count; i++) {
-        struct diverged_entry *key = &changes->keys[keys == NULL ? i : keys[i]];
-        const struct diverged_entry *group = &changes->keys[key->group];
-        if (!key->is_settled) {
-            key->choice = choice_of(group, &group->of_group, by_time);
-        }
-    }
-}
-
 void diverged_changes_choose(struct diverged_changes *changes, bool by_time) {
-    choose(changes, NULL, changes->keys_count, by_time);
+    for (size_t i = 0; i < changes->keys_count; i++) {
+        choose(changes, i, by_time);
+    }
 }
 
 void diverged_changes_choose_batch(struct diverged_changes *changes,
                                    const struct diverged_batch *batch, bool by_time) {
-    choose(changes, batch->keys, batch->count, by_time);
-}
-
-static bool goes(const struct diverged_entry *key) {
-    return key->choice == DIVERGED_UNWRITTEN || key->choice == DIVERGED_NEWER;
+    for (size_t i = 0; i < batch->count; i++) {
+        choose(changes, batch->keys[i], by_time);
+    }
 }
 
 /* ---- batches ---- */
 
-static int index_compare(const void *a, const void *b) {
-    const size_t *one = a;
-    const size_t *other = b;
-    return *one < *other ? -1 : *one > *other;
-}
-
-/* A group comes whole with its first key. */
-static void group_add(const struct diverged_changes *changes, size_t group,
-                      struct diverged_batch *batch, size_t *bytes) {
-    for (size_t i = group; i < changes->keys_count; i++) {
-        if (changes->keys[i].group == group) {
-            batch->keys = memory_realloc(batch->keys, (batch->count + 1) * sizeof(size_t));
-            batch->keys[batch->count++] = i;
-            *bytes += changes->keys[i].bytes;
-        }
-        if (changes->keys[group].group_keys == 1) {
-            break;
-        }
-    }
-}
-
-static bool is_full(const struct diverged_changes *changes, size_t first, size_t place,
-                    enum diverged_extent extent, const struct diverged_batch *batch) {
-    const struct diverged_entry *keys = changes->keys;
-    switch (extent) {
-    case DIVERGED_MANY:
-        return false;
-    case DIVERGED_ONE_SLOT:
-        return keys[changes->places[place]].slot != keys[changes->places[first]].slot;
-    case DIVERGED_ONE_GROUP:
-        break;
-    }
-    return batch->groups == 1;
+/* Whether a key of this slot may join a batch that begins with the other one. */
+static bool may_join(const struct diverged_limits *limits, uint16_t first, uint16_t slot) {
+    return first == slot ||
+           (!limits->is_one_slot &&
+            (limits->owners == NULL || limits->owners[first] == limits->owners[slot]));
 }
 
 void diverged_changes_batch(const struct diverged_changes *changes, size_t place,
-                            enum diverged_extent extent, struct diverged_batch *batch) {
+                            const struct diverged_limits *limits, struct diverged_batch *batch) {
+    ASSERT(limits->groups_max > 0);
     *batch = (struct diverged_batch){.keys = NULL};
     size_t bytes = 0;
-    size_t first = place;
     for (; place < changes->keys_count && batch->count < DIVERGED_BATCH_KEYS &&
-           bytes < DIVERGED_BATCH_BYTES && !is_full(changes, first, place, extent, batch);
+           batch->groups < limits->groups_max;
          place++) {
-        size_t key = changes->places[place];
-        if (changes->keys[key].group == key && goes(&changes->keys[key])) {
-            group_add(changes, key, batch, &bytes);
-            batch->groups++;
+        const size_t first = changes->places[place];
+        const struct diverged_entry *key = &changes->keys[first];
+        if (key->group != first || !diverged_is_restorable(key->choice)) {
+            continue;
         }
+        if (batch->count > 0 &&
+            (bytes + key->bytes > DIVERGED_BATCH_BYTES ||
+             !may_join(limits, changes->keys[batch->keys[0]].slot, key->slot))) {
+            break;
+        }
+        batch->keys =
+            memory_realloc(batch->keys, (batch->count + key->group_keys) * sizeof(size_t));
+        for (size_t i = first; i != DIVERGED_NONE; i = changes->keys[i].next) {
+            batch->keys[batch->count++] = i;
+            bytes += changes->keys[i].bytes;
+        }
+        batch->groups++;
     }
     batch->next = place;
-    if (batch->count > 0) {
-        qsort(batch->keys, batch->count, sizeof(batch->keys[0]), index_compare);
-    }
 }
 
 void diverged_changes_settle(struct diverged_changes *changes, const struct diverged_batch *batch) {
@@ -230,53 +206,18 @@ void diverged_changes_settle(struct diverged_changes *changes, const struct dive
     }
 }
 
+void diverged_changes_fail(struct diverged_changes *changes, size_t index,
+                           enum diverged_choice why) {
+    for (size_t i = changes->keys[index].group; i != DIVERGED_NONE; i = changes->keys[i].next) {
+        struct diverged_entry *key = &changes->keys[i];
+        if (!key->is_settled && diverged_is_restorable(key->choice)) {
+            key->choice = why;
+            key->is_settled = true;
+        }
+    }
+}
+
 void diverged_batch_free(struct diverged_batch *batch) {
     memory_free(batch->keys);
     *batch = (struct diverged_batch){.keys = NULL};
-}
-
-static bool step_goes(const struct diverged_entry *key, size_t step) {
-    return goes(key) && (key->choice != DIVERGED_NEWER || step >= key->whole);
-}
-
-/* The steps of the batch that go, in the order of the files. The caller frees them. */
-static size_t *steps_collect(const struct diverged_changes *changes,
-                             const struct diverged_batch *batch, size_t *count) {
-    size_t effects = 0;
-    for (size_t i = 0; i < batch->count; i++) {
-        effects += changes->keys[batch->keys[i]].effects;
-    }
-    size_t *steps = memory_alloc((effects + 1) * sizeof(size_t));
-    *count = 0;
-    for (size_t i = 0; i < batch->count; i++) {
-        const struct diverged_entry *key = &changes->keys[batch->keys[i]];
-        for (size_t at = key->steps; at != DIVERGED_NONE; at = changes->steps[at].before) {
-            steps[*count] = at;
-            *count += step_goes(key, at);
-        }
-    }
-    qsort(steps, *count, sizeof(steps[0]), index_compare);
-    return steps;
-}
-
-uint64_t diverged_changes_commands(const struct diverged_changes *changes,
-                                   const struct diverged_batch *batch, struct buffer *commands) {
-    struct log_export export = {.database = LOG_EXPORT_NO_DATABASE};
-    size_t count;
-    size_t *steps = steps_collect(changes, batch, &count);
-    for (size_t i = 0; i < count; i++) {
-        const struct diverged_step *step = &changes->steps[steps[i]];
-        const struct diverged_entry *key = &changes->keys[step->key];
-        struct effect_record record = {
-            .effect = {.kind = EFFECT_KEY_DELETE},
-            .key = key->key,
-            .database = key->database,
-        };
-        if (step->change != DIVERGED_NONE) {
-            record = diverged_record(changes, step->change);
-        }
-        log_export_commands(&export, &record, commands);
-    }
-    memory_free(steps);
-    return count;
 }

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "tools/diverged_parts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,6 +15,14 @@ __attribute__((format(printf, 2, 3))) static bool fail(const struct diverged_ser
     buffer_format_arguments(servers->plan.report, format, arguments);
     va_end(arguments);
     return false;
+}
+
+void diverged_servers_print_report(const struct diverged_servers *servers) {
+    struct buffer *report = servers->plan.report;
+    if (report->length > 0) {
+        fprintf(stderr, "tarn-log: %.*s\n", (int)report->length, report->bytes);
+        buffer_clear(report);
+    }
 }
 
 /* ---- servers ---- */
@@ -35,13 +44,40 @@ static struct diverged_server *server_add(struct diverged_servers *servers,
     return server;
 }
 
+/* Asks for unsharded databases and cross-slot transactions. Without them, replay still works for
+ * sharded databases, so a refusal is no failure. */
+static bool request_capabilities(const struct diverged_servers *servers,
+                                 struct diverged_server *server) {
+    static const char *const words[] = {"CLIENT", "CAPA", "databases", "cross-slot", NULL};
+    struct resp_reply reply;
+    if (!servers->is_cluster) {
+        return true;
+    }
+    if (!resp_client_say(&server->client, words) || !resp_client_read(&server->client, &reply)) {
+        return false;
+    }
+    if (span_starts_with(reply.text, span_of_string("NOPERM "))) {
+        fprintf(stderr, "tarn-log: warning: without the permission +client|capa, replay is slow "
+                        "and cannot restore unsharded databases\n");
+    }
+    return true;
+}
+
+/* Connects, unless the server is connected or has been unreachable. */
 static bool server_connect(const struct diverged_servers *servers, struct diverged_server *server) {
     struct resp_client_plan plan = plan_of(servers, server);
     if (!transport_is_open(&server->client.exchange.transport) && !server->is_lost) {
-        server->is_lost = !resp_client_open(&server->client, &plan);
+        server->is_lost =
+            !resp_client_open(&server->client, &plan) || !request_capabilities(servers, server);
         server->begins_late |= server->is_lost;
     }
     return !server->is_lost;
+}
+
+void diverged_servers_reconnect(const struct diverged_servers *servers,
+                                struct diverged_server *server) {
+    resp_client_close(&server->client);
+    server_connect(servers, server);
 }
 
 struct diverged_server *diverged_servers_at(struct diverged_servers *servers,
@@ -69,14 +105,17 @@ struct diverged_server *diverged_servers_owner(struct diverged_servers *servers,
 bool diverged_servers_ask(struct diverged_servers *servers, struct diverged_server *server) {
     static const char *const words[] = {"CLUSTER", "NODES", NULL};
     struct resp_reply reply;
+    if (!servers->is_cluster) {
+        primaries_of_one(servers->primaries, server->address.host, server->address.port);
+        return true;
+    }
     if (!server_connect(servers, server) || !resp_client_say(&server->client, words) ||
         !resp_client_read(&server->client, &reply)) {
         return false;
     }
-    servers->is_cluster = reply.kind == RESP_BULK;
-    if (!servers->is_cluster) {
-        primaries_of_one(servers->primaries, server->address.host, server->address.port);
-        return true;
+    if (reply.kind != RESP_BULK) {
+        return fail(servers, "the server rejected CLUSTER NODES: %.*s", (int)reply.text.length,
+                    reply.text.bytes);
     }
     return primaries_read(servers->primaries, reply.text, server->address.host) ||
            fail(servers, "%s:%u reports no primaries in its cluster", server->address.host,
@@ -133,6 +172,9 @@ static bool frame_seen(void *context, const struct diverged_frame *frame) {
     struct diverged_server *server = looking->server;
     struct diverged_frame seen = *frame;
     server->log_ms = server->log_ms == 0 ? frame->time_ms : server->log_ms;
+    server->is_continuous |=
+        frame->is_current && frame->time_ms < looking->servers->changes->begin_ms;
+    seen.source = looking->servers->is_cluster ? &server->source : NULL;
     seen.is_elsewhere = !server->is_successor;
     return diverged_changes_seen(looking->servers->changes, &seen, looking->servers->plan.report);
 }
@@ -157,8 +199,27 @@ static bool log_open_first(struct diverged_servers *servers, struct diverged_ser
     return primary_log_open_first(&server->log, &plan, server->log_first);
 }
 
+/* Decides the records of the server's WAL that depend on who owns their slot. */
+static void resolve_pending(struct diverged_servers *servers, struct diverged_server *server) {
+    const struct primaries *primaries = servers->primaries;
+    if (!servers->is_cluster ||
+        (server->source.pending.length == 0 && servers->changes->knows_fork_slots)) {
+        return;
+    }
+    struct slot_set owned = {{0}};
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        const uint16_t owner = primaries->owners[slot];
+        if (owner != PRIMARIES_NOBODY && primaries->found[owner].port == server->address.port &&
+            strcmp(primaries->found[owner].host, server->address.host) == 0) {
+            slot_set_add(&owned, slot);
+        }
+    }
+    diverged_changes_seen_all(servers->changes, &server->source, &owned);
+}
+
+/* Reads the server's WAL up to its current end. */
 static bool log_read(struct diverged_servers *servers, struct diverged_server *server) {
-    if (!diverged_servers_measure(servers, server) ||
+    if (server->is_lost || !diverged_servers_measure(servers, server) ||
         (!server->has_log && !log_open_first(servers, server))) {
         return false;
     }
@@ -168,54 +229,78 @@ static bool log_read(struct diverged_servers *servers, struct diverged_server *s
                     server->log_end);
     }
     struct looking looking = {.servers = servers, .server = server};
-    return primary_log_read(&server->log, server->log_end, frame_seen, &looking);
+    if (!primary_log_read(&server->log, server->log_end, frame_seen, &looking)) {
+        return false;
+    }
+    resolve_pending(servers, server);
+    return true;
 }
 
 /* Nothing that it wrote since the fork may be missing. */
 static bool begins_late(const struct diverged_servers *servers,
                         const struct diverged_server *server) {
-    int64_t fork_ms = diverged_changes_begin_ms(servers->changes);
+    int64_t fork_ms = servers->changes->begin_ms;
     return !server->is_whole && (server->log_ms == 0 || server->log_ms > fork_ms);
 }
 
-static bool look_elsewhere(struct diverged_servers *servers, struct diverged_server *server) {
-    bool is_new = !server->has_log;
-    if (!log_read(servers, server)) {
-        return false;
-    }
-    if (is_new) {
-        server->begins_late = begins_late(servers, server);
-    }
-    return true;
+/* Reads the WAL of another shard's primary. A failure only makes that WAL incomplete. */
+static void look_elsewhere(struct diverged_servers *servers, struct diverged_server *server) {
+    const bool is_new = !server->has_log;
+    server->is_unreadable = server->is_unreadable || !log_read(servers, server);
+    server->begins_late |= server->is_unreadable || (is_new && begins_late(servers, server));
 }
 
-bool diverged_servers_look(struct diverged_servers *servers, struct diverged_server *server) {
-    return log_read(servers, servers->successor) &&
-           (server == servers->successor || look_elsewhere(servers, server));
+bool diverged_servers_look(struct diverged_servers *servers) {
+    return log_read(servers, servers->successor);
 }
 
-bool diverged_servers_look_at_all(struct diverged_servers *servers) {
-    servers->reads_all = true;
-    if (!log_read(servers, servers->successor)) {
-        return false;
-    }
+/* Reads the WALs of the other shards. Returns whether they have all writes since the fork. */
+static bool look_at_others(struct diverged_servers *servers) {
+    bool knows_all = !servers->primaries->has_failed;
     for (size_t i = 0; i < servers->primaries->count; i++) {
         struct diverged_server *server =
             diverged_servers_at(servers, &servers->primaries->found[i]);
-        if (server != NULL && !server->is_successor && !look_elsewhere(servers, server)) {
-            return false;
+        if (server != NULL && !server->is_successor) {
+            look_elsewhere(servers, server);
+            servers->changes->transactions.has_other_failover |= !server->is_continuous;
+        }
+        knows_all &= server != NULL && !server->begins_late;
+        diverged_servers_print_report(servers);
+    }
+    return knows_all;
+}
+
+/* Whether a key that belongs on this server may have been written on another shard. */
+static bool has_moved(const struct diverged_entry *key, const struct diverged_server *server) {
+    return server != NULL && (!server->is_successor || key->has_migrated);
+}
+
+bool diverged_servers_check(struct diverged_servers *servers, const struct diverged_server *target,
+                            const struct diverged_batch *batch) {
+    struct diverged_changes *changes = servers->changes;
+    if (!diverged_servers_look(servers)) {
+        return false;
+    }
+    bool has_looked = batch == NULL && changes->transactions.count > 0;
+    bool knows_all = has_looked && look_at_others(servers);
+    changes->transactions.knows_other_shards |= knows_all;
+    for (size_t i = 0; i < (batch == NULL ? changes->keys_count : batch->count); i++) {
+        const size_t index = batch == NULL ? i : batch->keys[i];
+        const struct diverged_entry *key = &changes->keys[index];
+        const struct diverged_server *server =
+            target == NULL ? diverged_servers_owner(servers, key->slot) : target;
+        /* A deletion may be MIGRATE's, while the slot still has its owner. */
+        if (!has_looked && (has_moved(key, server) || key->deletions > 0)) {
+            has_looked = true;
+            knows_all = look_at_others(servers);
+        }
+        if (server == NULL) {
+            diverged_changes_hold(changes, index, DIVERGED_UNSERVED);
+        } else if (has_moved(key, server) && !(knows_all && server->has_log)) {
+            diverged_changes_hold(changes, index, DIVERGED_UNKNOWN);
         }
     }
     return true;
-}
-
-bool diverged_servers_know_all(const struct diverged_servers *servers) {
-    for (size_t i = 0; i < servers->count; i++) {
-        if (servers->found[i]->begins_late) {
-            return false;
-        }
-    }
-    return servers->reads_all;
 }
 
 /* ---- the one that took over ---- */
@@ -227,6 +312,7 @@ static enum primary_log_reach try_successor(struct diverged_servers *servers,
     server->has_log = reach == PRIMARY_LOG_HELD;
     if (server->has_log) {
         server->is_successor = true;
+        server->source.is_successor = true;
         servers->successor = server;
     } else {
         primary_log_close(&server->log);
@@ -263,12 +349,44 @@ static bool find_successor(struct diverged_servers *servers) {
 
 /* ---- begin and end ---- */
 
+/* Learns whether the server is a cluster node, and which databases are sharded. If this is a
+ * standalone port, changes the address to the node's regular port. */
+static bool identify(struct diverged_servers *servers, struct diverged_server *server,
+                     struct server_address *address) {
+    static const char *const words[] = {"INFO", NULL};
+    struct resp_reply reply;
+    if (!resp_client_say(&server->client, words) || !resp_client_read(&server->client, &reply)) {
+        return false;
+    }
+    if (reply.kind != RESP_BULK) {
+        return fail(servers, "the server rejected INFO: %.*s", (int)reply.text.length,
+                    reply.text.bytes);
+    }
+    primaries_read_address(field_of(reply.text, "tarn_node_address"), server->address.host,
+                           address);
+    servers->is_cluster = span_is(field_of(reply.text, "cluster_enabled"), "1");
+    const struct span sharded = field_of(reply.text, "tarn_cluster_sharded_databases");
+    if (!database_set_parse(&servers->sharded, &sharded, 1)) {
+        uint64_t count =
+            STORE_DATABASES_MAX; /* Earlier versions have a threshold, or no unsharded databases. */
+        number_parse_unsigned(field_of(reply.text, "tarn_cluster_databases"), &count);
+        database_set_fill(&servers->sharded,
+                          count < STORE_DATABASES_MAX ? (uint32_t)count : STORE_DATABASES_MAX);
+    }
+    return request_capabilities(servers, server);
+}
+
 bool diverged_servers_open(struct diverged_servers *servers) {
     struct server_address address = {.port = servers->plan.port};
     snprintf(address.host, sizeof(address.host), "%s", servers->plan.host);
     servers->primaries = memory_alloc_zeroed(sizeof(*servers->primaries));
+    struct diverged_server *named = diverged_servers_at(servers, &address);
+    if (named == NULL || !identify(servers, named, &address)) {
+        return false;
+    }
     struct diverged_server *asked = diverged_servers_at(servers, &address);
-    if (asked == NULL || !diverged_servers_ask(servers, asked)) {
+    if (asked == NULL || (asked != named && !identify(servers, asked, &address)) ||
+        !diverged_servers_ask(servers, asked)) {
         return false;
     }
     return (servers->is_cluster || diverged_servers_measure(servers, asked)) &&
@@ -282,6 +400,7 @@ void diverged_servers_close(struct diverged_servers *servers) {
             primary_log_close(&server->log);
         }
         resp_client_close(&server->client);
+        buffer_free(&server->source.pending);
         memory_free(server);
     }
     memory_free(servers->found);

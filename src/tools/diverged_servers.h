@@ -3,8 +3,8 @@
  *
  *   diverged_servers_open()   asks which primary has which slots, and finds the one that took over:
  *                             its log goes on from the fork
- *   diverged_servers_look()   reads what they have written since: the one that took over always,
- *                             the others once a key belongs to one of them
+ *   diverged_servers_check()  reads what they have written since: the one that took over always,
+ *                             the others if a key may have migrated or a transaction is in doubt
  *   diverged_servers_owner()  where the keys of a slot go
  *
  * A slot can have gone to another primary since the fork, through any of them. So the others' logs
@@ -28,6 +28,9 @@ struct diverged_server {
     bool is_successor;  /* it took over */
     bool is_whole;      /* the log has all that was ever written there */
     bool begins_late;   /* the log may lack some of what was written there since the fork */
+    bool is_unreadable; /* reading its log has failed, and is not tried again */
+    bool is_continuous; /* it has been the primary since before the fork, without a restart */
+    struct diverged_source source;
     uint64_t log_first; /* positions, when it was asked last */
     uint64_t log_end;
     int64_t log_ms; /* of the log's first frame that was read, 0: none yet */
@@ -39,7 +42,7 @@ struct diverged_servers {
     struct diverged_changes *changes; /* what is seen is added to it */
     struct primaries *primaries;
     bool is_cluster;
-    bool reads_all; /* the logs of all, not only of the successor */
+    struct database_set sharded;
     struct diverged_server **found;
     size_t count;
     struct diverged_server *successor;
@@ -60,11 +63,18 @@ struct diverged_server *diverged_servers_owner(struct diverged_servers *servers,
 /* Asks where the log of this primary begins and ends. */
 bool diverged_servers_measure(const struct diverged_servers *servers,
                               struct diverged_server *server);
-/* All that this one, and before it the one that took over, had written when they were asked. */
-bool diverged_servers_look(struct diverged_servers *servers, struct diverged_server *server);
-/* The same of all. They are looked at from now on whatever the slots say. */
-bool diverged_servers_look_at_all(struct diverged_servers *servers);
-/* The logs tell all that was written since the fork to keys of slots that have moved. */
-bool diverged_servers_know_all(const struct diverged_servers *servers);
+/* Reads what the successor has written by now. */
+bool diverged_servers_look(struct diverged_servers *servers);
+/* Reads the WALs that may have writes to the batch's keys, and holds the keys for which these are
+ * incomplete. If both are NULL, does so for all keys and transactions. Returns false if the
+ * successor's WAL cannot be read. */
+bool diverged_servers_check(struct diverged_servers *servers, const struct diverged_server *target,
+                            const struct diverged_batch *batch);
+
+/* Replaces a connection that has failed, or has unread replies. */
+void diverged_servers_reconnect(const struct diverged_servers *servers,
+                                struct diverged_server *server);
+/* Prints and clears the report, after an error that does not end the replay. */
+void diverged_servers_print_report(const struct diverged_servers *servers);
 
 #endif

@@ -21,7 +21,7 @@ static struct span part_take(struct span *text, char end) {
 }
 
 /* "10.0.0.7:7001" and what may follow behind "@"; an address of IPv6 has colons of its own. */
-static bool address_read(struct span text, const char *host, struct server_address *address) {
+bool primaries_read_address(struct span text, const char *host, struct server_address *address) {
     struct span place = part_take(&text, '@');
     size_t colon = place.length;
     while (colon > 0 && place.bytes[colon - 1] != ':') {
@@ -79,10 +79,11 @@ static bool line_read(struct primaries *primaries, struct span line, const char 
         flags = i == FLAGS_AT ? word : flags;
     }
     if (!flags_have(flags, "master") || flags_have(flags, "fail") || flags_have(flags, "noaddr")) {
+        primaries->has_failed |= line.length > 0;
         return true;
     }
     if (primaries->count == PRIMARIES_MAX ||
-        !address_read(address, host, &primaries->found[primaries->count])) {
+        !primaries_read_address(address, host, &primaries->found[primaries->count])) {
         return false;
     }
     while (line.length > 0) {
@@ -98,6 +99,7 @@ static bool line_read(struct primaries *primaries, struct span line, const char 
 
 static void clear(struct primaries *primaries) {
     primaries->count = 0;
+    primaries->has_failed = false;
     for (size_t i = 0; i < SLOTS; i++) {
         primaries->owners[i] = PRIMARIES_NOBODY;
     }
@@ -125,5 +127,5 @@ void primaries_of_one(struct primaries *primaries, const char *host, uint16_t po
 bool primaries_redirect(struct span error, const char *word, const char *host,
                         struct server_address *address) {
     return span_equal(part_take(&error, ' '), span_of_string(word)) &&
-           part_take(&error, ' ').length > 0 && address_read(error, host, address);
+           part_take(&error, ' ').length > 0 && primaries_read_address(error, host, address);
 }

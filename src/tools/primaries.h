@@ -25,12 +25,16 @@ struct server_address {
 struct primaries {
     struct server_address found[PRIMARIES_MAX];
     size_t count;
+    bool has_failed;        /* a primary that owns slots was left out */
     uint16_t owners[SLOTS]; /* indexes of `found`, or PRIMARIES_NOBODY */
 };
 
 /* The answer of the server with that host: it may not know its own. False: the text is no such
  * answer, or has too many primaries. */
 bool primaries_read(struct primaries *primaries, struct span text, const char *host);
+
+/* Parses "HOST:PORT", where an empty HOST stands for `host`. Returns false if it is invalid. */
+bool primaries_read_address(struct span text, const char *host, struct server_address *address);
 
 /* One server that has all slots. */
 void primaries_of_one(struct primaries *primaries, const char *host, uint16_t port);

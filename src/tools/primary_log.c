@@ -150,6 +150,8 @@ enum primary_log_reach primary_log_open(struct primary_log *log,
         reach = answer->mode == PLAN_GO_ON && answer->position == place->position
                     ? PRIMARY_LOG_HELD
                     : fail_reach(log, answer, place);
+        const struct lineage *lineage = &answer->lineage;
+        log->current_from = lineage->count == 0 ? 0 : lineage->parts[lineage->count - 1].position;
     }
     memory_free(answer);
     if (reach != PRIMARY_LOG_HELD) {
@@ -206,6 +208,7 @@ static bool part_add(struct primary_log *log, struct span part, primary_log_fram
     struct diverged_frame whole = {
         .content = buffer_span(&log->content),
         .time_ms = log->time_ms,
+        .is_current = log->position >= log->current_from,
     };
     bool goes_on = frame(context, &whole);
     log->position += OPLOG_FRAME_HEADER_BYTES + log->length;

@@ -18,7 +18,8 @@ struct primary_log {
     uint32_t version; /* of message.h */
     uint64_t seed;    /* of the link's checksums */
     uint64_t position;
-    uint64_t length; /* of the frame that is being read; 0: none is */
+    uint64_t current_from; /* where the primary's current replication history begins */
+    uint64_t length;       /* of the frame that is being read; 0: none is */
     int64_t time_ms;
     struct buffer content;
 };

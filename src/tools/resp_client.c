@@ -83,7 +83,7 @@ static enum parsing parse_bulk(struct span input, struct resp_reply *reply, size
         return PARSED;
     }
     size_t length = (size_t)reply->number;
-    if (length > RESP_CLIENT_REPLY_BYTES_MAX) {
+    if (length > RESP_CLIENT_BULK_BYTES_MAX) {
         return BROKEN;
     }
     if (input.length - *taken < length + 2) {

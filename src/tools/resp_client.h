@@ -15,8 +15,10 @@
 
 /* A reply, and what a server may hold it back for. */
 #define RESP_CLIENT_TIMEOUT_MS 60000
-/* Of one reply. */
+/* Of one line of a reply. */
 #define RESP_CLIENT_REPLY_BYTES_MAX ((size_t)64 * 1024 * 1024)
+/* Of a bulk string, such as an element that a replayed LPOP returns. */
+#define RESP_CLIENT_BULK_BYTES_MAX ((size_t)UINT32_MAX)
 
 struct resp_client {
     struct exchange exchange;

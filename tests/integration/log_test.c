@@ -481,8 +481,6 @@ START_TEST(what_has_diverged_is_listed_with_its_keys_and_exported) {
     diverge(fixture, "integer_put");
     ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged list divergence"), EX_OK);
     assert_says(fixture, " flushes=0 swaps\n");
-    ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged replay divergence ::1 1"), EX_DATAERR);
-    assert_says(fixture, "contain a SWAPDB");
     ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged dump divergence"), EX_OK);
     assert_says(fixture, "integer_put database=0");
     assert_says(fixture, "database_swap number=");

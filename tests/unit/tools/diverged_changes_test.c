@@ -1,4 +1,5 @@
-#include "tools/diverged_changes.h"
+#include "tools/diverged_parts.h"
+#include "tools/diverged_report.h"
 
 #include "core/commands/effect_codec.h"
 #include "core/store/slot.h"
@@ -6,6 +7,9 @@
 #include "tests/unit/unit.h"
 
 #include <stdio.h>
+
+static const struct diverged_limits any_slots = {.groups_max = SIZE_MAX};
+static const struct diverged_limits one_slot = {.groups_max = SIZE_MAX, .is_one_slot = true};
 
 struct fixture {
     struct diverged_changes *changes;
@@ -81,15 +85,16 @@ static struct diverged_key key_of(const struct fixture *fixture, const char *nam
 
 /* The commands of all that goes, without lengths: "SELECT 0 SET a 1 ". */
 static void expect_commands(struct fixture *fixture, const char *expected) {
-    struct buffer out = BUFFER_EMPTY;
+    struct diverged_commands commands = {.keys = NULL};
     buffer_clear(&fixture->commands);
     for (size_t first = 0; first < diverged_changes_keys(fixture->changes);) {
         struct diverged_batch batch;
-        diverged_changes_batch(fixture->changes, first, DIVERGED_MANY, &batch);
-        diverged_changes_commands(fixture->changes, &batch, &out);
+        diverged_changes_batch(fixture->changes, first, &any_slots, &batch);
+        diverged_changes_commands(fixture->changes, &batch, &commands);
         first = batch.next;
         diverged_batch_free(&batch);
     }
+    const struct buffer out = commands.bytes;
     bool is_word = false;
     for (size_t i = 0; i < out.length;) {
         size_t end = i;
@@ -105,7 +110,7 @@ static void expect_commands(struct fixture *fixture, const char *expected) {
     }
     buffer_append_byte(&fixture->commands, '\0');
     ck_assert_str_eq(fixture->commands.bytes, expected);
-    buffer_free(&out);
+    diverged_commands_free(&commands);
 }
 
 START_TEST(keys_that_the_primary_has_not_written_go_with_all_their_effects) {
@@ -175,7 +180,7 @@ START_TEST(flush_on_either_side_concerns_the_keys_of_its_database) {
     diverged_changes_finish(fixture.changes);
     ck_assert_uint_eq(diverged_changes_flushes(fixture.changes), 1);
     diverged_changes_choose(fixture.changes, false);
-    expect_commands(&fixture, "SELECT 0 HSET a 1 1 DEL a DEL b HSET b 2 2 ");
+    expect_commands(&fixture, "SELECT 0 DEL a DEL b HSET b 2 2 ");
     seen(&fixture, 20, EFFECT_DATABASE_FLUSH, "");
     diverged_changes_choose(fixture.changes, false);
     ck_assert_int_eq(key_of(&fixture, "a").choice, DIVERGED_WRITTEN);
@@ -207,7 +212,7 @@ START_TEST(own_writes_are_no_others_writes) {
     diverged_changes_finish(fixture.changes);
     diverged_changes_choose(fixture.changes, false);
     struct diverged_batch batch;
-    diverged_changes_batch(fixture.changes, 0, DIVERGED_MANY, &batch);
+    diverged_changes_batch(fixture.changes, 0, &any_slots, &batch);
     ck_assert_uint_eq(batch.count, 1);
     diverged_changes_settle(fixture.changes, &batch);
     diverged_batch_free(&batch);
@@ -231,7 +236,7 @@ START_TEST(batches_hold_no_more_than_their_maximum_and_all_keys_in_all) {
     size_t keys = 0;
     for (size_t first = 0; first < diverged_changes_keys(fixture.changes);) {
         struct diverged_batch batch;
-        diverged_changes_batch(fixture.changes, first, DIVERGED_MANY, &batch);
+        diverged_changes_batch(fixture.changes, first, &any_slots, &batch);
         ck_assert_uint_le(batch.count, DIVERGED_BATCH_KEYS);
         keys += batch.count;
         first = batch.next;
@@ -285,7 +290,9 @@ START_TEST(batches_of_a_cluster_are_of_one_slot) {
     }
     diverged(&fixture, 11, EFFECT_KEY_MOVE, "{0}0", "{1}elsewhere");
     diverged_changes_finish(fixture.changes);
-    diverged_changes_hold_apart(fixture.changes);
+    uint16_t owners[SLOTS] = {0};
+    owners[slot_of_key(span_of_string("1"))] = 1;
+    diverged_changes_hold_apart(fixture.changes, owners);
     diverged_changes_choose(fixture.changes, false);
     ck_assert_int_eq(key_of(&fixture, "{0}0").choice, DIVERGED_APART);
     ck_assert_int_eq(key_of(&fixture, "{1}elsewhere").choice, DIVERGED_APART);
@@ -294,7 +301,7 @@ START_TEST(batches_of_a_cluster_are_of_one_slot) {
     for (size_t place = 0; place < diverged_changes_keys(fixture.changes); batches++) {
         struct diverged_batch batch;
         struct diverged_key first;
-        diverged_changes_batch(fixture.changes, place, DIVERGED_ONE_SLOT, &batch);
+        diverged_changes_batch(fixture.changes, place, &one_slot, &batch);
         diverged_changes_key(fixture.changes, batch.keys[0], &first);
         for (size_t i = 0; i < batch.count; i++) {
             struct diverged_key key;
@@ -311,34 +318,148 @@ START_TEST(batches_of_a_cluster_are_of_one_slot) {
 }
 END_TEST
 
-START_TEST(keys_of_a_transaction_over_shards_stay_with_their_later_changes) {
+/* Logs steps of one transaction: 'p'repare, 'd'ecide, 'c'ommit, 'a'bort, or 'f'orget the decision.
+ * Deciding and committing write the key "k", on other shards "other". */
+static void log_steps(struct fixture *fixture, enum diverged_origin origin, const char *steps) {
+    for (; steps != NULL && *steps != '\0'; steps++) {
+        char name[PROMISE_NAME_BYTES];
+        const bool is_elsewhere = origin != ORIGIN_FILES && origin != ORIGIN_SUCCESSOR;
+        struct effect_record record =
+            effect_on(strchr("pd", *steps) ? EFFECT_RECORD_PUT : EFFECT_RECORD_DELETE, "", "");
+        record.effect.field = promise_name(strchr("df", *steps) ? RECORD_DECISION : RECORD_PART,
+                                           &(struct promise_id){.holder = 1}, name);
+        struct diverged_frame frame = frame_of(fixture, &record, 10);
+        if (strchr("dc", *steps)) {
+            record = effect_on(EFFECT_HASH_PUT, is_elsewhere ? "other" : "k", "x");
+            record.is_joined = true;
+            effect_write(&fixture->content, &record);
+        }
+        frame.content = buffer_span(&fixture->content);
+        frame.is_elsewhere = is_elsewhere;
+        frame.is_current = origin == ORIGIN_OTHER_CURRENT;
+        if (origin == ORIGIN_FILES) {
+            ck_assert(diverged_changes_add(fixture->changes, &frame, &fixture->report));
+        } else if (origin == ORIGIN_OTHER_FILES) {
+            diverged_changes_add_evidence(fixture->changes, frame.content);
+        } else {
+            ck_assert(diverged_changes_seen(fixture->changes, &frame, &fixture->report));
+        }
+    }
+}
+
+START_TEST(a_transaction_is_restored_only_with_evidence_of_its_commit) {
+    enum others { UNREAD, SAME_PRIMARIES, FAILED_OVER };
+    static const struct {
+        const char *steps[ORIGIN_OTHER_CURRENT + 1];
+        enum others others;
+        enum diverged_outcome outcome;
+    } rows[] = {
+        {{"pc"}, UNREAD, TRANSACTION_COMMITTED},
+        {{"c"}, SAME_PRIMARIES, TRANSACTION_UNKNOWN},
+        {{"c", "", "a"}, UNREAD, TRANSACTION_COMMITTED},
+        {{"c", "", "c"}, UNREAD, TRANSACTION_REPEATED},
+        {{"d"}, UNREAD, TRANSACTION_UNKNOWN},
+        {{"d"}, SAME_PRIMARIES, TRANSACTION_UNKNOWN},
+        {{"d"}, FAILED_OVER, TRANSACTION_COMMITTED},
+        {{"df"}, UNREAD, TRANSACTION_COMMITTED},
+        {{"d", "", "", "", "p"}, FAILED_OVER, TRANSACTION_UNKNOWN},
+        {{"d", "", "", "", "pa"}, SAME_PRIMARIES, TRANSACTION_ABORTED},
+        {{"d", "", "", "pc"}, FAILED_OVER, TRANSACTION_COMMITTED},
+        {{"d", "", "", "p", "a"}, FAILED_OVER, TRANSACTION_UNKNOWN},
+        {{"d", "c", "", "p", "a"}, FAILED_OVER, TRANSACTION_COMMITTED},
+        {{"pa"}, UNREAD, TRANSACTION_ABORTED},
+        {{"p"}, SAME_PRIMARIES, TRANSACTION_ABORTED},
+        {{"p"}, FAILED_OVER, TRANSACTION_UNKNOWN},
+        {{"p", "", "", "d"}, FAILED_OVER, TRANSACTION_UNAPPLIED},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
+        struct fixture fixture;
+        open_fixture(&fixture);
+        log_steps(&fixture, ORIGIN_FILES, rows[i].steps[ORIGIN_FILES]);
+        diverged_changes_finish(fixture.changes);
+        for (enum diverged_origin origin = ORIGIN_OTHER_FILES; origin <= ORIGIN_OTHER_CURRENT;
+             origin++) {
+            log_steps(&fixture, origin, rows[i].steps[origin]);
+        }
+        struct diverged_transactions *all = &fixture.changes->transactions;
+        all->knows_other_shards = rows[i].others != UNREAD;
+        all->has_other_failover = rows[i].others == FAILED_OVER;
+        ck_assert_uint_eq(all->count, 1);
+        ck_assert_msg(diverged_transactions_outcome(all, all->items) == rows[i].outcome, "row %zu",
+                      i);
+        diverged_changes_choose(fixture.changes, false);
+        expect_commands(&fixture,
+                        rows[i].outcome == TRANSACTION_COMMITTED ? "SELECT 0 HSET k x x " : "");
+        const int code = diverged_report(&(struct diverged_replay_plan){
+            .client.report = &fixture.report, .changes = fixture.changes});
+        ck_assert_int_eq(code != 0, rows[i].outcome >= TRANSACTION_UNAPPLIED);
+        close_fixture(&fixture);
+    }
+}
+END_TEST
+
+START_TEST(writes_before_an_aborted_transaction_are_restored) {
     struct fixture fixture;
     open_fixture(&fixture);
-    struct effect_record entries[] = {
-        effect_on(EFFECT_VALUE_PUT, "before", "1"), effect_on(EFFECT_VALUE_PUT, "promised", "2"),
-        effect_on(EFFECT_RECORD_DELETE, "", "p1"),  effect_on(EFFECT_VALUE_PUT, "behind", "3"),
-        effect_on(EFFECT_RECORD_PUT, "", "d2"),
-    };
-    entries[2].is_joined = true;
-    for (size_t i = 0; i < UNIT_COUNT(entries); i++) {
-        effect_write(&fixture.content, &entries[i]);
-    }
-    const struct diverged_frame frame = {.content = buffer_span(&fixture.content), .time_ms = 1};
-    ck_assert(diverged_changes_add(fixture.changes, &frame, &fixture.report));
-    diverged(&fixture, 2, EFFECT_STRING_PATCH, "promised", "4");
+    diverged(&fixture, 9, EFFECT_HASH_PUT, "k", "y");
+    log_steps(&fixture, ORIGIN_FILES, "d");
     diverged_changes_finish(fixture.changes);
-    diverged_changes_choose(fixture.changes, true);
-    ck_assert_uint_eq(diverged_changes_keys(fixture.changes), 3);
-    ck_assert_int_eq(key_of(&fixture, "before").choice, DIVERGED_UNWRITTEN);
-    ck_assert_int_eq(key_of(&fixture, "promised").choice, DIVERGED_PROMISED);
-    ck_assert_int_eq(key_of(&fixture, "behind").choice, DIVERGED_UNWRITTEN);
+    log_steps(&fixture, ORIGIN_OTHER_CURRENT, "pa");
+    diverged_changes_choose(fixture.changes, false);
+    expect_commands(&fixture, "SELECT 0 HSET k y y ");
+    close_fixture(&fixture);
+}
+END_TEST
+
+START_TEST(expiration_and_eviction_are_not_newer_writes) {
+    static const struct {
+        enum effect_kind saved;
+        enum event event;
+        enum diverged_choice choice;
+    } rows[] = {
+        {EFFECT_VALUE_PUT, EVENT_EXPIRED_ID, DIVERGED_UNWRITTEN},
+        {EFFECT_VALUE_PUT, EVENT_EVICTED_ID, DIVERGED_UNWRITTEN},
+        {EFFECT_HASH_PUT, EVENT_EXPIRED_ID, DIVERGED_EXPIRED},
+        {EFFECT_HASH_PUT, EVENT_EVICTED_ID, DIVERGED_BASELESS},
+        {EFFECT_KEY_EXPIRE_AT, EVENT_EXPIRED_ID, DIVERGED_BASELESS},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
+        struct fixture fixture;
+        open_fixture(&fixture);
+        diverged(&fixture, 10, rows[i].saved, "k", "x");
+        diverged_changes_finish(fixture.changes);
+        struct effect_record record = effect_on(EFFECT_KEY_DELETE, "k", "");
+        record.effect.event = rows[i].event;
+        const struct diverged_frame frame = frame_of(&fixture, &record, 20);
+        ck_assert(diverged_changes_seen(fixture.changes, &frame, &fixture.report));
+        diverged_changes_choose(fixture.changes, false);
+        ck_assert_int_eq(key_of(&fixture, "k").choice, rows[i].choice);
+        close_fixture(&fixture);
+    }
+}
+END_TEST
+
+START_TEST(copies_and_deletions_of_a_lost_migration_are_not_replayed) {
+    struct fixture fixture;
+    open_fixture(&fixture);
+    diverged(&fixture, 10, EFFECT_LIST_PUSH_LAST, "arrived", "x");
+    diverged(&fixture, 10, EFFECT_KEY_DELETE, "left", "");
+    diverged_changes_finish(fixture.changes);
+    diverged_changes_seen_all(fixture.changes, &(struct diverged_source){.is_successor = true},
+                              &(struct slot_set){{0}});
+    diverged_changes_choose(fixture.changes, false);
+    ck_assert_int_eq(key_of(&fixture, "arrived").choice, DIVERGED_COPIED);
+    expect_commands(&fixture, "");
     close_fixture(&fixture);
 }
 END_TEST
 
 int main(void) {
     const TTest *tests[] = {
-        keys_of_a_transaction_over_shards_stay_with_their_later_changes,
+        a_transaction_is_restored_only_with_evidence_of_its_commit,
+        writes_before_an_aborted_transaction_are_restored,
+        expiration_and_eviction_are_not_newer_writes,
+        copies_and_deletions_of_a_lost_migration_are_not_replayed,
         keys_that_the_primary_has_not_written_go_with_all_their_effects,
         by_time_the_newer_whole_value_goes,
         keys_that_were_moved_onto_each_other_go_together_or_not,
