@@ -73,6 +73,7 @@ def _shard_objections(shard: SiteShard) -> Iterator[str]:
 def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
     shards, nodes = site_shards(cluster, site), cluster.site_nodes(site)
     yield f"Writes that have not reached {site} are lost, even if they were acknowledged."
+    yield f"Repeat recent deletions of users and changes of passwords, which {site} may have missed."
     yield f"If {other} is only cut off, it accepts writes until the sites reconnect. Stop its nodes or its clients."
     if {node.info.get("tarn_cluster_leader") for node in nodes} & {node.id for node in cluster.site_nodes(other)}:
         yield f"Site {site} has just heard from {other}, which may still be running."

@@ -126,6 +126,10 @@ static int write_whole(const struct disk *disk, struct span bytes) {
 }
 
 int member_file_save(const struct disk *disk, const struct member_file *file) {
+    return member_file_save_as(disk, MEMBER_FILE_NAME, file);
+}
+
+int member_file_save_as(const struct disk *disk, const char *name, const struct member_file *file) {
     struct buffer bytes = BUFFER_EMPTY;
     member_file_write(file, &bytes);
     int status = own_file_remove(disk, MEMBER_FILE_TEMPORARY_NAME, OWN_FILE_MAGIC);
@@ -134,7 +138,7 @@ int member_file_save(const struct disk *disk, const struct member_file *file) {
     }
     buffer_free(&bytes);
     if (status == 0) {
-        status = disk->rename(disk->context, MEMBER_FILE_TEMPORARY_NAME, MEMBER_FILE_NAME);
+        status = disk->rename(disk->context, MEMBER_FILE_TEMPORARY_NAME, name);
     }
     return status == 0 ? disk->sync_names(disk->context) : status;
 }
@@ -156,8 +160,12 @@ static int read_whole(const struct disk *disk, struct disk_file *file, struct bu
 }
 
 int member_file_load(const struct disk *disk, struct member_file *file) {
+    return member_file_load_from(disk, MEMBER_FILE_NAME, file);
+}
+
+int member_file_load_from(const struct disk *disk, const char *name, struct member_file *file) {
     int status = 0;
-    struct disk_file *opened = disk->open(disk->context, MEMBER_FILE_NAME, false, &status);
+    struct disk_file *opened = disk->open(disk->context, name, false, &status);
     if (opened == NULL) {
         return status;
     }

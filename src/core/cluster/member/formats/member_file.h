@@ -63,6 +63,9 @@ void member_file_free(struct member_file *file);
 int member_file_save(const struct disk *disk, const struct member_file *file);
 /* 0, or a negative errno: -ENOENT, there is none; -EBADMSG, it is damaged or of another version. */
 int member_file_load(const struct disk *disk, struct member_file *file);
+/* The same for a file with another name. */
+int member_file_save_as(const struct disk *disk, const char *name, const struct member_file *file);
+int member_file_load_from(const struct disk *disk, const char *name, struct member_file *file);
 
 /* Its bytes, and back. False: these are none. */
 void member_file_write(const struct member_file *file, struct buffer *out);

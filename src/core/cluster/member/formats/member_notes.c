@@ -1,4 +1,5 @@
 #include "core/cluster/member/formats/member_notes.h"
+#include "core/store/features.h"
 
 /* A note's ID is the group's, with the key in its last byte. */
 #define KEY_OFFSET (RAFT_ID_BYTES - 1)
@@ -24,6 +25,21 @@ struct member_entry note_entry(const struct member_state *state, unsigned key, s
     memcpy(entry.asker.bytes, state->map->group, KEY_OFFSET);
     entry.asker.bytes[KEY_OFFSET] = (unsigned char)key;
     return entry;
+}
+
+void notes_mark_fork(struct buffer *state, const struct raft_id *old_group) {
+    struct member_state first = MEMBER_STATE_EMPTY;
+    const bool is_read = member_state_read(&first, buffer_span(state));
+    ASSERT(is_read);
+    if (first.features >= FEATURES_OVERRIDES) {
+        const struct note fork = {.major = bytes_load_u64(old_group->bytes),
+                                  .minor = first.overrides.version};
+        const struct member_entry entry = note_entry(&first, NOTE_FORK, fork);
+        member_state_put_ticket(&first, &entry);
+        buffer_clear(state);
+        member_state_write(&first, state);
+    }
+    member_state_free(&first);
 }
 
 bool notes_may_vanish(const struct member_state *state) {

@@ -15,6 +15,8 @@
 /* Permanent. */
 enum note_key {
     NOTE_STANDING = 0,   /* peers/peers_provisional.c */
+    NOTE_FORK = 8,       /* config/member_salvage.h */
+    NOTE_SALVAGE = 9,    /* likewise */
     NOTE_TIMELINE = 128, /* the first of TIMELINE_MARKS_MAX keys: identity/timeline.h */
 };
 
@@ -29,6 +31,8 @@ void notes_read(const struct member_state *state, unsigned first_key, struct not
                 size_t count);
 /* Returns an entry that writes the note. */
 struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note);
+/* Adds NOTE_FORK to the encoded first state of a group that replaces OLD_GROUP. */
+void notes_mark_fork(struct buffer *state, const struct raft_id *old_group);
 /* Whether the table of tickets is nearly full. All notes are dropped when it overflows, which takes
  * MEMBER_TICKETS_MAX different nodes. */
 bool notes_may_vanish(const struct member_state *state);

@@ -156,6 +156,10 @@ static void ticket_set(struct member_state *state, const struct member_entry *en
     }
 }
 
+void member_state_put_ticket(struct member_state *state, const struct member_entry *entry) {
+    ticket_set(state, entry, span_of(NULL, 0));
+}
+
 static bool was_answered(const struct member_state *state, const struct member_entry *entry) {
     const struct member_ticket *last = member_state_ticket(state, &entry->asker);
     return last != NULL && (entry->session < last->session ||

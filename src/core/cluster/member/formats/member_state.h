@@ -163,4 +163,7 @@ void member_state_write(const struct member_state *state, struct buffer *out);
 /* In place of what the state held. False: the bytes are none, and it is unchanged. */
 bool member_state_read(struct member_state *state, struct span bytes);
 
+/* Records the entry's ticket without applying the entry, for the first state of a new group. */
+void member_state_put_ticket(struct member_state *state, const struct member_entry *entry);
+
 #endif

@@ -177,6 +177,13 @@ const char *overrides_apply(struct overrides *overrides, struct span changes) {
                                                                               : OVERRIDES_TOO_LARGE;
 }
 
+bool overrides_exceed_limit(const struct overrides *overrides, struct span changes) {
+    struct overrides trial = overrides_copy(overrides);
+    const char *error = overrides_apply(&trial, changes);
+    overrides_free(&trial);
+    return error != NULL && strcmp(error, OVERRIDES_TOO_LARGE) == 0;
+}
+
 bool overrides_merge(struct overrides *overrides, const struct overrides *other) {
     struct overrides next = overrides_copy(overrides);
     for (size_t i = 0; i < other->count; i++) {

@@ -75,6 +75,8 @@ size_t overrides_deleted_bytes(const struct overrides *overrides);
 
 /* Applies a batch atomically. Returns NULL, or an error reply. */
 const char *overrides_apply(struct overrides *overrides, struct span changes);
+/* Whether the batch would be rejected for its size. */
+bool overrides_exceed_limit(const struct overrides *overrides, struct span changes);
 /* Adds the items of OTHER. If both have a name, a deletion wins, and otherwise the own item stays.
  * Returns false and changes nothing if the result would be too large. */
 bool overrides_merge(struct overrides *overrides, const struct overrides *other);

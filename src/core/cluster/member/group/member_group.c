@@ -388,3 +388,9 @@ bool member_has_caught_up(struct member *member) {
     }
     return member->raft->has_caught_up;
 }
+
+bool member_has_applied_log(const struct member *member) {
+    struct raft_status status;
+    raft_status_read(raft_member_raft(member->log), &status);
+    return !member_is_saving(member) && status.applied == status.last_index;
+}

@@ -72,6 +72,8 @@ bool member_group_settle(struct member *member);
 void member_group_tick(struct member *member);
 /* Since it is in this group, its log has come to where the leader's was. */
 bool member_has_caught_up(struct member *member);
+/* Whether the member's state includes every entry of its open Raft log. */
+bool member_has_applied_log(const struct member *member);
 
 /* ---- member_backlog.c ---- */
 

@@ -97,6 +97,7 @@ static void map_settle(struct member *member) {
 void member_settle(struct member *member) {
     member->step->settle_ms = 0;
     for (int round = 0; round < ROUNDS_MAX; round++) {
+        member_salvage_save(member);
         bool is_moving = member_group_settle(member);
         if (member_identity_settle(member)) {
             member_history_yielded(member);

@@ -674,6 +674,106 @@ START_TEST(a_cloned_or_restored_node_checks_logins_against_the_current_users) {
 }
 END_TEST
 
+/* ---- two sites, and salvage ---- */
+
+#define STANDBY 3
+
+/* Forms one shard of three home nodes and a standby node. */
+static void form_sites(uint64_t seed) {
+    start_nodes(seed, STANDBY + 1);
+    world_stop(at(STANDBY), false);
+    world_wipe(at(STANDBY));
+    memcpy(at(STANDBY)->site, "west", sizeof("west"));
+    world_start(at(STANDBY));
+    ck_assert_str_eq(give_slot(at(0), 1), "");
+    form();
+    for (size_t i = 1; i <= STANDBY; i++) {
+        replicate(at(i), at(0));
+    }
+    pass_ms(1000);
+}
+
+START_TEST(a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout) {
+    form_sites(2);
+    submit(at(0), OVERRIDE_DELETE, "a");
+    run_ms(MEMBER_NODE_TIMEOUT_MS / 2, STANDBY);
+    ck_assert(!world->answers[TICKET].is_there);
+    ck_assert_str_eq(await(), "");
+    ck_assert_ptr_nonnull(strstr(at(0)->warning, "has not reached 1 of 4 nodes"));
+    end();
+}
+END_TEST
+
+/* Changes users while the last node is down, and then continues with only that node. Node 2 misses
+ * the last of these changes. */
+static void lose_changes(bool has_sites) {
+    commit(at(0), OVERRIDE_SET, "deleted");
+    commit(at(0), OVERRIDE_SET, "reset");
+    commit(at(0), OVERRIDE_DELETE, "restored");
+    world_stop(at(STANDBY), false);
+    pass_ms(5000);
+    commit(at(0), OVERRIDE_SET, "deleted");
+    commit(at(0), OVERRIDE_SET, "created");
+    commit(at(0), OVERRIDE_SET, "temporary");
+    commit(at(0), OVERRIDE_SET, "revoked");
+    commit(at(0), OVERRIDE_DELETE, "renewed");
+    world_stop(at(2), false);
+    commit(at(0), OVERRIDE_DELETE, "deleted");
+    commit(at(0), OVERRIDE_RESET, "reset");
+    world_stop(at(0), has_sites);
+    world_stop(at(1), has_sites);
+    world->is_overridden = true;
+    world->is_split = true;
+    world_start(at(STANDBY));
+    pass_ms(3000);
+    if (has_sites) {
+        member_promote_site(at(STANDBY)->member, TICKET, true, world_clock(at(STANDBY)));
+    } else {
+        member_override(at(STANDBY)->member, TICKET, world_clock(at(STANDBY)));
+    }
+    ck_assert_str_eq(await(), "");
+    commit(at(STANDBY), OVERRIDE_SET, "renewed");
+    commit(at(STANDBY), OVERRIDE_DELETE, "revoked");
+    commit(at(STANDBY), OVERRIDE_RESET, "restored");
+}
+
+/* Starts a node of the old group. It loses power soon after it has discarded its Raft log. */
+static void return_with_crash(struct node *node) {
+    world_start(node);
+    AWAIT(raft_id_equal(&node->member->file.group, &at(STANDBY)->member->file.group));
+    pass_ms(world_below(world, 3) * world_below(world, 100));
+    world_stop(node, true);
+    world_start(node);
+    run_ms(3000, world->count);
+    ck_assert(is_usable(node) && node->member->overrides->salvage.set.version == 0);
+}
+
+START_TEST(changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded) {
+    for (uint64_t seed = 1; seed <= 2 * (uint64_t)SEEDS; seed++) {
+        if (seed % 2 == 0) {
+            form_sites(seed);
+        } else {
+            start_nodes(seed, STANDBY + 1);
+            form();
+        }
+        lose_changes(seed % 2 == 0);
+        return_with_crash(at(seed % 3));
+        ck_assert(has(at(STANDBY), OVERRIDE_SET, "temporary"));
+        commit(at(STANDBY), OVERRIDE_RESET, "temporary");
+        return_with_crash(at((seed + 1) % 3));
+        return_with_crash(at((seed + 2) % 3));
+        for (size_t i = 0; i < world->count; i++) {
+            ck_assert(has(at(i), OVERRIDE_DELETE, "deleted") &&
+                      has(at(i), OVERRIDE_SET, "created"));
+            ck_assert(has(at(i), OVERRIDE_DELETE, "revoked") &&
+                      has(at(i), OVERRIDE_SET, "renewed"));
+            ck_assert_uint_eq(member_overrides(at(i)->member)->set.count, 4);
+        }
+        end();
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_change_is_answered_once_every_running_node_has_applied_it,
@@ -694,6 +794,8 @@ int main(void) {
         a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answers_first,
         a_removed_node_hides_only_the_reset_users_that_the_members_lack,
         a_cloned_or_restored_node_checks_logins_against_the_current_users,
+        a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
+        changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));
 }

@@ -3,6 +3,7 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
+#include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/store/features.h"
 
@@ -265,18 +266,11 @@ static bool collect_answers(struct member *member) {
     return is_complete;
 }
 
-/* Whether the member's state includes every entry of its Raft log. */
-static bool has_applied_log(const struct member *member) {
-    struct raft_status status;
-    raft_status_read(raft_member_raft(member->log), &status);
-    return !member_is_saving(member) && status.applied == status.last_index;
-}
-
 /* Proposes to reset the deletions that no member needs, and that have not changed during the round.
  * The batch is in descending order, so that applying it moves few items. */
 static void propose_purge(struct member *member) {
     struct deletions_round *round = &member->deletions->round;
-    ASSERT(has_applied_log(member));
+    ASSERT(member_has_applied_log(member));
     ASSERT(round->nodes == member_state_nodes(&member->state));
     struct buffer bytes = BUFFER_EMPTY;
     member_entry_write(&(struct member_entry){.kind = MEMBER_ENTRY_OVERRIDES}, &bytes);
@@ -312,7 +306,7 @@ static bool advance_round(struct member *member) {
         finish_round(member);
     } else if (member->now_ms >= own->round.deadline_ms) {
         drop_round(&own->round); /* The answers are too old. */
-    } else if (!collect_answers(member) || !has_applied_log(member)) {
+    } else if (!collect_answers(member) || !member_has_applied_log(member)) {
         return false;
     } else if (own->round.purged_count == 0) {
         propose_purge(member);

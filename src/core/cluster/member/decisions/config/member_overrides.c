@@ -168,6 +168,8 @@ void member_overrides_received(struct member *member, struct member_node *node, 
         member_briefing_requested(member, node, body);
     } else if (step == OVERRIDES_BRIEFING) {
         member_briefing_received(member, node, body);
+    } else if (step == OVERRIDES_SALVAGE) {
+        member_salvage_received(member, body);
     }
 }
 
@@ -185,19 +187,53 @@ bool member_overrides_has_applied(struct member *member, uint64_t version) {
            member_self(member)->config->overrides_applied >= version;
 }
 
-/* Asks the running nodes of this site that have not applied the change yet, and answers when none
- * is left. */
+/* Whether the batch changes a user. */
+static bool changes_user(struct span changes) {
+    struct fields fields = {.rest = changes};
+    for (struct override change; override_take(&fields, &change);) {
+        if (change.subject == OVERRIDE_USER) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Logs the nodes that may be running without the committed change of users. */
+static void warn_of_missing_nodes(struct member *member) {
+    const struct map *map = member->state.map;
+    const struct map_facts *example = NULL;
+    unsigned count = 0;
+    for (uint16_t i = 0; map != NULL && i < map->nodes_count; i++) {
+        const struct member_node *node = member_node_at(member, i);
+        if (!node->is_dead && node->config->overrides_applied < member->overrides->committed) {
+            example = &map->nodes[i].facts;
+            count++;
+        }
+    }
+    if (example != NULL) {
+        member_say(member, MEMBER_WARNING,
+                   "A change of users has not reached %u of %u nodes, including %s:%u. Revoked "
+                   "logins work there until those nodes reconnect.",
+                   count, map->nodes_count, map_facts_host(example),
+                   map_facts_port(example, false));
+    }
+}
+
+/* Asks the running nodes that have not applied the change yet, and answers when none is left. Users
+ * must also reach the other site, or a client that is killed next could log in there again. */
 static void await_nodes(struct member *member) {
     struct member_overrides *own = member->overrides;
     const struct map *map = member->state.map;
     const bool asks = member->now_ms >= own->ask_due_ms;
+    const bool has_users = changes_user(buffer_span(&own->changes));
     bool is_complete = true;
     for (uint16_t i = 0; map != NULL && i < map->nodes_count; i++) {
         const struct member_node *node = member_node_at(member, i);
         const bool is_down = node->is_dead || (map->nodes[i].has_failed && !member_reaches(node));
         const uint16_t me = member_me(member);
         const bool is_local = me == MAP_NOBODY || map_same_site(map, i, me);
-        if (!is_down && is_local && node->config->overrides_applied < own->committed) {
+        if (!is_down && (is_local || has_users) &&
+            node->config->overrides_applied < own->committed) {
             is_complete = false;
             if (asks) {
                 send_version(member, node, true, own->committed);
@@ -208,6 +244,9 @@ static void await_nodes(struct member *member) {
         own->ask_due_ms = member->now_ms + member->timing.heartbeat_ms;
     }
     if (is_complete || member->now_ms >= own->wish.deadline_ms) {
+        if (has_users) {
+            warn_of_missing_nodes(member);
+        }
         member_answer(member, &own->wish, NULL);
     }
 }
@@ -290,14 +329,6 @@ static void reject_for_space(struct member *member, const struct raft_id *blocke
     member_answer(member, &member->overrides->wish, error);
 }
 
-/* Whether the changes would be rejected for their size. */
-static bool exceeds_limit(const struct overrides *set, struct span changes) {
-    struct overrides trial = overrides_copy(set);
-    const char *error = overrides_apply(&trial, changes);
-    overrides_free(&trial);
-    return error != NULL && strcmp(error, OVERRIDES_TOO_LARGE) == 0;
-}
-
 /* Proposes the change again once it fits. Rejects it if a purge cannot free enough space. */
 static void await_space(struct member *member) {
     struct member_overrides *own = member->overrides;
@@ -305,7 +336,7 @@ static void await_space(struct member *member) {
     struct raft_id blocker = RAFT_ID_NONE;
     if (own->tried_version != set->version) {
         own->tried_version = set->version;
-        own->lacks_space = exceeds_limit(set, buffer_span(&own->changes));
+        own->lacks_space = overrides_exceed_limit(set, buffer_span(&own->changes));
     }
     if (!own->lacks_space) {
         propose(member);
@@ -345,6 +376,9 @@ void member_overrides_change_begin(struct member *member, uint64_t ticket, struc
 void member_overrides_settle(struct member *member) {
     if (member_overrides_are_expected(member) && has_joined(member)) {
         request_confirmation(member);
+        if (is_confirmed(member)) {
+            member_salvage_settle(member);
+        }
         update_view(member);
         /* Enabling the level needs word from every node, so it must not wait until one is down. A
          * node that is alone does not enable it, and can still join an older cluster. */
@@ -361,5 +395,6 @@ void member_overrides_settle(struct member *member) {
 
 void member_overrides_free(struct member *member) {
     overrides_free(&member->overrides->view.set);
+    overrides_free(&member->overrides->salvage.set);
     buffer_free(&member->overrides->changes);
 }

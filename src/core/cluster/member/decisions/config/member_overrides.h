@@ -16,7 +16,7 @@
  *  1. The overrides in use never go back to an older version, unless a leader has confirmed them.
  *     That happens only after the node has left a Raft history, where a briefing also suffices.
  *  2. When a change succeeds, every node has applied it, except nodes that are down or that did not
- *     respond within the node timeout.
+ *     respond within the node timeout. A change of options waits only for the node's own site.
  *
  * MEMBER_OVERRIDES on the bus: enum overrides_step (1), and a body. That of a question or an answer
  * is a version (8). The receiver of a question answers once it has applied that version. Only
@@ -29,6 +29,7 @@
 
 #include "core/cluster/member/common/member_wish.h"
 #include "core/cluster/member/decisions/config/member_briefing.h"
+#include "core/cluster/member/decisions/config/member_salvage.h"
 #include "core/cluster/member/formats/overrides.h"
 
 struct member_node;
@@ -57,6 +58,7 @@ enum overrides_step {
     OVERRIDES_QUESTION = 1,
     OVERRIDES_BRIEFING_REQUEST = 2,
     OVERRIDES_BRIEFING = 3,
+    OVERRIDES_SALVAGE = 4,
 };
 
 struct member_overrides {
@@ -73,6 +75,7 @@ struct member_overrides {
     uint64_t committed;     /* the version that the nodes must apply */
     uint64_t ask_due_ms;
     struct briefing_state briefing;
+    struct salvage_state salvage;
 };
 
 struct config_peer {

@@ -8,6 +8,7 @@
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
+#include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/store/features.h"
 
@@ -711,6 +712,7 @@ static void found_survivors(struct member *member) {
     buffer_clear(&bytes);
     member_state_write(&state, &bytes);
     member_state_free(&state);
+    notes_mark_fork(&bytes, &member->file.group);
     member_group_found(member, &member->file.id, &bytes);
     buffer_free(&bytes);
 }

@@ -8,6 +8,7 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
+#include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
 
 #include <stdio.h>
@@ -214,6 +215,7 @@ static void create_group(struct member *member) {
     ASSERT(state.map->sites.generation.number > site_generation(member).number);
     struct buffer bytes = BUFFER_EMPTY;
     member_state_write(&state, &bytes);
+    notes_mark_fork(&bytes, &member->file.group);
     member_group_found(member, &member->file.id, &bytes);
     leave_generation(member, &state.map->sites.generation);
     map_return(state.map);

@@ -1,0 +1,235 @@
+#include "core/cluster/member/decisions/config/member_salvage.h"
+#include "base/io/own_file.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
+#include "core/cluster/member/formats/member_notes.h"
+#include "core/cluster/member/group/member_group.h"
+#include "core/store/features.h"
+
+#include <errno.h>
+
+/* Bounds a user's name in the server log. */
+#define NAME_BYTES_MAX 128
+
+/* What the notes of this group say about an earlier group. */
+struct ancestry {
+    bool is_parent;    /* this group was created from it; otherwise the versions are 0 */
+    uint64_t forked;   /* the last version that both have */
+    uint64_t salvaged; /* its last version whose changes were considered here */
+    uint64_t written;  /* this group's version of all salvaged items, or 0 */
+};
+
+/* Reads the notes about GROUP. */
+static struct ancestry ancestry_of(const struct member *member, const struct raft_id *group) {
+    struct note fork;
+    struct note salvage;
+    notes_read(&member->state, NOTE_FORK, &fork, 1);
+    notes_read(&member->state, NOTE_SALVAGE, &salvage, 1);
+    if (fork.major == 0 || fork.major != bytes_load_u64(group->bytes)) {
+        return (struct ancestry){.is_parent = false};
+    }
+    return (struct ancestry){.is_parent = true,
+                             .forked = fork.minor,
+                             .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
+                             .written = salvage.minor};
+}
+
+/* Logs a warning about one change of a user. */
+static void report(struct member *member, const struct override *change, const char *outcome) {
+    static const char *const verbs[] = {
+        [OVERRIDE_SET] = "changed", [OVERRIDE_DELETE] = "deleted", [OVERRIDE_RESET] = "reset"};
+    const size_t length = change->name.length;
+    member_say(member, MEMBER_WARNING,
+               "The user '%.*s' was %s on nodes that were separated from this cluster. %s",
+               (int)(length < NAME_BYTES_MAX ? length : NAME_BYTES_MAX), change->name.bytes,
+               verbs[change->action], outcome);
+}
+
+/* ---- the leader ---- */
+
+/* The overrides of an old group, and those of this group. */
+struct comparison {
+    const struct overrides *old;
+    const struct overrides *current;
+    struct ancestry ancestry;
+};
+
+/* Whether an item of this group, which may be NULL, is as the old group has left it. */
+static bool is_inherited(const struct ancestry *ancestry, const struct override *item) {
+    return item == NULL || item->version <= ancestry->forked || item->version == ancestry->written;
+}
+
+/* Appends the missed changes. Items of an earlier salvage are written again, so that one version
+ * identifies all salvaged items. */
+static void write_missed(const struct comparison *sets, bool only_deletions, struct buffer *batch) {
+    const struct ancestry *ancestry = &sets->ancestry;
+    for (size_t i = 0; i < sets->old->count; i++) {
+        struct override change = sets->old->items[i];
+        const struct override *item = overrides_find(sets->current, change.subject, change.name);
+        if (change.subject == OVERRIDE_USER && is_inherited(ancestry, item) &&
+            change.version > (item == NULL ? ancestry->salvaged : ancestry->forked) &&
+            (!only_deletions || change.action == OVERRIDE_DELETE)) {
+            change.version = item == NULL ? 0 : item->version;
+            override_write(&change, batch);
+        }
+    }
+    /* A reset removes a user that no file defines. A deletion stays, which is the safe side. */
+    for (size_t i = 0; i < sets->current->count; i++) {
+        struct override item = sets->current->items[i];
+        if (item.subject == OVERRIDE_USER && item.action == OVERRIDE_SET &&
+            is_inherited(ancestry, &item) &&
+            overrides_find(sets->old, item.subject, item.name) == NULL) {
+            item.action = OVERRIDE_RESET;
+            item.value.length = 0;
+            override_write(&item, batch);
+        }
+    }
+}
+
+/* Appends the entry that salvages the old set. If space is short, deletions take precedence. */
+static void propose(struct member *member, const struct comparison *sets) {
+    ASSERT(member_has_applied_log(member));
+    struct buffer batch = BUFFER_EMPTY;
+    for (int attempt = 0; attempt < 2 && batch.length == 0; attempt++) {
+        write_missed(sets, attempt == 1, &batch);
+        if (overrides_exceed_limit(sets->current, buffer_span(&batch))) {
+            buffer_clear(&batch);
+        }
+    }
+    const struct note note = {.major = sets->old->version, .minor = sets->current->version + 1};
+    struct member_entry entry = note_entry(&member->state, NOTE_SALVAGE, note);
+    entry.kind = MEMBER_ENTRY_OVERRIDES;
+    entry.changes = buffer_span(&batch);
+    if (member_submit(member, &entry)) {
+        struct fields fields = {.rest = entry.changes};
+        for (struct override change; override_take(&fields, &change);) {
+            report(member, &change, "Applying that lost change now.");
+        }
+    }
+    buffer_free(&batch);
+}
+
+void member_salvage_received(struct member *member, struct span body) {
+    /* The entry must directly follow the state that it was computed from. */
+    if (member->leads_since_ms == 0 || !member_leads(member) || !member_has_applied_log(member) ||
+        member->state.merge.number != 0) {
+        return;
+    }
+    struct fields fields = {.rest = body};
+    struct overrides old = {.count = 0};
+    const struct raft_id group = fields_take_id(&fields);
+    overrides_take(&fields, &old);
+    const struct comparison sets = {
+        .old = &old, .current = &member->state.overrides, .ancestry = ancestry_of(member, &group)};
+    if (fields_end(&fields) && sets.ancestry.is_parent && old.version > sets.ancestry.salvaged) {
+        propose(member, &sets);
+    }
+    overrides_free(&old);
+}
+
+/* ---- the returning node ---- */
+
+/* Reads the file that an earlier process has left, once. */
+static void load(struct member *member) {
+    struct salvage_state *own = &member->overrides->salvage;
+    if (own->is_loaded) {
+        return;
+    }
+    own->is_loaded = true;
+    struct member_file file = MEMBER_FILE_EMPTY;
+    const int status = member_file_load_from(member->plan.disk, SALVAGE_FILE_NAME, &file);
+    if (status == 0) {
+        own->group = file.group;
+        overrides_take(&(struct fields){.rest = buffer_span(&file.state)}, &own->set);
+    } else if (status != -ENOENT) {
+        member_say(member, MEMBER_WARNING,
+                   "Cannot read " SALVAGE_FILE_NAME ": %s. Changes of users may be lost. Review "
+                   "them with tarn-cluster users, and delete that file.",
+                   strerror(-status));
+    }
+    member_file_free(&file);
+}
+
+/* Logs the saved changes that the state lacks. Without a known fork, a higher version in the state
+ * counts as a later change. */
+static void report_missing(struct member *member) {
+    const struct salvage_state *own = &member->overrides->salvage;
+    const struct ancestry ancestry = ancestry_of(member, &own->group);
+    for (size_t i = 0; own->set.version >= ancestry.salvaged && i < own->set.count; i++) {
+        const struct override *old = &own->set.items[i];
+        const struct override *item =
+            overrides_find(&member->state.overrides, old->subject, old->name);
+        const bool differs =
+            item == NULL || item->action != old->action || !span_equal(item->value, old->value);
+        if (old->subject == OVERRIDE_USER && old->version > ancestry.forked && differs &&
+            (ancestry.is_parent || item == NULL || item->version <= old->version)) {
+            report(member, old,
+                   "That change is lost or superseded. Review the user, and repeat the change if "
+                   "it is still needed.");
+        }
+    }
+}
+
+void member_salvage_save(struct member *member) {
+    struct salvage_state *own = &member->overrides->salvage;
+    const struct overrides *set = &member->state.overrides;
+    if (member->next.phase != MEMBER_JOINS || set->version == 0 ||
+        member->state.map->slots_owned == 0 || member->plan.features < FEATURES_AGING) {
+        return;
+    }
+    load(member);
+    if (own->set.version == set->version && raft_id_equal(&own->group, &member->file.group)) {
+        return;
+    }
+    report_missing(member);
+    overrides_free(&own->set);
+    *own = (struct salvage_state){
+        .is_loaded = true, .group = member->file.group, .set = overrides_copy(set)};
+    struct member_file file = {.phase = MEMBER_FOUNDS, .id = member->file.id, .group = own->group};
+    overrides_write(set, &file.state);
+    const int status = member_file_save_as(member->plan.disk, SALVAGE_FILE_NAME, &file);
+    if (status != 0) {
+        member_say(member, MEMBER_WARNING,
+                   "Cannot write " SALVAGE_FILE_NAME ": %s. If this node restarts before it has "
+                   "joined, repeat the latest changes of users.",
+                   strerror(-status));
+    }
+    member_file_free(&file);
+}
+
+/* Sends the saved overrides to the leader, which may be this node. */
+static void offer(struct member *member, const struct member_node *leader) {
+    struct salvage_state *own = &member->overrides->salvage;
+    struct buffer body = BUFFER_EMPTY;
+    fields_put_id(&body, &own->group);
+    overrides_write(&own->set, &body);
+    if (leader == member_self(member)) {
+        member_salvage_received(member, buffer_span(&body));
+    } else if (leader->features.known >= FEATURES_AGING) {
+        member_overrides_send(member, leader, OVERRIDES_SALVAGE, buffer_span(&body));
+    } else if (!own->has_warned && leader->has_current_features) {
+        own->has_warned = true;
+        report_missing(member);
+    }
+    buffer_free(&body);
+}
+
+void member_salvage_settle(struct member *member) {
+    struct salvage_state *own = &member->overrides->salvage;
+    load(member);
+    if (own->set.version == 0) {
+        return;
+    }
+    const struct ancestry ancestry = ancestry_of(member, &own->group);
+    const struct raft_id id = member_leader(member);
+    const struct member_node *leader = member_node_find(member, &id);
+    if (!ancestry.is_parent || own->set.version <= ancestry.salvaged) {
+        report_missing(member);
+        overrides_free(&own->set);
+        /* A file that survives is harmless, by invariant 2. */
+        (void)own_file_remove(member->plan.disk, SALVAGE_FILE_NAME, OWN_FILE_MAGIC);
+    } else if (leader != NULL && member->now_ms >= own->offer_due_ms) {
+        own->offer_due_ms = member->now_ms + member->timing.heartbeat_ms;
+        offer(member, leader);
+    }
+}

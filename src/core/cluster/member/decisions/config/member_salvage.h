@@ -1,0 +1,49 @@
+/* Salvage: changes of users that a node has, but that the group which it joins has missed. A site
+ * promotion or CLUSTER OVERRIDE creates a group from one node's state, which may lack revocations.
+ *
+ *   the creator         records the old group and its version of the overrides in NOTE_FORK
+ *   a returning node    saves its overrides in SALVAGE_FILE_NAME before it discards its Raft log,
+ *                       and offers them to the leader until NOTE_SALVAGE covers their version
+ *   the leader          appends the missed changes and NOTE_SALVAGE as one entry
+ *
+ * New users are salvaged too, because one of them may have replaced a deleted administrator.
+ *
+ * Invariants
+ *  1. A user that the new group has set or deleted does not change.
+ *  2. A change is salvaged once. A later change of the old group replaces an earlier one, in
+ *     whichever order the nodes return.
+ *  3. The returning node logs the users whose changes were not salvaged. That includes groups
+ *     without a matching NOTE_FORK, such as one that was restored from old disks.
+ *
+ * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
+ * NOTE_SALVAGE: the salvaged version of the old group, and the version that the entry has written.
+ * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write().
+ * The file is a member file (member_file.h) of the old group, whose state is overrides_write().
+ *
+ * Thread: the member's.
+ */
+#ifndef TARN_MEMBER_MEMBER_SALVAGE_H
+#define TARN_MEMBER_MEMBER_SALVAGE_H
+
+#include "core/cluster/member/formats/overrides.h"
+
+struct member;
+
+#define SALVAGE_FILE_NAME "member.users"
+
+struct salvage_state {
+    bool is_loaded;       /* the file has been read or written since startup */
+    bool has_warned;      /* that the leader's version cannot salvage */
+    struct raft_id group; /* that the node has left */
+    struct overrides set; /* of that group; version 0: nothing is pending */
+    uint64_t offer_due_ms;
+};
+
+/* Saves the overrides if the node is about to discard them with its Raft log. */
+void member_salvage_save(struct member *member);
+/* Offers saved overrides, or finishes with them. Call only while the state is confirmed. */
+void member_salvage_settle(struct member *member);
+/* Takes the body of OVERRIDES_SALVAGE. */
+void member_salvage_received(struct member *member, struct span body);
+
+#endif
