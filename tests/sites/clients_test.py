@@ -132,7 +132,7 @@ class ClientsTest(unittest.TestCase):
             processes = [node.process for node in cluster.west.nodes if node.process]
             for process in processes:
                 process.send_signal(signal.SIGSTOP)
-            for line in ("ACL SETUSER gone", "ACL SETUSER kept", "ACL DELUSER gone", "CONFIG SET timeout 77", "INFO",
+            for line in ("CONFIG SET timeout 77", "INFO",
                          "CLIENT LIST", "SLOWLOG RESET", "FUNCTION FLUSH", "SCRIPT FLUSH", "LASTSAVE", "KEYS *",
                          "SCAN 0", "MSET a 2 b 2", "FLUSHALL", "PSUBSCRIBE *", "CLIENT TRACKING ON BCAST"):
                 cluster.east.ask(*line.split())
@@ -145,8 +145,24 @@ class ClientsTest(unittest.TestCase):
             self.assertEqual([writer.ask("WAITSTANDBY", 0), direct.ask("WAITSTANDBY", 0)], [1, 1])
             for node in cluster.west.nodes:
                 wait_until("the script has arrived", lambda node=node: node.ask("SCRIPT", "EXISTS", script) == [1])
-                self.assertEqual(sorted(node.ask("ACL", "USERS")), [b"default", b"kept"])
                 self.assertEqual(node.ask("CONFIG", "GET", "timeout")[1], b"77")
+
+    def test_revocations_cover_the_standby_site_or_name_it(self) -> None:
+        """Without shared configuration, a standby node would never get a change that it has missed."""
+        with TwoSites(2, config="cluster-standalone-scope cluster\ncluster-node-timeout 3000") as cluster:
+            self.fill(cluster)
+            standby = cluster.west.nodes[0]
+            cluster.east.ask("ACL", "SETUSER", "shop", "on", ">leaked", "+@all")
+            client = self.connect(standby, standby.standalone_port)
+            client.ask("AUTH", "shop", "leaked")
+            self.assertIn(b"user=shop", cluster.east.ask("CLIENT", "LIST"))
+            self.assertEqual(cluster.east.ask("CLIENT", "KILL", "USER", "shop"), 1)
+            self.assertRaises(NodeError, client.ask, "PING")
+            assert standby.process
+            standby.process.send_signal(signal.SIGSTOP)
+            for line in ("ACL SETUSER shop resetpass", "CLIENT KILL USER shop", "ACL DELUSER shop", "CONFIG SET requirepass new"):
+                self.assertRaisesRegex(NodeError, f"not acknowledged by .*{standby.address.port}", cluster.east.ask, *line.split())
+            standby.process.send_signal(signal.SIGCONT)
 
     def test_clients_follow_a_switchover(self) -> None:
         """Standalone clients keep their connections, blocked commands and subscriptions."""

@@ -91,6 +91,13 @@ bool command_reach_only_commits(const struct queued_command *command) {
            !(is_config_set(command) && sets_option(command, is_credential));
 }
 
+bool command_reach_concerns_access(const struct queued_command *command) {
+    const char *name = command->command->full_name;
+    return strncmp(name, "acl|", strlen("acl|")) == 0 || strcmp(name, "client|kill") == 0 ||
+           strcmp(name, "client|list") == 0 || strcmp(name, "client|unblock") == 0 ||
+           (is_config_set(command) && sets_option(command, is_credential));
+}
+
 bool command_reach_shows_section(const struct queued_command *command, const char *section,
                                  bool is_default) {
     for (uint32_t i = 1; i < command->args_count; i++) {

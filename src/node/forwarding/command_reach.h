@@ -49,5 +49,8 @@ bool command_reach_overrides_option(struct span name);
 bool command_reach_commits(const struct queued_command *command);
 /* Whether such a command needs only the entry node, because it sets no credentials as well. */
 bool command_reach_only_commits(const struct queued_command *command);
+/* Whether the command manages users, passwords or clients. Even a home client then waits for the
+ * standby nodes. */
+bool command_reach_concerns_access(const struct queued_command *command);
 
 #endif

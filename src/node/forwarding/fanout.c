@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/cluster/map/site_scope.h"
+#include "node/forwarding/command_reach.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/fanout_kinds.h"
 #include "node/forwarding/forwarder.h"
@@ -63,8 +64,12 @@ void fanout_add_shard(struct fanout *fanout, uint16_t shard) {
 }
 
 bool fanout_may_await(const struct fanout *fanout, uint16_t node) {
-    return site_scope_awaits(fanout_map(fanout), fanout->connection->home->node->cluster->myself,
-                             node);
+    if (site_scope_awaits(fanout_map(fanout), fanout->connection->home->node->cluster->myself,
+                          node)) {
+        return true;
+    }
+    const struct queued_command command = fanout_command(fanout);
+    return command_reach_concerns_access(&command);
 }
 
 void fanout_add_other_nodes(struct fanout *fanout) {

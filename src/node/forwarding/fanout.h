@@ -87,7 +87,8 @@ const struct map *fanout_map(const struct fanout *fanout);
 /* These add questions that are not sent yet. Pointers to earlier questions become invalid. */
 void fanout_add_node(struct fanout *fanout, uint16_t node);
 void fanout_add_shard(struct fanout *fanout, uint16_t shard);
-/* Whether the client may wait for the node: a home client never waits for the standby site. */
+/* Whether the client may wait for the node. A home client waits for the standby site only if
+ * command_reach_concerns_access(). */
 bool fanout_may_await(const struct fanout *fanout, uint16_t node);
 /* Adds each such node but the front. */
 void fanout_add_other_nodes(struct fanout *fanout);

@@ -139,7 +139,9 @@ static bool run_on_nodes(struct fanout *fanout, const struct queued_command *com
     }
     if (begin_second_round(fanout)) {
         fanout_add_other_nodes(fanout);
-        standby_changes_send(fanout->connection->home->forwarding, command);
+        if (!command_reach_concerns_access(command)) {
+            standby_changes_send(fanout->connection->home->forwarding, command);
+        }
     }
     return run_round(fanout, command);
 }
@@ -190,9 +192,6 @@ static void deluser_step(struct fanout *fanout) {
     }
     if (fanout->connection->user == &user_deleted) {
         fanout->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
-        if ((fanout->stage & STAGE_SECOND) != 0) {
-            standby_changes_send(fanout->connection->home->forwarding, &command);
-        }
         end_change(fanout);
         return;
     }
@@ -210,7 +209,6 @@ static void deluser_step(struct fanout *fanout) {
     if (question_has_error(front, "")) {
         fanout_end_with(fanout, front);
     } else {
-        standby_changes_send(fanout->connection->home->forwarding, &command);
         end_change(fanout);
     }
 }

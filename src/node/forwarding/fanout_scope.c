@@ -5,8 +5,10 @@
  * the time limit of a read, so that an unrelated node cannot stall it. */
 #include "node/forwarding/fanout_kinds.h"
 
+#include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/cluster/map/map_sites.h"
 
 #include <stdlib.h>
 
@@ -99,14 +101,42 @@ static bool names_one_client(const struct queued_command *command) {
              (command->args_count == 4 && span_is(command->args[2], "id"))));
 }
 
-/* Returns the first live node that has not made the change, or NULL. A node without the named user
+/* Whether the request is a CLIENT KILL that can match clients of several nodes. */
+static bool kills_many(const struct fanout *fanout) {
+    const struct queued_command command = fanout_command(fanout);
+    return strcmp(command.command->full_name, "client|kill") == 0 && !names_one_client(&command);
+}
+
+/* Whether a change is incomplete without the question's node. A standby node that counts as failed
+ * may only be cut off, and then still serves its clients. */
+static bool is_required(const struct fanout *fanout, const struct question *question) {
+    const uint16_t node = fanout_node_of(fanout, question);
+    return is_live(fanout, question) ||
+           (node != MAP_NOBODY && map_is_standby(fanout_map(fanout), node) && kills_many(fanout));
+}
+
+/* Logs each node that CLIENT KILL has not reached. The reply names at most one. */
+static void log_unreached(struct fanout *fanout) {
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        if (fanout->questions[i].state != QUESTION_ANSWERED) {
+            struct buffer node = BUFFER_EMPTY;
+            fanout_describe(fanout, &fanout->questions[i], &node);
+            log_warning("CLIENT KILL was not acknowledged by %.*s. Unless that node restarts, "
+                        "repeat the command when it is back.",
+                        (int)node.length, node.bytes);
+            buffer_free(&node);
+        }
+    }
+}
+
+/* Returns the first required node that lacks the change, or NULL. A node without the named user
  * has none of its clients. Version 0.2.0 answers another node's client ID with an error. */
 static const struct question *first_missed(const struct fanout *fanout, bool is_single) {
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         const struct question *question = &fanout->questions[i];
         if (!has_run(question) && !question_has_error(question, "ERR No such user") &&
             !(is_single && question_has_error(question, "ERR Client ID")) &&
-            is_live(fanout, question)) {
+            is_required(fanout, question)) {
             return question;
         }
     }
@@ -124,6 +154,9 @@ static void change_step(struct fanout *fanout) {
     const bool is_complete = is_single && sum > 0;
     if (!is_complete && !ask_others(fanout, is_single)) {
         return;
+    }
+    if (kills_many(fanout)) {
+        log_unreached(fanout);
     }
     const struct question *missed = is_complete ? NULL : first_missed(fanout, is_single);
     const struct reply *own = &fanout->questions[0].answer;

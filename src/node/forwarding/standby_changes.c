@@ -11,7 +11,7 @@
 static void log_miss(const struct forward_link *link, const char *reason) {
     struct buffer name = BUFFER_EMPTY;
     forward_link_name(link, &name);
-    log_warning("Standby node %.*s may have missed a change of users, options or scripts, because "
+    log_warning("Standby node %.*s may have missed a change of options or scripts, because "
                 "%s. Run tarn-cluster check, or enable cluster-shared-config.",
                 (int)name.length, name.bytes, reason);
     buffer_free(&name);

@@ -1,4 +1,4 @@
-/* Standby changes: repeats a command for all nodes, such as ACL SETUSER or SCRIPT LOAD, on the
+/* Standby changes: repeats a command for all nodes, such as CONFIG SET or SCRIPT LOAD, on the
  * standby nodes that a home client must not wait for.
  *
  * An internal connection sends the commands in order, so they outlive the client. Delivery is best
