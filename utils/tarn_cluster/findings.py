@@ -10,6 +10,7 @@ from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
 from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership, restart_empty
 from .findings_sites import SITE_WARNINGS, of_site_outage, of_standby
+from .findings_users import of_users
 from .forwarding import troubles
 from .jobs import Job
 from .members import VOTERS_LEAST
@@ -45,7 +46,7 @@ def findings(cluster: Cluster) -> List[Finding]:
     return of_site_outage(cluster) or of_membership(cluster) or list(dict.fromkeys([
         *_of_shards(cluster), *_of_slots(cluster), *_of_fences(cluster), *_of_databases(cluster), *_of_nodes(cluster),
         *_of_copies(cluster), *_of_voters(cluster), *_of_warnings(cluster), *_of_clocks(cluster), *troubles(cluster),
-        *of_settings(cluster), *of_standby(cluster)]))
+        *of_users(cluster), *of_settings(cluster), *of_standby(cluster)]))
 
 
 def growth_notes(cluster: Cluster) -> List[str]:

@@ -35,6 +35,14 @@ class Sites(NamedTuple):
         return self.standby if site == self.home else self.home
 
 
+class UserOverride(NamedTuple):
+    """A row of ACL OVERRIDES VERBOSE, without the name."""
+
+    rules: Optional[str]        # None: the user is deleted
+    own: Optional[str]          # None: the node does not define the user
+    file_state: str             # of that definition, since the override was created
+
+
 @dataclass
 class Node:  # pylint: disable=too-many-instance-attributes
     """A node: its row of CLUSTER NODES, and what it answered itself."""
@@ -57,6 +65,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     clock_ahead_seconds: Tuple[float, float] = (0, 0)
     # Each user's rules, and all options, if read_settings() could read them. They contain secrets.
     users: Optional[Dict[str, str]] = field(default=None, repr=False)
+    user_overrides: Dict[str, UserOverride] = field(default_factory=dict, repr=False)
     options: Optional[Dict[str, str]] = field(default=None, repr=False)
     is_connected: bool = True       # to the node that reported this row, on the cluster bus
     successor_id: str = ""          # of the node that has replaced this one at its address

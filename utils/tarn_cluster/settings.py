@@ -7,11 +7,11 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from itertools import groupby
-from typing import Dict, Hashable, Iterable, List, NamedTuple, Optional, Sequence, Tuple
+from typing import Dict, Hashable, Iterable, List, NamedTuple, Optional, Sequence, Set, Tuple
 
 from .cluster import READERS, Cluster
 from .link import Link, NodeError
-from .node import Node, count_text, parse_info, printable
+from .node import Node, UserOverride, count_text, parse_info, printable
 
 USER, OPTION = "user", "option"
 # `check` reports these options. The nodes compare the same ones: src/node/cluster/cluster_profile.c.
@@ -103,10 +103,28 @@ def rule_text(rule: str) -> str:
 
 # ---- reading ----
 
+def override_text(value: Optional[bytes]) -> Optional[str]:
+    """Decodes a value of ACL or CONFIG OVERRIDES. Version 0.3.0 shows the prefix of user_origins.h, which is dropped."""
+    return None if value is None else re.sub(r"^(~\S+ resetkeys|reset) ", "", os.fsdecode(value))
+
+
+def _read_user_overrides(link: Link) -> Dict[str, UserOverride]:
+    """Returns nothing if our user may not read the overrides. Version 0.3.0 has no VERBOSE."""
+    for words in (("VERBOSE",), ()):
+        rows = link.ask_each([("ACL", "OVERRIDES", *words)])[0]
+        if isinstance(rows, list):
+            return {os.fsdecode(row[0]): UserOverride(override_text(row[1]), override_text(row[2]),
+                                                      row[3].decode() if words else "unknown") for row in rows}
+    return {}
+
+
 def read_node_settings(node: Node, link: Link) -> None:
     """Fills in the node's users and options, as far as our user may read them."""
+    earlier = _read_user_overrides(link) if node.number("cluster_overrides_version") else {}
     users, options, memory, server = link.ask_each([("ACL", "LIST"), ("CONFIG", "GET", "*"), ("INFO", "memory"),
                                                     ("INFO", "server")])
+    # An override that has changed meanwhile cannot be compared with its user.
+    node.user_overrides = dict(sorted(earlier.items() & _read_user_overrides(link).items())) if earlier else {}
     if isinstance(users, list):
         node.users = {name: rules for _, name, rules in (os.fsdecode(line).split(" ", 2) for line in users)}
     if isinstance(options, list):
@@ -170,6 +188,19 @@ def differences_of(node: Node, others: Sequence[Node]) -> List[Setting]:
         if len({_meaning(kind, variant.value) for variant in pair}) == 2:
             found.append(Setting(kind, name, pair))
     return found
+
+
+def have_same_rules(user: Optional[str], other: Optional[str]) -> bool:
+    """Whether two definitions of a user have the same effect."""
+    return _meaning(USER, user) == _meaning(USER, other)
+
+
+def accepts_logins_of(user: Optional[str], other: Optional[str]) -> bool:
+    """Whether every password that works with the rules `other` also works with the rules `user`."""
+    def logins(text: Optional[str]) -> Set[str]:
+        rules = _rules(text or "")
+        return {rule for rule in rules if rule == "nopass" or rule[0] == "#"} if "on" in rules else set()
+    return "nopass" in logins(user) or logins(other) <= logins(user)
 
 
 def _rules(text: str) -> List[str]:

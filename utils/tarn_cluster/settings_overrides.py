@@ -10,7 +10,7 @@ from typing import Any, Dict, FrozenSet, List, NamedTuple, Optional, Sequence, T
 from .cluster import READERS, Cluster, living_shards
 from .link import NodeError
 from .node import Node, named, parse_info
-from .settings import OPTION, USER, Setting, Variant
+from .settings import OPTION, USER, Setting, Variant, override_text
 
 Command = Sequence[str]
 
@@ -33,7 +33,7 @@ class NodeOverrides(NamedTuple):
 
 def _rows(answer: Any) -> Dict[str, Override]:
     """Parses a list of overrides. An error reply counts as an empty list."""
-    return {os.fsdecode(row[0]): Override(*(None if text is None else os.fsdecode(text) for text in row[1:3]))
+    return {os.fsdecode(row[0]): Override(*map(override_text, row[1:3]))
             for row in (answer if isinstance(answer, list) else ())}
 
 

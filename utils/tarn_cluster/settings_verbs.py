@@ -173,6 +173,7 @@ class SettingsRun:
             self._show_setting(setting_of(self.nodes, USER, name))
             # This is no error: a repeated command has to store the deletion where that has failed.
             is_absent = all(node.users and name not in node.users for node in self.nodes)
+            is_absent &= not any(row.value for row in self.overrides.rows(USER, name))
             self.say(f"Warning: no node has the user {shown(name)}. Check the name." if is_absent else
                      f"{shown(name)} will be deleted, and its connections will be closed.")
             if not is_absent or not self.overrides.writers or name in self.overrides.names(USER):
@@ -214,6 +215,9 @@ class SettingsRun:
             for command in commands:
                 send(link, command)
         self.say("Stored in the cluster. The change survives restarts, and reaches nodes that are down or join later.")
+        unreached = [each.address for each in self.nodes if each.problem or each.failed]
+        if unreached and commands[0][0] == "ACL":
+            self.say(f"Warning: revoked logins may work on these nodes until they reconnect: {named(unreached)}")
 
     def _change(self, commands: Sequence[Command], kinds: Sequence[str]) -> int:
         """Asks, then commits the changes that the cluster can store. The others run on each node that answers, which

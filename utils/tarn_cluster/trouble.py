@@ -69,6 +69,8 @@ class Trouble(str, enum.Enum):
     # Configuration and the standalone port
     SETTING_DIFFERS = "setting_differs"
     UNREADABLE_SETTING_DIFFERS = "unreadable_setting_differs"
+    REVOCATION_NOT_STORED = "revocation_not_stored"
+    OVERRIDE_KEEPS_LOGIN = "override_keeps_login"
     CANNOT_RECONNECT = "cannot_reconnect"
     PORT_MISSING = "port_missing"
     FORWARDING_REFUSED = "forwarding_refused"

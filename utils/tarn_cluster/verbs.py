@@ -20,6 +20,7 @@ from .findings import (divergence_notes, findings, growth_notes, quorum_notes, s
                        of_settings)
 from .findings_membership import LONE_NODE_WARNING, outsider_finding
 from .findings_sites import require_leader
+from .findings_users import user_notes
 from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
 from .layout import Place, shards_of, with_standby
@@ -110,7 +111,7 @@ class Run:
         script_notes = unsafe_scripts.check_notes(cluster)
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                     *divergence_notes(cluster), *script_notes):
+                     *divergence_notes(cluster), *user_notes(cluster), *script_notes):
             self.say(note)
         found = findings(cluster)
         for finding in found:

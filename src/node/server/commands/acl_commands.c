@@ -463,7 +463,7 @@ static const struct command acl_subcommands[] = {
     },
     {
         .name = "overrides",
-        .arity = 2,
+        .arity = -2,
         .flags = ADMIN_FLAGS,
         .session = acl_overrides_command,
         .group = "server",
@@ -471,7 +471,7 @@ static const struct command acl_subcommands[] = {
         .complexity = "O(N) where N is the size of all overrides",
         .summary =
             "Lists the users that the cluster overrides, and the definitions that they hide.",
-        .syntax = "",
+        .syntax = "[VERBOSE]",
     },
     {
         .name = "save",

@@ -5,6 +5,7 @@
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/tunnel_words.h"
 #include "node/server/overrides/override_plans.h"
+#include "node/server/overrides/user_origins.h"
 #include "node/server/overrides/user_overrides.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/blocking.h"
@@ -97,7 +98,8 @@ void override_command(struct session *session) {
 
 /* ---- listing ---- */
 
-/* Begins a row with the name and the override's value. The node's own value must follow. */
+/* Begins an option's row with the name and the override's value. The node's own value must
+ * follow. */
 static void begin_row(struct reply *reply, struct span name, const struct override *item) {
     reply_array(reply, 3);
     reply_bulk(reply, name);
@@ -108,23 +110,43 @@ static void begin_row(struct reply *reply, struct span name, const struct overri
     }
 }
 
+/* Replies with a user's name, override and own definition. A verbose row also tells whether that
+ * definition has changed since the override was created. */
+static void reply_user(struct session *session, const struct override *item, bool is_verbose) {
+    struct reply *reply = session->reply;
+    const struct user *own = user_overrides_own(session_server(session), item->name);
+    const struct span origin = user_origin_of(item->value);
+    reply_array(reply, is_verbose ? 4 : 3);
+    reply_bulk(reply, item->name);
+    if (item->action == OVERRIDE_SET) {
+        reply_bulk(reply, rule_behind(item->value, origin.length));
+    } else {
+        reply_null(reply);
+    }
+    if (own != NULL) {
+        struct buffer rules = BUFFER_EMPTY;
+        user_overrides_describe(own, &rules);
+        reply_bulk(reply, buffer_span(&rules));
+        buffer_free(&rules);
+    } else {
+        reply_null(reply);
+    }
+    if (is_verbose) {
+        reply_bulk(reply, span_of_string(user_origin_compare(origin, own)));
+    }
+}
+
 void acl_overrides_command(struct session *session) {
-    const struct server *server = session_server(session);
-    const struct overrides *overrides = server_overrides_stored(server);
+    const struct overrides *overrides = server_overrides_stored(session_server(session));
+    const bool is_verbose = session->args_count == 3 && span_is(session->args[2], "verbose");
+    if (session->args_count > 2 && !is_verbose) {
+        session_reply_syntax_error(session);
+        return;
+    }
     const struct reply_mark mark = reply_mark_here(session->reply);
     size_t count = 0;
     for (; count < overrides->count && overrides->items[count].subject == OVERRIDE_USER; count++) {
-        const struct override *item = &overrides->items[count];
-        const struct user *own = user_overrides_own(server, item->name);
-        begin_row(session->reply, item->name, item);
-        if (own == NULL) {
-            reply_null(session->reply);
-            continue;
-        }
-        struct buffer rules = BUFFER_EMPTY;
-        user_overrides_describe(own, &rules);
-        reply_bulk(session->reply, buffer_span(&rules));
-        buffer_free(&rules);
+        reply_user(session, &overrides->items[count], is_verbose);
     }
     reply_array_at(session->reply, mark, count);
 }

@@ -4,6 +4,7 @@
 #include "node/config/config_overrides.h"
 #include "node/config/config_users.h"
 #include "node/server/option_changes.h"
+#include "node/server/overrides/user_origins.h"
 #include "node/server/overrides/user_overrides.h"
 #include "node/server/server_users.h"
 
@@ -72,9 +73,43 @@ static struct user *current_user(const struct cluster_plan *plan, struct span na
     return user == NULL ? NULL : user_copy(user);
 }
 
+/* Whether the rules discard all earlier passwords. */
+static bool resets_passwords(const struct span *rules, uint32_t count) {
+    bool resets = false;
+    for (uint32_t i = 0; i < count; i++) {
+        resets |= span_is(rules[i], "reset") || span_is(rules[i], "resetpass") ||
+                  span_is(rules[i], "nopass");
+    }
+    return resets;
+}
+
+/* Appends the origin of a user's next override. The earlier origin stays while the override has a
+ * login that the files lack, so that an unrelated change does not conceal that. */
+static void write_origin(const struct cluster_plan *plan, struct span name, bool keeps_passwords,
+                         struct buffer *out) {
+    const struct user *own = user_overrides_own(plan->server, name);
+    struct override planned = {.subject = OVERRIDE_USER, .name = name};
+    const struct override *item =
+        find_planned(plan, &planned)
+            ? &planned
+            : overrides_find(server_overrides_stored(plan->server), OVERRIDE_USER, name);
+    struct user *earlier = item == NULL ? NULL : user_overrides_parse(plan->server, item);
+    if (earlier == NULL) {
+        user_origin_write(own, keeps_passwords && item == NULL, out);
+        return;
+    }
+    if (keeps_passwords && (own == NULL || !user_overrides_accepts_logins_of(own, earlier))) {
+        buffer_append_span(out, user_origin_of(item->value));
+    } else {
+        user_origin_write(own, keeps_passwords, out);
+    }
+    user_free(earlier);
+}
+
 /* Appends the override that defines USER. */
-static void add_user(struct cluster_plan *plan, const struct user *user) {
+static void add_user(struct cluster_plan *plan, const struct user *user, bool keeps_passwords) {
     struct buffer rules = BUFFER_EMPTY;
+    write_origin(plan, span_of_string(user->name), keeps_passwords, &rules);
     user_overrides_describe(user, &rules);
     add_change(plan, (struct override){.subject = OVERRIDE_USER,
                                        .action = OVERRIDE_SET,
@@ -94,7 +129,7 @@ void plan_acl_setuser(struct cluster_plan *plan, const struct span *args, uint32
     user = user == NULL ? user_new(name, setting.has_all_channels) : user;
     struct rule_error error;
     if (user_apply(user, &setting, args + 3, args_count - 3, &error)) {
-        add_user(plan, user);
+        add_user(plan, user, !resets_passwords(args + 3, args_count - 3));
     } else {
         server_users_describe_error(&error, args + 3, plan->error);
     }
@@ -161,7 +196,7 @@ static void update_default_password(struct cluster_plan *plan, struct span passw
     struct user *user = has_override ? current_user(plan, key.name) : NULL;
     if (user != NULL) {
         user_set_password(user, password);
-        add_user(plan, user);
+        add_user(plan, user, false);
         user_free(user);
     }
 }

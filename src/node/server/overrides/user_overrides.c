@@ -40,8 +40,7 @@ struct update {
     struct users removed; /* freed only after their connections have been closed */
 };
 
-/* Whether USER accepts every login that OLD accepted. */
-static bool accepts_logins_of(const struct user *user, const struct user *old) {
+bool user_overrides_accepts_logins_of(const struct user *user, const struct user *old) {
     bool accepts = user->is_enabled && (user->has_no_password || !old->has_no_password);
     for (size_t at = 0; accepts && at < old->hashes.length; at += SHA256_BYTES) {
         accepts = user_password_hash_fits(user, (const unsigned char *)old->hashes.bytes + at);
@@ -54,7 +53,7 @@ static void replace_user(struct update *update, struct span name, struct user *u
     struct server *server = update->server;
     struct user *old = users_find(update->users, name);
     const bool revokes = startup_logins_are_provisional(&server->node) && old != NULL &&
-                         (user == NULL || !accepts_logins_of(user, old));
+                         (user == NULL || !user_overrides_accepts_logins_of(user, old));
     mutex_lock(&server->users_mutex);
     if (user != NULL) {
         users_put(update->users, user);

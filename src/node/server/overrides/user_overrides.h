@@ -16,6 +16,8 @@ void user_overrides_describe(const struct user *user, struct buffer *rules);
 /* Returns the user that an override defines, which the caller frees, or NULL for a deletion. Rules
  * that this version cannot parse yield a disabled user. */
 struct user *user_overrides_parse(const struct server *server, const struct override *item);
+/* Whether USER accepts every login that OLD accepted. */
+bool user_overrides_accepts_logins_of(const struct user *user, const struct user *old);
 
 /* Applies the user overrides that differ from BEFORE, and closes the affected connections. */
 void user_overrides_apply(struct server *server, const struct overrides *before);

@@ -1,0 +1,95 @@
+"""Revocations that an override would undo, and the manual's first example for users."""
+
+import re
+import shlex
+from contextlib import closing
+from pathlib import Path
+from typing import List
+
+import advice
+from advice import Machine, covers, eventually
+from tarn_cluster.link import Access, Link, PasswordError
+from tarn_cluster.trouble import Trouble
+
+
+def accepts(node: Machine, user: str, password: str) -> bool:
+    """Whether the login works."""
+    with closing(Link(node.address, Access(user, password), advice.PATIENCE_SECONDS)) as link:
+        try:
+            return link.text("ACL", "WHOAMI") == user
+        except PasswordError:
+            return False
+
+
+class Users(advice.Scenarios):
+    """Each scenario is named after the change."""
+
+    def create_with_overrides(self, *names: str) -> List[Machine]:
+        """Creates a cluster in which each user has the password "old" from an ACL file, and an override."""
+        self.write_users(*(f"{name} on >old" for name in names))
+        nodes = self.create(3, "cluster-shared-config yes", f"aclfile {self.folder}/users.acl")
+        for name in names:
+            eventually(lambda name=name: nodes[0].ask("ACL", "OVERRIDE", "SET", name, "~*"))
+        return nodes
+
+    def write_users(self, *users: str) -> None:
+        """Replaces the ACL file that all nodes share, and reloads it."""
+        Path(self.folder, "users.acl").write_text("".join(f"user {user} +@all\n" for user in users), encoding="utf-8")
+        for node in self.running:
+            node.ask("ACL", "LOAD")
+
+    def reported_users(self) -> List[str]:
+        return [re.findall(r"the user (\w+)", finding.text)[0] for finding in self.check(self.asked)[1]
+                if finding.kind == self.kind]
+
+    @covers(Trouble.REVOCATION_NOT_STORED, nodes=1)
+    def logins_are_revoked_on_each_node(self) -> None:
+        names = ["deleted", "disabled", "rotated"]
+        for node in self.create_with_overrides(*names, "limited"):
+            for line in ("DELUSER deleted", "SETUSER disabled off", "SETUSER rotated resetpass >new", "SETUSER limited -get"):
+                node.ask("ACL", *line.split())
+        self.assertEqual(self.reported_users(), names)
+        self.assertIn("apply again after a restart: limited.", self.check(self.asked)[0])
+        for name in names:
+            self.follow(name)
+        for node in self.running:
+            node.ask("ACL", "LOAD")
+            self.assertEqual([name for name in names if accepts(node, name, "old")], [])
+            self.assertTrue(accepts(node, "rotated", "new"))
+
+    @covers(Trouble.OVERRIDE_KEEPS_LOGIN, nodes=1)
+    def logins_are_revoked_in_the_files(self) -> None:
+        names = ["added", "deleted", "disabled", "rotated", "twice"]
+        node = self.create_with_overrides(*names[1:], "rotating", "newer", "moved")[0]
+        node.ask("ACL", "OVERRIDE", "SET", "added", "on", ">old", "+@all")
+        for name in "twice", "newer", "moved":
+            node.ask("ACL", "OVERRIDE", "SET", name, "resetpass", ">stored")
+        self.assertEqual(self.reported_users(), [])
+        self.write_users("disabled off >old", "rotated on >new", "twice on >new", "added on >new",
+                         "rotating on >old >new", "newer on >old")
+        node.ask("ACL", "OVERRIDE", "SET", "rotated", "-get", ">new")
+        self.assertEqual(self.reported_users(), names)
+        self.assertIn("files do not: moved.", self.check(node)[0])
+        self.tool(*shlex.split(self.advice("users set twice").partition("tarn-cluster ")[2]), typed="newest\ny\n")
+        for name in names[:-1]:
+            self.follow(f"reset {name}")
+            self.assertFalse(accepts(node, name, "old"))
+        self.assertEqual([accepts(node, "twice", password) for password in ("stored", "newest")], [False, True])
+
+    def test_the_first_example_of_the_manual_survives_a_restart(self) -> None:
+        example = re.findall(r"^tarn-cluster (.*)", Path(advice.TOP, "docs/access.md").read_text("utf-8").split("```")[1], re.M)
+        self.use_password("PASSWORD")
+        nodes = self.create(3, "cluster-shared-config yes", "requirepass PASSWORD", "write-quorum 2")
+        self.config = ()
+        single = self.start("cluster-enabled no", "requirepass PASSWORD")
+        for line in example:
+            for node in nodes[0], single:
+                self.tool(*shlex.split(line), "--node", node, typed="y\n")
+        for node in self.running:
+            node.access = Access("admin", "ADMIN-PASSWORD")
+        for node in nodes[2], single:
+            node.start()
+        for node in self.running:
+            self.assertEqual((accepts(node, "shop", "SHOP-PASSWORD"), accepts(node, "default", "PASSWORD")), (True, False))
+        self.use_password("ADMIN-PASSWORD")
+        eventually(lambda: self.tool("check", "--node", nodes[0], "--user", "admin"))
