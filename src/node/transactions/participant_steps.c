@@ -3,11 +3,13 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/protocol/resp_command.h"
+#include "core/execute/secrets.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/open_transactions.h"
 #include "node/transactions/participant.h"
 #include "node/worker/databases.h"
 #include "node/worker/notes.h"
+#include "node/worker/pubsub/monitor.h"
 #include "node/worker/session/transactions.h"
 
 _Static_assert(MAP_ID_BYTES == PROMISE_SHARD_BYTES, "records name shards by their ids");
@@ -129,7 +131,8 @@ static enum participation_watches watches(void *host) {
 
 /* ---- records ---- */
 
-/* Appends the queue's commands under their own names. */
+/* Appends the queue's commands under their own names, without passwords. If a part has to be
+ * recovered from its record, MIGRATE with a password therefore fails and leaves its keys here. */
 static void append_commands(const struct transaction *transaction, struct buffer *value) {
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *command = &transaction->commands[i];
@@ -137,9 +140,15 @@ static void append_commands(const struct transaction *transaction, struct buffer
         resp_command_begin(value, command->args_count);
         resp_command_argument(
             value, span_of_string((entry->parent != NULL ? entry->parent : entry)->command->name));
-        for (uint32_t j = 1; j < command->args_count; j++) {
-            resp_command_argument(value, command->args[j]);
+        struct span *redacted = NULL;
+        if (secrets_find(command) != 0) {
+            redacted = memory_copy(command->args, command->args_count * sizeof(*redacted));
+            secrets_replace(command, redacted, span_of_string(REDACTED_TEXT));
         }
+        for (uint32_t j = 1; j < command->args_count; j++) {
+            resp_command_argument(value, redacted != NULL ? redacted[j] : command->args[j]);
+        }
+        memory_free(redacted);
     }
 }
 

@@ -1,6 +1,7 @@
 #include "node/worker/dispatch.h"
 
 #include "core/commands/wait.h"
+#include "core/execute/secrets.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
@@ -50,7 +51,9 @@ call_of(struct worker *worker, struct connection *connection,
 
 /* Arguments that nobody may see. */
 static uint64_t redacted_of(const struct worker *worker, const struct queued_command *command) {
-    return command->command->command->session != NULL ? worker->redacted_args : 0;
+    return command->command->command->session != NULL
+               ? worker->redacted_args | secrets_find(command)
+               : 0;
 }
 
 static void tell_monitors(struct worker *worker, const struct connection *connection,

@@ -1,5 +1,6 @@
 #include "node/worker/notes.h"
 
+#include "core/execute/secrets.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/monitor.h"
@@ -197,7 +198,7 @@ static bool is_exec(const struct queued_command *command) {
 static void add_inner_change(struct worker *worker, enum note_kind kind,
                              const struct connection *connection,
                              const struct queued_command *command, uint64_t keys) {
-    struct description text = describe(connection, command, 0);
+    struct description text = describe(connection, command, secrets_find(command));
     struct buffer arguments = BUFFER_EMPTY;
     buffer_append_span(&arguments, text.change.arguments);
     if (!is_exec(command)) {

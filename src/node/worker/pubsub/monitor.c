@@ -1,6 +1,7 @@
 #include "node/worker/pubsub/monitor.h"
 
 #include "base/io/clock.h"
+#include "core/execute/secrets.h"
 #include "node/worker/pubsub/notices.h"
 
 /* ---- telling ---- */
@@ -75,7 +76,7 @@ void monitor_feed_at_front(const struct connection *connection, uint32_t databas
                            const struct queued_command *command) {
     if (atomic_load(&connection->home->node->counters.monitors) != 0 &&
         (command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
-        show(connection->home, connection, database, command, 0);
+        show(connection->home, connection, database, command, secrets_find(command));
     }
 }
 

@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "base/units.h"
+#include "core/execute/secrets.h"
 #include "node/worker/client_counts.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/session/slow_commands.h"
@@ -175,7 +176,7 @@ void slow_log_note_remote(const struct connection *connection, struct reply_mark
                                          [SLOW_LARGE_REQUEST] = (int64_t)request->bytes,
                                          [SLOW_LARGE_REPLY] = (int64_t)written_bytes};
     for (enum slow_kind kind = 0; kind < SLOW_KINDS; kind++) {
-        add_entry(connection->home->node, connection, &command, 0,
+        add_entry(connection->home->node, connection, &command, secrets_find(&command),
                   (struct slow_cost){kind, amounts[kind]}, VIEW_CLUSTER);
     }
 }
