@@ -176,16 +176,39 @@ static size_t prefix_format(char *line, size_t line_bytes, enum log_level level)
     return (size_t)length;
 }
 
+/* Whether the byte at INDEX belongs to a control character of ASCII or, in UTF-8, of C1. */
+static bool is_control(const unsigned char *text, size_t index) {
+    const unsigned char byte = text[index];
+    return byte < ' ' || byte == 0x7f || (byte == 0xc2 && (text[index + 1] & 0xe0) == 0x80) ||
+           (index > 0 && text[index - 1] == 0xc2 && (byte & 0xe0) == 0x80);
+}
+
+/* Appends as much of the message as leaves space for a newline. Control characters become \xNN, so
+ * that a name chosen by a client can neither forge a line nor control a terminal. */
+static void append_escaped(struct log_line *line, const char *message) {
+    static const char digits[] = "0123456789abcdef";
+    const unsigned char *text = (const unsigned char *)message;
+    for (size_t i = 0; text[i] != '\0' && (text[i] != '\n' || text[i + 1] != '\0'); i++) {
+        const char escape[] = {'\\', 'x', digits[text[i] >> 4], digits[text[i] & 15]};
+        const size_t length = is_control(text, i) ? sizeof(escape) : 1;
+        if (line->length + length >= sizeof(line->text)) {
+            return;
+        }
+        memcpy(line->text + line->length, length == 1 ? message + i : escape, length);
+        line->length += length;
+    }
+}
+
 /* Formats a line. A message that is too long is truncated. */
 __attribute__((format(printf, 3, 0))) static void
 line_format(struct log_line *line, enum log_level level, const char *format, va_list arguments) {
     line->level = level;
     line->prefix_length = prefix_format(line->text, sizeof(line->text), level);
-    /* One byte stays for the end of the line, where vsnprintf has put its zero. */
-    size_t room = sizeof(line->text) - line->prefix_length;
-    int wanted = vsnprintf(line->text + line->prefix_length, room, format, arguments);
-    size_t message = wanted < 0 ? 0 : (size_t)wanted;
-    line->length = line->prefix_length + (message < room ? message : room - 1);
+    line->length = line->prefix_length;
+    char message[sizeof(line->text)];
+    if (vsnprintf(message, sizeof(message), format, arguments) > 0) {
+        append_escaped(line, message);
+    }
     line->text[line->length++] = '\n';
 }
 

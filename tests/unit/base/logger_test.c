@@ -81,6 +81,14 @@ START_TEST(logger_marks_each_level) {
 }
 END_TEST
 
+START_TEST(logger_escapes_control_characters) {
+    ck_assert(log_to(path, LOG_DEBUG));
+    log_warning("user %s\n", "x\r\n\033[2J\177\302\233 \303\234");
+    file_text(path);
+    ck_assert_ptr_nonnull(strstr(text, " # user x\\x0d\\x0a\\x1b[2J\\x7f\\xc2\\x9b \303\234\n"));
+}
+END_TEST
+
 START_TEST(logger_writes_nothing_below_its_level) {
     ck_assert(log_to(path, LOG_WARNING));
     ck_assert_int_eq(logger_level(), LOG_WARNING);
@@ -319,6 +327,7 @@ int main(void) {
     tcase_add_checked_fixture(tcase, folder_make, folder_remove);
     tcase_add_test(tcase, logger_line_has_the_shape_of_redis);
     tcase_add_test(tcase, logger_marks_each_level);
+    tcase_add_test(tcase, logger_escapes_control_characters);
     tcase_add_test(tcase, logger_writes_nothing_below_its_level);
     tcase_add_test(tcase, logger_message_of_a_thousand_bytes_is_whole_and_a_huge_one_is_cut);
     tcase_add_test(tcase, logger_configured_again_goes_on_in_a_new_file);
