@@ -10,6 +10,7 @@
 
 #include "base/io/files.h"
 #include "base/memory.h"
+#include "node/config/secret_mode.h"
 
 #include <errno.h>
 #include <sys/stat.h>
@@ -283,6 +284,18 @@ static void rewrite_text(const struct config *config, struct span old, struct bu
     returns_add(old, text);
 }
 
+/* Whether a password, a secret or a user is configured. */
+static bool has_secrets(const struct config *config) {
+    for (size_t i = 0; i < config->count; i++) {
+        const struct config_entry *entry = &config->entries[i];
+        if ((entry->row->flags & OPTION_SENSITIVE) != 0 &&
+            !config_entry_is(entry, span_of_string(""))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool config_rewrite(struct config *config, struct buffer *error) {
     if (config->file[0] == '\0') {
         buffer_append_string(error, "ERR The server is running without a config file");
@@ -296,8 +309,9 @@ bool config_rewrite(struct config *config, struct buffer *error) {
     if (reason == 0 || reason == ENOENT) {
         struct buffer text = BUFFER_EMPTY;
         rewrite_text(config, buffer_span(&old), &text);
+        const mode_t mode = exists ? properties.st_mode & 07777 : NEW_FILE_MODE;
         reason = file_replace(config->file, buffer_span(&text),
-                              exists ? properties.st_mode & 07777 : NEW_FILE_MODE);
+                              has_secrets(config) ? secret_mode(mode) : mode);
         buffer_free(&text);
     }
     buffer_free(&old);

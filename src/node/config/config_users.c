@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "core/access/absent_names.h"
 #include "node/config/config_loading.h"
+#include "node/config/secret_mode.h"
 
 #include <sys/stat.h>
 
@@ -240,8 +241,9 @@ int config_users_save(const struct config *config, const struct users *users) {
     users_describe(users, &text);
     struct stat status;
     mode_t mode = stat(path, &status) == 0 ? status.st_mode & ~(mode_t)S_IFMT : NEW_FILE_MODE;
-    int error =
-        text.length > USERS_FILE_BYTES_MAX ? EFBIG : file_replace(path, buffer_span(&text), mode);
+    int error = text.length > USERS_FILE_BYTES_MAX
+                    ? EFBIG
+                    : file_replace(path, buffer_span(&text), secret_mode(mode));
     buffer_free(&text);
     return error;
 }
