@@ -357,8 +357,25 @@ static bool check_client_ports(const struct options *options) {
     return is_valid;
 }
 
+/* Warns of each plaintext port that remains open although the main port requires TLS. */
+static void warn_of_plaintext(const struct options *options) {
+    if (options->server.port != 0 || options->tls.port == 0) {
+        return;
+    }
+    for (size_t i = 0; i < CLIENT_PORTS_COUNT; i++) {
+        const struct client_port port = client_port_at(options, i);
+        if (!port.is_tls && port.number != 0) {
+            log_warning("%s %lld still accepts passwords and data without TLS. Move its clients to "
+                        "%s, then set it to 0.",
+                        port.option, (long long)port.number,
+                        client_port_beside(options, port, true).option);
+        }
+    }
+}
+
 bool server_listen_tcp(struct server *server) {
     ASSERT(node_is_stopped(&server->node));
+    warn_of_plaintext(server->options);
     bool is_done = true;
     for (size_t i = 0; is_done && i < CLIENT_PORTS_COUNT; i++) {
         is_done = listen_at(server, client_port_at(server->options, i));
