@@ -4,6 +4,7 @@
 
 #include "base/assertion.h"
 #include "base/hash/hash.h"
+#include "base/io/disk_guard.h"
 #include "base/io/disk_watch.h"
 #include "base/io/files.h"
 #include "base/io/mutex_ranks.h"
@@ -25,6 +26,8 @@
 #include <unistd.h>
 
 #define BLOCK_BYTES 4096
+#define FILE_MODE 0644
+#define PRIVATE_FILE_MODE 0600
 
 struct disk_file {
     int fd;
@@ -38,6 +41,7 @@ struct folder {
     int fd;
     struct mutex lock_mutex;
     int lock_fd; /* -1: not claimed */
+    bool is_private;
 };
 
 /* Ends the operation that disk_watch_begin() announced. Converts the result of its system call to 0
@@ -50,7 +54,7 @@ static int finish(int result) {
 /* openat() under the disk watch. */
 static int open_watched(int directory, const char *name, int flags) {
     disk_watch_begin(0);
-    const int fd = openat(directory, name, flags, 0644);
+    const int fd = openat(directory, name, flags, FILE_MODE);
     disk_watch_end();
     return fd;
 }
@@ -61,10 +65,13 @@ static int stat_watched(int fd, struct stat *status) {
     return finish(fstat(fd, status));
 }
 
+/* Opens or creates a file of the directory, and marks it as in use. */
 static struct disk_file *file_open(void *context, const char *name, bool create, int *error) {
     const struct folder *folder = context;
     int flags = O_RDWR | O_CLOEXEC | (create ? O_CREAT | O_EXCL : 0);
-    int fd = open_watched(folder->fd, name, flags);
+    disk_watch_begin(0);
+    int fd = openat(folder->fd, name, flags, folder->is_private ? PRIVATE_FILE_MODE : FILE_MODE);
+    disk_watch_end();
     /* Who only reads a file needs no right to write to it. */
     if (fd < 0 && !create && (errno == EACCES || errno == EROFS)) {
         fd = open_watched(folder->fd, name, O_RDONLY | O_CLOEXEC);
@@ -404,6 +411,7 @@ static void open_folder(struct disk *disk, int fd) {
     struct folder *folder = memory_alloc(sizeof(*folder));
     folder->fd = fd;
     folder->lock_fd = -1;
+    folder->is_private = false;
     mutex_init(&folder->lock_mutex, MUTEX_FOLDER_LOCK);
     *disk = (struct disk){
         .context = folder,
@@ -523,4 +531,105 @@ int disk_remove_inside(const struct disk *above, const char *name) {
 void disk_close(struct disk *disk) {
     disk->end(disk->context);
     disk->context = NULL;
+}
+
+/* ---- disk_guard.h ---- */
+
+void disk_set_private(const struct disk *disk) {
+    ASSERT(disk->open == file_open);
+    ((struct folder *)disk->context)->is_private = true;
+}
+
+/* fstatat() under the disk watch. Returns 0 or a negative errno. */
+static int look_up(int directory, const char *path, struct stat *status) {
+    disk_watch_begin(0);
+    return finish(fstatat(directory, path, status, 0));
+}
+
+bool disk_lacks(const struct disk *disk, const char *name) {
+    struct stat status;
+    return disk->open == file_open &&
+           look_up(((const struct folder *)disk->context)->fd, name, &status) == -ENOENT;
+}
+
+/* Whether the path certainly does not lead to the open file. */
+static bool has_left(int fd, const char *path, int directory) {
+    struct stat own;
+    struct stat named;
+    const int error = look_up(directory, path, &named);
+    return error == -ENOENT || error == -ENOTDIR ||
+           (error == 0 && stat_watched(fd, &own) == 0 &&
+            (own.st_dev != named.st_dev || own.st_ino != named.st_ino));
+}
+
+bool disk_has_left(const struct disk *disk, const char *path) {
+    ASSERT(disk->open == file_open);
+    return has_left(((const struct folder *)disk->context)->fd, path, AT_FDCWD);
+}
+
+/* Notes that a listing has found a file. */
+static void note_file(void *has_files, const char *name) {
+    (void)name;
+    *(bool *)has_files = true;
+}
+
+/* Replaces a deleted directory. dup3() switches all threads to the new one atomically. */
+static int folder_recreate(const struct folder *folder, const char *path, bool must_be_empty) {
+    struct stat old;
+    struct disk fresh;
+    int error = stat_watched(folder->fd, &old);
+    if (error != 0 || old.st_nlink != 0) {
+        return error != 0 ? error : -EXDEV;
+    }
+    disk_watch_begin(0);
+    (void)finish(mkdir(path, old.st_mode & ALLPERMS)); /* A private directory stays private. */
+    error = open_path(&fresh, AT_FDCWD, path);
+    if (error != 0) {
+        return error;
+    }
+    const int fd = ((const struct folder *)fresh.context)->fd;
+    bool has_files = false;
+    error = must_be_empty ? folder_list(fresh.context, note_file, &has_files) : 0;
+    if (error == 0) {
+        error = has_files ? -ENOTEMPTY : made_sync(fd);
+    }
+    if (error == 0 && dup3(fd, folder->fd, O_CLOEXEC) < 0) {
+        error = -errno;
+    }
+    disk_close(&fresh);
+    return error;
+}
+
+/* Takes the lock again if its file was deleted. */
+static int folder_relock(struct folder *folder) {
+    int fd = 0;
+    mutex_lock(&folder->lock_mutex);
+    if (folder->lock_fd >= 0 && has_left(folder->lock_fd, DISK_LOCK_NAME, folder->fd)) {
+        fd = lock_take(folder);
+        if (fd >= 0) {
+            close(folder->lock_fd);
+            folder->lock_fd = fd;
+        }
+    }
+    mutex_unlock(&folder->lock_mutex);
+    return fd < 0 ? fd : 0;
+}
+
+int disk_restore(const struct disk *disk, const char *path, bool must_be_empty) {
+    const int error =
+        disk_has_left(disk, path) ? folder_recreate(disk->context, path, must_be_empty) : 0;
+    return error != 0 ? error : folder_relock(disk->context);
+}
+
+const char *disk_restore_error(int error) {
+    switch (error) {
+    case -EXDEV:
+        return "the directory was moved and is still in use. Move it back";
+    case -ENOTEMPTY:
+        return "another directory has taken its place. Move that one away";
+    case -EBUSY:
+        return "another server is using the directory";
+    default:
+        return strerror(-error);
+    }
 }

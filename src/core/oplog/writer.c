@@ -4,6 +4,7 @@
 
 #include "base/assertion.h"
 #include "base/io/clock.h"
+#include "base/io/disk_guard.h"
 #include "base/io/disk_watch.h"
 #include "base/io/files.h"
 #include "base/io/own_file.h"
@@ -193,9 +194,13 @@ static void next_drop(struct oplog *oplog) {
     atomic_store(&oplog->next_room, 0);
 }
 
-/* Without the mutex, by who has set is_writing. */
+/* Creates the next segment's file, unless one was made in advance and still exists. Called without
+ * the mutex, by the thread that has set is_writing. */
 static int next_ensure(struct oplog *oplog) {
     uint64_t room = 0;
+    if (oplog->next_file != NULL && disk_lacks(oplog->plan.disk, NEXT_SEGMENT_NAME)) {
+        next_drop(oplog);
+    }
     if (oplog->next_file != NULL) {
         return 0;
     }

@@ -1,5 +1,6 @@
 #include "node/server/cold_setup.h"
 
+#include "base/io/disk_guard.h"
 #include "base/logger.h"
 #include "base/units.h"
 #include "core/store/cold/cold.h"
@@ -197,6 +198,10 @@ void cold_setup_watch(struct server *server) {
     const struct cold_budget_paths paths = {
         .cold = setup->path, .home = setup->home, .snapshot_name = setup->snapshot_name};
     struct cold_budget budget;
+    /* Open files survive the deletion of cold-dir, but new ones need the directory. */
+    if (node_cold(node) != NULL && disk_restore(&setup->claim, setup->path, true) == 0) {
+        (void)disk_restore(node_cold(node)->plan.disk, setup->path, false);
+    }
     if (node_cold(node) == NULL || !cold_budget_measure(&paths, &budget)) {
         return;
     }

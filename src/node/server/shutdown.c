@@ -12,6 +12,7 @@
 #include "node/server/shutdown_watchdog.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/snapshot/saving_files.h"
 #include "node/snapshot/write_pause.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/slot_notices.h"
@@ -372,10 +373,12 @@ bool shutdown_prepare(struct server *server, int signal_number) {
         shutdown_watchdog_arm(server->watchdog, true);
     }
     wait_for_workers(server);
+    const bool lacks_files = (flags & SHUTDOWN_FLAG_NOSAVE) == 0 && !has_save_rules(server) &&
+                             saving_files_need_snapshot(atomic_load(&server->saving));
     struct shutdown_step step;
     shutdown_step_init(&step, &(struct shutdown_wish){
                                   .flags = flags,
-                                  .has_save_rules = has_save_rules(server),
+                                  .has_save_rules = has_save_rules(server) || lacks_files,
                                   .has_timeout = options->shutdown_timeout > 0,
                                   .may_follow = server->seat != NULL || node_is_led(&server->node),
                               });

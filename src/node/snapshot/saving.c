@@ -1,6 +1,7 @@
 #include "node/snapshot/saving_parts.h"
 
 #include "base/io/clock.h"
+#include "base/io/disk_guard.h"
 #include "base/io/files.h"
 #include "base/io/mutex_ranks.h"
 #include "base/io/own_file.h"
@@ -151,7 +152,7 @@ static void wait_for_write(struct saving *saving, const struct snapshot_write *w
             mutex_unlock(&saving->mutex);
             saving_log_trim(saving);
             mutex_lock(&saving->mutex);
-        } else if (!saving_spool_step(saving)) {
+        } else if (!saving_files_step(saving) && !saving_spool_step(saving)) {
             mutex_wait(&saving->changed, &saving->mutex);
         }
     }
@@ -178,8 +179,10 @@ static bool ends_with_cause(const struct buffer *report, int error) {
            span_equal(span_of(report->bytes + report->length - cause.length, cause.length), cause);
 }
 
+/* Prepares a job: checks the files and the data, and opens the directory of its snapshot. */
 static bool look(struct saving *saving, enum saving_job job, struct buffer *report) {
     saving->job = job;
+    saving_files_check(saving);
     saving_reserve_lend(saving);
     if (job == SAVING_SNAPSHOT) {
         saving_rdb_give_up(saving); /* Who waits for that one gets the newer one. */
@@ -187,6 +190,13 @@ static bool look(struct saving *saving, enum saving_job job, struct buffer *repo
     if (!saving->links.is_whole(saving->links.context)) {
         buffer_append_string(
             report, "the data set is incomplete because a sync from the primary is in progress");
+        return false;
+    }
+    if (job == SAVING_REWRITE && saving->files.error != 0 &&
+        disk_has_left(&saving->home, saving->start_dir)) {
+        /* The WAL must not be trimmed for a snapshot that is in another directory. */
+        buffer_format(report, "cannot use %s: %s", saving->start_dir,
+                      disk_restore_error(saving->files.error));
         return false;
     }
     int error = disk_open(&saving->place, job == SAVING_REWRITE ? saving->start_dir : ".");
@@ -221,6 +231,7 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
                           struct buffer *report) {
     bool may_get_room =
         saving_undo_takes_room(saving, saving->job == SAVING_REWRITE ? saving->start_dir : ".");
+    const struct oplog_gap gap = saving->files.gap;
     int error = write_snapshot(saving, report);
     for (int i = 0; i < SNAPSHOT_RESTARTS_MAX && is_interrupted_by_history(saving, error); i++) {
         log_notice("Restarting the snapshot because a primary was promoted or restarted");
@@ -230,6 +241,9 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
         saving_undo_give_way(saving);
         saving_log_trim(saving);
         error = write_snapshot_again(saving, report);
+    }
+    if (error == 0) {
+        saving_files_saved(saving, &gap);
     }
     outcome->lacked_room = file_lacks_room(-error);
     if (error != 0 && !ends_with_cause(report, error)) {
@@ -343,8 +357,12 @@ static void carry_out(struct saving *saving, const struct saving_action *action,
     bool had_log = saving->log_kind == SAVING_LOG_KEPT;
     if (moves_log(action)) {
         saving_undo_pause(saving);
+        saving_files_check(saving);
     }
     outcome->is_done = run(saving, action, outcome, &report);
+    if (moves_log(action)) {
+        saving_files_follow(saving);
+    }
     if ((moves_log(action) || action->kind == SAVING_TAKE_SNAPSHOT) &&
         (had_log || saving->log_kind == SAVING_LOG_KEPT)) {
         saving_undo_follow(saving);
@@ -391,7 +409,9 @@ static void thread_main(void *context) {
             break;
         }
         if (action.kind == SAVING_REST) {
-            mutex_wait(&saving->changed, &saving->mutex);
+            if (!saving_files_step(saving)) {
+                mutex_wait(&saving->changed, &saving->mutex);
+            }
             continue;
         }
         struct saving_outcome outcome = {.is_done = false};
@@ -586,6 +606,7 @@ void saving_cron(struct saving *saving) {
     mutex_lock(&saving->mutex);
     saving_disk_cron(saving, now_ms);
     struct saving_figures figures = figures_read(saving, changes, now_ms);
+    figures.lacks_files = saving_files_cron(saving, now_ms);
     enum saving_job job = saving_rules_ask(&saving->step, saving_options(saving), &figures);
     if (job == SAVING_SNAPSHOT) {
         advise_rules(saving, &figures);
@@ -663,15 +684,15 @@ struct saving *saving_new(const struct saving_plan *plan) {
     atomic_init(&saving->spool.needed_from, RETENTION_NOBODY);
     store_options_init(&saving->rdb.terms.options);
     mutex_init(&saving->mutex, MUTEX_SAVING);
-    int failed = pthread_cond_init(&saving->changed, NULL);
-    ASSERT(failed == 0);
+    clock_condition_init(&saving->changed);
+    saving_files_follow(saving);
     saving_disk_begin(saving);
     saving->undo.began_ms = plan->server->started_ms;
     saving_undo_follow(saving);
     if (saving->log_kind == SAVING_LOG_KEPT) {
         saving_absent_recall(saving);
     }
-    failed = thread_start(&saving->thread, THREAD_SAVING, thread_main, saving);
+    const int failed = thread_start(&saving->thread, THREAD_SAVING, thread_main, saving);
     ASSERT(failed == 0);
     return saving;
 }

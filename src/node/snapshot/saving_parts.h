@@ -11,6 +11,7 @@
 
 #include "base/io/mutex.h"
 #include "base/io/thread.h"
+#include "core/oplog/gap.h"
 #include "core/oplog/retention.h"
 #include "core/snapshot/snapshot_store.h"
 #include "core/undo/bases.h"
@@ -94,6 +95,23 @@ struct saving_spool {
     atomic_uint_least64_t chunk_count; /* ever written to a spool */
 };
 
+/* saving_files.c */
+struct saving_files {
+    /* With the mutex. */
+    uint64_t requested; /* number of the latest check that was requested */
+    uint64_t completed;
+    int64_t requested_ms;
+    bool has_save_rules;
+    /* Written by the saving thread, with the mutex. */
+    bool needs_snapshot;
+    int error; /* why a directory cannot be restored, or 0 */
+    uint64_t losses;
+    /* The thread's. */
+    bool has_snapshot;    /* start_name should exist */
+    bool saves_elsewhere; /* dir or dbfilename was changed, so only a WAL needs start_name */
+    struct oplog_gap gap; /* as of the latest check */
+};
+
 struct saving {
     struct server *server;
     struct saving_links links;
@@ -147,6 +165,7 @@ struct saving {
     struct saving_spool spool;
     struct saving_rdb rdb;
     struct saving_undo undo;
+    struct saving_files files;
 };
 
 static inline const struct server_options *saving_options(const struct saving *saving) {
@@ -259,6 +278,19 @@ bool saving_undo_takes_room(struct saving *saving, const char *dir);
 /* Asks for a trim that removes all of the window; and whether that is still to come. Any thread. */
 void saving_undo_give_way(struct saving *saving);
 bool saving_undo_is_giving_way(struct saving *saving);
+
+/* ---- saving_files.c ---- */
+
+/* Looks for deleted files, restores directories, and moves the WAL to a file that exists. */
+void saving_files_check(struct saving *saving);
+/* With the mutex, which it releases meanwhile: runs a requested check. False: none is due. */
+bool saving_files_step(struct saving *saving);
+/* Notes whether there is a snapshot, after the node itself may have removed or replaced it. */
+void saving_files_follow(struct saving *saving);
+/* Ends a loss after a successful snapshot. COVERED is the gap from before that snapshot. */
+void saving_files_saved(struct saving *saving, const struct oplog_gap *covered);
+/* By worker 0, with the mutex: requests the periodic check. Returns whether a snapshot is due. */
+bool saving_files_cron(struct saving *saving, int64_t now_ms);
 
 /* ---- saving_follow.c ---- */
 

@@ -81,13 +81,13 @@ static bool cold_asks(const struct saving_step *step, const struct server_option
     return figures->grown_bytes > 0 && figures->cold_changes >= thresholds * threshold;
 }
 
-/* Whether a snapshot is due so that old log can be removed. */
+/* Whether a snapshot is due to allow trimming the WAL, or to replace deleted files. */
 static bool growth_asks(const struct saving_step *step, const struct server_options *options,
                         const struct saving_figures *figures) {
     if (is_resting(step, figures)) {
         return false;
     }
-    if (figures->disk_asks) {
+    if (figures->disk_asks || figures->lacks_files) {
         return true;
     }
     if (options->auto_aof_rewrite_percentage == 0) {

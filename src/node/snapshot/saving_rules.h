@@ -5,6 +5,7 @@
  *   auto-aof-rewrite-...      a snapshot for the log's sake, once the log has grown by so much
  *   values on disk            a snapshot for the log's sake, once writes have changed a tenth of
  *                             the cold values. A start has to read each of these values again
+ *   deleted files             a snapshot that replaces them (saving_files.h)
  *   appendonly                the log is switched again if that failed
  *
  * Snapshots for the log's growth are paced. The threshold is the growth that the options ask for.
@@ -43,6 +44,7 @@ struct saving_figures {
     uint64_t grown_bytes;  /* of the log, since the last good snapshot */
     uint64_t spare_bytes;  /* by which the log can grow before room is short */
     bool disk_asks;        /* the log comes near its maximum, and a snapshot would help */
+    bool lacks_files;      /* the snapshot or a part of the WAL was deleted */
     bool is_replica;
     bool is_incomplete; /* a replica in the middle of its full copy */
     bool has_log;       /* of any kind */

@@ -1,0 +1,29 @@
+/* Protects a disk's directory against other users and processes: keeps its files private, and
+ * detects and repairs deletions. Implemented in disk.c.
+ *
+ * Any thread, also while others use the disk. Blocks.
+ */
+#ifndef TARN_IO_DISK_GUARD_H
+#define TARN_IO_DISK_GUARD_H
+
+#include "base/io/disk.h"
+
+/* Creates all later files with mode 0600. Call it before the disk is shared. */
+void disk_set_private(const struct disk *disk);
+
+/* Whether the file certainly does not exist. An I/O error proves nothing. Always false for disks
+ * that disk.c did not open, because no other process can reach their files. */
+bool disk_lacks(const struct disk *disk, const char *name);
+/* Whether PATH certainly does not lead to the disk's directory. */
+bool disk_has_left(const struct disk *disk, const char *path);
+
+/* If the directory was deleted, creates it at PATH and switches the disk to it. Also restores the
+ * lock file of a locked disk. Open files remain deleted. Returns 0 or a negative errno:
+ *   -EXDEV      the directory was moved, so it still has the data and remains in use
+ *   -ENOTEMPTY  must_be_empty is set, and PATH has files, which may belong to another server
+ *   -EBUSY      another process has taken the lock */
+int disk_restore(const struct disk *disk, const char *path, bool must_be_empty);
+/* Describes an error of disk_restore(). */
+const char *disk_restore_error(int error);
+
+#endif

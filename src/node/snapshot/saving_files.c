@@ -1,0 +1,153 @@
+#include "node/snapshot/saving_files.h"
+
+#include "base/io/clock.h"
+#include "base/io/disk_guard.h"
+#include "base/logger.h"
+#include "base/units.h"
+#include "node/snapshot/saving_parts.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define CHECK_PERIOD_MS 1000
+
+static bool has_wal(const struct saving *saving) {
+    return saving->log != NULL && saving->log_kind == SAVING_LOG_KEPT;
+}
+
+/* Creates the data and WAL directories again if they were deleted. Returns 0 or a negative errno,
+ * and sets PATH to the directory concerned. */
+static int restore_directories(struct saving *saving, char path[PATH_MAX]) {
+    snprintf(path, PATH_MAX, "%s", saving->start_dir);
+    if (disk_has_left(&saving->home, path)) {
+        const bool is_current = disk_is_at(&saving->home, ".");
+        const int error = disk_restore(&saving->home, path, false);
+        if (error != 0 || (is_current && chdir(path) != 0)) {
+            return error != 0 ? error : -errno;
+        }
+    }
+    snprintf(path, PATH_MAX, "%s/" SAVING_LOG, saving->start_dir);
+    return has_wal(saving) ? disk_restore(saving->log_folder, path, true) : 0;
+}
+
+static bool is_missing(const struct saving_files *files) {
+    return files->needs_snapshot || files->error != 0;
+}
+
+/* Publishes a new state, and logs the beginning and the end of a loss. */
+static void publish(struct saving *saving, bool needs_snapshot, int error) {
+    struct saving_files *files = &saving->files;
+    const bool was_missing = is_missing(files);
+    mutex_lock(&saving->mutex);
+    files->needs_snapshot = needs_snapshot;
+    files->error = error;
+    files->losses += is_missing(files) && !was_missing;
+    mutex_unlock(&saving->mutex);
+    if (is_missing(files) && !was_missing) {
+        log_warning("The snapshot or WAL files in %s were deleted or moved. Do not kill this node "
+                    "until it has saved its data again.",
+                    saving->start_dir);
+    } else if (was_missing && !is_missing(files)) {
+        log_warning("The snapshot and WAL files are complete again.");
+    }
+}
+
+void saving_files_check(struct saving *saving) {
+    struct saving_files *files = &saving->files;
+    mutex_lock(&saving->mutex);
+    const bool is_persistent =
+        has_wal(saving) || (files->has_save_rules && !files->saves_elsewhere);
+    mutex_unlock(&saving->mutex);
+    char path[PATH_MAX] = "";
+    const bool uses_directory = is_persistent || saving->server->options->cluster.enabled;
+    const int error = uses_directory ? restore_directories(saving, path) : 0;
+    if (error != 0 && error != files->error) {
+        log_warning("Cannot restore %s: %s.", path, disk_restore_error(error));
+    }
+    files->gap = has_wal(saving) ? oplog_gap_find(saving->log) : (struct oplog_gap){0};
+    const bool is_lost = files->needs_snapshot || files->gap.has_segments ||
+                         files->gap.is_growing ||
+                         (files->has_snapshot && disk_lacks(&saving->home, saving->start_name));
+    publish(saving, is_persistent && is_lost, error);
+    if (error == 0 && files->gap.is_growing) {
+        oplog_gap_bypass(saving->log);
+        files->gap = oplog_gap_find(saving->log);
+        saving->absent_is_recorded = false;
+    }
+}
+
+bool saving_files_step(struct saving *saving) {
+    ASSERT_HELD(&saving->mutex);
+    const uint64_t requested = saving->files.requested;
+    if (saving->files.completed == requested) {
+        return false;
+    }
+    mutex_unlock(&saving->mutex);
+    saving_files_check(saving);
+    mutex_lock(&saving->mutex);
+    saving->files.completed = requested;
+    pthread_cond_broadcast(&saving->changed);
+    return true;
+}
+
+void saving_files_follow(struct saving *saving) {
+    saving->files.has_snapshot = !disk_lacks(&saving->home, saving->start_name);
+}
+
+void saving_files_saved(struct saving *saving, const struct oplog_gap *covered) {
+    if (saving->job != SAVING_COPY) {
+        saving->files.saves_elsewhere = !saving->new_is_for_start;
+    }
+    if (!saving->new_is_for_start || saving->files.error != 0) {
+        return;
+    }
+    saving->files.has_snapshot = true;
+    if (saving->files.needs_snapshot && has_wal(saving)) {
+        oplog_gap_trim(saving->log, covered);
+        if (oplog_gap_find(saving->log).has_segments) {
+            return; /* More was deleted during the snapshot. */
+        }
+    }
+    publish(saving, false, 0);
+}
+
+bool saving_files_cron(struct saving *saving, int64_t now_ms) {
+    ASSERT_HELD(&saving->mutex);
+    struct saving_files *files = &saving->files;
+    files->has_save_rules = options_have_save_rules(saving_options(saving));
+    if (now_ms - files->requested_ms >= CHECK_PERIOD_MS) {
+        files->requested_ms = now_ms;
+        files->requested++;
+        pthread_cond_broadcast(&saving->changed);
+    }
+    return files->needs_snapshot && files->error == 0;
+}
+
+struct saving_losses saving_files_losses(struct saving *saving) {
+    struct saving_losses losses = {.is_missing = false};
+    if (saving != NULL) {
+        mutex_lock(&saving->mutex);
+        losses.is_missing = is_missing(&saving->files);
+        losses.count = saving->files.losses;
+        mutex_unlock(&saving->mutex);
+    }
+    return losses;
+}
+
+bool saving_files_need_snapshot(struct saving *saving) {
+    if (saving == NULL) {
+        return false;
+    }
+    const int64_t until_us = clock_monotonic_us() + US_PER_SECOND;
+    mutex_lock(&saving->mutex);
+    const uint64_t requested = ++saving->files.requested;
+    pthread_cond_broadcast(&saving->changed);
+    while (saving->files.completed < requested &&
+           clock_condition_wait(&saving->changed, &saving->mutex, until_us)) {
+    }
+    const bool is_needed = saving->files.needs_snapshot && saving->files.error == 0;
+    mutex_unlock(&saving->mutex);
+    return is_needed;
+}
