@@ -1,6 +1,7 @@
 #include "node/cluster/cluster.h"
 
 #include "base/io/clock.h"
+#include "base/io/disk_guard.h"
 #include "base/io/mutex_ranks.h"
 #include "base/io/thread.h"
 #include "base/logger.h"
@@ -676,7 +677,7 @@ static bool has_file(const struct cluster_seat *seat, const char *name, bool mak
     if (file != NULL) {
         seat->disk.close(file);
     }
-    return file != NULL;
+    return file != NULL || error == -EEXIST;
 }
 
 /* Creates or deletes REMOVAL_MARK when the node leaves or joins a cluster. Failures are harmless:
@@ -758,6 +759,7 @@ int cluster_open(struct server *server) {
         log_warning("Cannot open the directory %s: %s", CLUSTER_FOLDER, strerror(-status));
         goto fail_after_new;
     }
+    disk_set_private(&seat->disk); /* The Raft state includes password hashes. */
     seat->loop = loop_new();
     inbox_init(&seat->inbox, seat->loop, seat);
     if (seat->loop == NULL) {
@@ -769,12 +771,16 @@ int cluster_open(struct server *server) {
     if (seat->has_removal_mark) {
         connectivity_restore_removal(seat->face.connectivity);
     }
+    const bool is_restart = has_file(seat, MEMBER_FILE_NAME, false);
     /* The data of a new node may come from another cluster, whose deciders it will never meet. */
-    seat->drops_records = !has_file(seat, MEMBER_FILE_NAME, false);
+    seat->drops_records = !is_restart;
     seat->trials = link_trials_new(seat);
     code = cluster_member_open(seat);
     if (code != 0) {
         goto fail_after_loop;
+    }
+    if (is_restart) {
+        restarts_record(&seat->restarts, &seat->disk, server->started_ms);
     }
     server->seat = seat;
     server->node.cluster = &seat->face;

@@ -34,6 +34,7 @@
 #include "node/cluster/cluster_links.h"
 #include "node/cluster/cluster_overrides.h"
 #include "node/cluster/cluster_profile.h"
+#include "node/cluster/restarts.h"
 #include "node/config/cluster_options.h"
 #include "node/config/data_folder.h"
 #include "node/worker/cluster.h"
@@ -187,6 +188,8 @@ struct cluster_seat {
     struct cluster_member *member;
     struct cluster_role *role;
     struct link_trials *trials;
+    struct cluster_files *files;
+    struct restarts restarts; /* constant after startup */
     struct cluster_publication publication;
     struct cluster_traffic traffic;
     struct cluster_profile profile;

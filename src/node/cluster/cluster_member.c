@@ -17,6 +17,7 @@
 #include "node/cluster/cluster_connectivity.h"
 #include "node/cluster/cluster_databases.h"
 #include "node/cluster/cluster_deletions.h"
+#include "node/cluster/cluster_files.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/cluster/cluster_scripts.h"
@@ -670,6 +671,9 @@ void cluster_member_step(struct cluster_member *part) {
     databases_step(part);
     address_checks_step(part->address_checks, part->member, &part->self, now_ms(part));
     cluster_deletions_step(part->deletions, part->member, now_ms(part));
+    if (cluster_files_step(part->seat->files, part->member, now_ms(part))) {
+        cluster_scripts_save_again(part->scripts);
+    }
     cluster_scripts_step(part->scripts, part->member, now_ms(part));
     cluster_balance_step(part->balance, part->member, now_ms(part));
     publications_step(part);
@@ -781,6 +785,7 @@ void cluster_member_promote_site(struct cluster_member *part, bool is_forced, ui
 /* ---- lifecycle ---- */
 
 void cluster_member_end(struct cluster_member *part) {
+    cluster_files_finish(part->seat->files, part->member, now_ms(part));
     loop_timer_stop(part->seat->loop, &part->timer);
     cluster_links_end(part->links);
 }
@@ -794,6 +799,7 @@ void cluster_member_close(struct cluster_member *part) {
     offload_free(part->raft_writer);
     cluster_balance_free(part->balance);
     cluster_deletions_free(part->deletions);
+    cluster_files_free(part->seat->files);
     cluster_scripts_close(part->scripts);
     memory_free(part->targets);
     memory_free(part);
@@ -811,6 +817,7 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
     features_limit(&seat->server->node.features, FEATURES_OF_CLUSTER,
                    &(struct features_limit){.known = FEATURES_KNOWN});
     part->balance = cluster_balance_new(seat);
+    seat->files = cluster_files_new(seat);
     part->scripts = cluster_scripts_open(seat);
     part->deletions = cluster_deletions_new(seat->server);
     part->targets = memory_alloc(MEMBER_TARGETS_MAX * sizeof(*part->targets));

@@ -2,6 +2,7 @@
 
 #include "base/hash/hash.h"
 #include "base/io/clock.h"
+#include "base/io/disk_guard.h"
 #include "base/io/offload.h"
 #include "base/io/own_file.h"
 #include "base/logger.h"
@@ -63,7 +64,9 @@ static void save(void *argument) {
     mutex_lock(&scripts->evidence->mutex);
     unsafe_scripts_write(&scripts->evidence->table, &encoded);
     mutex_unlock(&scripts->evidence->mutex);
-    if (scripts->error != 0 || !span_equal(buffer_span(&encoded), buffer_span(&scripts->encoded))) {
+    const bool is_deleted = encoded.length > 0 && disk_lacks(scripts->disk, FILE_NAME);
+    if (scripts->error != 0 || is_deleted ||
+        !span_equal(buffer_span(&encoded), buffer_span(&scripts->encoded))) {
         const int error = write_file(scripts->disk, &encoded);
         if (error != 0 && error != scripts->error) {
             log_warning("Cannot write " CLUSTER_FOLDER "/" FILE_NAME ": %s. Retrying every minute.",
@@ -168,6 +171,10 @@ void cluster_scripts_step(struct cluster_scripts *scripts, struct member *member
         scripts->save_due_ms = now_ms + SAVE_PERIOD_MS;
         offload_start(scripts->saver, save, scripts);
     }
+}
+
+void cluster_scripts_save_again(struct cluster_scripts *scripts) {
+    scripts->save_due_ms = 0;
 }
 
 /* ---- CLUSTER UNSAFE-SCRIPTS ---- */

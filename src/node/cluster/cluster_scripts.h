@@ -25,6 +25,8 @@ void cluster_scripts_close(struct cluster_scripts *scripts);
 
 /* Exchanges the evidence with the member and saves it, when these are due. */
 void cluster_scripts_step(struct cluster_scripts *scripts, struct member *member, uint64_t now_ms);
+/* Makes the next step check that the file still exists. */
+void cluster_scripts_save_again(struct cluster_scripts *scripts);
 
 /* Applies cluster-unsafe-scripts-window. At startup, or under a stop. */
 void cluster_scripts_configure(struct cluster_seat *seat);

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/cluster/raft/raft_engine.h"
+#include "core/cluster/raft/raft_repair.h"
 
 #define ARRAY_MIN 16
 
@@ -357,6 +358,11 @@ static uint64_t compaction_index(const struct raft *raft, uint64_t index) {
         base--;
     }
     return base;
+}
+
+void raft_request_save(struct raft *raft) {
+    ASSERT(has_no_output(raft));
+    raft->is_vote_changed = true;
 }
 
 void raft_snapshot_taken(struct raft *raft, struct span state) {

@@ -1,6 +1,7 @@
 #include "core/cluster/raft/raft_member.h"
 
 #include "base/memory.h"
+#include "core/cluster/raft/raft_repair.h"
 
 struct raft_member {
     struct raft *raft;
@@ -257,6 +258,13 @@ enum raft_answer raft_member_read(struct raft_member *member, uint64_t id) {
     enum raft_answer answer = raft_read(member->raft, id);
     settle(member);
     return answer;
+}
+
+void raft_member_request_save(struct raft_member *member) {
+    if (takes_events(member)) {
+        raft_request_save(member->raft);
+        settle(member);
+    }
 }
 
 void raft_member_set_floor(struct raft_member *member, uint64_t index) {

@@ -1,5 +1,6 @@
 #include "core/cluster/raft/raft_store.h"
 
+#include "base/io/disk_guard.h"
 #include "base/io/files.h"
 #include "base/io/own_file.h"
 #include "base/memory.h"
@@ -164,13 +165,14 @@ static int replace(struct raft_store *store, const struct raft_record_step *last
     status = content_write(store, file, last, snapshot, log);
     status = status != 0 ? status : header_write(store, file);
     status = status != 0 ? status : file_sync(store, file);
-    if (status != 0) {
+    const bool is_written = status == 0;
+    status = status != 0 ? status : file_name(store);
+    if (!is_written || status == -ENOENT) { /* The temporary file may have been deleted. */
         store->disk->close(file);
         own_file_remove(store->disk, RAFT_STORE_TEMPORARY_NAME, OWN_FILE_MAGIC);
         place_restore(store, &before);
         return status;
     }
-    status = file_name(store);
     file_close(store);
     if (status != 0) {
         store->disk->close(file);
@@ -203,10 +205,14 @@ static int append(struct raft_store *store, const struct raft_record_step *step,
 
 /* All voters take their snapshots at the same entry. So those with full disks would otherwise leave
  * the group together. The file has what this node's own snapshot stands for, but not what another
- * one has sent. */
+ * one has sent. A deleted file also stays in use until it is replaced, because the state could not
+ * be read again after a failure. */
 static bool can_go_on(const struct raft_store *store, const struct raft_output *output,
                       int status) {
-    return file_lacks_room(-status) && store->file != NULL && output->restored == NULL;
+    const bool is_deleted =
+        status == -ENOENT || (status != 0 && disk_lacks(store->disk, RAFT_STORE_NAME));
+    return (file_lacks_room(-status) || is_deleted) && store->file != NULL &&
+           output->restored == NULL;
 }
 
 int raft_store_save(struct raft_store *store, const struct raft_output *output,
@@ -217,7 +223,8 @@ int raft_store_save(struct raft_store *store, const struct raft_output *output,
     struct raft_record_step step = {
         .term = output->term, .vote = output->vote, .commit = output->commit};
     struct raft_snapshot *snapshot = output->snapshot != NULL ? output->snapshot : store->snapshot;
-    bool is_anew = output->snapshot != NULL || is_overgrown(store);
+    bool is_anew =
+        output->snapshot != NULL || is_overgrown(store) || disk_lacks(store->disk, RAFT_STORE_NAME);
     int status = is_anew ? replace(store, &step, snapshot, log) : 0;
     if (!is_anew || can_go_on(store, output, status)) {
         if (output->snapshot != NULL) {

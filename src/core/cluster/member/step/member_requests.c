@@ -1,4 +1,5 @@
 /* The requests of member.h. Each goes to its part, and then all parts settle. */
+#include "base/io/disk_guard.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_deletions.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
@@ -7,7 +8,9 @@
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/step/member_repair.h"
 #include "core/cluster/member/step/member_step.h"
+#include "core/cluster/raft/raft_repair.h"
 
 static void advance_clock(struct member *member, uint64_t now_ms) {
     member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
@@ -76,6 +79,20 @@ void member_leave(struct member *member, uint64_t ticket, uint64_t timeout_ms, u
 void member_stay(struct member *member, uint64_t now_ms) {
     advance_clock(member, now_ms);
     member_leave_cancel(member);
+}
+
+bool member_repair_files(struct member *member, uint64_t now_ms) {
+    const bool lacks_log = member->log != NULL && disk_lacks(member->plan.disk, RAFT_STORE_NAME);
+    const bool lacks_file = disk_lacks(member->plan.disk, MEMBER_FILE_NAME);
+    advance_clock(member, now_ms);
+    if (lacks_log) {
+        raft_member_request_save(member->log);
+    }
+    if (lacks_file) {
+        (void)member_file_save(member->plan.disk, &member->file);
+    }
+    member_settle(member);
+    return lacks_log || lacks_file;
 }
 
 void member_step_down(struct member *member, uint64_t ticket, uint16_t slot, uint64_t now_ms) {

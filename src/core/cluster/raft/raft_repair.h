@@ -1,0 +1,14 @@
+/* Forces a save of the Raft state. Any save replaces a deleted raft.log (raft_store.h), but an idle
+ * group saves nothing.
+ */
+#ifndef TARN_RAFT_RAFT_REPAIR_H
+#define TARN_RAFT_RAFT_REPAIR_H
+
+#include "core/cluster/raft/raft_member.h"
+
+/* An event of raft.h: the next output needs a sync. */
+void raft_request_save(struct raft *raft);
+/* An event of raft_member.h: starts that save. */
+void raft_member_request_save(struct raft_member *member);
+
+#endif

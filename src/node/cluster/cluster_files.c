@@ -1,0 +1,103 @@
+#include "node/cluster/cluster_files.h"
+
+#include "base/io/disk_guard.h"
+#include "base/io/offload.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/cluster/member/formats/member_file.h"
+#include "core/cluster/member/step/member_repair.h"
+#include "node/config/data_folder.h"
+#include "node/config/parts.h"
+
+#include <limits.h>
+#include <stdio.h>
+
+#define CHECK_PERIOD_MS 1000
+
+struct cluster_files {
+    struct cluster_seat *seat;
+    char path[PATH_MAX];
+    struct offload *checker;
+    uint64_t due_ms;
+    bool is_checking;
+    /* The checker owns these two while it runs. */
+    int error; /* why the directory cannot be restored, or 0 */
+    bool lacks_file;
+    atomic_bool are_missing;
+    atomic_uint_least64_t losses;
+};
+
+struct cluster_files *cluster_files_new(struct cluster_seat *seat) {
+    struct cluster_files *files = memory_alloc_zeroed(sizeof(*files));
+    files->seat = seat;
+    files->checker = offload_new(THREAD_DISK_PROBE);
+    snprintf(files->path, sizeof(files->path), "%s/" CLUSTER_FOLDER,
+             seat->server->options->server.dir);
+    return files;
+}
+
+void cluster_files_free(struct cluster_files *files) {
+    offload_free(files->checker);
+    memory_free(files);
+}
+
+/* Restores the directory if it was deleted, and looks for the files. */
+static void check(void *argument) {
+    struct cluster_files *files = argument;
+    const struct disk *disk = &files->seat->disk;
+    const int error = disk_restore(disk, files->path, true);
+    if (error != 0 && error != files->error) {
+        log_warning("Cannot restore %s: %s.", files->path, disk_restore_error(error));
+    }
+    files->error = error;
+    files->lacks_file = disk_lacks(disk, MEMBER_FILE_NAME) || disk_lacks(disk, RAFT_STORE_NAME);
+}
+
+/* Acts on a finished check. The member confirms a loss, because it removes the Raft log itself when
+ * it joins a cluster. Returns true if a loss has ended. */
+static bool repair(struct cluster_files *files, struct member *member, uint64_t now_ms) {
+    const bool are_missing =
+        files->error != 0 || (files->lacks_file && member_repair_files(member, now_ms));
+    if (are_missing == atomic_exchange(&files->are_missing, are_missing)) {
+        return false;
+    }
+    if (are_missing) {
+        atomic_fetch_add(&files->losses, 1);
+        log_warning("The cluster state files in %s were deleted or moved. Do not kill this node "
+                    "until it has saved them again.",
+                    files->path);
+        return false;
+    }
+    log_warning("The cluster state files are complete again.");
+    /* The cluster thread then creates its marker files again. */
+    files->seat->has_notes_mark = false;
+    files->seat->has_removal_mark = false;
+    return true;
+}
+
+bool cluster_files_step(struct cluster_files *files, struct member *member, uint64_t now_ms) {
+    if (files->is_checking) {
+        files->is_checking = !offload_wait(files->checker, 0);
+        return !files->is_checking && repair(files, member, now_ms);
+    }
+    if (now_ms >= files->due_ms) {
+        files->due_ms = now_ms + CHECK_PERIOD_MS;
+        files->is_checking = true;
+        offload_start(files->checker, check, files);
+    }
+    return false;
+}
+
+void cluster_files_finish(struct cluster_files *files, struct member *member, uint64_t now_ms) {
+    (void)offload_wait(files->checker, UINT64_MAX);
+    check(files);
+    (void)repair(files, member, now_ms);
+}
+
+bool cluster_files_are_missing(const struct cluster_files *files) {
+    return atomic_load(&files->are_missing);
+}
+
+uint64_t cluster_files_losses(const struct cluster_files *files) {
+    return atomic_load(&files->losses);
+}
