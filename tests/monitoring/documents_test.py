@@ -41,6 +41,11 @@ HEALTHY = {
     "redis_aof_last_write_status": "1+0",
     "tarn_log_failures_total": "5+0",
     "tarn_log_is_at_max": "0+0",
+    "tarn_files_missing": "0+0",
+    "tarn_file_losses_total": "1+0",
+    "redis_start_time_seconds": "1+0x30 2 3 4+0",
+    "tarn_shard_write_quorum_lowered_from": "2+0",
+    "redis_connected_slaves": "0+0",
     "tarn_disk_size_bytes": "1000+0",
     "tarn_disk_free_bytes": "200+0",
     "tarn_disk_full_in_seconds": "90000+0",
@@ -83,6 +88,11 @@ CUT_OFF = {**HEALTHY, "redis_cluster_state": "0+0", "redis_master_link_up": "0+0
 # For each alert, the one series that differs.
 TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnDown": ("up", "0+0"),
+    "TarnTargetVanished": ("up", "1+0x30 _"),
+    "TarnRestarting": ("redis_start_time_seconds", "1+60"),
+    "TarnFilesMissing": ("tarn_files_missing", "1+0"),
+    "TarnFilesDeleted": ("tarn_file_losses_total", "1+1"),
+    "TarnQuorumLowered": ("redis_connected_slaves", "1+0"),
     "TarnCertificateExpiring": ('tarn_certificate_expires_in_seconds{use="server"}', "1000000-60"),
     "TarnClockSkew": ("tarn_clock_seconds", "40+60"),
     "TarnWorkerStuck": ('tarn_worker_silent_seconds{worker="0"}', "0+60"),
@@ -163,6 +173,10 @@ class Documents(unittest.TestCase):
         series += series_of("cold", COLD)
         cache = {name.replace("noeviction", "allkeys-lru"): values for name, values in COLD.items()}
         series += series_of("full cache", {**cache, "tarn_cold_bytes": "10000+0"})
+        for job, successor in (("moved", {'up{job="moved"}': "_x40 1+0"}),
+                               ("removed", {'up{job="removed"}': "1+0", 'redis_cluster_known_nodes{job="removed"}': "1+0"})):
+            series += series_of("old", {f'{name}{{job="{job}"}}': "1+0x30 _" for name in ("up", "tarn_workers")})
+            series += series_of("new", successor)
         for alert, (name, values) in TROUBLES.items():
             series += series_of(alert, {**(COLD if "Cold" in alert else CUT_OFF if "HomeSite" in alert else HEALTHY), name: values})
         firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",

@@ -98,8 +98,6 @@ class Documented:
             lines.append(f"cluster-alternate-secret {settings.alternate_secret}")
         if settings.alternate_password:
             lines.append(f"user default on >{settings.password} >{settings.alternate_password} ~* &* +@all")
-        if "metrics-port" not in text:
-            lines.append("metrics-port 9121")
         return Installation({"/etc/tarn/tarn.conf": "\n".join([*lines, *settings.lines, ""])},
                             ["tarn-server", "/etc/tarn/tarn.conf", "--dir", self.data_path])
 

@@ -11,6 +11,22 @@ groups:
         annotations:
           summary: "The node is not responding."
           description: "On {{ $labels.instance }}. See TarnDown in docs/operations.md."
+      - alert: TarnTargetVanished
+        expr: "last_over_time(tarn_workers[1d]) unless on (job, instance) up unless on (job) count by (job) (up) >= max_over_time((count by (job) (up))[1d:5m]) unless on (job) count by (job) (up) == max by (job) (redis_cluster_known_nodes)"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The node is no longer a Prometheus target, so it raises no other alerts."
+          description: "On {{ $labels.instance }}. See TarnTargetVanished in docs/operations.md."
+      - alert: TarnRestarting
+        expr: "tarn_cluster_recent_restarts > 3 or changes(redis_start_time_seconds[1h]) > 3"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The node has restarted more than three times within an hour."
+          description: "On {{ $labels.instance }}. See TarnRestarting in docs/operations.md."
       - alert: TarnClockSkew
         expr: "abs(tarn_clock_seconds - timestamp(tarn_clock_seconds)) > 2"
         for: 5m
@@ -139,6 +155,22 @@ groups:
         annotations:
           summary: "Writes to the append-only log are failing."
           description: "On {{ $labels.instance }}. See TarnLogFailing in docs/operations.md."
+      - alert: TarnFilesMissing
+        expr: "tarn_files_missing == 1"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Data files were deleted or moved. A restart would lose data."
+          description: "On {{ $labels.instance }}. See TarnFilesMissing in docs/operations.md."
+      - alert: TarnFilesDeleted
+        expr: "increase(tarn_file_losses_total[1h]) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Another process deleted or moved files in the data directory."
+          description: "On {{ $labels.instance }}. See TarnFilesDeleted in docs/operations.md."
       - alert: TarnWritesRefused
         expr: "tarn_log_is_at_max == 1"
         for: 1m
@@ -227,6 +259,14 @@ groups:
         annotations:
           summary: "The ACL users or critical options of {{ $labels.instance }} differ from the rest of its cluster."
           description: "On {{ $labels.instance }}. See TarnConfigDiffers in docs/operations.md."
+      - alert: TarnQuorumLowered
+        expr: "(tarn_shard_write_quorum_lowered_from > 0) <= redis_connected_slaves + 1"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The write quorum is still lowered, although the shard has enough nodes."
+          description: "On {{ $labels.instance }}. See TarnQuorumLowered in docs/operations.md."
       - alert: TarnScriptsCrossShards
         expr: "increase(tarn_cluster_script_failures_total[15m]) > 0"
         for: 0m

@@ -24,6 +24,7 @@ from .trouble import Finding, Trouble, either
 
 CLOCK_SECONDS_MAX = 0.5
 MEMORY_PART_MAX = 0.9
+RESTARTS_PER_HOUR_MAX = 3       # as in the alert TarnRestarting; rotating a secret takes three
 # Sentences of src/core/cluster/member/safety/weakness.c: _of_nodes() and _of_copies() find the same.
 FOUND_HERE = ("The data has a single copy", "The loss of one zone", "The loss of one host",
               "The disk is full", "The disk fails", "Slots are half moved", "Most of the voters are in")
@@ -92,6 +93,19 @@ def divergence_notes(cluster: Cluster) -> List[str]:
              if not node.is_standby and node.number("tarn_divergence_effects")]
     return [f"Note: a failover discarded writes of {named(nodes)}, which may include acknowledged ones. They were saved in "
             "divergence files. See: tarn-log diverged list"] if nodes else []
+
+
+def incident_notes(cluster: Cluster) -> List[str]:
+    """Names the nodes that work now, but keep restarting or had their files deleted. The cause may persist."""
+    notes = []
+    for node in cluster.nodes.values():
+        if (restarts := node.number("tarn_cluster_recent_restarts")) > RESTARTS_PER_HOUR_MAX:
+            notes.append(f"Note: {node.address} has restarted {restarts} times in the past hour. Unless this was planned, "
+                         "check its server log and its memory limit.")
+        if node.number("tarn_file_losses") and not node.number("tarn_files_missing"):
+            notes.append(f"Note: data files of {node.address} were deleted or moved while it was running. They are complete "
+                         "again, but point-in-time recovery may not cover earlier writes. Find the process that did this.")
+    return notes
 
 
 def unsharded_notes(cluster: Cluster) -> List[str]:
@@ -283,6 +297,9 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
                 retry = ", then run: " + suggest(node.address, cluster.access, "redis-cli", "BGSAVE")
                 yield Finding(Trouble.DISK_FAILS, f"{node.address} could not write its {what}",
                               "check its server log and its disk" + (retry if name.startswith("rdb") else ""))
+        if node.number("tarn_files_missing"):
+            yield Finding(Trouble.FILES_MISSING, f"data files of {node.address} were deleted or moved: a restart would lose data",
+                          "keep the node running while it saves them again; if this persists, its server log says what to do")
         if node.info.get("tarn_log_is_at_max", "0") != "0":
             yield Finding(Trouble.DISK_FULL, f"{node.address} is rejecting writes: its disk is full",
                           either("free up disk space on the node", "if the append-only log has reached log-size-max: "
@@ -304,13 +321,22 @@ def _more_capacity(cluster: Cluster, option: str) -> str:
     return either(higher, "or add a shard: " + cluster.suggest("add", "HOST:PORT", *["--with-replica", "HOST:PORT"] * replicas))
 
 
+def _can_evict(node: Node) -> bool:
+    """Whether eviction keeps the node writable. A volatile policy needs enough keys with an expiration time."""
+    policy = node.info.get("maxmemory_policy", "")
+    keys, expiring = (sum(int(line.get(name, 0)) for line in node.lines("db")) for name in ("keys", "expires"))
+    return policy.startswith("allkeys-") or policy.startswith("volatile-") and keys - expiring < keys * MEMORY_PART_MAX
+
+
 def _of_room(cluster: Cluster, node: Node) -> Iterator[Finding]:
-    """A node that is nearly full. While values can go to disk, the memory is meant to be full."""
+    """A node that is nearly full. A cache is meant to be full, and so is memory while values can go to disk."""
     status, limit = node.info.get("tarn_cold_status"), node.number("maxmemory")
     cold, share = node.number("tarn_cold_bytes"), node.number("tarn_cold_share_bytes")
     if status == "write_error":
         yield Finding(Trouble.COLD_FAILS, f"{node.address} cannot write values to its cold-dir",
                       "check its server log and its disk")
+    elif status != "disk_full" and _can_evict(node):
+        return
     elif status in ("share_full", "disk_full") or status == "ok" and cold > share * MEMORY_PART_MAX:
         yield Finding(Trouble.COLD_LOW, f"{node.address} has little room left for values on disk: "
                       f"{size_text(max(share - cold, 0))} of tiered storage is free",

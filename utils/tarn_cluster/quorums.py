@@ -1,4 +1,4 @@
-"""Warnings about plans that leave a shard with fewer nodes than its write-quorum. Pure functions."""
+"""Warnings about a write-quorum that a shard cannot satisfy, or that is still lowered. Pure functions."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from . import site_layout
 from .cluster import Cluster, living_shards, local_nodes
 from .node import Node, count_text
 from .plan import Move
+
+INTENDED_OPTION = "write-quorum-intended"
 
 
 def move_warnings(cluster: Cluster, moves: Sequence[Move]) -> List[str]:
@@ -28,6 +30,23 @@ def removal_warnings(cluster: Cluster, leaving: Node) -> List[str]:
 def option_warnings(cluster: Cluster, value: str) -> List[str]:
     """Names each shard that is too small for this value of write-quorum."""
     return [line for shard in living_shards(cluster) if value.isdecimal() for line in _warnings(shard, int(value))]
+
+
+def intention_words(nodes: Sequence[Node], quorum: int) -> List[str]:
+    """Returns the words of `config set` that record a write-quorum before it is overwritten, if all nodes can do that."""
+    values = [(node.options or {}).get(INTENDED_OPTION, "") for node in nodes]
+    return [INTENDED_OPTION, str(max([quorum, *map(int, values)]))] if all(values) else []
+
+
+def intended_quorum_notes(cluster: Cluster) -> List[str]:
+    """Describes a write-quorum that `recover` has overwritten, once all shards have enough nodes again."""
+    shards = living_shards(cluster)
+    intended = max((int((node.options or {}).get(INTENDED_OPTION, 0)) for node in cluster.nodes.values()), default=0)
+    quorum = min((_quorum_of(shard[0]) for shard in shards), default=0)
+    if not quorum < intended <= min(map(len, shards), default=0):
+        return []
+    return [f"Note: write-quorum was lowered from {intended} to {quorum}, and every shard has enough nodes again. Set "
+            f"{INTENDED_OPTION} to 0 to keep it, or run: {cluster.suggest('config', 'set', 'write-quorum', intended)}"]
 
 
 def _quorum_of(primary: Node) -> int:

@@ -20,6 +20,7 @@ from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedE
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
 from .node import Node, named, online_ids, parse_info, read_nodes, slot_ranges
 from .plan import SLOTS
+from .quorums import intention_words
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
 from .recovery_sites import home_survivors
 from .settings import OPTION, USER
@@ -273,6 +274,8 @@ class RecoveryRun(Run):
         for option, (old, _) in plan.options.items():
             # A new override must be removed later, or it would keep hiding the configuration files.
             is_new_override = settings.overrides.writers and option not in settings.overrides.names(OPTION)
+            if option == "write-quorum" and not is_new_override:
+                settings.args.words += intention_words(settings.nodes, old)
             undo = ("reset", option) if is_new_override else ("set", option, str(old))
             self._reminders += (f"After adding nodes, raise {option} again: {settings.cluster.suggest('config', *undo)}",)
             self.say(self._reminders[-1])

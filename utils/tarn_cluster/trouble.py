@@ -42,6 +42,7 @@ class Trouble(str, enum.Enum):
     CLOCKS_DIFFER = "clocks_differ"
     # Disk and memory
     SYNC_UNSAVED = "sync_unsaved"
+    FILES_MISSING = "files_missing"
     DISK_FAILS = "disk_fails"
     DISK_HANGS = "disk_hangs"
     DISK_FULL = "disk_full"

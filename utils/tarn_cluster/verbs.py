@@ -17,7 +17,7 @@ from .command_line import NOT_FINISHED, agreed
 from .database_set import databases_text
 from .effort import amount_of, measure_echo, plan_text
 from .findings import (divergence_notes, findings, growth_notes, quorum_notes, swap_notes, sync_notes, unsharded_notes,
-                       of_settings)
+                       incident_notes, of_settings)
 from .findings_membership import LONE_NODE_WARNING, outsider_finding
 from .findings_sites import require_leader
 from .findings_users import user_notes
@@ -29,6 +29,7 @@ from .members import (choose_sharded, create, forget, is_begun, new_nodes, repli
                       wait_for_copies, wait_for_standby)
 from .move import Mover
 from .node import Node, count_text, named, slot_ranges
+from .quorums import intended_quorum_notes
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .settings_overrides import lowered_quorum_notes
@@ -110,6 +111,7 @@ class Run:
         cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
         script_notes = unsafe_scripts.check_notes(cluster)
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
+                     *incident_notes(cluster), *intended_quorum_notes(cluster),
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
                      *divergence_notes(cluster), *user_notes(cluster), *script_notes):
             self.say(note)

@@ -375,6 +375,17 @@ static const struct option rows[] = {
             "writes do not wait for replicas. CLIENT QUORUM overrides it for one connection.",
     },
     {
+        .name = "write-quorum-intended",
+        .type = OPTION_INTEGER,
+        .offset = OPTION_NO_FIELD,
+        .min = 0,
+        .max = QUORUM_MEMBERS_MAX + 1,
+        .default_text = "0",
+        .help = "Records a write-quorum that tarn-cluster recover has overwritten. While "
+                "write-quorum is lower, tarn-cluster check and an alert remind you to restore it. "
+                "Writes are not affected. 0 disables the reminder.",
+    },
+    {
         .name = "write-quorum-timeout",
         .type = OPTION_INTEGER,
         .offset = offsetof(struct worker_options, write_quorum_timeout),

@@ -78,7 +78,9 @@ static const struct option rows[] = {
     STRING(
         "tls-expected-peer-name", expected_peer_name, 0,
         "Space-separated host names or IP addresses, one of which must appear in the certificate "
-        "of any other server. If empty, any certificate signed by a trusted CA is accepted."),
+        "of a server that this node connects to, and of a node that connects to its cluster bus. "
+        "Connections to its client ports are not checked. If empty, any certificate signed by a "
+        "trusted CA is accepted."),
     STRING("tls-protocols", protocols, 0,
            "Space-separated list of allowed TLS versions: TLSv1, TLSv1.1, TLSv1.2, TLSv1.3. If "
            "empty, TLSv1.2 and TLSv1.3 are allowed."),

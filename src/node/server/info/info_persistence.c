@@ -1,8 +1,10 @@
 #include "base/io/clock.h"
 #include "base/units.h"
 #include "core/undo/log_offsets.h"
+#include "node/cluster/cluster_files.h"
 #include "node/server/info/info.h"
 #include "node/server/persistence.h"
+#include "node/snapshot/saving_files.h"
 #include "node/worker/worker.h"
 
 static const char *status_text(bool has_failed) {
@@ -71,6 +73,17 @@ static void append_undo(struct buffer *info, const struct server *server,
                       i, (long long)log->id, (long long)log->earliest_ms,
                       history_format(history, &log->history), (unsigned long long)log->end);
     }
+}
+
+/* Reports files that were deleted while the server was running. */
+static void append_losses(struct buffer *info, const struct server *server) {
+    struct saving_losses losses = saving_files_losses(atomic_load(&server->saving));
+    if (server->seat != NULL) {
+        losses.is_missing |= cluster_files_are_missing(server->seat->files);
+        losses.count += cluster_files_losses(server->seat->files);
+    }
+    info_bool(info, "tarn_files_missing", losses.is_missing);
+    info_unsigned(info, "tarn_file_losses", losses.count);
 }
 
 static void append_loading(struct buffer *info, const struct server *server) {
@@ -151,6 +164,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_unsigned(info, "tarn_disk_reserve_bytes", status.disk_reserve_bytes);
     info_unsigned(info, "tarn_disk_max_bytes",
                   status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
+    append_losses(info, server);
     append_undo(info, server, &status.undo);
     append_undo_offset(info, status.has_log ? node_state(&server->node)->log : NULL);
     info_unsigned(info, "tarn_cut_early_buckets", status.early_buckets);

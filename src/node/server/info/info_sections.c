@@ -4,9 +4,11 @@
 
 #include "base/build_commit.h"
 #include "base/io/clock.h"
+#include "base/numbers.h"
 #include "base/units.h"
 #include "core/commands/redis_version.h"
 #include "node/cluster/cluster.h"
+#include "node/config/config_overrides.h"
 #include "node/config/process.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/moves/move_progress.h"
@@ -388,6 +390,34 @@ static void info_sites(struct buffer *info, const struct member_site_status *sit
     }
 }
 
+/* Stores the value of an integer option for config_get(). */
+static void take_integer(void *number, struct span name, struct span value) {
+    (void)name;
+    (void)number_parse(value, number);
+}
+
+/* Returns the value that the configuration file or the command line gives an integer option. */
+static int64_t own_integer(const struct config *config, const char *name) {
+    int64_t number = 0;
+    (void)number_parse(config_own_value(config, config_row(config, span_of_string(name))), &number);
+    return number;
+}
+
+/* Returns how many nodes a write needed before write-quorum or min-replicas-to-write was lowered,
+ * or 0 if neither is lowered. */
+static int64_t quorum_lowered_from(const struct server *server) {
+    const struct worker_options *options = &server->options->worker;
+    const struct span name = span_of_string("write-quorum-intended");
+    int64_t intended = 0;
+    config_get(server->config, &name, 1, take_integer, &intended);
+    const int64_t quorum = intended != 0 ? intended : own_integer(server->config, "write-quorum");
+    if (quorum > options->write_quorum) {
+        return quorum;
+    }
+    const int64_t replicas = own_integer(server->config, "min-replicas-to-write");
+    return replicas > options->min_replicas_to_write ? replicas + 1 : 0;
+}
+
 void info_cluster(struct buffer *info, struct server *server) {
     struct cluster_figures cluster;
     info_bool(info, "cluster_enabled", server->seat != NULL);
@@ -401,6 +431,9 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_bool(info, "tarn_cluster_is_rolled_back", cluster.is_rolled_back);
     info_unsigned(info, "tarn_cluster_voters", cluster.voters);
     info_unsigned(info, "tarn_cluster_quorum", cluster.quorum);
+    info_signed(info, "tarn_cluster_quorum_lowered_from", quorum_lowered_from(server));
+    info_unsigned(info, "tarn_cluster_recent_restarts",
+                  restarts_count_recent(&server->seat->restarts, clock_wall_ms()));
     info_unsigned(info, "tarn_cluster_topology_index", cluster.map_index);
     info_unsigned(info, "tarn_cluster_links", cluster.links);
     info_unsigned(info, "tarn_cluster_messages_unknown", cluster.unknown_messages);

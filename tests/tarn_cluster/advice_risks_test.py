@@ -1,0 +1,118 @@
+"""Lasting risks are visible: deleted files, frequent restarts and a lowered quorum."""
+
+import os
+import shutil
+from pathlib import Path
+
+import advice
+from advice import Machine, covers, eventually
+from tarn_cluster.trouble import Trouble
+
+LARGE = b"x" * 20000
+SEGMENTS = "log/*[0-9]*"
+
+
+def delete(*paths: Path) -> None:
+    """Deletes files and directories. The server may already be creating them again."""
+    assert paths
+    for path in paths:
+        if path.is_dir():
+            shutil.rmtree(path, ignore_errors=True)
+        else:
+            path.unlink()
+
+
+def wait_for_repair(node: Machine, losses: int = 1) -> None:
+    """Waits until the node has noticed so many losses, and has all its files again."""
+    eventually(lambda: int(node.info("tarn_file_losses")) >= losses and node.info("tarn_files_missing") == "0")
+
+
+class Risks(advice.Scenarios):
+    """Each test is named after what it proves."""
+
+    def single(self, *config: str) -> Machine:
+        """Starts a server with 80 keys, in a snapshot and several later WAL segments."""
+        node = self.start("cluster-enabled no", "log-segment-size 256kb", *config)
+        for i in range(80):
+            node.ask("SET", i, LARGE)
+            if i == 10:
+                node.ask("SAVE")
+        return node
+
+    def test_a_server_survives_a_crash_after_any_deletion(self) -> None:
+        cases = [("dump.snapshot", slice(None)), (SEGMENTS, slice(2, 3)), (SEGMENTS, slice(-1, None)), ("log", slice(None)),
+                 ("*", slice(None)), ("", slice(None))]
+        for config in (("appendfsync always",), ("log-direct yes", "cold-size-max 100mb")):
+            nodes = [self.single(*config) for _ in cases]
+            for node, (pattern, part) in zip(nodes, cases):
+                home = Path(node.directory)
+                delete(*(sorted(home.glob(pattern))[part] if pattern else [home]))
+                node.ask("SET", "during", 1)
+            for node, case in zip(nodes, cases):
+                with self.subTest(config=config, case=case):
+                    wait_for_repair(node)
+                    node.ask("SET", "after", 1)
+                    node.start()
+                    self.assertEqual(node.ask("DBSIZE"), 82)
+                    node.kill()
+
+    def test_a_shutdown_right_after_a_deletion_saves_everything(self) -> None:
+        node = self.create(1)[0]
+        name = node.row().id
+        delete(*Path(node.directory).iterdir())
+        assert node.process
+        node.process.terminate()
+        self.assertEqual(node.process.wait(), 0)
+        node.start()
+        self.assertEqual((node.row().id, node.ask("DBSIZE")), (name, len(self.data)))
+
+    def test_a_cluster_survives_the_deletion_of_all_its_files(self) -> None:
+        nodes = self.create(3, "write-quorum 2")
+        names = [node.row().id for node in nodes]
+        delete(*(path for node in nodes for path in Path(node.directory).iterdir()))
+        self.write("during")
+        for node in nodes:
+            wait_for_repair(node, losses=2)
+        self.verify()
+        self.assertIn("were deleted or moved", self.check(nodes[0])[0])
+        self.lose(*nodes)
+        for node in nodes:
+            node.start(waits=False)
+        self.verify()
+        self.assertEqual([node.row().id for node in nodes], names)
+
+    @covers(Trouble.FILES_MISSING, nodes=1)
+    def a_directory_is_moved(self) -> None:
+        node = self.create(3)[0]
+        os.rename(node.directory, node.directory + ".moved")
+        eventually(lambda: "Move it back" in node.log())
+        self.follow("server log", lambda: os.rename(node.directory + ".moved", node.directory))
+
+    def test_frequent_restarts_get_a_note(self) -> None:
+        node = self.create(1)[0]
+        for _ in range(4):
+            self.assertNotIn("has restarted", self.check(node)[0])
+            node.start()
+        self.assertIn("has restarted 4 times", self.check(node)[0])
+
+    @covers(Trouble.NO_MAJORITY, nodes=1)
+    def recover_overwrites_the_quorum(self) -> None:
+        left, *lost = self.create(3, "write-quorum 2")
+        self.lose(*lost)
+        self.follow("permanently lost")
+        left.start()
+        self.assertEqual(left.info("tarn_cluster_quorum_lowered_from"), "2")
+        self.assertNotIn("was lowered", self.check(left)[0])
+        self.config = ()
+        self.regrow()
+        self.verify()
+        note, = (line for line in self.check(left)[0].splitlines() if "write-quorum was lowered from 2 to 1" in line)
+        self.run_line(note, {})
+        self.assertEqual(left.info("tarn_cluster_quorum_lowered_from"), "0")
+
+    def test_a_full_cache_is_healthy_if_it_can_evict(self) -> None:
+        node = self.single("appendonly no")
+        node.ask("CONFIG", "SET", "maxmemory", node.info("used_memory"))
+        for policy, status in (("noeviction", 1), ("volatile-lru", 1), ("allkeys-lru", 0)):
+            node.ask("CONFIG", "SET", "maxmemory-policy", policy)
+            self.tool("check", "--node", node, status=status)
