@@ -1,6 +1,7 @@
 """Wrong clocks, on the servers and on the machine of the tool, destroy no data."""
 
 import ctypes
+import glob
 import mmap
 import os
 import re
@@ -131,7 +132,24 @@ class Clocks(Tools):
         self.assertRegex(subprocess.check_output([f"{programs}/tarn-snapshot", "import", file, f"{file}.snapshot"], text=True),
                          r"\b1 keys")
         self.assertIn("synchronize the clocks", self.tool("restore", os.path.join(self.folder, "1"), "--server", TARN_SERVER,
-                                                          "--yes", status=REFUSED))
+                                                          "--yes", status=1))
+        node.ask("EXPIRE", "session", 2 * HOUR)
+        self.tool("backup", folder := os.path.join(self.folder, "lasting"))
+        self.flush()
+        self.tool("restore", folder, "--server", TARN_SERVER, "--yes")
+        self.assertEqual(node.data(), {b"session": b"1"})
+
+    def test_a_rollback_to_before_a_corrupt_record(self) -> None:
+        node = self.start("--appendfsync", "always")
+        node.ask("SET", "first", 1)
+        moment = self.moment()
+        for value in ("intact", "corrupt", os.urandom(1 << 20)):
+            node.ask("SET", "later", value)
+        with open(min(glob.glob(f"{node.server.directory}/log/0*.log")), "r+b") as segment:
+            segment.seek(segment.read(4096).index(b"corrupt"))
+            segment.write(b"?")
+        self.tool("undo", "--to", moment, "--yes")
+        self.assertEqual(node.data(), {b"first": b"1"})
 
     def test_a_replica_that_is_ahead_keeps_what_it_syncs_and_loads(self) -> None:
         primary, replica = self.start(), self.start()

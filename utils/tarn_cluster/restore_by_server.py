@@ -26,6 +26,7 @@ LANES = 4                       # batches that are sent at once
 LISTED_KEYS = 1000              # in one batch
 MIGRATED_KEYS = 100             # in one command
 AHEAD_SECONDS_MAX = 1           # of this machine's clock
+EXPIRED_COUNTERS = ("expired_keys", "expired_subkeys", "expired_fields")     # in INFO; the last one is Valkey's
 MIGRATE_TIMEOUT_MS = 60000
 # One step of SCAN. Returns the cursor and the keys to probe. Small strings all have one format, so most are skipped.
 PROBED_KEYS_SCRIPT = """
@@ -46,11 +47,7 @@ class ServerRestore(Restore):
     _carries_expiries = False       # ... and whether its keys with an expiry must do without MIGRATE
 
     def check(self, probes_target: bool) -> None:
-        """Loads each file once. The local server may accept values that the target rejects, so these are probed.
-        It also expires keys by this machine's clock, which therefore must not be fast."""
-        if (ahead_seconds := -target_lead_seconds(self._cluster)) > AHEAD_SECONDS_MAX:
-            raise NodeError(f"this machine's clock is {ahead_seconds:.1f} s ahead of the target's, so the local server would "
-                            "drop keys that have not expired: synchronize the clocks")
+        """Loads each file once. The local server may accept values that the target rejects, so these are probed."""
         for shard in self._shards:
             with self._load(shard) as server:
                 while not server.is_ready():
@@ -91,6 +88,20 @@ class ServerRestore(Restore):
                 for database in sorted(sizes):
                     self._database = database
                     self._restore_database(server, shard, sizes[database])
+                self._report_early_expiration(server, shard)
+
+    def _report_early_expiration(self, server: LocalServer, shard: Shard) -> None:
+        """Adds a problem if the local server has expired data by a clock that is ahead of the target's. Redis before
+        version 7 does not count the keys that expire during loading."""
+        ahead_seconds = -target_lead_seconds(self._cluster)
+        if ahead_seconds <= AHEAD_SECONDS_MAX:
+            return
+        with closing(server.link()) as link:
+            info = parse_info(link.text("INFO"))
+        if info.get("rdb_last_load_keys_expired") != "0" or any(info.get(name, "0") != "0" for name in EXPIRED_COUNTERS):
+            self.problems.append(f"Warning: this machine's clock is {ahead_seconds:.1f} s ahead of the target's, so data in "
+                                 f"{shard.path} may have expired early: synchronize the clocks, and restore again with "
+                                 "--replace.")
 
     def _restore_database(self, server: LocalServer, shard: Shard, size: int) -> None:
         """Sends the loaded file's keys of the database under way, or notes why the cluster cannot take them."""

@@ -20,7 +20,8 @@ def present(jobs: UndoJobs, nodes: Sequence[Node]) -> Point:
     """A point with every write that these primaries have acknowledged, and with none that is sent after the return.
 
     The ends of the WALs cannot be read at the same instant. So each shard advances from its end to a common instant,
-    expressed on its own clock. A clock that jumps meanwhile affects only the writes during this call."""
+    expressed on its own clock. A clock that jumps meanwhile affects only the writes during this call.
+    A single shard reads no WAL for this, so it can still be rolled back to before a corrupt record."""
     ends = jobs.all(lambda node: read_info(node.address, jobs.access).get(OFFSET), nodes)
     clocks = read_clocks(jobs, nodes)
     slowest = min(clocks, key=lambda clock: clock.ahead_ms_max)
@@ -34,7 +35,7 @@ def present(jobs: UndoJobs, nodes: Sequence[Node]) -> Point:
 
     def advance(index: int) -> str:
         node, start = nodes[index], Point(max(times) + leads[index], ends[index] or "")
-        if not start.offsets or not has_past(node):
+        if len(nodes) == 1 or not start.offsets or not has_past(node):
             return start.offsets
         return jobs.finish(node.address, "FIND", "AT", start.word, "ADVANCE").offset
     return Point(max(times), ",".join(filter(None, jobs.all(advance, range(len(nodes))))))
