@@ -521,11 +521,11 @@ static bool parse(int argc, char **argv, struct arguments *arguments) {
 static bool read_time(struct arguments *arguments) {
     struct moment_wish *wish = &arguments->wish;
     struct span text = span_of_string(arguments->time != NULL ? arguments->time : "now");
-    wish->now_ms = clock_wall_ms();
+    wish->read_clock_ms = clock_wall_ms;
     wish->position = span_is(text, "now") ? MOMENT_LATEST : MOMENT_BY_TIME;
     struct span time = text;
     const char *problem = time_wish_read(log_offsets_split(&time, &wish->offsets) ? time : text,
-                                         wish->now_ms, &wish->time_ms);
+                                         clock_wall_ms(), &wish->time_ms);
     if (problem != NULL) {
         struct buffer report = BUFFER_EMPTY;
         option_quote(text, &report);

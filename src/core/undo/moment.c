@@ -131,7 +131,9 @@ static bool read_candidates(const struct search *search, uint64_t from,
     }
     if (!may_be_in_damage) {
         search->report->length = reported;
-        time_candidates_end(candidates, end, search->wish->now_ms);
+        time_candidates_end(candidates, end,
+                            search->wish->read_clock_ms == NULL ? 0
+                                                                : search->wish->read_clock_ms());
     }
     return !may_be_in_damage;
 }
@@ -141,6 +143,15 @@ static enum moment_status place_by_time(const struct search *search, uint64_t fr
     struct time_candidates candidates = {.time_ms = search->wish->time_ms};
     if (!read_candidates(search, from, &candidates)) {
         return MOMENT_FAILED;
+    }
+    if (candidates.count == 1 && candidates.lead_ms != 0) {
+        struct time_candidates corrected = {.time_ms = candidates.time_ms + candidates.lead_ms};
+        if (!read_candidates(search, candidates.list[0].position, &corrected)) {
+            return MOMENT_FAILED;
+        }
+        if (corrected.list[0].position != candidates.list[0].position) {
+            candidates.list[candidates.count++] = corrected.list[0];
+        }
     }
     if (candidates.count > 1) {
         report_ambiguity(search, &candidates);

@@ -26,8 +26,9 @@ struct moment_wish {
     bool wants_slots; /* the node is in a cluster */
     /* With MOMENT_BY_TIME. An offset of this log takes precedence over the time. */
     struct span offsets;
-    bool advances;  /* from that offset, up to the first frame that is later than the time */
-    int64_t now_ms; /* on the clock that writes the log, or 0 if unknown */
+    bool advances; /* from that offset, up to the first frame that is later than the time */
+    /* The clock that writes the log, or NULL. It is read after the log, which may be growing. */
+    int64_t (*read_clock_ms)(void);
 };
 
 struct moment {

@@ -21,11 +21,23 @@ static bool went_back(int64_t first_ms, int64_t second_ms) {
     return first_ms > TIME_STEP_IGNORED_MS && second_ms < first_ms - TIME_STEP_IGNORED_MS;
 }
 
+/* Takes two consecutive readings that are both after the time. */
+static void track_lead(struct time_candidates *candidates, int64_t first_ms, int64_t second_ms) {
+    const int64_t step_ms = first_ms - second_ms;
+    if (-step_ms > candidates->gap_ms_max) {
+        candidates->gap_ms_max = -step_ms;
+    } else if (step_ms > candidates->gap_ms_max && step_ms > TIME_LEAD_IGNORED_MS &&
+               step_ms > candidates->lead_ms) {
+        candidates->lead_ms = step_ms;
+    }
+}
+
 void time_candidates_add(struct time_candidates *candidates, uint64_t position, int64_t batch_ms) {
     const struct time_candidate here = {position, candidates->previous_ms, batch_ms};
     const bool has_passed = candidates->passed_ms != 0;
     candidates->previous_ms = batch_ms;
     if (has_passed && !went_back(candidates->passed_ms, batch_ms)) {
+        track_lead(candidates, here.previous_ms, batch_ms);
         return;
     }
     if (batch_ms > candidates->time_ms) {
@@ -41,5 +53,7 @@ void time_candidates_add(struct time_candidates *candidates, uint64_t position, 
 void time_candidates_end(struct time_candidates *candidates, uint64_t position, int64_t now_ms) {
     if (candidates->passed_ms == 0 || (now_ms != 0 && went_back(candidates->passed_ms, now_ms))) {
         pass(candidates, (struct time_candidate){position, candidates->previous_ms, 0});
+    } else if (now_ms != 0) {
+        track_lead(candidates, candidates->previous_ms, now_ms);
     }
 }

@@ -10,6 +10,12 @@
  *   10 | 1 2 | 20            1 and 2 may have been written after 15
  *   10 1 12 | 20 99 30       both steps are too far from 15 to matter
  *
+ * A distant step also matters if no gap since the time is long enough to hide the jump that the
+ * step corrects. The clock was then already ahead, and the caller must search for time_ms +
+ * lead_ms:
+ *
+ *   14 | 16 18 | 20 22 24 20   the clock was 4 ahead, so 16 and 18 were written before 15
+ *
  * Lifecycle: initialize time_ms; time_candidates_add() for each batch; time_candidates_end(). Pure.
  */
 #ifndef TARN_PAST_TIME_CANDIDATES_H
@@ -23,6 +29,8 @@
 #define TIME_CANDIDATES_MAX 8
 /* Smaller steps are ignored. They are normal after a failover, and in WALs of earlier versions. */
 #define TIME_STEP_IGNORED_MS 100
+/* The same for distant steps. tarn-cluster tolerates as much skew between the current clocks. */
+#define TIME_LEAD_IGNORED_MS 1000
 
 struct time_candidate {
     uint64_t position;
@@ -34,10 +42,11 @@ struct time_candidates {
     int64_t time_ms;
     struct time_candidate list[TIME_CANDIDATES_MAX];
     size_t count;
+    int64_t lead_ms; /* how far the clock was ahead at time_ms, according to distant steps */
 
     int64_t previous_ms;
-    int64_t
-        passed_ms; /* the timestamp with which the clock has passed time_ms; 0 while before it */
+    int64_t passed_ms;  /* the timestamp that has passed time_ms, or 0 while before it */
+    int64_t gap_ms_max; /* between two batches since then */
     /* A step back before time_ms that the clock has not made up for, if its previous_ms is not
      * 0. */
     struct time_candidate step;

@@ -53,7 +53,8 @@ static void read_node(struct undo_job *job) {
     job->options = job->server->options->store; /* Plain numbers. */
     job->compresses = job->server->options->server.rdbcompression;
     job->log_end = state->log == NULL ? 0 : oplog_end_position(state->log);
-    job->has_own_times = job->request.former_id == 0 && !node_is_led(node);
+    job->request.wish.read_clock_ms =
+        job->request.former_id == 0 && !node_is_led(node) ? clock_wall_ms : NULL;
     job->demotions = state->demotions;
     job->request.wish.wants_slots = node->cluster != NULL;
     if (job->request.former_id == 0) {

@@ -47,7 +47,6 @@ struct undo_job {
     uint64_t log_end;
     uint64_t demotions;
     bool compresses;
-    bool has_own_times; /* this node's clock stamps the log that the job reads */
 
     /* For each name of KEYS, '1' once a key of that name was found, else '0'. A lane writes the
      * bytes of its own slots. Others read them when the job is done. */

@@ -72,8 +72,7 @@ static void spare_disk(struct run *run) {
 /* ---- the moment ---- */
 
 /* The files must have all that the log had when the job began. Otherwise the slots that the shard
- * had at that time would not be those at the end of the files. The clock is read
- * afterwards, so that no frame is later unless the clock was set back. */
+ * had at that time would not be those at the end of the files. */
 static bool open_past(struct run *run, struct saving_past *past) {
     const struct timespec pause = {.tv_nsec = LOG_TRY_NS};
     for (int tries = 0; tries < LOG_TRIES && undo_job_goes_on(run->job); tries++) {
@@ -81,7 +80,6 @@ static bool open_past(struct run *run, struct saving_past *past) {
             return fail(run);
         }
         if (run->job->request.kind == UNDO_HISTORY || past->files.log_end >= run->job->log_end) {
-            run->job->request.wish.now_ms = run->job->has_own_times ? clock_wall_ms() : 0;
             return true;
         }
         saving_past_close(run->saving, past);

@@ -151,6 +151,10 @@ START_TEST(a_clock_that_steps_back_does_not_hide_a_later_frame) {
 }
 END_TEST
 
+static int64_t second_40(void) {
+    return SECOND(40);
+}
+
 START_TEST(an_ambiguous_time_lists_offsets_that_select_each_candidate) {
     /* The candidates for second 15 follow the writes with these indexes. It is second 40 now. */
     static const struct {
@@ -160,7 +164,8 @@ START_TEST(an_ambiguous_time_lists_offsets_that_select_each_candidate) {
     } cases[] = {
         {{10, 99, 11, 12, 20, 21}, 0, 3}, {{10, 97, 98, 99, 20, 21}, 0, 3},
         {{9, 10, 1, 2, 20, 21}, 1, 3},    {{9, 10, 96, 97, 98, 99}, 1, 5},
-        {{10, 1, 12, 20, 99, 30}, 2, 2},
+        {{10, 1, 12, 20, 99, 30}, 2, 2},  {{14, 16, 18, 20, 22, 18}, 0, 2},
+        {{14, 40, 41, 42, 43, 44}, 0, 0}, {{14, 16, 17, 22, 23, 19}, 0, 0},
     };
     for (size_t i = 0; i < UNIT_COUNT(cases) * 6; i++) {
         struct written_node *node = written_node_new(1, SEGMENT_BYTES);
@@ -180,7 +185,7 @@ START_TEST(an_ambiguous_time_lists_offsets_that_select_each_candidate) {
             char offset[LOG_OFFSET_TEXT_BYTES];
             snprintf(offset, sizeof(offset), "%.8s:%llu", latest.offset,
                      (unsigned long long)positions[j]);
-            wish.now_ms = SECOND(40);
+            wish.read_clock_ms = second_40;
             if (positions[0] != positions[1]) {
                 expect_none(node, wish, MOMENT_FAILED, offset);
                 wish.offsets = span_of_string(offset);
