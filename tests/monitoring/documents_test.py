@@ -124,6 +124,8 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnScriptsCrossShards": ("tarn_cluster_script_failures_total", "5+1"),
     "TarnHomeSiteUnreachable": ('tarn_cluster_weaknesses{kind="home_unreachable"}', "1+0"),
     "TarnSiteNotPromotable": ("tarn_site_promotable", "0+0"),
+    "TarnRescueSnapshot": ("tarn_rescue_snapshots", "1+0"),
+    "TarnRescueFailing": ("tarn_rescue_failing", "1+0"),
     "TarnSiteLagging": ("tarn_site_lag_seconds", "0+1"),
     "TarnForwardingFails": ("tarn_forward_timeouts_total", "5+1"),
     "TarnTransactionStuck": ("tarn_prepared_transaction_age_seconds", "0+60"),

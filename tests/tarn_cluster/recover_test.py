@@ -170,7 +170,7 @@ class Runs(advice.Scenarios):
 
         def interrupt(link: Link, commands: Sequence[Sequence[Word]]) -> List[Any]:
             answers = ask_each(link, commands)
-            if answers == [b"OK"] and commands[0][0] in ("CLUSTER", "CONFIG", b"CONFIG"):
+            if answers == [b"OK"] and commands[0][0] in ("CLUSTER", "CONFIG", b"CONFIG") and commands[0][1] != "SAVECONFIG":
                 changes.append(commands[0][1])
                 if commands[0][1] not in (b"SET", b"REWRITE") or changes.count(commands[0][1]) == 1:
                     raise KeyboardInterrupt

@@ -307,6 +307,22 @@ groups:
         annotations:
           summary: "The standby copy of this shard is {{ $value | humanizeDuration }} behind."
           description: "On {{ $labels.instance }}. See TarnSiteLagging in docs/operations.md."
+      - alert: TarnRescueSnapshot
+        expr: "tarn_rescue_snapshots > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A standby node saved data that the home site may have lost. Run tarn-cluster check."
+          description: "On {{ $labels.instance }}. See TarnRescueSnapshot in docs/operations.md."
+      - alert: TarnRescueFailing
+        expr: "tarn_rescue_failing == 1"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A standby node cannot save data that the home site may have lost. Free disk space."
+          description: "On {{ $labels.instance }}. See TarnRescueFailing in docs/operations.md."
       - alert: TarnForwardingFails
         expr: "increase(tarn_forward_timeouts_total[5m]) > 0"
         for: 0m

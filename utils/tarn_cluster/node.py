@@ -74,6 +74,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
     rejects_login: bool = False
     owned_keys: Dict[int, int] = field(default_factory=dict)    # by database, if INFO also counts a migration's copies
+    disk_error: str = ""            # of the test write in writability.check_disks()
     site: str = DEFAULT_SITE
     # These three are known only in a cluster with two sites.
     is_standby: bool = False

@@ -29,6 +29,7 @@ from .settings_overrides import Overrides
 from .settings_verbs import SettingsRun
 from .survivors import Survivors, View, is_serving, survey
 from .verbs import Run
+from .writability import check_disks, disk_problem, memory_shortage, write_problem
 
 # An election, or the detection of a failure, may still be under way. A refusal is final only after this time.
 SETTLE_SECONDS = 5
@@ -72,14 +73,18 @@ class RecoveryRun(Run):
         except NodeError as error:
             raise NodeError("\n".join([f"{str(error).rstrip('.')}. Recovery is not finished: run the command again",
                                        *self._reminders])) from None
+        self._verify_writes(plan.seed or found.newest.node)
         self.say("The cluster is recovered.")
         self.say("To check its redundancy: " + found.cluster.suggest("check"))
         return 0
 
     def _survey(self) -> Survivors:
+        """Finds the surviving nodes of the home site, and tests their disks."""
         found = survey(self.args.node, self.args.address, self.access)
         found.merged.update(self._merged)
-        return home_survivors(found)
+        found = home_survivors(found)
+        check_disks(found.cluster, [*found.cluster.nodes.values(), *found.empty])
+        return found
 
     def _plan(self, found: Survivors) -> Tuple[Survivors, RecoveryPlan]:
         """Plans the recovery. While the voters may still elect an in-sync replica, surveys the cluster again."""
@@ -100,6 +105,8 @@ class RecoveryRun(Run):
         differences = list(self._compare_newcomers(found, plan))
         self.say(f"Surviving nodes: {named(sorted(view.node.address for view in found.views))}")
         for title, lines in (("Lost nodes", [node.problem for node in plan.lost]),
+                             ("Nodes that need repair", [text for node in found.cluster.nodes.values()
+                                                         for text in (disk_problem(node), memory_shortage(node)) if text]),
                              ("New nodes", differences),
                              ("Plan", [f"{i}. {line}" for i, line in enumerate(step_lines(plan), 1)]),
                              ("What will be lost", losses or ["No data."])):
@@ -151,6 +158,7 @@ class RecoveryRun(Run):
     def _apply(self, found: Survivors, plan: RecoveryPlan) -> None:
         """Carries out the plan. Each reminder is printed before its change, because a second run cannot derive it."""
         guide = plan.seed or found.newest.node      # stays a member, and receives the cluster-wide commands
+        unwritable = frozenset(node.id for node in found.cluster.nodes.values() if disk_problem(node))
         if slots := plan.damaged_slots:
             # Restoring the other slots would bring back keys that were deleted after the backup.
             words = ["restore", "DIR", *(["--slots", slot_ranges(slots)] if len(slots) < SLOTS else [])]
@@ -158,7 +166,7 @@ class RecoveryRun(Run):
         if plan.seed:
             self._ask(guide, "CLUSTER", "OVERRIDE")
         for node in found.cluster.nodes.values():
-            if not node.problem:
+            if not node.problem and node.id not in unwritable:
                 self._wait_for_leader(node)
         self._promote_copies(plan)
         if found.skipped and plan.seed:
@@ -172,7 +180,8 @@ class RecoveryRun(Run):
         if plan.options:
             self._lower_options(guide, plan)
         self._copy_functions(plan)
-        self._wait_for_replicas(guide, [node for shard in plan.shards for node in shard.members if not node.is_standby])
+        self._wait_for_replicas(guide, [node for shard in plan.shards for node in shard.members
+                                        if not node.is_standby and node.id not in unwritable])
         if plan.unowned:
             cluster = read_cluster(guide.address, self.access, counts_slots=False)
             for name, slots in heal.free_slots(cluster).items():
@@ -182,7 +191,16 @@ class RecoveryRun(Run):
             # Until the topology has the new value, a write waits for the old quorum.
             wait_until("all shards use the new write-quorum", lambda: all(
                 node.quorum <= quorum for node in read_cluster(guide.address, self.access, False).nodes.values() if node.slots))
-        wait_until("all shards serve their slots", lambda: _serves(read_cluster(guide.address, self.access, False)))
+        wait_until("all shards serve their slots", lambda: _serves(read_cluster(guide.address, self.access, False), unwritable))
+
+    def _verify_writes(self, guide: Node) -> None:
+        """Raises NodeError if a primary lacks the disk or the memory for writes."""
+        cluster = read_cluster(guide.address, self.access, counts_slots=False, skips=lambda node, _: not node.slots)
+        primaries = [node for node in cluster.nodes.values() if node.slots]
+        check_disks(cluster, primaries)
+        if problems := list(filter(None, map(write_problem, primaries))):
+            raise NodeError("\n    ".join(["the plan was carried out, but these primaries reject writes:", *problems,
+                                           "See: " + cluster.suggest("check")]))
 
     def _include_skipped(self, found: Survivors, plan: RecoveryPlan) -> RecoveryPlan:
         """Lets the waiting peers join, and plans again. A new plan is used only if it gives up nothing more."""
@@ -359,8 +377,10 @@ def _separated(found: Survivors) -> List[View]:
             and row.address != view.node.address and not row.is_connected]
 
 
-def _serves(cluster: Cluster) -> bool:
-    """Whether all nodes of the home site serve, and their health warnings about the outage have ended."""
+def _serves(cluster: Cluster, unwritable: FrozenSet[str]) -> bool:
+    """Whether all nodes of the home site serve, and their health warnings about the outage have ended. Replicas that
+    cannot write do not count, because they cannot store the new topology. They look like a second cluster until they can."""
+    warnings = ("no_majority", "shard_down", "no_quorum", *([] if unwritable else ["two_clusters"]))
     return all(node.info.get("cluster_state") == "ok" and (is_serving(node) or not node.slots)
-               and not any(map(node.warns, ("no_majority", "shard_down", "no_quorum", "two_clusters")))
-               for node in cluster.nodes.values() if not node.is_standby)
+               and not any(map(node.warns, warnings))
+               for node in cluster.nodes.values() if not node.is_standby and (node.slots or node.id not in unwritable))

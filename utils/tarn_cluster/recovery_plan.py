@@ -13,6 +13,7 @@ from .node import Node, count_text, named, slot_ranges
 from .plan import ANCHOR
 from .recovery_sites import better_standby_error
 from .survivors import Survivors, is_serving
+from .writability import disk_problem, memory_shortage
 
 # Options that require several nodes per shard, each with the number of nodes that its value does not count.
 QUORUM_OPTIONS = {"write-quorum": 0, COUNT_OPTION: 1}
@@ -72,6 +73,8 @@ def make_plan(found: Survivors) -> RecoveryPlan:
     if fenced := next((view.node for view in found.views if view.node.fence), None):
         raise NodeError(f"{fenced.address} must be stopped first. It reports: {fenced.fence}")
     if sum(view.leads for view in found.views) > 1 or any(view.node.warns("two_clusters") for view in found.views):
+        for node in found.cluster.nodes.values():
+            _require_disk(node, "must save the new cluster topology")
         raise NodeError("the nodes form two separate clusters. Add the address of a node of each, and check that their "
                         f"cluster bus ports are reachable. If they still cannot be merged, {EMPTY_OLD_NODES}")
     for node in found.lost:
@@ -88,11 +91,20 @@ def make_plan(found: Survivors) -> RecoveryPlan:
     seed = None if found.newest.leads else _choose_seed(found, shards)
     _place_newcomers(found, shards)
     _fill_quorums(found, shards)
+    for node in (node for shard in shards for node in shard.added):
+        _require_disk(node, "would join a shard")
     if not any(shard.members for shard in shards):
         raise NodeError("no surviving node can take the slots: add the address of an empty node")
     unowned = [slot for slot, owner in enumerate(found.cluster.owners) if not owner]
     unowned += [slot for shard in shards if not shard.members for slot in shard.primary.slots]
     return RecoveryPlan(seed, shards, found.lost, unowned, _lower_options(shards))
+
+
+def _require_disk(node: Node, why: str) -> None:
+    """Raises NodeError if a node that the plan needs cannot write."""
+    if problem := disk_problem(node):
+        raise NodeError(f"{problem}, but {why}. Free up disk space or repair the disk. To recover without that node and its "
+                        "data, stop it. Then run the command again")
 
 
 def _choose_seed(found: Survivors, shards: Sequence[ShardPlan]) -> Node:
@@ -108,8 +120,9 @@ def _choose_seed(found: Survivors, shards: Sequence[ShardPlan]) -> Node:
         raise NodeError(f"{newest.node.address} has a new address, so the other nodes may have moved too. List the "
                         "addresses of all surviving nodes, including this one")
     primaries = {shard.nodes[0].id for shard in shards if shard.nodes}
-    seed = max((view.node for view in found.views if view.version == newest.version),
-               key=lambda node: (node.id in primaries, node.address))
+    seed = max((found.cluster.nodes.get(view.node.id, view.node) for view in found.views if view.version == newest.version),
+               key=lambda node: (not disk_problem(node), node.id in primaries, node.address))
+    _require_disk(seed, "has the newest cluster topology")
     if seed.info.get("tarn_cluster_leader"):
         raise NodeError(f"{seed.address} has not yet detected the loss of its leader. Wait a few seconds, and run the "
                         "command again")
@@ -130,16 +143,21 @@ def _history(node: Node) -> str:
 
 
 def _plan_shard(found: Survivors, shard: Sequence[Node]) -> ShardPlan:
-    """Chooses the primary. A shard that has lost no node elects its primary by itself."""
-    nodes = [node for node in shard if not node.problem]
-    if is_serving(shard[0]) or len(nodes) in (0, len(shard)):
+    """Chooses the primary, and leaves out the nodes that cannot write. An intact shard elects its primary by itself."""
+    running = [node for node in shard if not node.problem]
+    nodes = [node for node in running if not disk_problem(node)]
+    if not running or len(running if found.newest.leads else nodes) == len(shard):
+        return ShardPlan(shard[0], running)
+    if is_serving(shard[0]):
+        _require_disk(shard[0], "is a primary")
         return ShardPlan(shard[0], nodes)
-    copies = {node.id: _copy_of(found, node) for node in nodes}
-    nodes.sort(key=lambda node: copies[node.id], reverse=True)
+    copies = {node.id: _copy_of(found, node) for node in running}
+    running.sort(key=lambda node: (copies[node.id], node in nodes, not memory_shortage(node)), reverse=True)
     # Within one history, a longer WAL contains a shorter one, whatever the in-sync set says.
-    best = max((node for node in nodes if node is nodes[0] or _history(node) == _history(nodes[0]) != ""
-                and copies[nodes[0].id].is_complete), key=lambda node: copies[node.id].offset)
-    return ShardPlan(shard[0], [best, *(node for node in nodes if node is not best)], copy=copies[best.id])
+    best = max((node for node in running if node is running[0] or _history(node) == _history(running[0]) != ""
+                and copies[running[0].id].is_complete), key=lambda node: (copies[node.id].offset, node in nodes))
+    _require_disk(best, f"has the best copy of slots {slot_ranges(shard[0].slots)}")
+    return ShardPlan(shard[0], [best, *(node for node in running if node is not best and node in nodes)], copy=copies[best.id])
 
 
 def _protect_standby(found: Survivors, shard: ShardPlan) -> None:
@@ -158,7 +176,7 @@ def _protect_standby(found: Survivors, shard: ShardPlan) -> None:
 def _spares(found: Survivors) -> List[Node]:
     """Returns the empty members of shards without slots. Replicas come first, because a primary takes its own along."""
     return [node for shard in sorted(found.cluster.shards, key=len) if not shard[0].slots
-            for node in reversed(shard) if not node.problem and not node.keys]
+            for node in reversed(shard) if not node.problem and not node.keys and not disk_problem(node)]
 
 
 def _place_newcomers(found: Survivors, shards: Sequence[ShardPlan]) -> None:

@@ -8,17 +8,19 @@ from .cluster import Cluster
 from .findings import of_settings
 from .node import Node, count_text, named
 from .sites import LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
+from .writability import disk_problem, memory_shortage, shortages
 
 
 def switch_errors(cluster: Cluster) -> Iterator[str]:
     """Returns the reasons why the standby site could not accept writes."""
     for shard in standby_shards(cluster):
-        ready = sum("fail" not in node.flags for node in shard.candidates)
+        ready = sum("fail" not in node.flags and not disk_problem(node) for node in shard.candidates)
         if "fail" in shard.primary.flags:
             yield f"The primary of {shard.title} has failed."
         elif ready < shard.quorum:
             yield (f"Site {cluster.sites.standby} has {count_text(ready, 'ready node')} for {shard.title}, but writes need "
                    f"{shard.quorum}.")
+            yield from (f"{text}." for text in map(disk_problem, shard.nodes) if text)
 
 
 def switch_objections(cluster: Cluster) -> Iterator[str]:
@@ -26,6 +28,7 @@ def switch_objections(cluster: Cluster) -> Iterator[str]:
     for shard in standby_shards(cluster):
         if not shard.lag or shard.lag.seconds > LAG_SECONDS_MAX:
             yield f"The lag of {shard.title} is {shard.lag or 'unknown'}. The limit is {LAG_SECONDS_MAX} s."
+        yield from (f"{text}." for node in shard.nodes for text in shortages(node, shard.primary))
     for finding in of_settings(cluster):
         yield f"Clients may fail after the switchover, because {finding.text}\n    {finding.command}"
     if unread := [node.address for node in cluster.nodes.values()
@@ -48,10 +51,17 @@ def running(shard: SiteShard) -> List[Node]:
     return [node for node in shard.nodes if not node.problem]
 
 
+def writable(shard: SiteShard) -> List[Node]:
+    """Returns the running nodes that can count toward a write quorum."""
+    return [node for node in running(shard) if not disk_problem(node)]
+
+
 def _best_copy(shard: SiteShard) -> Optional[Node]:
+    """Predicts the choice of the nodes."""
     def rank(node: Node) -> Tuple[int, ...]:
-        return (is_candidate(node), node is shard.primary,
-                int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset"))
+        return (is_candidate(node), not disk_problem(node), node is shard.primary,
+                int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset"),
+                not memory_shortage(node))
     return max(running(shard), key=rank) if running(shard) else None
 
 
@@ -68,6 +78,11 @@ def _shard_objections(shard: SiteShard) -> Iterator[str]:
         yield f"No running node has {shard.title}. They stay unavailable until the other site returns."
     elif not any(map(is_candidate, running(shard))):
         yield f"The copy of {shard.title} is INCOMPLETE, so keys of any age may be lost."
+    best = _best_copy(shard)
+    if best and disk_problem(best):
+        yield f"The best copy of {shard.title} is on a node that cannot write. Fix its disk first."
+    if best and memory_shortage(best):
+        yield f"The best copy of {shard.title} is on a node that lacks memory. Raise its maxmemory first."
 
 
 def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
@@ -82,10 +97,11 @@ def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
     if cluster.running_jobs:
         yield "Running slot migrations are canceled."
     for shard in shards:
-        if 0 < len(running(shard)) < shard.quorum:
-            yield (f"Writes to {shard.title} need {shard.quorum} nodes, but {site} has {len(running(shard))}. They fail "
+        yield from (f"{text}." for node in running(shard) for text in (disk_problem(node), memory_shortage(node)) if text)
+        if 0 < len(writable(shard)) < shard.quorum:
+            yield (f"Writes to {shard.title} need {shard.quorum} nodes, but {site} has {len(writable(shard))}. They fail "
                    "until you add nodes, or lower write-quorum and min-replicas-to-write.")
-        elif len(running(shard)) == 1:
+        elif len(writable(shard)) == 1:
             yield f"The primary of {shard.title} will have no replica."
     if differing := [node.address for node in nodes if node.number("tarn_cluster_config_differs")]:
         yield f"Users or critical options differ from the rest of the cluster on {named(differing)}."

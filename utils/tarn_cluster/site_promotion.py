@@ -13,9 +13,10 @@ from .link import Link, NodeError, RefusedError
 from .members import PATIENCE_SECONDS, wait_until
 from .node import Node, named, parse_info
 from .settings import read_settings
-from .site_plans import Promotion, accepts_writes, plan_promotion, running
+from .site_plans import Promotion, accepts_writes, plan_promotion, writable
 from .sites import site_shards
 from .verbs import Run
+from .writability import check_disks, disk_problem, write_problem
 
 PROBE_SECONDS = 0.6             # for an answer from the other site
 RETRY_SECONDS = 3               # the nodes need a moment to notice that the other site is gone
@@ -52,13 +53,15 @@ class PromotionRun(Run):
         return self._finish(cluster, site)
 
     def _read_site(self) -> Tuple[Cluster, Node]:
-        """Reads the site of --node. Returns its newest topology, and the node that has it."""
+        """Reads the site of --node. Returns the newest topology on a working disk, and the node that has it."""
         with closing(Link(self.args.node, self.access)) as link:
-            wait_until(f"{link.address} has received the topology of the promoted site",
+            wait_until(f"{link.address} has received the topology of the promoted site. If its disk is full, use another node",
                        lambda: "tarn_site_fenced:1" not in link.text("INFO", "cluster"))
         cluster = read_cluster(self.args.node, self.access, counts_slots=False, skips=lambda node, own: node.site != own.site)
         cluster.require_standby()
-        newest = max(cluster.nodes.values(), key=lambda node: (node.number("tarn_cluster_topology_index"), "myself" in node.flags))
+        check_disks(cluster, cluster.nodes.values())
+        newest = max(cluster.nodes.values(), key=lambda node: (
+            not node.problem and not node.disk_error, node.number("tarn_cluster_topology_index"), "myself" in node.flags))
         if newest.problem:
             raise NodeError(newest.problem)
         if "myself" not in newest.flags:
@@ -81,8 +84,8 @@ class PromotionRun(Run):
                     link.ask("CLUSTER", "SITE", "PROMOTE", *["FORCE"] * self.args.force)
                 return
             except RefusedError as error:
-                if "already in the home site" in str(error):
-                    return
+                if "already in the home site" in str(error) or "The site was promoted" in str(error):
+                    return      # _finish() verifies the result.
                 if time.monotonic() > deadline or not any(text in str(error) for text in TRANSIENT_ERRORS):
                     raise NodeError(str(error).replace(" FORCE", " --force")) from None
             time.sleep(POLL_SECONDS)
@@ -92,16 +95,13 @@ class PromotionRun(Run):
         """Waits until the shards accept writes, and prints the next steps."""
         guide = min(cluster.site_nodes(site), key=lambda node: (bool(node.problem), "myself" not in node.flags))
         shards = site_shards(cluster, site)
-        if short := [shard for shard in shards if len(running(shard)) < shard.quorum]:
-            self.say(f"Too few nodes are running to accept writes for {named(shard.title for shard in short)}. Start the "
-                     "missing nodes. If they are permanently lost: " + cluster.suggest("recover"))
+        problems = []
+        if short := [shard for shard in shards if len(writable(shard)) < shard.quorum]:
+            self.say(f"Too few nodes are running and able to write for {named(shard.title for shard in short)}. Start or "
+                     "repair the others. If they are permanently lost: " + cluster.suggest("recover"))
+        elif problems := _await_writes(cluster, guide):
+            self.say_list("These primaries reject writes", problems)
         else:
-            def is_serving() -> bool:
-                now = _read_running(cluster, guide)
-                return (_is_home(now, site) and all(map(accepts_writes, site_shards(now, site))) and all(
-                    node.number("tarn_site_generation") == now.sites.generation and not node.number("tarn_site_fenced")
-                    for node in now.nodes.values() if not node.failed))
-            wait_until("all shards accept writes. See: " + cluster.suggest("check"), is_serving)
             self.say("All shards accept writes.")
         other = cluster.sites.other(site)
         self.say_list("Next steps", [
@@ -111,7 +111,23 @@ class PromotionRun(Run):
             f"tarn-log diverged replay divergence {guide.address.host} {guide.address.port}",
             "4. To switch back: " + cluster.suggest("site", "switch", other),
             f"If {other} is permanently lost: " + cluster.suggest("site", "remove", other)])
-        return NOT_FINISHED if short else 0
+        return NOT_FINISHED if short or problems else 0
+
+
+def _await_writes(cluster: Cluster, guide: Node) -> List[str]:
+    """Waits until the shards of the guide's site serve. Returns what keeps their primaries from writing. A node whose
+    disk fails cannot store the new topology, so nothing waits for it."""
+    problems: List[str] = []
+
+    def is_settled() -> bool:
+        now = _read_running(cluster, guide)
+        shards = site_shards(now, guide.site)
+        problems[:] = filter(None, (write_problem(shard.primary) for shard in shards))
+        return _is_home(now, guide.site) and (bool(problems) or all(map(accepts_writes, shards)) and all(
+            node.number("tarn_site_generation") == now.sites.generation and not node.number("tarn_site_fenced")
+            for node in now.nodes.values() if not node.failed and not disk_problem(node)))
+    wait_until("all shards accept writes. See: " + cluster.suggest("check"), is_settled)
+    return problems
 
 
 def _is_home(cluster: Cluster, site: str) -> bool:
@@ -119,9 +135,12 @@ def _is_home(cluster: Cluster, site: str) -> bool:
 
 
 def _read_running(cluster: Cluster, asked: Node) -> Cluster:
-    """Reads the nodes that have answered before."""
+    """Reads the nodes that have answered before, and keeps the results of their test writes."""
     answered = {node.id for node in cluster.nodes.values() if node.info}
-    return read_cluster(asked.address, cluster.access, counts_slots=False, skips=lambda node, _: node.id not in answered)
+    now = read_cluster(asked.address, cluster.access, counts_slots=False, skips=lambda node, _: node.id not in answered)
+    for name in answered & now.nodes.keys():
+        now.nodes[name].disk_error = cluster.nodes[name].disk_error
+    return now
 
 
 def _probe(cluster: Cluster, site: str) -> List[Node]:

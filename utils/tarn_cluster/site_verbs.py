@@ -18,6 +18,7 @@ from .node import Node, named, read_nodes, read_sites
 from .settings import read_settings
 from .site_plans import switch_errors, switch_objections
 from .verbs import Run
+from .writability import check_disks, write_problem
 
 POLL_SECONDS = 0.1
 
@@ -102,7 +103,7 @@ class SiteRun(Run):
             if self._watch_switch(cluster, started + self.args.timeout):
                 self.say(f"Site {target} is now the home site, and {other} is the standby site. The switchover took "
                          f"{time.monotonic() - started:.1f} s.")
-                return 0
+                return self._verify_switch(cluster)
         except KeyboardInterrupt:
             pass
         self.say_list("The switchover is not finished, and continues in the cluster", [
@@ -121,6 +122,7 @@ class SiteRun(Run):
 
     def _check_switch(self, cluster: Cluster) -> None:
         """Prints the plan of a new switchover. Raises NodeError if it must not start."""
+        check_disks(cluster, cluster.site_nodes(cluster.sites.standby))
         if errors := list(switch_errors(cluster)):
             raise NodeError("\n    ".join(["a switchover is not possible now:", *errors, "See: " + cluster.suggest("check")]))
         self.say(f"Site {cluster.sites.standby} becomes the home site, and {cluster.sites.home} the standby site. Each shard "
@@ -132,6 +134,15 @@ class SiteRun(Run):
         self.say_list("Risks that need --force", objections)
         if objections and not self.args.force:
             raise NodeError("nothing was changed. Resolve the risks that need --force, or accept them with that option")
+
+    def _verify_switch(self, cluster: Cluster) -> int:
+        """Names the new primaries that reject writes, and returns the exit code."""
+        asked = min(cluster.site_nodes(self.args.site), key=lambda node: node.failed)
+        now = read_cluster(self.args.node if asked.failed else asked.address, self.access, counts_slots=False,
+                           skips=lambda node, _: not node.slots)
+        problems = [text for node in now.nodes.values() if node.slots and (text := write_problem(node))]
+        self.say_list("These primaries reject writes", problems)
+        return NOT_FINISHED if problems else 0
 
     def _watch_switch(self, cluster: Cluster, deadline: float) -> bool:
         """Prints the progress. Returns True once each connected node reports the end, and False at the deadline."""

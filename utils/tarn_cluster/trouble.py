@@ -67,6 +67,7 @@ class Trouble(str, enum.Enum):
     NO_STANDBY_COPY = "no_standby_copy"
     FEW_STANDBY_NODES = "few_standby_nodes"
     STANDBY_LAGGING = "standby_lagging"
+    RESCUE_FAILS = "rescue_fails"
     # Configuration and the standalone port
     SETTING_DIFFERS = "setting_differs"
     UNREADABLE_SETTING_DIFFERS = "unreadable_setting_differs"

@@ -34,6 +34,7 @@ from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .settings_overrides import lowered_quorum_notes
 from .single_server import read_servers
+from .site_notes import rescue_notes, setup_notes
 from .sites import status_lines as site_lines
 from .undo_logs import FORMER_COUNT
 from .versions import version_notes
@@ -115,11 +116,14 @@ class Run:
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
                      *divergence_notes(cluster), *user_notes(cluster), *script_notes):
             self.say(note)
+        rescued = list(rescue_notes(cluster))
+        for note in (*setup_notes(cluster), *rescued):
+            self.say(note)
         found = findings(cluster)
         for finding in found:
             self.say(f"{finding.text}\n    {finding.command}")
         if not found:
-            self.say("No other problems were found." if script_notes or sync_notes(cluster) else "All is well.")
+            self.say("No other problems were found." if rescued or script_notes or sync_notes(cluster) else "All is well.")
         return NOT_WELL if found else 0
 
     def scripts(self) -> int:

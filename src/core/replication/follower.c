@@ -123,10 +123,14 @@ static void slots_check(struct replica_slots *slots, const struct message_plan *
     }
 }
 
+/* Starts to change the log as the plan says, unless the target rejects the plan. */
 static enum follower_change plan_follow(struct follower *follower, const struct message_plan *plan,
                                         struct buffer *report) {
     const struct follower_target *target = &follower->plan.target;
     struct replica_slots *slots = follower->plan.slots;
+    if (target->accept != NULL && !target->accept(target->context, follower->common, report)) {
+        return FOLLOWER_CHANGE_FAILED;
+    }
     switch (plan->mode) {
     case PLAN_GO_ON:
         break;

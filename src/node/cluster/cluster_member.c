@@ -23,6 +23,7 @@
 #include "node/cluster/cluster_scripts.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
+#include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 
 #include <stdio.h>
@@ -149,6 +150,16 @@ static void outlet_standby(void *context, const struct standby_progress *progres
     }
 }
 
+static void outlet_rescue(void *context, enum rescue_scope scope) {
+    const struct cluster_member *part = context;
+    atomic_store(&part->seat->server->replica->rescue_scope, scope);
+}
+
+static int outlet_check_disk(void *context, uint64_t attempt) {
+    const struct cluster_member *part = context;
+    return cluster_role_poll_disk(part->seat, attempt);
+}
+
 static void outlet_targets(void *context) {
     struct cluster_member *part = context;
     part->has_targets = true;
@@ -218,6 +229,8 @@ static struct member_plan plan_of(struct cluster_member *part,
                 .role = outlet_role,
                 .lease = outlet_lease,
                 .standby = outlet_standby,
+                .rescue = outlet_rescue,
+                .check_disk = outlet_check_disk,
                 .targets = outlet_targets,
                 .say = outlet_say,
                 .draw = outlet_draw,

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/io/disk_probe.h"
 #include "base/io/mutex_ranks.h"
+#include "base/io/write_check.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_moves.h"
@@ -26,6 +27,8 @@
 /* A worker that was not seen for so long is woken: it may be idle. */
 #define SEEN_MS 5
 #define DISK_LOOK_MS 1000
+/* A command waits this long for a write check. */
+#define WRITE_CHECK_MS 3000
 
 struct cluster_role {
     struct cluster_seat *seat;
@@ -33,6 +36,9 @@ struct cluster_role {
     struct replication_link links[REPLICATION_LINKS_MAX];
     struct member_follower followers[REPLICATION_LINKS_MAX];
     struct disk_probe *disk_probe;
+    struct write_check *command_check;
+    struct write_check *promotion_check;
+    atomic_int_least64_t free_disk_bytes;
     uint64_t disk_look_ms; /* when the free disk is measured next */
     bool is_disk_low;
     struct member_capacity capacity;
@@ -266,10 +272,26 @@ static void disk_measure(struct cluster_role *role) {
         const uint64_t free_mib = (space.free_bytes >> 20) + 1;
         const bool is_limited = atomic_load(&node_state(node)->log_gates) &&
                                 space.size_bytes != 0 && free_mib <= UINT32_MAX;
+        atomic_store(&role->free_disk_bytes,
+                     space.size_bytes == 0 ? -1 : (int64_t)space.free_bytes);
         role->is_disk_low = weakness_disk_is_low(space.free_bytes, space.size_bytes, data_bytes);
         role->capacity.data_mib = (uint32_t)(data_bytes >> 20);
         role->capacity.free_disk_mib = is_limited ? (uint32_t)free_mib : 0;
     }
+}
+
+int64_t cluster_role_free_disk_bytes(const struct cluster_seat *seat) {
+    return atomic_load(&seat->role->free_disk_bytes);
+}
+
+int cluster_role_check_disk(const struct cluster_seat *seat) {
+    return write_check_run(seat->role->command_check,
+                           (struct write_check_request){.wait_ms = WRITE_CHECK_MS});
+}
+
+int cluster_role_poll_disk(const struct cluster_seat *seat, uint64_t attempt) {
+    return write_check_run(seat->role->promotion_check,
+                           (struct write_check_request){.id = attempt});
 }
 
 static uint64_t workers_seen_ms(const struct cluster_role *role) {
@@ -396,6 +418,9 @@ struct cluster_role *cluster_role_new(struct cluster_seat *seat) {
     role->seat = seat;
     role->server = seat->server;
     role->disk_probe = disk_probe_new();
+    role->command_check = write_check_new();
+    role->promotion_check = write_check_new();
+    atomic_init(&role->free_disk_bytes, -1);
     role->visit = (struct visit){.run = visit_run, .context = role};
     mutex_init(&role->mutex, MUTEX_CLUSTER_ROLE);
     return role;
@@ -403,6 +428,8 @@ struct cluster_role *cluster_role_new(struct cluster_seat *seat) {
 
 void cluster_role_free(struct cluster_role *role) {
     disk_probe_free(role->disk_probe);
+    write_check_free(role->command_check);
+    write_check_free(role->promotion_check);
     mutex_destroy(&role->mutex);
     memory_free(role);
 }

@@ -37,6 +37,13 @@ void cluster_role_lease(struct cluster_seat *seat, uint64_t until_ms);
 void cluster_role_read(struct cluster_seat *seat, const struct map *map, const struct raft_id *self,
                        struct member_replication *state);
 
+/* Returns the free space in `dir` as of about a second ago, or -1 before that. Any thread. */
+int64_t cluster_role_free_disk_bytes(const struct cluster_seat *seat);
+/* Runs a write check (base/io/write_check.h), and waits for a limited time. Any thread. */
+int cluster_role_check_disk(const struct cluster_seat *seat);
+/* For the member's outlet: the same without waiting. */
+int cluster_role_poll_disk(const struct cluster_seat *seat, uint64_t attempt);
+
 /* Links, positions or the log may be others than before: the part is told if it waits for that.
  * For replicator_watch(); the context is the seat. */
 void cluster_role_step(void *context);

@@ -199,7 +199,7 @@ static bool look(struct saving *saving, enum saving_job job, struct buffer *repo
                       disk_restore_error(saving->files.error));
         return false;
     }
-    int error = disk_open(&saving->place, job == SAVING_REWRITE ? saving->start_dir : ".");
+    int error = disk_open(&saving->place, saving_uses_start_dir(job) ? saving->start_dir : ".");
     if (error != 0) {
         buffer_format(report, "cannot open the directory: %s", strerror(-error));
         return false;
@@ -229,9 +229,9 @@ static bool is_interrupted_by_history(struct saving *saving, int error) {
  * lacks room is taken once more when the undo window has given way. */
 static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
                           struct buffer *report) {
-    bool may_get_room =
-        saving_undo_takes_room(saving, saving->job == SAVING_REWRITE ? saving->start_dir : ".");
     const struct oplog_gap gap = saving->files.gap;
+    bool may_get_room = saving_undo_takes_room(
+        saving, saving_uses_start_dir(saving->job) ? saving->start_dir : ".");
     int error = write_snapshot(saving, report);
     for (int i = 0; i < SNAPSHOT_RESTARTS_MAX && is_interrupted_by_history(saving, error); i++) {
         log_notice("Restarting the snapshot because a primary was promoted or restarted");
@@ -252,6 +252,20 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
     return error == 0;
 }
 
+/* Takes a rescue snapshot, unless the node is empty. */
+static bool take_rescue(struct saving *saving, struct saving_outcome *outcome,
+                        struct buffer *report) {
+    if (!saving_rescue_prepare(saving)) {
+        return true;
+    }
+    const bool is_done = take_snapshot(saving, outcome, report);
+    if (is_done) {
+        saving_rescue_announce(saving);
+    }
+    return is_done;
+}
+
+/* Deletes the WAL that nobody needs. Between jobs, it also measures the other files. */
 static void trim_log(struct saving *saving, enum saving_job job) {
     if (job != SAVING_JOBS && saving->log_kind == SAVING_LOG_KEPT) {
         oplog_sync_wait(saving->log); /* A segment may go once the next one is durable. */
@@ -259,6 +273,9 @@ static void trim_log(struct saving *saving, enum saving_job job) {
     saving_log_trim(saving);
     if (job == SAVING_JOBS) {
         saving_disk_fit(saving);
+        if (saving->rescue.file_count > 0) {
+            saving_rescue_list(saving);
+        }
     }
 }
 
@@ -320,7 +337,8 @@ static bool run(struct saving *saving, const struct saving_action *action,
     case SAVING_BEGIN_LOG:
         return saving_log_begin(saving, action->log, NULL, report);
     case SAVING_TAKE_SNAPSHOT:
-        return take_snapshot(saving, outcome, report);
+        return action->job == SAVING_RESCUE ? take_rescue(saving, outcome, report)
+                                            : take_snapshot(saving, outcome, report);
     case SAVING_TRIM_LOG:
         trim_log(saving, action->job);
         return true;
@@ -351,7 +369,7 @@ static bool moves_log(const struct saving_action *action) {
 static void carry_out(struct saving *saving, const struct saving_action *action,
                       struct saving_outcome *outcome) {
     struct buffer report = BUFFER_EMPTY;
-    if (action->kind == SAVING_LOOK && action->job != SAVING_COPY) {
+    if (action->kind == SAVING_LOOK && action->job != SAVING_COPY && action->job != SAVING_RESCUE) {
         log_notice("Background saving started");
     }
     bool had_log = saving->log_kind == SAVING_LOG_KEPT;
@@ -413,6 +431,9 @@ static void thread_main(void *context) {
                 mutex_wait(&saving->changed, &saving->mutex);
             }
             continue;
+        }
+        if (action.kind == SAVING_TELL && action.job == SAVING_RESCUE) {
+            rescue_finish(&saving->rescue.state, !saving->step.is_failing, facts.now_ms);
         }
         struct saving_outcome outcome = {.is_done = false};
         const uint64_t cold_changes_before = cold_changes(&saving->server->node);
@@ -687,6 +708,9 @@ struct saving *saving_new(const struct saving_plan *plan) {
     clock_condition_init(&saving->changed);
     saving_files_follow(saving);
     saving_disk_begin(saving);
+    if (plan->server->node.cluster != NULL) {
+        saving_rescue_list(saving);
+    }
     saving->undo.began_ms = plan->server->started_ms;
     saving_undo_follow(saving);
     if (saving->log_kind == SAVING_LOG_KEPT) {
@@ -714,6 +738,7 @@ int saving_free(struct saving *saving) {
     pthread_cond_destroy(&saving->changed);
     store_options_clear(&saving->rdb.terms.options);
     buffer_free(&saving->sizes);
+    buffer_free(&saving->rescue.oldest_path);
     bases_free(&saving->undo.bases);
     memory_free(saving->rdb.dir);
     memory_free(saving->dir);

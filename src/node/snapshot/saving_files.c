@@ -97,7 +97,7 @@ void saving_files_follow(struct saving *saving) {
 }
 
 void saving_files_saved(struct saving *saving, const struct oplog_gap *covered) {
-    if (saving->job != SAVING_COPY) {
+    if (saving->job != SAVING_COPY && saving->job != SAVING_RESCUE) {
         saving->files.saves_elsewhere = !saving->new_is_for_start;
     }
     if (!saving->new_is_for_start || saving->files.error != 0) {

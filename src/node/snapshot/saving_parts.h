@@ -13,6 +13,7 @@
 #include "base/io/thread.h"
 #include "core/oplog/gap.h"
 #include "core/oplog/retention.h"
+#include "core/replication/rescue.h"
 #include "core/snapshot/snapshot_store.h"
 #include "core/undo/bases.h"
 #include "node/snapshot/saving.h"
@@ -112,6 +113,16 @@ struct saving_files {
     struct oplog_gap gap; /* as of the latest check */
 };
 
+/* saving_rescue.c */
+struct saving_rescue {
+    /* With the mutex. */
+    struct rescue state;
+    uint32_t file_count;
+    struct buffer oldest_path;
+    /* The thread's. */
+    bool has_data;
+};
+
 struct saving {
     struct server *server;
     struct saving_links links;
@@ -166,10 +177,16 @@ struct saving {
     struct saving_rdb rdb;
     struct saving_undo undo;
     struct saving_files files;
+    struct saving_rescue rescue;
 };
 
 static inline const struct server_options *saving_options(const struct saving *saving) {
     return &saving->server->options->server;
+}
+
+/* Whether the job writes to the directory of the WAL, even if `dir` has changed. */
+static inline bool saving_uses_start_dir(enum saving_job job) {
+    return job == SAVING_REWRITE || job == SAVING_RESCUE;
 }
 
 /* Effects so far, over all workers. Under a stop. */
@@ -305,6 +322,17 @@ bool saving_change_log(struct saving *saving, struct saving_change *change, uint
 bool saving_rewind_prepare(struct saving *saving, struct saving_change *change);
 /* After the truncation: rebuilds the touched slots. They stay touched if that fails. */
 void saving_rewind(struct saving *saving, struct saving_change *change);
+
+/* ---- saving_rescue.c ---- */
+
+/* Begins a SAVING_RESCUE. Returns false if the node is empty, and needs no file. */
+bool saving_rescue_prepare(struct saving *saving);
+/* Names the file, on the thread that begins the snapshot. */
+void saving_rescue_set_name(struct saving *saving);
+/* Logs where the finished file is. */
+void saving_rescue_announce(struct saving *saving);
+/* Counts the files for INFO. */
+void saving_rescue_list(struct saving *saving);
 
 /* ---- saving_snapshot.c ---- */
 

@@ -49,9 +49,14 @@ static void begin_image(void *context) {
         memcpy(saving->name, saving->start_name, sizeof(saving->name));
         dir = saving->start_dir;
     }
+    if (saving->job == SAVING_RESCUE) {
+        saving_rescue_set_name(saving);
+        dir = saving->start_dir;
+    }
     memory_free(saving->dir);
     saving->dir = memory_copy_string(dir);
-    saving->is_elsewhere = !disk_is_at(&saving->place, saving->job == SAVING_REWRITE ? dir : ".");
+    saving->is_elsewhere =
+        !disk_is_at(&saving->place, saving_uses_start_dir(saving->job) ? dir : ".");
     if (saving->job == SAVING_SNAPSHOT) {
         saving_rdb_prepare(saving);
     }

@@ -53,12 +53,17 @@ static uint64_t bit_of(uint64_t number) {
     return UINT64_C(1) << number % SAVING_OUTCOMES;
 }
 
+/* Whether the job writes a snapshot that startup does not load. */
+static bool is_copy(enum saving_job job) {
+    return job == SAVING_COPY || job == SAVING_RESCUE;
+}
+
 /* NULL: the job saves nothing, as where the log is as it is to be switched. */
 static struct saving_tally *tally_of(struct saving_step *step) {
     if (step->running == SAVING_SNAPSHOT) {
         return &step->snapshots;
     }
-    return step->running == SAVING_COPY ? NULL : &step->rewrites;
+    return is_copy(step->running) ? NULL : &step->rewrites;
 }
 
 static bool is_idle_switch(enum saving_job job, enum saving_log_kind log) {
@@ -177,8 +182,8 @@ static bool is_due(const struct saving_step *step, const struct saving_facts *fa
     case SAVING_END_LOG:
         return step->running == SAVING_LOG_OFF;
     case SAVING_PUT_LOG_AWAY: /* A copy takes the place of nothing. */
-        return step->has_stale_log && step->running != SAVING_COPY &&
-               facts->log != SAVING_LOG_KEPT && facts->is_at_home;
+        return step->has_stale_log && !is_copy(step->running) && facts->log != SAVING_LOG_KEPT &&
+               facts->is_at_home;
     default:
         return true;
     }

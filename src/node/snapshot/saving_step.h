@@ -40,6 +40,7 @@ enum saving_job {
     SAVING_SNAPSHOT, /* and an RDB file of it */
     SAVING_REWRITE,  /* for the log's sake alone: BGREWRITEAOF, growth, a replica's base */
     SAVING_COPY,     /* to SAVING_TEMPORARY_COPY, for who asked, and removes it: nothing is saved */
+    SAVING_RESCUE,   /* like a copy, to a file that stays: saving_rescue.h */
     SAVING_LOG_ON,   /* appendonly yes: a new history, on top of a snapshot */
     SAVING_LOG_OFF,  /* appendonly no */
     SAVING_JOBS,

@@ -39,6 +39,7 @@
 #include "core/cluster/member/formats/peer_address.h"
 #include "core/cluster/raft/raft_store.h"
 #include "core/oplog/history.h"
+#include "core/replication/rescue.h"
 #include "core/replication/standby_progress.h"
 
 struct member;
@@ -127,6 +128,12 @@ struct member_outlet {
     /* Reports a change in the other site's replication progress for this shard. The initial value
      * is STANDBY_PROGRESS_NONE. The callback may be NULL. */
     void (*standby)(void *context, const struct standby_progress *progress);
+    /* Reports a change in which losses need a rescue snapshot. The initial value is RESCUE_NEVER.
+     * The callback may be NULL. */
+    void (*rescue)(void *context, enum rescue_scope scope);
+    /* Starts or polls a test write for this attempt of a promotion. Returns 0, a negative errno, or
+     * -EINPROGRESS. The callback may be NULL. */
+    int (*check_disk)(void *context, uint64_t attempt);
     /* member_targets() has changed. */
     void (*targets)(void *context);
     /* A sentence for the log. */

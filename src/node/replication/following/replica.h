@@ -90,6 +90,7 @@ struct replica {
     atomic_uint signs;         /* of enum replica_sign */
     atomic_bool has_sites;     /* the cluster has a standby site; set by the cluster thread */
     atomic_bool is_remote;     /* the shard's primary is in the other site; likewise */
+    atomic_uint rescue_scope;  /* enum rescue_scope; likewise */
     struct primary_link *link; /* the replicator's */
 
     enum replica_state state;

@@ -4,6 +4,7 @@
 #include "node/replication/feeding/replica_links.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/saving.h"
+#include "node/snapshot/saving_rescue.h"
 
 #include "base/logger.h"
 #include "node/snapshot/replication.h"
@@ -22,6 +23,24 @@ static void target_log(void *context, struct follower_log *log) {
         replication_lineage_read(replica->server->replication, &log->lineage, &changes);
         log->end = oplog_end_position(oplog);
     }
+}
+
+/* Rejects the plan while a rescue snapshot is missing. An unfinished sync cannot be saved. */
+static bool target_accept(void *context, uint64_t common, struct buffer *report) {
+    struct replica *replica = context;
+    struct saving *saving = atomic_load(&replica->server->saving);
+    struct oplog *log = node_state(node_of(context))->log;
+    if (saving == NULL || log == NULL || (replica_signs(replica) & REPLICA_WHOLE) == 0) {
+        return true;
+    }
+    struct oplog_figures figures;
+    oplog_figures_read(log, &figures);
+    const struct rescue_loss loss = {
+        .common = common,
+        .start = figures.start,
+        .end = oplog_end_position(log),
+    };
+    return saving_rescue_permits(saving, atomic_load(&replica->rescue_scope), loss, report);
 }
 
 /* Hands the plan to the saving thread. */
@@ -170,6 +189,7 @@ static bool target_frame(void *context, const struct message_frame *frame, struc
 
 const struct follower_target replica_target = {
     .log = target_log,
+    .accept = target_accept,
     .cut = target_cut,
     .reset = target_reset,
     .await = target_await,

@@ -2,9 +2,11 @@
 #include "base/units.h"
 #include "core/undo/log_offsets.h"
 #include "node/cluster/cluster_files.h"
+#include "node/cluster/cluster_role.h"
 #include "node/server/info/info.h"
 #include "node/server/persistence.h"
 #include "node/snapshot/saving_files.h"
+#include "node/snapshot/saving_rescue.h"
 #include "node/worker/worker.h"
 
 static const char *status_text(bool has_failed) {
@@ -165,6 +167,10 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_unsigned(info, "tarn_disk_max_bytes",
                   status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
     append_losses(info, server);
+    if (server->seat != NULL) {
+        info_signed(info, "tarn_disk_free_bytes", cluster_role_free_disk_bytes(server->seat));
+        saving_rescue_append_info(atomic_load(&server->saving), info);
+    }
     append_undo(info, server, &status.undo);
     append_undo_offset(info, status.has_log ? node_state(&server->node)->log : NULL);
     info_unsigned(info, "tarn_cut_early_buckets", status.early_buckets);

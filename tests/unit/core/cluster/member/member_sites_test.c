@@ -161,6 +161,39 @@ START_TEST(a_promotion_chooses_the_longest_wal) {
 }
 END_TEST
 
+START_TEST(a_promotion_passes_over_a_full_disk_unless_it_has_newer_data) {
+    for (int is_newer = 0; is_newer < 2; is_newer++) {
+        begin();
+        replace_head();
+        follower->server.lags_until = is_newer ? SITES_FOREVER : 0;
+        sites_run(sites, 300);
+        sites_cut_link(sites, CUT_BOTH, SITES_FOREVER);
+        sites_run(sites, 300);
+        (is_newer ? head : follower)->state_of_disk = MEMBER_DISK_FULL;
+        ck_assert_int_eq(strstr(promote(), "cannot write to its disk") != NULL, is_newer);
+        ck_assert_int_eq(world_may_serve(head), !is_newer);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_standby_node_tells_a_failover_from_a_restart_of_its_shard) {
+    begin();
+    sites_run(sites, 300);
+    sites_crash(sites, primary, SITES_FOREVER);
+    sites_run(sites, 1000);
+    ck_assert_int_eq(head->member->sites->rescue_scope, RESCUE_IF_UNLOGGED);
+    struct node *replica = &sites->world->nodes[2];
+    ck_assert_int_eq(replica->member->sites->rescue_scope, RESCUE_NEVER);
+    sites_cut_link(sites, CUT_DATA, SITES_FOREVER);
+    sites_crash(sites, replica, SITES_FOREVER);
+    primary->down_until = replica->down_until = sites->world->now_ms + 100;
+    sites_run(sites, 2000);
+    ck_assert_int_eq(head->member->sites->rescue_scope, RESCUE_ALWAYS);
+    end();
+}
+END_TEST
+
 START_TEST(a_promotion_prefers_a_complete_node) {
     begin();
     replace_head();
@@ -309,6 +342,8 @@ int main(void) {
         a_node_acknowledges_nothing_from_its_dismissal_on,
         the_only_node_with_acknowledged_writes_stays_complete,
         a_promotion_chooses_the_longest_wal,
+        a_promotion_passes_over_a_full_disk_unless_it_has_newer_data,
+        a_standby_node_tells_a_failover_from_a_restart_of_its_shard,
         a_promotion_prefers_a_complete_node,
         a_promotion_needs_complete_nodes_and_all_answers,
         a_site_that_is_detached_in_its_first_sync_gets_no_dead_head,

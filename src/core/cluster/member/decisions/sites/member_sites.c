@@ -275,6 +275,7 @@ void member_sites_settle(struct member *member) {
     if (me == MAP_NOBODY) {
         return;
     }
+    site_rescue_settle(member);
     propose_name(member, me);
     explain_wait(member);
     if (is_remote(member)) {

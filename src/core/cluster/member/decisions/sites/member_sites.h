@@ -4,6 +4,7 @@
  *   member_sites.c    messages, this node's site, the end of a switchover, the lag
  *   site_copies.c     a primary tracks its remote nodes, and chooses the head and the complete ones
  *   site_promotion.c  promotion and fencing
+ *   site_rescue.c     when a standby node saves its data before it follows a primary
  *   site_retention.c  the WAL that each node retains for the other site
  *
  * Invariants
@@ -46,6 +47,10 @@ enum site_message_flag {
     SITE_IS_WHOLE = 1,    /* the sender's data is loaded, and of one point in time */
     SITE_HAS_BASE = 2,    /* a restart would recover that data */
     SITE_HEARS_OTHER = 4, /* it still reaches the other site */
+    /* Only in answers. Earlier versions neither set nor read these. */
+    SITE_CHECKS_DISK = 8,   /* its test write has not finished */
+    SITE_CANNOT_WRITE = 16, /* that write has failed, or its WAL accepts no writes */
+    SITE_IS_SHORT = 32,     /* of disk space or memory */
 };
 
 struct site_message {
@@ -78,6 +83,7 @@ struct site_copy {
 struct site_peer {
     struct site_message site_answer; /* to this node's promotion */
     uint64_t retained_from; /* the WAL offset from which it would resume: site_retention.c */
+    struct raft_id witness; /* the start of its process: site_rescue.c */
 };
 
 /* The state of the shard's replication between the sites. Reset with each epoch. */
@@ -101,6 +107,10 @@ struct member_sites {
     uint64_t name_due_ms;    /* cluster-site may be proposed then */
     uint64_t end_due_ms;     /* the end of the switchover may be proposed then */
     uint64_t offset_due_ms;  /* SITE_OFFSET is sent then */
+
+    struct raft_id data_shard;      /* the shard that this node's data belongs to */
+    struct lineage_part seen_end;   /* of this node's WAL at the last event */
+    enum rescue_scope rescue_scope; /* as last told to the outlet */
 
     struct raft_id promoter; /* whose query this node has answered ... */
     uint64_t muted_until_ms; /* ... which binds it until then */
@@ -140,6 +150,12 @@ bool site_copies_are_syncing(struct member *member);
 bool site_copies_may_join(const struct member *member, uint16_t node);
 /* Whether a switchover has made this member of the in-sync set unnecessary. */
 bool site_copies_must_leave(const struct member *member, uint16_t node);
+
+/* ---- site_rescue.c ---- */
+
+/* Tracks the origin of this node's data, and tells the outlet which losses need a rescue snapshot.
+ * The node must be in the topology. */
+void site_rescue_settle(struct member *member);
 
 /* ---- site_retention.c ---- */
 

@@ -1,8 +1,10 @@
 /* Promotion of a site without the other one, and fencing of the site that was lost.
  *
- *   CLUSTER SITE PROMOTE -> query to the nodes of this site, which stop reporting and answer
+ *   CLUSTER SITE PROMOTE -> query to the nodes of this site, which stop reporting, test their
+ *        disks and answer
  *     -> this node creates a Raft group with the next generation and the new primaries
  *     -> every node that receives a hello of that generation stops serving and joins the group
+ *     -> the command succeeds once each new primary has taken its role
  */
 #include "base/memory.h"
 #include "core/cluster/member/bus/member_links.h"
@@ -11,10 +13,13 @@
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 /* How long a promotion waits for answers. */
 #define QUERY_MS 2000
+/* How long it waits for test writes. */
+#define DISK_CHECK_MS 5000
 /* How long an answer binds a node that hears neither a release nor the next generation. */
 #define MUTE_MS 30000
 
@@ -73,11 +78,35 @@ static bool bind_to(struct member *member, const struct raft_id *promoter) {
     return true;
 }
 
+/* Starts or polls the test write of an attempt. */
+static int check_disk(const struct member *member, uint64_t attempt) {
+    const struct member_outlet *outlet = &member->plan.outlet;
+    return outlet->check_disk == NULL ? 0 : outlet->check_disk(outlet->context, attempt);
+}
+
+/* Describes this node's data, and whether it could accept writes as a primary. */
+static struct site_message own_answer(const struct member *member, uint64_t attempt) {
+    const struct member_replication *replication = &member->replication;
+    const uint32_t memory_mib = member->plan.settings.memory_mib;
+    const int error = check_disk(member, attempt);
+    struct site_message answer = member_sites_describe(member, SITE_ANSWER);
+    answer.attempt = attempt;
+    if (replication->disk != MEMBER_DISK_WRITES || (error != 0 && error != -EINPROGRESS)) {
+        answer.flags |= SITE_CANNOT_WRITE;
+    } else if (error != 0) {
+        answer.flags |= SITE_CHECKS_DISK;
+    }
+    if (replication->is_disk_low ||
+        (memory_mib != 0 && replication->capacity.data_mib >= memory_mib)) {
+        answer.flags |= SITE_IS_SHORT;
+    }
+    return answer;
+}
+
 void site_promotion_received(struct member *member, struct member_node *node,
                              const struct site_message *message) {
     if (message->kind == SITE_QUERY && bind_to(member, &node->id)) {
-        struct site_message answer = member_sites_describe(member, SITE_ANSWER);
-        answer.attempt = message->attempt;
+        const struct site_message answer = own_answer(member, message->attempt);
         member_sites_send(member, &node->id, &answer);
     } else if (message->kind == SITE_ANSWER) {
         node->site->site_answer = *message;
@@ -109,11 +138,15 @@ static const struct site_message *answer_of(struct member *member, uint16_t node
     return answer->attempt == member->sites->attempt ? answer : NULL;
 }
 
-/* Whether a connected node of this site has yet to answer. */
+/* Whether a connected node of this site has yet to answer, or to finish its test write. */
 static bool awaits_answers(struct member *member) {
+    const bool is_query_over =
+        member->now_ms + (DISK_CHECK_MS - QUERY_MS) >= member->sites->promotion.deadline_ms;
     for (uint16_t i = 0; i < member->state.map->nodes_count; i++) {
-        if (is_local(member, i) && answer_of(member, i) == NULL &&
-            member_reaches(member_node_at(member, i))) {
+        const struct site_message *answer = answer_of(member, i);
+        if (answer != NULL ? (answer->flags & SITE_CHECKS_DISK) != 0
+                           : !is_query_over && is_local(member, i) &&
+                                 member_reaches(member_node_at(member, i))) {
             return true;
         }
     }
@@ -143,7 +176,7 @@ static enum fitness fitness_of(struct member *member, uint16_t node) {
 }
 
 /* Whether the first node would lose less data as the primary than the second. */
-static bool is_better(struct member *member, uint16_t one, uint16_t other) {
+static bool is_newer(struct member *member, uint16_t one, uint16_t other) {
     const struct site_message *a = answer_of(member, one);
     const struct site_message *b = answer_of(member, other);
     if (fitness_of(member, one) != fitness_of(member, other)) {
@@ -151,6 +184,33 @@ static bool is_better(struct member *member, uint16_t one, uint16_t other) {
     }
     return a->history.epoch != b->history.epoch ? a->history.epoch > b->history.epoch
                                                 : a->position > b->position;
+}
+
+enum disk_rank { DISK_REJECTS, DISK_UNKNOWN, DISK_ACCEPTS };
+
+static enum disk_rank disk_rank_of(const struct site_message *answer) {
+    if ((answer->flags & SITE_CANNOT_WRITE) != 0) {
+        return DISK_REJECTS;
+    }
+    return (answer->flags & SITE_CHECKS_DISK) != 0 ? DISK_UNKNOWN : DISK_ACCEPTS;
+}
+
+/* Whether the first node is the better primary. A working disk outweighs the latest writes, but not
+ * older data. Free disk space and memory decide between equal copies. */
+static bool is_better(struct member *member, uint16_t one, uint16_t other) {
+    const struct site_message *a = answer_of(member, one);
+    const struct site_message *b = answer_of(member, other);
+    const bool are_comparable =
+        (fitness_of(member, one) >= FIT_COMPLETE && fitness_of(member, other) >= FIT_COMPLETE) ||
+        (fitness_of(member, one) == fitness_of(member, other) &&
+         history_equal(&a->history, &b->history));
+    if (are_comparable && disk_rank_of(a) != disk_rank_of(b)) {
+        return disk_rank_of(a) > disk_rank_of(b);
+    }
+    if (is_newer(member, one, other) || is_newer(member, other, one)) {
+        return is_newer(member, one, other);
+    }
+    return (a->flags & SITE_IS_SHORT) < (b->flags & SITE_IS_SHORT);
 }
 
 /* Returns the best node of the shard that has answered, or MAP_NOBODY. */
@@ -164,13 +224,37 @@ static uint16_t choose_primary(struct member *member, uint16_t shard) {
     return best;
 }
 
+/* Whether the node's disk prevents its promotion, although its shard needs its data. Writes that it
+ * has only in memory were never acknowledged to the other site. */
+static bool is_needed_but_unwritable(struct member *member, uint16_t node) {
+    const struct site_message *answer = answer_of(member, node);
+    const uint16_t shard = member->state.map->nodes[node].shard;
+    if (answer == NULL || disk_rank_of(answer) == DISK_ACCEPTS ||
+        member->state.map->shards[shard].slots == 0) {
+        return false;
+    }
+    const uint16_t best = choose_primary(member, shard);
+    if (best == node) {
+        return disk_rank_of(answer) == DISK_REJECTS;
+    }
+    const struct site_message *chosen = answer_of(member, best);
+    return is_newer(member, node, best) && (fitness_of(member, node) == FIT_SERVING ||
+                                            !history_equal(&answer->history, &chosen->history) ||
+                                            answer->written > chosen->position);
+}
+
 /* Returns how the node prevents the promotion, as the rest of a sentence, or NULL. */
 static const char *obstacle_of(struct member *member, uint16_t node) {
     const struct map *map = member->state.map;
     const struct site_message *answer = answer_of(member, node);
     const uint16_t shard = map->nodes[node].shard;
-    if (answer != NULL && answer->map_index > map->index) {
+    const bool has_newer_topology = answer != NULL && answer->map_index > map->index;
+    if (has_newer_topology && disk_rank_of(answer) == DISK_ACCEPTS) {
         return "has a newer cluster topology. Run the command there";
+    }
+    if (node == member_me(member) && check_disk(member, member->sites->attempt) != 0) {
+        return "cannot save the promotion, because its disk is full, failing or slow. Run the "
+               "command on another node";
     }
     if (member->sites->is_forced) {
         return NULL;
@@ -182,6 +266,10 @@ static const char *obstacle_of(struct member *member, uint16_t node) {
     if (answer == NULL && is_local(member, node) &&
         (has_all_slots(&map->nodes[node]) || !map->nodes[node].has_failed)) {
         return "is not responding, and may have newer data. Start it, or use FORCE";
+    }
+    if (has_newer_topology || is_needed_but_unwritable(member, node)) {
+        return "has the newest data or topology, but cannot write to its disk. Fix the disk, or "
+               "use FORCE";
     }
     if (map_is_primary(map, node) && map->shards[shard].slots > 0) {
         const uint16_t best = choose_primary(member, shard);
@@ -225,7 +313,6 @@ static void create_group(struct member *member) {
 /* Promotes this site, or rejects the promotion and releases the nodes. */
 static void decide(struct member *member) {
     const struct map *map = member->state.map;
-    member_self(member)->site->site_answer = member_sites_describe(member, SITE_ANSWER);
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const char *obstacle = obstacle_of(member, i);
         if (obstacle != NULL) {
@@ -244,6 +331,49 @@ static void decide(struct member *member) {
     create_group(member);
 }
 
+/* Returns a promoted primary that has not taken its role or cannot write, or MAP_NOBODY. */
+static uint16_t find_unready_primary(struct member *member) {
+    const unsigned hindrances =
+        MEMBER_PULSE_WAITS | MEMBER_PULSE_DISK_FULL | MEMBER_PULSE_DISK_FAILS;
+    const struct map *map = member->state.map;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct map_shard *shard = &map->shards[map->nodes[i].shard];
+        const struct member_pulse *pulse = &member_node_at(member, i)->pulse;
+        const bool was_promoted = map_is_primary(map, i) && shard->slots > 0 &&
+                                  memcmp(shard->granted, RAFT_ID_NONE.bytes, MAP_ID_BYTES) != 0;
+        if (was_promoted && (pulse->epoch < shard->epoch || (pulse->flags & hindrances) != 0)) {
+            return i;
+        }
+    }
+    return MAP_NOBODY;
+}
+
+/* Answers the command once the promotion has taken effect, or at the deadline. */
+static void verify(struct member *member, bool is_late) {
+    struct member_wish *wish = &member->sites->promotion;
+    const struct raft_id leader = member_leader(member);
+    if (member->next.phase != 0 || member_me(member) == MAP_NOBODY ||
+        map_is_standby(member->state.map, member_me(member)) || raft_id_is_none(&leader)) {
+        if (is_late) {
+            member_answer(member, wish,
+                          "ERR Timed out saving the promotion. Check this node's disk");
+        }
+        return;
+    }
+    const uint16_t unready = find_unready_primary(member);
+    if (unready == MAP_NOBODY) {
+        member_answer(member, wish, NULL);
+    } else if (is_late) {
+        char error[MEMBER_ERROR_BYTES];
+        const struct map_facts *facts = &member->state.map->nodes[unready].facts;
+        (void)snprintf(error, sizeof(error),
+                       "ERR The site was promoted, but primary %.128s:%u accepts no writes. Check "
+                       "its disk and server log",
+                       map_facts_host(facts), map_facts_port(facts, false));
+        member_answer(member, wish, error);
+    }
+}
+
 bool site_promotion_settle(struct member *member) {
     struct member_wish *wish = &member->sites->promotion;
     const bool is_late = member->now_ms >= wish->deadline_ms;
@@ -251,17 +381,15 @@ bool site_promotion_settle(struct member *member) {
         return false;
     }
     if (wish->is_done) {
-        const bool leads = member->next.phase == 0 && member_leads(member);
-        if (leads || is_late) {
-            member_answer(member, wish,
-                          leads ? NULL
-                                : "ERR Timed out saving the promotion. Check this node's disk");
-        }
+        verify(member, is_late);
         return false;
     }
     if (member->next.phase != 0 || member_me(member) == MAP_NOBODY) {
         member_answer(member, wish, MEMBER_IS_LEAVING);
-    } else if (is_late || !awaits_answers(member)) {
+        return false;
+    }
+    member_self(member)->site->site_answer = own_answer(member, member->sites->attempt);
+    if (is_late || !awaits_answers(member)) {
         decide(member);
     } else if (member->is_beating) {
         tell_site(member, SITE_QUERY);
@@ -295,7 +423,7 @@ bool member_promote_site_begin(struct member *member, uint64_t ticket, bool is_f
         outlet->answer(outlet->context, ticket, refusal);
         return false;
     }
-    member_wish_begin(member, &member->sites->promotion, ticket, QUERY_MS);
+    member_wish_begin(member, &member->sites->promotion, ticket, DISK_CHECK_MS);
     outlet->draw(outlet->context, &member->sites->attempt, sizeof(member->sites->attempt));
     member->sites->attempt |= 1;
     member->sites->is_forced = is_forced;

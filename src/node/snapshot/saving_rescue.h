@@ -1,0 +1,19 @@
+/* The files of core/replication/rescue.h. Each rescue snapshot gets a new name in `dir`. The server
+ * never loads, replaces or deletes one. Any thread.
+ */
+#ifndef TARN_SAVING_SAVING_RESCUE_H
+#define TARN_SAVING_SAVING_RESCUE_H
+
+#include "base/buffer.h"
+#include "core/replication/rescue.h"
+
+struct saving;
+
+/* Returns whether a replica may accept the loss. Otherwise, starts the snapshot when that is due,
+ * and appends the reason for the wait to the report. Fills in the loss's limit. Does not block. */
+bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struct rescue_loss loss,
+                           struct buffer *report);
+/* Appends the INFO fields. `saving` may be NULL. */
+void saving_rescue_append_info(struct saving *saving, struct buffer *info);
+
+#endif

@@ -1,0 +1,130 @@
+"""A standby site survives a home site that has lost its data, and only nodes that can write become primaries."""
+
+import errno
+import os
+import shutil
+import subprocess
+from pathlib import Path
+from typing import List, Sequence
+
+from advice import TARN_SERVER, Machine, covers, eventually
+from site_scenarios import SiteScenarios
+from tarn_cluster.link import NodeError
+from tarn_cluster.trouble import Trouble
+
+LIBRARY = "#!lua name=kept\nredis.register_function('kept', function() return 1 end)"
+
+
+def snapshots(node: Machine) -> List[Path]:
+    return sorted(Path(node.directory).glob("rescue-*.snapshot"))
+
+
+def await_following(primary: Machine, nodes: Sequence[Machine]) -> None:
+    eventually(lambda: primary.info("role") == "master" and all(
+        node.info("master_link_status") == "up" and node.info("master_replid") == primary.info("master_replid") for node in nodes))
+
+
+class Rescue(SiteScenarios):
+    """The home site restarts without some of its data."""
+
+    def restore(self, snapshot: Path, *options: str) -> None:
+        """Takes the documented steps."""
+        rdb = snapshot.with_suffix(".rdb")
+        subprocess.run([os.path.join(os.path.dirname(TARN_SERVER), "tarn-snapshot"), "export", snapshot, rdb],
+                       check=True, capture_output=True)
+        self.tool("restore", rdb, *options, "--yes", "--node", self.running[0])
+
+    def test_repeated_empty_restarts_replace_no_copy(self) -> None:
+        (east,), west = self.create_sites(1, 2, "appendonly no")
+        self.assertIn(f"appendonly is off on {east}", self.check(east)[0])
+        east.ask("FUNCTION", "LOAD", LIBRARY)
+        for prefix, count in (("first", 1), ("", 1), ("second", 2)):
+            if prefix:
+                self.write(prefix)
+            eventually(lambda: all(node.ask("DBSIZE") == east.ask("DBSIZE") for node in west))
+            east.start()
+            await_following(east, west)
+            self.assertEqual([(node.ask("DBSIZE"), len(snapshots(node))) for node in west], [(0, count)] * 2)
+        west[0].start()
+        eventually(lambda: str(snapshots(west[0])[0]) in self.check(east)[0])
+        for snapshot in snapshots(west[0]):
+            self.assertIn(str(snapshot), west[0].log())
+            self.restore(snapshot)
+        eventually(self._has_all_data)
+        self.assertEqual(east.ask("FCALL", "kept", 0), 1)
+
+    def test_a_rolled_back_home_is_rescued_but_a_complete_one_is_not(self) -> None:
+        (east,), west = self.create_sites(1, 2)
+        log, old = os.path.join(east.directory, "log"), os.path.join(self.folder, "old")
+        east.kill()
+        subprocess.run(["cp", "-a", "--sparse=always", log, old], check=True)
+        east.start()
+        await_following(east, west)
+        self.write("key", 60, b"newer")
+        eventually(self._has_all_data)
+        east.kill()
+        shutil.rmtree(log)
+        os.rename(old, log)
+        east.start()
+        await_following(east, west)
+        self.assertEqual([(node.ask("DBSIZE"), len(snapshots(node))) for node in west], [(40, 1)] * 2)
+        self.restore(snapshots(west[1])[0], "--replace")
+        eventually(self._has_all_data)
+
+    def test_a_change_of_shards_saves_nothing(self) -> None:
+        east, west = self.create_sites(2, 4, shards=2)
+        west[3].ask("CLUSTER", "REPLICATE", east[0].row().id)
+        await_following(east[0], west[3:])
+        self.tool("remove", east[1], "--yes", "--node", east[0])
+        await_following(east[0], west)
+        self.assertEqual(list(map(snapshots, west)), [[]] * 4)
+
+    @covers(Trouble.RESCUE_FAILS, nodes=1)
+    def the_standby_nodes_cannot_save(self) -> None:
+        self.enable_faults()
+        east, west = self.create_sites(3, 2, "appendonly no")
+        for node in west:
+            node.faults.path_part, node.faults.is_full = b".snapshot", True
+        self.restart(east)
+        self.advice("disk space")
+        self.assertEqual([(node.ask("DBSIZE"), node.info("tarn_site_candidate")) for node in west], [(40, "1")] * 2)
+        self.follow("disk space", lambda: [setattr(node.faults, "is_full", False) for node in west])
+        self.restore(eventually(lambda: snapshots(west[0]))[0])
+
+
+class Writability(SiteScenarios):
+    """Idle replicas have not noticed that they could not serve."""
+
+    def test_a_switchover_and_a_promotion_name_shortages(self) -> None:
+        self.enable_faults()
+        (east,), west = self.create_sites(1, 3)
+        west[0].faults.is_full = True
+        west[1].faults.sync.error = errno.EIO
+        west[2].ask("CONFIG", "SET", "maxmemory", 1)
+        texts = (f"{west[0]} cannot write", f"{west[1]} cannot write", f"{west[2]} lacks memory")
+        said = self.site(east, "switch", "west", status=69)
+        self.assertEqual([text for text in texts if text not in said], [], said)
+        east.kill()
+        said = self.site(west[0], "promote", status=69)
+        self.assertEqual([text for text in texts if text not in said], [], said)
+        self.assertRaisesRegex(NodeError, "cannot save the promotion", west[0].ask, "CLUSTER", "SITE", "PROMOTE", "FORCE")
+        self.assertIn("more memory than", self.site(west[0], "promote", "--force", status=1))
+        west[2].ask("CONFIG", "SET", "maxmemory", 0)
+        self.assertIn("All shards accept writes", self.site(west[2], "promote"))
+        self.assertEqual([west[2].ask("INCR", "new"), west[2].ask("DBSIZE")], [1, 41])
+
+    def test_recover_passes_over_a_full_disk(self) -> None:
+        self.enable_faults()
+        nodes = self.create(5, "cluster-voters 5")
+        eventually(lambda: all(node.info("tarn_cluster_voters") == "5" for node in nodes))
+        self.lose(*nodes[:3])
+        plan = eventually(lambda: self.tool("recover", "--dry-run", "--node", nodes[3]))
+        healthy, full = sorted(nodes[3:], key=lambda node: f"Promote {node} " in plan)
+        healthy.faults.is_full = full.faults.is_full = True
+        self.assertIn("cannot write", self.tool("recover", "--yes", "--node", full, status=69))
+        healthy.faults.is_full = False
+        self.assertIn(f"{full} cannot write", self.tool("recover", "--yes", "--node", full))
+        self.assertEqual(healthy.ask("SET", "key:0", "value0"), b"OK")
+        full.faults.is_full = False
+        eventually(self._is_one_cluster)
+        eventually(self._has_all_data)

@@ -1,0 +1,84 @@
+"""Whether a node has the disk and the memory to be a primary. Replicas ignore maxmemory, and idle ones do not use their
+disk, so a healthy replica proves neither."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from typing import Iterable, Iterator, Optional
+
+from .cluster import READERS, Cluster
+from .effort import size_text
+from .link import NodeError
+from .node import Node
+
+SAVE_ERROR = "error saving the cluster node config: "
+WAL_BYTES_MIN = 64 << 20        # as in the health warning disk_low
+MEMORY_PART_MAX = 0.9
+MEMORY_TOLERANCE = 1.05         # equal machines differ slightly in their limits, and equal data in its size
+
+
+def check_disks(cluster: Cluster, nodes: Iterable[Node]) -> None:
+    """Lets the running nodes write a test file, and sets their `disk_error`. Earlier versions always pass."""
+    def check(node: Node) -> None:
+        with closing(cluster.link(node)) as link, suppress(NodeError):
+            node.disk_error = str(link.ask_each([("CLUSTER", "SAVECONFIG")])[0]).partition(SAVE_ERROR)[2]
+    with ThreadPoolExecutor(READERS) as readers:
+        list(readers.map(check, (node for node in nodes if node.info and not node.problem)))
+
+
+def disk_problem(node: Node) -> str:
+    """Says why the node cannot write, or returns an empty string."""
+    reason = node.disk_error
+    if not reason and node.number("tarn_log_is_at_max"):
+        reason = "the disk is full, or the append-only log has reached log-size-max"
+    if not reason and node.info.get("aof_last_write_status", "ok") != "ok":
+        reason = "the last write to the append-only log failed"
+    return reason and f"{node.address} cannot write to its disk ({reason})"
+
+
+def _counted_memory(node: Node) -> int:
+    return node.number("used_memory") - node.number("mem_not_counted_for_evict")
+
+
+def _evicts(node: Node) -> bool:
+    return node.info.get("maxmemory_policy") != "noeviction"
+
+
+def write_problem(primary: Node) -> str:
+    """Says why a primary rejects writes for lack of disk or memory, or returns an empty string."""
+    limit = primary.number("maxmemory")
+    if 0 < limit < _counted_memory(primary) and not _evicts(primary) and primary.info.get("tarn_cold_status") != "ok":
+        return f"{primary.address} uses more memory than its maxmemory of {size_text(limit)}"
+    return disk_problem(primary)
+
+
+def memory_shortage(node: Node, primary: Optional[Node] = None) -> str:
+    """Says why a replica's maxmemory is too low, or returns an empty string. A cache is meant to be full, so a nearly
+    full node counts only if its limit is lower than that of the primary."""
+    used, limit = _counted_memory(node), node.number("maxmemory")
+    is_smaller = (primary is not None and not 0 < primary.number("maxmemory") <= limit * MEMORY_TOLERANCE
+                  and node.info.get("tarn_cold_status") != "ok")
+    if not limit or used <= limit * (MEMORY_PART_MAX if is_smaller else MEMORY_TOLERANCE):
+        return ""
+    return (f"{node.address} lacks memory: it uses {size_text(used)}, and its maxmemory is {size_text(limit)}. As a primary, "
+            f"it would {'soon ' if used <= limit else ''}{'evict keys' if _evicts(node) else 'reject writes'}")
+
+
+def shortages(node: Node, primary: Node) -> Iterator[str]:
+    """Describes each resource that the replica lacks to replace the primary."""
+    if text := memory_shortage(node, primary):
+        yield text
+    if 0 < node.number("tarn_memory_limit") * MEMORY_PART_MAX < node.number("tarn_memory_limit_used"):
+        yield f"{node.address} is close to the memory limit of its cgroup, {size_text(node.number('tarn_memory_limit'))}"
+    if node.info.get("tarn_cold_status") in ("share_full", "disk_full", "write_error"):
+        yield f"{node.address} cannot move more values to disk: its tiered storage is full or failing"
+    free = int(node.info.get("tarn_disk_free_bytes", -1))
+    needed = WAL_BYTES_MIN + _counted_memory(node) + node.number("tarn_cold_bytes")
+    saves = node.number("aof_enabled") or (node.options or {}).get("save")
+    if text := disk_problem(node):
+        yield text
+    elif node.info.get("rdb_last_bgsave_status", "ok") != "ok":
+        yield f"{node.address} could not write its last snapshot to disk, and may reject writes"
+    elif saves and 0 <= free < needed - node.number("tarn_undo_disk_bytes"):
+        yield f"{node.address} lacks disk space: {size_text(free)} is free, but its WAL and a snapshot may need {size_text(needed)}"
