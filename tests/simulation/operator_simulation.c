@@ -621,6 +621,12 @@ static void restore_beside_a_stopped_copy(struct run *run) {
         world_stop(behind, false);
     }
     pass(world, 8000);
+    if (world_below(world, 3) == 0) {
+        const uint64_t epoch = primary->epoch;
+        restart_soon(primary);
+        AWAIT(world, mate_of(primary, 1)->epoch != epoch, "the shard gets a new epoch");
+        pass(world, 300);
+    }
     const bool restores_primary = world_below(world, 2) == 0;
     struct node *stopped = mate_of(primary, restores_primary);
     struct node *restored = mate_of(primary, !restores_primary);
@@ -648,6 +654,11 @@ static void restore_another_shard(struct run *run) {
     buffer_append(&image->writes, other->writes, other->count * sizeof(*other->writes));
     image->history = other->history;
     image->history.epoch += 5;
+    if (world_below(run->world, 2) == 0) {
+        AWAIT(run->world, mate_of(primary, 2)->server.copy.count == primary->server.copy.count,
+              "the only intact node has all writes");
+        restart_from_image(run, mate_of(primary, 1));
+    }
     restart_from_image(run, primary);
     recovers(run, "the data of another shard wins no election");
 }

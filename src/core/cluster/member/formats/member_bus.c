@@ -16,6 +16,7 @@
 /* ---- writing ---- */
 
 void member_watermark_write(const struct member_watermark *watermark, struct buffer *out) {
+    fields_put_u64(out, watermark->shard);
     fields_put_u64(out, watermark->epoch);
     fields_put_u64(out, watermark->history);
     fields_put_u64(out, watermark->position);
@@ -68,7 +69,7 @@ static void put_pulse(struct buffer *out, const struct member_pulse *pulse) {
     fields_put_u64(out, pulse->granted_ms);
     if (pulse->watermark.epoch != 0) {
         member_watermark_write(&pulse->watermark, out);
-        fields_put_u8(out, pulse->is_rolled_back);
+        fields_put_u8(out, pulse->rollback);
     }
 }
 
@@ -215,7 +216,8 @@ void member_count_write(const struct member_count *count, struct buffer *out) {
 /* ---- reading ---- */
 
 struct member_watermark member_watermark_take(struct fields *fields) {
-    struct member_watermark watermark = {.epoch = fields_take_u64(fields)};
+    struct member_watermark watermark = {.shard = fields_take_u64(fields)};
+    watermark.epoch = fields_take_u64(fields);
     watermark.history = fields_take_u64(fields);
     watermark.position = fields_take_u64(fields);
     return watermark;
@@ -270,7 +272,7 @@ static void take_pulse(struct fields *fields, unsigned version, struct member_pu
     pulse->granted_ms = fields_take_u64(fields);
     if (version > MEMBER_BUS_VERSION && fields->rest.length > MEMBER_WATERMARK_BYTES) {
         pulse->watermark = member_watermark_take(fields);
-        pulse->is_rolled_back = fields_take_u8(fields) != 0;
+        pulse->rollback = (enum member_rollback)fields_take_u8(fields);
     }
 }
 

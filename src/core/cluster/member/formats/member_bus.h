@@ -18,10 +18,10 @@
  *                        that knows FEATURES_AGING always has that, and then timeline_write() and
  *                        whether its cluster is provisional 1, its migration barrier 2, its
  *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, is_move_due 1, and
- *                        the receiver's struct member_watermark: 8, 8, 8
+ *                        the receiver's struct member_watermark: 8, 8, 8, 8
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
- *                        granted: sent 8; in version 2, the sender's watermark, is rolled back 1
+ *                        granted: sent 8; in version 2, the sender's watermark, rollback 1
  *   3     forward        an entry (member_state.h), for the leader
  *   4     raft           a message of raft_message.h, its seed zero
  *   5     welcome        absorbed group 20, number of its merge 8
@@ -116,10 +116,14 @@ enum member_message_kind {
 
 /* How much of its WAL a node has synced: member_watermarks.h. */
 struct member_watermark {
-    uint64_t epoch;    /* of its shard; 0: there is no watermark */
-    uint64_t history;  /* a hash of its struct history */
+    uint64_t shard;    /* a hash of its ID */
+    uint64_t epoch;    /* of that shard; 0: there is no watermark */
+    uint64_t history;  /* a hash of the WAL's struct history; 0: it is too new to count */
     uint64_t position; /* 0: nothing is known to be synced */
 };
+
+/* How a node's WAL falls short of its watermark. Permanent. */
+enum member_rollback { ROLLBACK_NONE, ROLLBACK_SHORTER, ROLLBACK_OTHER_HISTORY };
 
 struct member_hello {
     uint16_t nodes;
@@ -172,7 +176,7 @@ struct member_pulse {
     uint32_t lease_ms;      /* for how long it asks, or grants */
     uint64_t granted_ms;    /* it is granted, for the ask that was sent then; 0: none is */
     struct member_watermark watermark;
-    bool is_rolled_back; /* the sender lacks the data of that watermark */
+    enum member_rollback rollback;
 };
 
 enum member_verdict { MEMBER_ADOPTED, MEMBER_ADOPT_REFUSED, MEMBER_VERDICTS };
@@ -281,7 +285,7 @@ struct member_count {
 void member_count_write(const struct member_count *count, struct buffer *out);
 struct member_count member_count_at(struct span list, size_t i);
 
-#define MEMBER_WATERMARK_BYTES 24
+#define MEMBER_WATERMARK_BYTES 32
 void member_watermark_write(const struct member_watermark *watermark, struct buffer *out);
 struct member_watermark member_watermark_take(struct fields *fields);
 

@@ -47,7 +47,7 @@ void member_pulse_note(struct member *member, struct member_node *node,
     node->heard_ms = member->now_ms;
     note_catching_up(member, node, pulse);
     node->pulse = *pulse;
-    member_watermark_note(node, pulse->watermark);
+    member_watermark_note(member, node, pulse->watermark);
     node->is_pulse_stale = false;
     if ((pulse->flags & MEMBER_PULSE_STOPS) == 0) {
         node->stops_ms = 0;
@@ -194,7 +194,7 @@ void member_census_received(struct member *member, const struct member_message *
         node->verdict = node->census.verdict;
         const struct member_watermark watermark = member_watermark_take(&watermarks);
         if (!watermarks.is_bad && !member_is_heard(member, node)) {
-            member_watermark_note(node, watermark);
+            member_watermark_note(member, node, watermark);
         }
         if (node->census.is_heard) {
             node->census_ms = member->now_ms;

@@ -1,6 +1,7 @@
 #include "core/cluster/member/observation/member_watermarks.h"
 
 #include "base/hash/hash.h"
+#include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 
 /* A new history counts after this time, in which its first WAL segment reaches the disk. */
@@ -12,11 +13,38 @@ static uint64_t history_hash(const struct member *member) {
     return XXH3_64bits_withSeed(history->id, sizeof(history->id), history->epoch);
 }
 
-bool member_is_rolled_back(const struct member *member) {
+/* Returns the tag of the node's shard, or 0 if the topology lacks the node. */
+static uint64_t shard_tag(const struct member *member, const struct member_node *node) {
+    const struct map *map = member->state.map;
+    const uint16_t place = map == NULL ? MAP_NOBODY : map_find(map, node->id.bytes);
+    return place == MAP_NOBODY ? 0
+                               : XXH3_64bits(map->shards[map->nodes[place].shard].id, MAP_ID_BYTES);
+}
+
+/* Whether the node has lost its in-sync status in a later epoch than that of its watermark. It then
+ * discards the writes that the new primary lacks. */
+static bool is_void(const struct member *member, const struct member_node *node,
+                    struct member_watermark mark) {
+    const struct map *map = member->state.map;
+    const uint16_t place = map == NULL ? MAP_NOBODY : map_find(map, node->id.bytes);
+    return place != MAP_NOBODY && !map->nodes[place].is_in_sync &&
+           mark.epoch < map->shards[map->nodes[place].shard].epoch;
+}
+
+/* Each epoch has its own history, whereas offsets continue through all epochs of a shard. */
+enum member_rollback member_rollback(const struct member *member) {
     const struct member_watermark *mark = &member_self(member)->watermark;
-    return !member->watermark->is_own && member->replication.is_loaded &&
-           member->replication.is_whole && mark->position != 0 && mark->epoch == member->epoch &&
-           (mark->history != history_hash(member) || member->replication.position < mark->position);
+    if (member->watermark->is_own || !member->replication.is_loaded ||
+        !member->replication.is_whole || mark->position == 0 ||
+        is_void(member, member_self(member), *mark) ||
+        mark->shard != shard_tag(member, member_self(member))) {
+        return ROLLBACK_NONE;
+    }
+    if (mark->epoch == member->epoch && mark->history != 0 &&
+        mark->history != history_hash(member)) {
+        return ROLLBACK_OTHER_HISTORY;
+    }
+    return member->replication.position < mark->position ? ROLLBACK_SHORTER : ROLLBACK_NONE;
 }
 
 /* Whether this node is the primary, or has the history of a running primary and lacks nothing that
@@ -31,55 +59,82 @@ static bool is_current(struct member *member) {
            (member_is_heard(member, primary) && (primary->pulse.flags & MEMBER_PULSE_WAITS) == 0 &&
             primary->watermark.epoch == member->epoch &&
             primary->watermark.history == history_hash(member) &&
-            (!member_is_rolled_back(member) ||
+            (member_rollback(member) == ROLLBACK_NONE ||
              member->replication.position >= primary->pulse.position));
 }
 
-void member_watermark_beat(struct member *member) {
+/* Whether this node has caught up with the leader. Until then, its WAL may be from a later epoch
+ * than its topology. */
+static bool has_current_topology(const struct member *member) {
+    const struct raft_id id = member_leader(member);
+    const struct member_node *leader = member_node_find(member, &id);
+    return leader != NULL && member_is_heard(member, leader) &&
+           (leader->pulse.flags & MEMBER_PULSE_LEADS) != 0 &&
+           leader->pulse.map_index <= member->state.map->index;
+}
+
+/* Sets the watermark from this process's own WAL. */
+static void advance(struct member *member, struct member_watermark *mark) {
     struct watermark_state *state = member->watermark;
-    if (member_is_rolled_back(member) && !state->has_warned) {
+    const uint64_t history = history_hash(member);
+    if (mark->epoch != member->epoch || state->history != history) {
+        state->history = history;
+        state->changed_ms = member->now_ms;
+        mark->epoch = member->epoch;
+        mark->history = 0;
+    } else if (mark->history == 0 && member->now_ms - state->changed_ms >= HISTORY_SETTLE_MS &&
+               is_current(member)) {
+        mark->history = history;
+    }
+    const bool may_diverge =
+        mark->history == 0 && !member->state.map->nodes[member_me(member)].is_in_sync;
+    mark->position = may_diverge ? 0 : member->replication.durable;
+}
+
+void member_watermark_update(struct member *member) {
+    struct watermark_state *state = member->watermark;
+    struct member_watermark *mark = &member_self(member)->watermark;
+    ASSERT(member->replication.durable <= member->replication.position);
+    const uint64_t shard = shard_tag(member, member_self(member));
+    state->is_own = shard != 0 && ((state->is_own && mark->shard == shard) || is_current(member));
+    if (state->is_own) {
+        mark->shard = shard;
+        advance(member, mark);
+    } else if (!state->has_warned && member_rollback(member) != ROLLBACK_NONE &&
+               has_current_topology(member)) {
         state->has_warned = true;
         member_say(member, MEMBER_WARNING,
                    "This node lacks writes that it had on disk before its restart, so its data "
-                   "directory was restored or damaged. It will get them from another node of its "
-                   "shard. If those nodes are permanently lost, run tarn-cluster recover.");
+                   "directory was restored or damaged. Its shard waits for any other in-sync "
+                   "copies. If those are permanently lost, run tarn-cluster recover.");
     }
-    const bool may_advance = is_current(member);
-    state->is_own |= may_advance;
-    if (!state->is_own) {
-        return;
-    }
-    struct member_watermark *mark = &member_self(member)->watermark;
-    const uint64_t durable = member->replication.durable;
-    if (mark->epoch != member->epoch || mark->history != history_hash(member)) {
-        *mark = (struct member_watermark){.epoch = member->epoch, .history = history_hash(member)};
-        state->changed_ms = member->now_ms;
-    } else if (durable < mark->position ||
-               (may_advance && member->now_ms - state->changed_ms >= HISTORY_SETTLE_MS)) {
-        mark->position = durable;
-    }
-    ASSERT(mark->position <= durable);
 }
 
-void member_watermark_note(struct member_node *node, struct member_watermark watermark) {
-    if (watermark.epoch != 0) {
+void member_watermarks_follow(struct member *member) {
+    for (struct member_node *node = member->nodes; node < member->nodes + member->node_count;
+         node++) {
+        if (node->watermark.position != 0 && is_void(member, node, node->watermark)) {
+            node->watermark.position = 0;
+        }
+    }
+}
+
+void member_watermark_note(const struct member *member, struct member_node *node,
+                           struct member_watermark watermark) {
+    if (watermark.epoch != 0 && !is_void(member, node, watermark)) {
         node->watermark = watermark;
     }
 }
 
 struct member_watermark member_watermark_for(const struct member *member,
                                              const struct member_node *node) {
-    const struct map *map = member->state.map;
-    const uint16_t place = map == NULL ? MAP_NOBODY : map_find(map, node->id.bytes);
-    return place != MAP_NOBODY &&
-                   map->shards[map->nodes[place].shard].epoch == node->watermark.epoch
-               ? node->watermark
-               : (struct member_watermark){.epoch = 0};
+    return node->watermark.shard == shard_tag(member, node) ? node->watermark
+                                                            : (struct member_watermark){.epoch = 0};
 }
 
 void member_watermark_told(struct member *member, struct member_watermark watermark) {
     struct member_watermark *mark = &member_self(member)->watermark;
-    if (!member->watermark->is_own &&
+    if (!member->watermark->is_own && !is_void(member, member_self(member), watermark) &&
         (watermark.epoch != mark->epoch ? watermark.epoch > mark->epoch
                                         : watermark.position > mark->position)) {
         *mark = watermark;

@@ -18,20 +18,24 @@
 /* The state of this node's own watermark. */
 struct watermark_state {
     bool is_own;         /* this process has set it; otherwise it comes from a hello */
+    uint64_t history;    /* the hash of the present history, which may not count yet */
     uint64_t changed_ms; /* when its epoch or history last changed */
     bool has_warned;
 };
 
-/* Advances this node's watermark. Call it with each heartbeat. */
-void member_watermark_beat(struct member *member);
+/* Advances this node's watermark. Call it with each new member->replication. */
+void member_watermark_update(struct member *member);
+/* Drops the watermarks that a new topology makes invalid. */
+void member_watermarks_follow(struct member *member);
 /* Stores another node's watermark from a pulse or a census. */
-void member_watermark_note(struct member_node *node, struct member_watermark watermark);
-/* Returns the watermark for a hello to this node. Its epoch is 0 if none is current. */
+void member_watermark_note(const struct member *member, struct member_node *node,
+                           struct member_watermark watermark);
+/* Returns the watermark for a hello to this node. Its epoch is 0 if its present shard has none. */
 struct member_watermark member_watermark_for(const struct member *member,
                                              const struct member_node *node);
 /* Takes this node's watermark from a hello. */
 void member_watermark_told(struct member *member, struct member_watermark watermark);
-/* Whether this node lacks data that it had synced in its shard's current epoch. */
-bool member_is_rolled_back(const struct member *member);
+/* Compares this node's WAL with what it had synced before its restart. */
+enum member_rollback member_rollback(const struct member *member);
 
 #endif

@@ -16,6 +16,7 @@
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/observation/member_watermarks.h"
 #include "core/cluster/member/step/member_step.h"
 
 #include <errno.h>
@@ -87,6 +88,7 @@ static void map_settle(struct member *member) {
         }
     }
     member->map_due_ms = 0;
+    member_watermarks_follow(member);
     member_placement_follow(member, member->map, map);
     map_return(member->map);
     member->map = map_borrow(map);
@@ -532,6 +534,7 @@ void member_replication_set(struct member *member, const struct member_replicati
                    replication->role_epoch != old.role_epoch;
     member->replication = *replication;
     member_progress_judge_disk(member);
+    member_watermark_update(member);
     member->readings++;
     member->replication.followers = NULL;
     if (replication->follower_count > 0) {

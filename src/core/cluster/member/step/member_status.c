@@ -60,7 +60,7 @@ void member_status_read(const struct member *member, struct member_status *statu
         .leader = member_leader(member),
         .is_leader = log.role == RAFT_LEADER && !member_has_withdrawn(member),
         .is_voter = raft_config_has_voter(log.config, &member->file.id),
-        .is_rolled_back = member_is_rolled_back(member),
+        .is_rolled_back = member_rollback(member) != ROLLBACK_NONE,
         .is_refilled = member->identity->is_refilled && !log.is_contradicted,
         .lacks_leader = lacks_leader,
         .lacks_primary = lacks_leader && misses_primary(member),

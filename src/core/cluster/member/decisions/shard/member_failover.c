@@ -75,7 +75,7 @@ void member_reports_asked(struct member *member, const struct member_pulse *puls
     const struct map_node *nodes = member->state.map->nodes;
     bool is_needed = !nodes[member_me(member)].is_reserve || nodes[shard->primary].has_failed ||
                      (primary->pulse.flags & MEMBER_PULSE_YIELDS) != 0 ||
-                     primary->pulse.is_rolled_back;
+                     primary->pulse.rollback != ROLLBACK_NONE;
     if (is_gone && is_needed && member->now_ms >= member->lease->promised_until_ms) {
         member_refuse_epoch(member, pulse->asked_index);
     }
@@ -125,7 +125,7 @@ static bool has_reported(struct member *member, const struct election *election,
 
 /* Whether the election disregards the node's report. */
 static bool is_distrusted(const struct election *election, const struct member_node *node) {
-    return node->pulse.is_rolled_back && !election->has_rolled_back;
+    return node->pulse.rollback != ROLLBACK_NONE && !election->has_rolled_back;
 }
 
 /* Whom the leader misses: silent, or waiting. */
@@ -136,7 +136,14 @@ static bool is_missing(struct member *member, const struct election *election) {
            (is_of_epoch(election, primary) && (primary->pulse.flags & MEMBER_PULSE_WAITS) != 0);
 }
 
+/* Orders two reports by their data. A restored WAL of another history comes last, because it may
+ * belong to another shard. */
 static int compare(const struct member_node *a, const struct member_node *b) {
+    const int order = (b->pulse.rollback == ROLLBACK_OTHER_HISTORY) -
+                      (a->pulse.rollback == ROLLBACK_OTHER_HISTORY);
+    if (order != 0) {
+        return order;
+    }
     if (a->pulse.history_epoch != b->pulse.history_epoch) {
         return a->pulse.history_epoch < b->pulse.history_epoch ? -1 : 1;
     }
@@ -307,10 +314,13 @@ static void decide(struct member *member, const struct election *election) {
     memory_free(change);
     primary->election->proposed_ms = member->now_ms;
     char text[MAP_ID_TEXT_BYTES];
-    member_say(member, MEMBER_NOTICE,
+    member_say(member, election->has_rolled_back ? MEMBER_WARNING : MEMBER_NOTICE,
                "Promoting node %s to primary of its shard: %u of %u nodes reported their "
-               "replication offset.",
-               map_id_format(text, best->id.bytes), election->reports, election->members);
+               "replication offset.%s",
+               map_id_format(text, best->id.bytes), election->reports, election->members,
+               election->has_rolled_back
+                   ? " Some were restored or damaged, so acknowledged writes may be lost."
+                   : "");
     member_lead_changes(member, &changes);
 }
 
@@ -342,7 +352,8 @@ static struct election count_reports(struct member *member, const struct electio
                                      const struct member_node *primary) {
     struct election election = *blank;
     election_hold(member, &election);
-    if ((has_result(&election) && !member_node_at(member, election.best)->pulse.is_rolled_back) ||
+    if ((has_result(&election) &&
+         member_node_at(member, election.best)->pulse.rollback == ROLLBACK_NONE) ||
         !map_has_reserves(election.map, election.shard)) {
         return election;
     }

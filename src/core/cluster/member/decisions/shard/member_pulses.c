@@ -62,7 +62,7 @@ static void pulse_fill(struct member *member, struct member_pulse *pulse) {
         .history_epoch = member->replication.history.epoch,
         .position = member->replication.position,
         .watermark = member_self(member)->watermark,
-        .is_rolled_back = member_is_rolled_back(member),
+        .rollback = member_rollback(member),
     };
 }
 
@@ -217,7 +217,6 @@ void member_detector_beat(struct member *member) {
     if (member->state.map == NULL) {
         return;
     }
-    member_watermark_beat(member);
     member_pulse_own(member);
     member_moves_beat(member);
     if (!is_deaf(member)) {
