@@ -622,13 +622,15 @@ enum oplog_read oplog_reader_next(struct oplog_reader *reader, struct oplog_fram
 
 /* ---- lifecycle ---- */
 
+/* Opens the segment in which reading starts. An open WAL always has a segment, unless its files
+ * were deleted. A live reader then fails, because it would never see a later record. */
 static enum oplog_read begin(struct oplog_reader *reader) {
     int status = segments_read(&reader->segments, reader->plan.disk);
     if (status != 0) {
         return fail(reader, "list segments", status);
     }
     if (reader->segments.count == 0) {
-        return OPLOG_READ_END;
+        return reader->plan.is_live ? fail(reader, "find a segment", -ENOENT) : OPLOG_READ_END;
     }
     size_t index = segment_find(&reader->segments, reader->plan.from);
     const struct segment_found *found = segment_at(reader, index);

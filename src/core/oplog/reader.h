@@ -65,7 +65,7 @@ struct oplog_reader_plan {
 };
 
 /* END with a reader; or DAMAGED (`from` stands before the first segment) or FAILED, and no reader.
- * A folder without segments: END at once. */
+ * A directory without segments: END at once, or FAILED if is_live. */
 enum oplog_read oplog_reader_open(const struct oplog_reader_plan *plan,
                                   struct oplog_reader **reader);
 void oplog_reader_close(struct oplog_reader *reader); /* NULL is allowed */

@@ -111,10 +111,6 @@ static int copy_tail(struct tail_target target, const struct snapshot_tail *tail
     paging_begin(&paging);
     int error = write_frames(target, reader, &content);
     paging_end(&paging);
-    /* A reader that found no segment, because a trim removed them meanwhile, ends at once. */
-    if (error == 0 && oplog_reader_position(reader) < tail->end) {
-        error = -EIO;
-    }
     oplog_reader_close(reader);
     buffer_free(&content);
     return error;

@@ -487,8 +487,21 @@ START_TEST(a_crash_or_power_loss_that_loses_nothing_is_not_reported) {
 }
 END_TEST
 
+START_TEST(a_live_reader_fails_if_all_segments_were_deleted) {
+    struct log_place place;
+    place_open(&place);
+    struct buffer report = BUFFER_EMPTY;
+    const struct oplog_reader_plan plan = {.disk = &place.disk, .report = &report, .is_live = true};
+    struct oplog_reader *reader = NULL;
+    ck_assert_int_eq(oplog_reader_open(&plan, &reader), OPLOG_READ_FAILED);
+    buffer_free(&report);
+    place_close(&place);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        a_live_reader_fails_if_all_segments_were_deleted,
         frames_wait_while_the_ring_is_full_and_a_sync_lets_them_go_on,
         a_sync_splits_its_writes_only_while_the_disk_is_shared_and_no_reply_waits,
         a_reader_does_not_read_large_frames_twice,
