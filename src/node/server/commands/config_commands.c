@@ -137,11 +137,11 @@ static void finish_shared_set(struct session *session) {
 
 /* CONFIG SET name value [name value ...]. */
 static void set_command(struct session *session) {
+    redact_secrets(session);
     if (session->args_count % 2 != 0) {
         session_reply_syntax_error(session);
         return;
     }
-    redact_secrets(session);
     if (refuse_port_change(session)) {
         return;
     }
