@@ -56,6 +56,16 @@ class Risks(advice.Scenarios):
                     self.assertEqual(node.ask("DBSIZE"), 82)
                     node.kill()
 
+    def test_deleting_old_segments_needs_no_snapshot(self) -> None:
+        node = self.single()
+        node.ask("SAVE")
+        node.ask("SET", "after", 1)
+        delete(sorted(Path(node.directory).glob(SEGMENTS))[2])
+        wait_for_repair(node)
+        self.assertEqual(node.info("aof_rewrites"), "0")
+        node.start()
+        self.assertEqual(node.ask("DBSIZE"), 81)
+
     def test_a_shutdown_right_after_a_deletion_saves_everything(self) -> None:
         node = self.create(1)[0]
         name = node.row().id

@@ -624,7 +624,11 @@ int disk_restore(const struct disk *disk, const char *path, bool must_be_empty) 
 const char *disk_restore_error(int error) {
     switch (error) {
     case -EXDEV:
-        return "the directory was moved and is still in use. Move it back";
+        return "the directory was moved or unmounted, and is still in use. Move it back, or mount "
+               "it again";
+    case -ENOENT:
+    case -EACCES:
+        return "the server cannot create or open the directory. Create it for the server's user";
     case -ENOTEMPTY:
         return "another directory has taken its place. Move that one away";
     case -EBUSY:

@@ -32,9 +32,10 @@ static struct oplog_gap find_segment(struct oplog *oplog) {
         names[count++] = name_at(link);
     }
     mutex_unlock(&oplog->mutex);
-    struct oplog_gap gap = {.has_segments = false};
+    struct oplog_gap gap = {.last.first = UINT64_MAX};
     while (count > 0 && !gap.has_segments) {
         char name[SEGMENT_NAME_BYTES];
+        gap.end = gap.last.first;
         gap.last = names[--count];
         segment_name_write(name, gap.last);
         gap.has_segments = disk_lacks(oplog->plan.disk, name);
@@ -64,9 +65,10 @@ struct oplog_gap oplog_gap_find(struct oplog *oplog) {
 void oplog_gap_bypass(struct oplog *oplog) {
     ASSERT(!oplog->plan.is_stepwise);
     mutex_lock(&oplog->mutex);
+    const uint64_t failures = oplog->failures; /* The deletion may have caused earlier ones. */
     oplog->must_rebuild = true;
     pthread_cond_signal(&oplog->writer_wake);
-    while (oplog->must_rebuild && oplog->write_error == 0) {
+    while (oplog->must_rebuild && oplog->failures == failures) {
         clock_condition_wait(&oplog->settled, &oplog->mutex, clock_monotonic_us() + BYPASS_POLL_US);
     }
     mutex_unlock(&oplog->mutex);

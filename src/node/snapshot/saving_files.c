@@ -54,6 +54,23 @@ static void publish(struct saving *saving, bool needs_snapshot, int error) {
     }
 }
 
+/* Looks for a gap that needs a snapshot. If the last snapshot covers the gap, trims the WAL
+ * instead: old segments are typically deleted when the disk has no space for another snapshot. */
+static struct oplog_gap check_wal(struct saving *saving) {
+    const struct oplog_gap gap = oplog_gap_find(saving->log);
+    if (!gap.has_segments || gap.end > saving->step.kept_from ||
+        oplog_trim(saving->log, gap.end) == 0) {
+        return gap;
+    }
+    log_warning(
+        "Old WAL segments in %s were deleted. Point-in-time recovery no longer covers them.",
+        saving->start_dir);
+    mutex_lock(&saving->mutex);
+    saving->files.losses++;
+    mutex_unlock(&saving->mutex);
+    return oplog_gap_find(saving->log);
+}
+
 void saving_files_check(struct saving *saving) {
     struct saving_files *files = &saving->files;
     mutex_lock(&saving->mutex);
@@ -66,7 +83,7 @@ void saving_files_check(struct saving *saving) {
     if (error != 0 && error != files->error) {
         log_warning("Cannot restore %s: %s.", path, disk_restore_error(error));
     }
-    files->gap = has_wal(saving) ? oplog_gap_find(saving->log) : (struct oplog_gap){0};
+    files->gap = has_wal(saving) ? check_wal(saving) : (struct oplog_gap){0};
     const bool is_lost = files->needs_snapshot || files->gap.has_segments ||
                          files->gap.is_growing ||
                          (files->has_snapshot && disk_lacks(&saving->home, saving->start_name));
