@@ -39,7 +39,9 @@ enum diverged_choice {
     DIVERGED_COPIED,    /* stays: only a slot migration wrote it */
     /* The remaining choices make a replay incomplete. diverged_report.c explains them. */
     DIVERGED_UNKNOWN,
+    DIVERGED_UNORDERED,
     DIVERGED_FOREIGN,
+    DIVERGED_LINKED,
     DIVERGED_APART,
     DIVERGED_IN_DOUBT,
     DIVERGED_SWAPPED,
@@ -65,14 +67,21 @@ struct diverged_key {
     enum diverged_choice choice;
 };
 
-/* The state of reading one cluster primary's WAL. Its owner sets is_successor, and frees
- * `pending`. */
+/* The state of reading one cluster primary's WAL. Its owner sets is_successor and `owned`, and
+ * frees `pending`. */
 struct diverged_source {
     bool is_successor;
     bool has_note;
-    struct slot_set slots; /* of the shard, by its last slots note */
+    struct slot_set slots;  /* of the shard, by its last slots note */
+    struct slot_set owned;  /* by the topology */
+    struct slot_set gained; /* whose arrival the WAL shows */
     struct buffer pending;
 };
+
+/* Returns the shard's slots at the end of the WAL that has been read. */
+static inline const struct slot_set *diverged_source_slots(const struct diverged_source *source) {
+    return source->has_note ? &source->slots : &source->owned;
+}
 
 /* Frames of either side. */
 struct diverged_frame {
@@ -109,9 +118,8 @@ void diverged_changes_key(const struct diverged_changes *changes, size_t index,
  * appended. */
 bool diverged_changes_seen(struct diverged_changes *changes, const struct diverged_frame *frame,
                            struct buffer *report);
-/* The WAL has been read to its current end. `owned` has the shard's slots by the topology. */
-void diverged_changes_seen_all(struct diverged_changes *changes, struct diverged_source *source,
-                               const struct slot_set *owned);
+/* The WAL has been read to its current end. */
+void diverged_changes_seen_all(struct diverged_changes *changes, struct diverged_source *source);
 /* The key, and its group, stay whatever is seen. */
 void diverged_changes_hold(struct diverged_changes *changes, size_t index,
                            enum diverged_choice why);

@@ -11,6 +11,29 @@ static enum diverged_outcome outcome_of(const struct diverged_changes *changes, 
     return diverged_transactions_outcome(&changes->transactions, changes->steps[step].transaction);
 }
 
+/* Whether the new primary took over without all of the key's slot. */
+static bool lacked_slot(const struct diverged_changes *changes, const struct diverged_entry *key) {
+    return changes->knows_fork_slots && !slot_set_has(&changes->fork_slots, key->slot);
+}
+
+/* Whether the former primary may have been migrating the key's slot. */
+static bool was_in_transit(const struct diverged_changes *changes,
+                           const struct diverged_entry *key) {
+    return lacked_slot(changes, key) || slot_set_has(&changes->departed, key->slot);
+}
+
+/* Whether the key's last step may be the deletion by MIGRATE. If the target lost the key too,
+ * replaying that step would delete the only copy. */
+static bool ends_like_migrate(const struct diverged_changes *changes,
+                              const struct diverged_entry *key) {
+    if (key->last == DIVERGED_NONE || changes->steps[key->last].change == DIVERGED_NONE ||
+        !was_in_transit(changes, key)) {
+        return false;
+    }
+    const struct effect effect = diverged_record(changes, changes->steps[key->last].change).effect;
+    return effect.kind == EFFECT_KEY_DELETE && !event_is_unasked(effect.event);
+}
+
 /* Sets the steps that restore the key: from its last complete value on, without aborted
  * transactions at the end. A renamed key needs all steps. Returns what prevents their replay, or
  * DIVERGED_UNWRITTEN. */
@@ -42,6 +65,9 @@ static enum diverged_choice select_steps(const struct diverged_changes *changes,
             }
         }
     }
+    if (ends_like_migrate(changes, key)) {
+        return DIVERGED_FOREIGN;
+    }
     return key->follows_swap ? DIVERGED_SWAPPED : DIVERGED_UNWRITTEN;
 }
 
@@ -63,32 +89,61 @@ static bool expires_anyway(const struct diverged_changes *changes,
     return true;
 }
 
-/* Returns why the key must be skipped whatever was written since, or DIVERGED_UNWRITTEN. */
-static enum diverged_choice hold_of(const struct diverged_changes *changes,
-                                    const struct diverged_entry *key) {
-    if (key->begins_like_copy && changes->knows_fork_slots &&
-        !slot_set_has(&changes->fork_slots, key->slot)) {
-        return key->is_from_client ? DIVERGED_FOREIGN : DIVERGED_COPIED;
-    }
-    /* A late first copy came from a shard that has left the cluster with its WAL. */
-    const bool has_gap = key->left_ms != 0 && key->copied_ms > key->left_ms + COPY_SKEW_MS;
-    return has_gap && !key->seen.is_written ? DIVERGED_UNKNOWN : key->seen.held;
-}
-
 /* As often as it came to another primary it was deleted where it had been: nobody wrote it. */
 static bool has_only_moved(const struct diverged_entry *key) {
     return key->arrivals == key->departures && (key->arrivals == 0 || key->deletions > 0);
 }
 
+/* Whether a client may have written the key since the fork. */
+static bool may_be_written(const struct diverged_entry *key) {
+    return key->seen.is_written ||
+           (key->may_have_left && (key->elsewhere.is_written || !has_only_moved(key)));
+}
+
+/* Whether the writes that may_be_written() counts could all precede the fork. The current owner got
+ * the slot after the fork. So did the former owners, if each of them returned it to the new
+ * primary. */
+static bool may_precede_fork(const struct diverged_changes *changes,
+                             const struct diverged_entry *key) {
+    if (key->seen.is_written || key->deletions > key->arrivals) {
+        return false;
+    }
+    if (lacked_slot(changes, key) && !slot_set_has(&changes->departed, key->slot)) {
+        return true;
+    }
+    return !key->is_written_by_owner && key->slot_exits > key->slot_returns;
+}
+
+/* Returns why the key must be skipped whatever was written since, or DIVERGED_UNWRITTEN. */
+static enum diverged_choice hold_of(const struct diverged_changes *changes,
+                                    const struct diverged_entry *key) {
+    if (key->begins_like_copy && lacked_slot(changes, key)) {
+        return key->is_from_client ? DIVERGED_FOREIGN : DIVERGED_COPIED;
+    }
+    if (may_be_written(key)) {
+        return may_precede_fork(changes, key) ? DIVERGED_UNORDERED : key->seen.held;
+    }
+    /* An unexplained return or a late first copy came from a shard whose WAL is gone. */
+    const bool has_gap = (key->has_migrated && key->slot_returns > key->slot_entries) ||
+                         (key->left_ms != 0 && key->copied_ms > key->left_ms + COPY_SKEW_MS);
+    return has_gap ? DIVERGED_UNKNOWN : key->seen.held;
+}
+
 /* Adds what is known about a key to what is known about its group. */
-static void group_add_seen(struct diverged_seen *group, const struct diverged_entry *key) {
-    bool was_moved = has_only_moved(key);
-    int64_t written_ms = was_moved ? 0 : key->moved_ms;
-    group->is_written |= key->seen.is_written || !was_moved;
+static void group_add_seen(const struct diverged_changes *changes, struct diverged_seen *group,
+                           const struct diverged_entry *key) {
+    group->is_written |= may_be_written(key);
     group->lacks_base |= key->seen.lacks_base;
-    group->written_ms =
-        diverged_later(group->written_ms, diverged_later(written_ms, key->seen.written_ms));
+    group->written_ms = diverged_later(group->written_ms, key->seen.written_ms);
     group->time_ms = diverged_later(group->time_ms, key->seen.time_ms);
+    if (key->may_have_left) {
+        /* A copy from the former primary already includes the saved updates. */
+        group->lacks_base |=
+            key->elsewhere.lacks_base || (key->has_copy_elsewhere && was_in_transit(changes, key));
+        group->written_ms = diverged_later(
+            group->written_ms,
+            diverged_later(key->elsewhere.written_ms, has_only_moved(key) ? 0 : key->moved_ms));
+    }
 }
 
 /* Decides for the group that begins with this key. */
@@ -97,7 +152,7 @@ static enum diverged_choice decide(struct diverged_changes *changes, size_t firs
     enum diverged_choice obstacle = DIVERGED_UNWRITTEN;
     for (size_t i = first; i != DIVERGED_NONE; i = changes->keys[i].next) {
         struct diverged_entry *member = &changes->keys[i];
-        group_add_seen(&seen, member);
+        group_add_seen(changes, &seen, member);
         seen.held = seen.held == DIVERGED_UNWRITTEN ? hold_of(changes, member) : seen.held;
         obstacle = obstacle == DIVERGED_UNWRITTEN ? select_steps(changes, member) : obstacle;
     }
@@ -129,8 +184,11 @@ static void choose(struct diverged_changes *changes, size_t first, bool by_time)
         return;
     }
     const enum diverged_choice choice = decide(changes, first, by_time);
+    const bool is_superseded =
+        choice == DIVERGED_WRITTEN || choice == DIVERGED_OLDER || choice == DIVERGED_PARTIAL;
     for (size_t i = first; i != DIVERGED_NONE; i = changes->keys[i].next) {
-        changes->keys[i].choice = choice;
+        changes->keys[i].choice =
+            is_superseded && !may_be_written(&changes->keys[i]) ? DIVERGED_LINKED : choice;
     }
 }
 

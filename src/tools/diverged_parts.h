@@ -58,16 +58,23 @@ struct diverged_entry {
     uint64_t effects;
     size_t bytes;
     struct diverged_seen seen;
-    uint32_t deletions;    /* seen at the primary that took over */
-    uint32_t departures;   /* deletions, wherever they were seen */
-    uint32_t arrivals;     /* by RESTORE, seen elsewhere */
-    int64_t moved_ms;      /* when the last of these was seen */
-    int64_t left_ms;       /* when its slot first left the new primary, or 0 */
-    int64_t copied_ms;     /* when an atomic migration first copied it since, or 0 */
-    bool has_migrated;     /* the new primary deleted or received such a copy */
-    bool has_expired;      /* on a primary */
-    bool begins_like_copy; /* its first step may be a migration's */
-    bool is_from_client;   /* some step is not */
+    struct diverged_seen elsewhere; /* on other shards, possibly before the fork */
+    uint32_t slot_returns;          /* how often its slot came back to the new primary */
+    uint32_t slot_entries;          /* how often its slot came to another shard */
+    uint32_t slot_exits;            /* how often its slot left another shard */
+    uint32_t deletions;             /* seen at the primary that took over */
+    uint32_t departures;            /* deletions, wherever they were seen */
+    uint32_t arrivals;              /* by RESTORE, seen elsewhere */
+    int64_t moved_ms;               /* when the last of these was seen */
+    int64_t left_ms;                /* when its slot first left the new primary, or 0 */
+    int64_t copied_ms;              /* when an atomic migration first copied it since, or 0 */
+    bool has_migrated;              /* the new primary deleted or received such a copy */
+    bool has_copy_elsewhere;        /* from an atomic migration at any time */
+    bool may_have_left;             /* the new primary, so the other shards' records count */
+    bool is_written_by_owner;       /* on the shard that has its slot now, since the slot arrived */
+    bool has_expired;               /* on the new primary */
+    bool begins_like_copy;          /* its first step may be a migration's */
+    bool is_from_client;            /* some step is not */
     bool follows_swap;
     bool changes_field_expiry;
     bool is_settled;

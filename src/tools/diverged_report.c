@@ -28,10 +28,15 @@ static const struct choice_row {
          EX_OK},
     [DIVERGED_EXPIRED] = {SKIPPED "it has expired", EX_OK},
     [DIVERGED_COPIED] = {SKIPPED "only a slot migration wrote it", EX_OK},
-    [DIVERGED_UNKNOWN] = {SKIPPED "its slot has migrated and the other primaries no longer have "
-                                  "their WAL from the time of the divergence",
+    [DIVERGED_UNKNOWN] =
+        {SKIPPED "its slot has migrated, and the other primaries' WALs may lack newer writes",
+         EX_DATAERR},
+    [DIVERGED_UNORDERED] = {SKIPPED "another shard wrote it, either before or after the divergence",
+                            EX_DATAERR},
+    [DIVERGED_FOREIGN] = {SKIPPED "it took part in a slot migration that may have been lost too",
                           EX_DATAERR},
-    [DIVERGED_FOREIGN] = {SKIPPED "it arrived by a slot migration that was lost too", EX_DATAERR},
+    [DIVERGED_LINKED] = {SKIPPED "it was moved from or to a key that has been written since",
+                         EX_DATAERR},
     [DIVERGED_APART] = {SKIPPED "it was moved from or to a key that is now on another shard",
                         EX_DATAERR},
     [DIVERGED_IN_DOUBT] = {SKIPPED
@@ -40,7 +45,7 @@ static const struct choice_row {
     [DIVERGED_SWAPPED] = {SKIPPED "it was written after a SWAPDB of its database", EX_DATAERR},
     [DIVERGED_BASELESS] = {SKIPPED
                            "the saved write is a partial update of a value that has since expired, "
-                           "been evicted, or been changed by a retried transaction",
+                           "been evicted or migrated, or been changed by a retried transaction",
                            EX_DATAERR},
     [DIVERGED_UNSERVED] = {SKIPPED "no reachable primary owns its slot", EX_UNAVAILABLE},
     [DIVERGED_REFUSED] = {SKIPPED "the primary refused it", EX_UNAVAILABLE},

@@ -5,21 +5,18 @@
  *  - An atomic migration copies and deletes keys without events, on a shard that does not own the
  *    slot then. The next slots note (core/commands/note.h) tells who did, so such records wait.
  *  - MIGRATE deletes a key as often as it restores the key elsewhere.
- *  - Another shard may have owned the slot before the divergence.
+ *  - Another shard may have owned the slot before the divergence. Clocks cannot prove that, so
+ *    its records are kept apart, and diverged_choice.c judges them by the slot's migrations.
  *  - Expiration, eviction and a repeated transaction change the value that partial updates build
  *    on, but they do not supersede a complete value.
  */
 #include "core/commands/note.h"
 #include "tools/diverged_parts.h"
 
-/* MIGRATE can restore a key this long before the files record its deletion. */
-#define MIGRATE_MS_MAX 60000
-
 /* A record that is a conflicting write only if its shard owned the slot. */
 struct pending {
     size_t key;
     int64_t time_ms;
-    bool is_early; /* by the clocks, it precedes the divergence */
     bool may_copy;
 };
 
@@ -31,9 +28,16 @@ struct sighting {
     bool is_repetition; /* of a transaction in the files */
 };
 
-static void note_write(struct diverged_entry *key, int64_t time_ms) {
-    key->seen.is_written = true;
-    key->seen.written_ms = diverged_later(key->seen.written_ms, time_ms);
+/* Notes that a client wrote or deleted the key. `source` may be NULL. */
+static void note_writer(struct diverged_entry *key, const struct diverged_source *source) {
+    key->is_written_by_owner |= source != NULL && slot_set_has(&source->owned, key->slot) &&
+                                slot_set_has(&source->gained, key->slot) &&
+                                slot_set_has(&source->slots, key->slot);
+}
+
+static void note_write(struct diverged_seen *seen, int64_t time_ms) {
+    seen->is_written = true;
+    seen->written_ms = diverged_later(seen->written_ms, time_ms);
 }
 
 /* Notes that a migration copied the key. */
@@ -43,37 +47,33 @@ static void note_copy(struct diverged_entry *key, int64_t time_ms) {
     }
 }
 
-/* Decides the pending records, which were written while the shard had these slots. An early record
- * stays pending until `is_final`, because a later note may show that the slot left. */
+/* Decides the pending records, which were written while the shard had these slots. */
 static void resolve(struct diverged_changes *changes, struct diverged_source *source,
-                    const struct slot_set *owned, bool is_final) {
-    struct buffer kept = BUFFER_EMPTY;
+                    const struct slot_set *owned) {
     for (size_t at = 0; at < source->pending.length; at += sizeof(struct pending)) {
         struct pending pending;
         memcpy(&pending, source->pending.bytes + at, sizeof(pending));
         struct diverged_entry *key = &changes->keys[pending.key];
-        if (!slot_set_has(owned, key->slot)) {
-            key->has_migrated |= source->is_successor;
-            if (pending.may_copy && !pending.is_early) {
-                note_copy(key, pending.time_ms);
-            }
-        } else if (pending.is_early && !is_final) {
-            buffer_append(&kept, &pending, sizeof(pending));
-        } else {
-            note_write(key, pending.time_ms);
+        if (slot_set_has(owned, key->slot)) {
+            note_write(source->is_successor ? &key->seen : &key->elsewhere, pending.time_ms);
+            note_writer(key, source);
+            continue;
+        }
+        key->has_migrated |= source->is_successor;
+        key->has_copy_elsewhere |= pending.may_copy && !source->is_successor;
+        if (pending.may_copy && pending.time_ms >= changes->begin_ms) {
+            note_copy(key, pending.time_ms);
         }
     }
-    buffer_free(&source->pending);
-    source->pending = kept;
+    buffer_clear(&source->pending);
     if (source->is_successor && !changes->knows_fork_slots) {
         changes->knows_fork_slots = true;
         changes->fork_slots = *owned;
     }
 }
 
-void diverged_changes_seen_all(struct diverged_changes *changes, struct diverged_source *source,
-                               const struct slot_set *owned) {
-    resolve(changes, source, source->has_note ? &source->slots : owned, true);
+void diverged_changes_seen_all(struct diverged_changes *changes, struct diverged_source *source) {
+    resolve(changes, source, diverged_source_slots(source));
 }
 
 /* Follows a slots note, and ignores other messages. */
@@ -84,17 +84,31 @@ static void see_message(const struct sighting *sighting) {
     if (source == NULL || !note_read(&sighting->record.effect, &note) || note.kind != NOTE_SLOTS) {
         return;
     }
-    resolve(changes, source, &note.slots, false);
+    resolve(changes, source, &note.slots);
+    /* A promoted replica's note omits slots that the shard has lost since the previous note. */
+    struct slot_set lost = note.slots;
+    slot_set_add_all(&lost, &source->slots);
+    struct slot_set gained = note.slots_after;
+    slot_set_remove_all(&gained, &lost);
+    slot_set_remove_all(&lost, &note.slots_after);
+    slot_set_add_all(&source->gained, &gained);
     source->has_note = true;
     source->slots = note.slots_after;
-    slot_set_remove_all(&note.slots, &note.slots_after);
-    if (!source->is_successor || slot_set_is_empty(&note.slots)) {
+    if (slot_set_is_empty(&lost) && slot_set_is_empty(&gained)) {
         return;
     }
     for (size_t i = 0; i < changes->keys_count; i++) {
         struct diverged_entry *key = &changes->keys[i];
-        if (key->left_ms == 0 && slot_set_has(&note.slots, key->slot)) {
+        const bool is_lost = slot_set_has(&lost, key->slot);
+        if (!source->is_successor) {
+            key->slot_exits += is_lost;
+            key->slot_entries += slot_set_has(&gained, key->slot);
+            key->is_written_by_owner &= !(is_lost && slot_set_has(&source->owned, key->slot));
+        } else if (key->left_ms != 0) {
+            key->slot_returns += slot_set_has(&gained, key->slot);
+        } else if (is_lost) {
             key->left_ms = sighting->frame->time_ms;
+            key->may_have_left = true;
         }
     }
 }
@@ -106,16 +120,12 @@ static bool defer(const struct sighting *sighting, size_t key) {
     const bool is_of_database = sighting->record.slot == EFFECT_NODE_SLOT;
     const bool may_migrate =
         !is_of_database && diverged_group_may_migrate(&sighting->group, effect);
-    const int64_t margin_ms =
-        effect->kind == EFFECT_VALUE_RESTORE && !may_migrate ? MIGRATE_MS_MAX : 0;
     const struct pending pending = {
         .key = key,
         .time_ms = frame->time_ms,
-        .is_early = frame->is_elsewhere && frame->time_ms < sighting->changes->begin_ms - margin_ms,
         .may_copy = may_migrate && effect->kind != EFFECT_KEY_DELETE,
     };
-    if (frame->source == NULL ||
-        !(may_migrate || pending.is_early || (is_of_database && frame->is_elsewhere))) {
+    if (frame->source == NULL || !(may_migrate || (is_of_database && frame->is_elsewhere))) {
         return false;
     }
     buffer_append(&frame->source->pending, &pending, sizeof(pending));
@@ -130,20 +140,24 @@ static void see_key(const struct sighting *sighting, size_t index) {
     const struct diverged_frame *frame = sighting->frame;
     const struct effect *effect = &sighting->record.effect;
     struct diverged_entry *key = &sighting->changes->keys[index];
+    struct diverged_seen *seen = frame->is_elsewhere ? &key->elsewhere : &key->seen;
     const bool arrives = frame->is_elsewhere && effect->kind == EFFECT_VALUE_RESTORE;
     const bool leaves = effect->kind == EFFECT_KEY_DELETE;
     if (sighting->is_repetition) {
-        key->seen.lacks_base = true;
+        seen->lacks_base = true;
     } else if (event_is_unasked(effect->event)) {
-        key->seen.lacks_base |= leaves || key->changes_field_expiry;
-        key->has_expired |= effect->event == EVENT_EXPIRED_ID;
+        seen->lacks_base |= leaves || key->changes_field_expiry;
+        key->has_expired |= effect->event == EVENT_EXPIRED_ID && !frame->is_elsewhere;
     } else if (arrives || leaves) {
         key->arrivals += arrives;
         key->departures += leaves;
         key->deletions += leaves && !frame->is_elsewhere;
+        key->may_have_left |= key->deletions > 0; /* by MIGRATE, while the slot keeps its owner */
         key->moved_ms = diverged_later(key->moved_ms, frame->time_ms);
+        note_writer(key, frame->source);
     } else {
-        note_write(key, frame->time_ms);
+        note_write(seen, frame->time_ms);
+        note_writer(key, frame->source);
     }
 }
 

@@ -1,5 +1,6 @@
 #include "tools/diverged_servers.h"
 
+#include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "tools/diverged_parts.h"
@@ -7,6 +8,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+/* A smaller difference between two clocks may be an error of measurement. */
+#define CLOCK_LAG_MS_MIN 1000
 
 __attribute__((format(printf, 2, 3))) static bool fail(const struct diverged_servers *servers,
                                                        const char *format, ...) {
@@ -143,7 +147,7 @@ static struct span field_of(struct span info, const char *name) {
 
 bool diverged_servers_measure(const struct diverged_servers *servers,
                               struct diverged_server *server) {
-    static const char *const words[] = {"INFO", "replication", NULL};
+    static const char *const words[] = {"INFO", "server", "replication", NULL};
     struct resp_reply reply;
     if (!resp_client_say(&server->client, words) || !resp_client_read(&server->client, &reply)) {
         return false;
@@ -154,6 +158,10 @@ bool diverged_servers_measure(const struct diverged_servers *servers,
     }
     if (!span_is(field_of(reply.text, "role"), "master")) {
         return fail(servers, "the server is not a primary");
+    }
+    uint64_t time_us;
+    if (number_parse_unsigned(field_of(reply.text, "server_time_usec"), &time_us)) {
+        server->clock_offset_ms = (int64_t)(time_us / 1000) - clock_wall_ms();
     }
     uint64_t first = 0; /* Redis counts from 1. */
     number_parse_unsigned(field_of(reply.text, "repl_backlog_first_byte_offset"), &first);
@@ -167,13 +175,17 @@ struct looking {
     struct diverged_server *server;
 };
 
+/* Passes a record batch on. A slow clock is corrected, because it would make the WAL seem to begin
+ * before the fork. A fast clock only makes replay more cautious. */
 static bool frame_seen(void *context, const struct diverged_frame *frame) {
     const struct looking *looking = context;
     struct diverged_server *server = looking->server;
     struct diverged_frame seen = *frame;
-    server->log_ms = server->log_ms == 0 ? frame->time_ms : server->log_ms;
+    const int64_t lag_ms = looking->servers->successor->clock_offset_ms - server->clock_offset_ms;
+    seen.time_ms += lag_ms < CLOCK_LAG_MS_MIN ? 0 : lag_ms;
+    server->log_ms = server->log_ms == 0 ? seen.time_ms : server->log_ms;
     server->is_continuous |=
-        frame->is_current && frame->time_ms < looking->servers->changes->begin_ms;
+        frame->is_current && seen.time_ms < looking->servers->changes->begin_ms;
     seen.source = looking->servers->is_cluster ? &server->source : NULL;
     seen.is_elsewhere = !server->is_successor;
     return diverged_changes_seen(looking->servers->changes, &seen, looking->servers->plan.report);
@@ -199,13 +211,9 @@ static bool log_open_first(struct diverged_servers *servers, struct diverged_ser
     return primary_log_open_first(&server->log, &plan, server->log_first);
 }
 
-/* Decides the records of the server's WAL that depend on who owns their slot. */
-static void resolve_pending(struct diverged_servers *servers, struct diverged_server *server) {
-    const struct primaries *primaries = servers->primaries;
-    if (!servers->is_cluster ||
-        (server->source.pending.length == 0 && servers->changes->knows_fork_slots)) {
-        return;
-    }
+/* Returns the server's slots by the topology. */
+static struct slot_set slots_of(const struct primaries *primaries,
+                                const struct diverged_server *server) {
     struct slot_set owned = {{0}};
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         const uint16_t owner = primaries->owners[slot];
@@ -214,7 +222,7 @@ static void resolve_pending(struct diverged_servers *servers, struct diverged_se
             slot_set_add(&owned, slot);
         }
     }
-    diverged_changes_seen_all(servers->changes, &server->source, &owned);
+    return owned;
 }
 
 /* Reads the server's WAL up to its current end. */
@@ -228,11 +236,14 @@ static bool log_read(struct diverged_servers *servers, struct diverged_server *s
                     "the primary's WAL ends at position %" PRIu64 ", before the divergence",
                     server->log_end);
     }
+    server->source.owned = slots_of(servers->primaries, server);
     struct looking looking = {.servers = servers, .server = server};
     if (!primary_log_read(&server->log, server->log_end, frame_seen, &looking)) {
         return false;
     }
-    resolve_pending(servers, server);
+    if (servers->is_cluster) {
+        diverged_changes_seen_all(servers->changes, &server->source);
+    }
     return true;
 }
 
@@ -275,6 +286,13 @@ static bool has_moved(const struct diverged_entry *key, const struct diverged_se
     return server != NULL && (!server->is_successor || key->has_migrated);
 }
 
+/* Whether the server's WAL has every write to the slot since it migrated there. */
+static bool covers_slot(const struct diverged_server *server, uint16_t slot) {
+    return server->has_log && (server->is_successor || server->is_whole ||
+                               slot_set_has(&server->source.gained, slot) ||
+                               !slot_set_has(diverged_source_slots(&server->source), slot));
+}
+
 bool diverged_servers_check(struct diverged_servers *servers, const struct diverged_server *target,
                             const struct diverged_batch *batch) {
     struct diverged_changes *changes = servers->changes;
@@ -286,17 +304,17 @@ bool diverged_servers_check(struct diverged_servers *servers, const struct diver
     changes->transactions.knows_other_shards |= knows_all;
     for (size_t i = 0; i < (batch == NULL ? changes->keys_count : batch->count); i++) {
         const size_t index = batch == NULL ? i : batch->keys[i];
-        const struct diverged_entry *key = &changes->keys[index];
+        struct diverged_entry *key = &changes->keys[index];
         const struct diverged_server *server =
             target == NULL ? diverged_servers_owner(servers, key->slot) : target;
-        /* A deletion may be MIGRATE's, while the slot still has its owner. */
-        if (!has_looked && (has_moved(key, server) || key->deletions > 0)) {
+        key->may_have_left |= has_moved(key, server);
+        if (!has_looked && key->may_have_left) {
             has_looked = true;
             knows_all = look_at_others(servers);
         }
         if (server == NULL) {
             diverged_changes_hold(changes, index, DIVERGED_UNSERVED);
-        } else if (has_moved(key, server) && !(knows_all && server->has_log)) {
+        } else if (has_moved(key, server) && !(knows_all && covers_slot(server, key->slot))) {
             diverged_changes_hold(changes, index, DIVERGED_UNKNOWN);
         }
     }

@@ -33,7 +33,8 @@ struct diverged_server {
     struct diverged_source source;
     uint64_t log_first; /* positions, when it was asked last */
     uint64_t log_end;
-    int64_t log_ms; /* of the log's first frame that was read, 0: none yet */
+    int64_t clock_offset_ms; /* how far its clock is ahead of this program's */
+    int64_t log_ms;          /* of the log's first frame that was read, 0: none yet */
 };
 
 struct diverged_servers {

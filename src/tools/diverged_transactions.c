@@ -16,6 +16,7 @@ enum fact {
     OTHER_ABORTED = 1 << 8,
     OTHER_COMMITTED = 1 << 9,
     DECISION_DELETED = 1 << 10,
+    OTHER_FILES_DECIDED = 1 << 11,
 };
 
 void diverged_transactions_free(struct diverged_transactions *transactions) {
@@ -80,7 +81,7 @@ static const struct fact_row {
     unsigned ended;
 } fact_rows[] = {
     [ORIGIN_FILES] = {FILES_DECIDED, FILES_PREPARED, FILES_APPLIED, FILES_ENDED},
-    [ORIGIN_OTHER_FILES] = {0, 0, OTHER_COMMITTED, 0},
+    [ORIGIN_OTHER_FILES] = {OTHER_FILES_DECIDED, 0, OTHER_COMMITTED, 0},
     [ORIGIN_SUCCESSOR] = {0, 0, SUCCESSOR_APPLIED, SUCCESSOR_ENDED},
     [ORIGIN_OTHER_EARLIER] = {OTHER_COMMITTED, OTHER_HAS_PART, OTHER_COMMITTED, OTHER_HAS_PART},
     [ORIGIN_OTHER_CURRENT] = {OTHER_COMMITTED, OTHER_HAS_PART | OTHER_PREPARED, OTHER_COMMITTED,
@@ -166,7 +167,7 @@ diverged_transactions_outcome(const struct diverged_transactions *transactions,
     if (has(transaction, FILES_ENDED) || !has(transaction, FILES_PREPARED)) {
         return TRANSACTION_ABORTED; /* The files have no write of it to restore. */
     }
-    if (has(transaction, OTHER_COMMITTED | DECISION_DELETED)) {
+    if (has(transaction, OTHER_COMMITTED | OTHER_FILES_DECIDED | DECISION_DELETED)) {
         return TRANSACTION_UNAPPLIED;
     }
     return transactions->knows_other_shards && !transactions->has_other_failover

@@ -6,6 +6,7 @@ import shlex
 from contextlib import closing
 from typing import Any, Dict, List, Tuple
 
+import advice
 import family_test
 import site_scenarios
 import undo_test
@@ -14,6 +15,8 @@ from compat.server import port_pick
 from tarn_cluster.link import Access, Address, Link
 
 INCOMPLETE, UNAVAILABLE = os.EX_DATAERR, os.EX_UNAVAILABLE
+HOUR = 3600
+SLOT = 3300  # of {b}
 BASE = """RPUSH list a b; HSET hash a 1; SADD set a; ZADD sorted 1 a; SET text a; XADD stream 1-1 a 1; SET gone 1;
     XGROUP CREATE stream group 0; JSON.SET doc $ [1]; BF.ADD bloom a; RPUSH {r}old a; SET moved 1"""
 LOST = """RPUSH list c; LPOP list; HSET hash b 2 c 3; HEXPIRE hash 9000 FIELDS 1 a; HSET hash d 4; SADD set b; DEL gone;
@@ -162,3 +165,92 @@ class Sites(site_scenarios.SiteScenarios):
         for node in east:
             replay(node.directory, west[0].address)
         self.expect_contents(west[0], expected)
+
+
+class Migrations(advice.Scenarios):
+    """A primary has the slot of {b} when it fails. Another shard, with a wrong clock, has it earlier or later."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.enable_faults()
+        nodes = self.create(4, "cluster-node-timeout 5000", "cluster-replica-no-failover yes", "log-segment-size 1mb", shards=2)
+        self.old, self.new, self.other, _ = nodes
+        eventually(lambda: sum(node.info("tarn_cluster_is_voter") == "1" for node in nodes) >= 3)
+
+    def migrate(self, source: Machine, target: Machine) -> None:
+        eventually(lambda: source.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", target.row().id))
+        eventually(lambda: SLOT in target.row().slots and SLOT not in source.row().slots)
+
+    @staticmethod
+    def send(node: Machine, command: str) -> None:
+        """Repeats the command while the node refuses it, as a primary does without a lease."""
+        eventually(lambda: node.ask(*command.split()))
+
+    def lose_writes(self, command: str) -> None:
+        eventually(lambda: self.new.info("master_repl_offset") == self.old.info("master_repl_offset"))
+        self.new.ask("SAVE")
+        self.new.kill()
+        self.send(self.old, command)
+
+    def fail_over(self) -> None:
+        self.old.kill()
+        self.new.start()
+        eventually(lambda: self.new.info("role") == "master" or not self.new.ask("CLUSTER", "FAILOVER", "TAKEOVER"))
+        self.old.start()
+        eventually(lambda: self.old.info("tarn_divergences") == "1" and self.old.info("master_link_status") == "up")
+        eventually(lambda: all(b"cluster_state:ok" in node.ask("CLUSTER", "INFO") for node in self.running))
+
+    def replay(self, status: int = 0) -> List[str]:
+        return unrestored(replay(self.old.directory, self.new.address, status=status))
+
+    def test_a_slow_clock_hides_no_newer_write(self) -> None:
+        self.lose_writes("MSET {b}both lost {b}only lost")
+        self.fail_over()
+        self.other.faults.clock_offset_seconds = -HOUR
+        self.migrate(self.new, self.other)
+        self.other.ask("SET", "{b}both", "newer")
+        self.migrate(self.other, self.new)
+        self.other.faults.clock_offset_seconds = 0
+        self.replay()
+        self.assertEqual(self.new.ask("MGET", "{b}both", "{b}only"), [b"newer", b"lost"])
+
+    def test_a_slow_clock_hides_no_gap_in_the_wal(self) -> None:
+        self.lose_writes("SET {b}both lost")
+        self.fail_over()
+        self.other.faults.clock_offset_seconds = -HOUR
+        self.migrate(self.new, self.other)
+        self.other.ask("SET", "{b}both", "newer")
+        end = int(self.other.info("master_repl_offset"))
+        eventually(lambda: self.other.ask("SET", "a", os.urandom(1 << 20)) and self.other.ask("SAVE")
+                   and int(self.other.info("repl_backlog_first_byte_offset")) > end)
+        self.other.ask("SET", "a", 1)
+        self.other.faults.clock_offset_seconds = 0
+        self.assertEqual(self.replay(INCOMPLETE), ["{b}both"])
+        # Now the WAL shows an arrival of the slot, and only the clock can tell that it is not the first one.
+        self.other.faults.clock_offset_seconds = -HOUR
+        self.migrate(self.other, self.new)
+        self.migrate(self.new, self.other)
+        self.assertEqual(self.replay(INCOMPLETE), ["{b}both"])
+        self.assertEqual(self.other.ask("GET", "{b}both"), b"newer")
+
+    def test_a_fast_clock_makes_no_earlier_write_newer(self) -> None:
+        self.other.faults.clock_offset_seconds = HOUR
+        self.migrate(self.old, self.other)
+        self.send(self.other, "MSET {b}early 1 {b}both 1 {b}deleted 1")
+        self.migrate(self.other, self.old)
+        self.other.faults.clock_offset_seconds = 0
+        self.lose_writes("MSET {b}early lost {b}both lost {b}deleted lost")
+        self.fail_over()
+        self.send(self.new, "DEL {b}deleted")
+        dry_run = family_test.run(f"{family_test.BUILT}/tarn-log", "diverged", "replay", self.old.directory, *self.new.address)
+        self.assertIn("2 keys would be restored", dry_run.stdout)
+        self.migrate(self.new, self.other)
+        self.other.ask("SET", "{b}both", "newer")
+        self.assertEqual(self.replay(INCOMPLETE), ["{b}early"])
+
+    def test_updates_that_a_migration_took_along_are_not_applied_twice(self) -> None:
+        self.lose_writes("RPUSH {b}jobs one")
+        self.migrate(self.old, self.other)
+        self.fail_over()
+        self.assertEqual(self.replay(INCOMPLETE), ["{b}jobs"])
+        self.assertEqual(self.other.ask("LLEN", "{b}jobs"), 1)

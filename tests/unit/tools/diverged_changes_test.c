@@ -164,7 +164,7 @@ START_TEST(keys_that_were_moved_onto_each_other_go_together_or_not) {
         }
         diverged_changes_choose(fixture.changes, false);
         ck_assert_int_eq(key_of(&fixture, "{t}a").choice,
-                         is_written != 0 ? DIVERGED_WRITTEN : DIVERGED_UNWRITTEN);
+                         is_written != 0 ? DIVERGED_LINKED : DIVERGED_UNWRITTEN);
         expect_commands(&fixture, is_written != 0 ? "" : "SELECT 0 SET {t}a 1 RENAME {t}a {t}b ");
         close_fixture(&fixture);
     }
@@ -262,6 +262,8 @@ START_TEST(keys_that_only_moved_with_their_slot_were_not_written) {
         diverged(&fixture, 10, EFFECT_VALUE_PUT, expected[i].key, "1");
     }
     diverged_changes_finish(fixture.changes);
+    fixture.changes->keys[diverged_find(fixture.changes, 0, span_of_string("restored"))]
+        .may_have_left = true;
     static const char *const moved[] = {"moved", "moved-set", "moved-deleted"};
     for (size_t i = 0; i < UNIT_COUNT(moved); i++) {
         seen_elsewhere(&fixture, 20, EFFECT_VALUE_RESTORE, moved[i]);
@@ -370,6 +372,7 @@ START_TEST(a_transaction_is_restored_only_with_evidence_of_its_commit) {
         {{"pa"}, UNREAD, TRANSACTION_ABORTED},
         {{"p"}, SAME_PRIMARIES, TRANSACTION_ABORTED},
         {{"p"}, FAILED_OVER, TRANSACTION_UNKNOWN},
+        {{"p", "d"}, FAILED_OVER, TRANSACTION_UNAPPLIED},
         {{"p", "", "", "d"}, FAILED_OVER, TRANSACTION_UNAPPLIED},
     };
     for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
@@ -445,11 +448,25 @@ START_TEST(copies_and_deletions_of_a_lost_migration_are_not_replayed) {
     diverged(&fixture, 10, EFFECT_LIST_PUSH_LAST, "arrived", "x");
     diverged(&fixture, 10, EFFECT_KEY_DELETE, "left", "");
     diverged_changes_finish(fixture.changes);
-    diverged_changes_seen_all(fixture.changes, &(struct diverged_source){.is_successor = true},
-                              &(struct slot_set){{0}});
+    diverged_changes_seen_all(fixture.changes, &(struct diverged_source){.is_successor = true});
     diverged_changes_choose(fixture.changes, false);
     ck_assert_int_eq(key_of(&fixture, "arrived").choice, DIVERGED_COPIED);
     expect_commands(&fixture, "");
+    close_fixture(&fixture);
+}
+END_TEST
+
+START_TEST(a_deletion_that_may_be_from_a_lost_migrate_is_reported_and_not_replayed) {
+    struct fixture fixture;
+    open_fixture(&fixture);
+    struct effect_record record = effect_on(EFFECT_KEY_DELETE, "k", "");
+    record.effect.event = EVENT_DEL_ID;
+    slot_set_add(&fixture.changes->departed, record.slot);
+    const struct diverged_frame frame = frame_of(&fixture, &record, 10);
+    ck_assert(diverged_changes_add(fixture.changes, &frame, &fixture.report));
+    diverged_changes_finish(fixture.changes);
+    diverged_changes_choose(fixture.changes, false);
+    ck_assert_int_eq(key_of(&fixture, "k").choice, DIVERGED_FOREIGN);
     close_fixture(&fixture);
 }
 END_TEST
@@ -460,6 +477,7 @@ int main(void) {
         writes_before_an_aborted_transaction_are_restored,
         expiration_and_eviction_are_not_newer_writes,
         copies_and_deletions_of_a_lost_migration_are_not_replayed,
+        a_deletion_that_may_be_from_a_lost_migrate_is_reported_and_not_replayed,
         keys_that_the_primary_has_not_written_go_with_all_their_effects,
         by_time_the_newer_whole_value_goes,
         keys_that_were_moved_onto_each_other_go_together_or_not,
