@@ -28,7 +28,8 @@ static bool is_void(const struct member *member, const struct member_node *node,
     const struct map *map = member->state.map;
     const uint16_t place = map == NULL ? MAP_NOBODY : map_find(map, node->id.bytes);
     return place != MAP_NOBODY && !map->nodes[place].is_in_sync &&
-           mark.epoch < map->shards[map->nodes[place].shard].epoch;
+           mark.epoch < map->shards[map->nodes[place].shard].epoch &&
+           mark.shard == shard_tag(member, node);
 }
 
 /* Each epoch has its own history, whereas offsets continue through all epochs of a shard. */
@@ -48,7 +49,7 @@ enum member_rollback member_rollback(const struct member *member) {
 }
 
 /* Whether this node is the primary, or has the history of a running primary and lacks nothing that
- * both of them have had. */
+ * both of them have had. An old topology may still show this node in a former shard. */
 static bool is_current(struct member *member) {
     if (!member->replication.is_loaded || member->role == MEMBER_WAITS ||
         member_shard(member) == NULL) {
@@ -57,6 +58,7 @@ static bool is_current(struct member *member) {
     const struct member_node *primary = member_node_at(member, member_shard(member)->primary);
     return member->role == MEMBER_PRIMARY ||
            (member_is_heard(member, primary) && (primary->pulse.flags & MEMBER_PULSE_WAITS) == 0 &&
+            primary->pulse.map_index <= member->state.map->index &&
             primary->watermark.epoch == member->epoch &&
             primary->watermark.history == history_hash(member) &&
             (member_rollback(member) == ROLLBACK_NONE ||
