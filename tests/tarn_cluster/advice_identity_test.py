@@ -84,7 +84,7 @@ class CopiedDisks(advice.Scenarios):
     def test_recover_accepts_the_loss_of_a_restored_primary(self) -> None:
         _, restored = self.restore_beside_a_lost_copy(True)
         self.advice("recover", Trouble.SHARD_DOWN)
-        self.assertIn("writes that did not reach", self.tool("recover", "--node", restored, "--yes"))
+        self.assertIn("may be far behind", self.tool("recover", "--node", restored, "--yes"))
         eventually(lambda: self.write("again") is None)
 
     def test_a_clone_of_the_only_voter_never_serves(self) -> None:

@@ -28,6 +28,7 @@ def survivors(*copies: Dict[str, Any]) -> Survivors:
     for i, copy in enumerate(copies):
         nodes[str(i)] = Node(str(i), Address("host", i + 1), 0, frozenset(), "lost", (), {}, {}, info={
             "slave_repl_offset": str(copy.get("offset", 50)), "tarn_log_history": copy.get("history", "2:a"),
+            "tarn_cluster_is_rolled_back": str(copy.get("rolled_back", 0)),
             "tarn_cluster_is_voter": "1", "tarn_cluster_voters": "5"})
         views.append(View(nodes[str(i)], nodes, in_sync, (1, 1)))
     return Survivors(Cluster(nodes, Access()), views[0], views, [], set(),
@@ -45,6 +46,7 @@ class Plans(unittest.TestCase):
                               ({}, {"offset": 0, "keys": 99, "history": "3:b"}),
                               ({"offset": 0}, {"keys": 0, "history": "7:b"}),
                               ({"in_sync": True, "keys": 0}, {"offset": 49}),
+                              ({"in_sync": True}, {"in_sync": True, "rolled_back": 1, "history": "7:b", "keys": 0}),
                               ({}, {"in_sync": True, "keys": 0, "offset": 0, "history": ""})):
             for copies in ((better, worse), (worse, better)):
                 self.assertEqual(make_plan(survivors(*copies)).shards[0].members[0].id, str(copies.index(better)), copies)
