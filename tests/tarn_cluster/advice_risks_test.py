@@ -76,6 +76,16 @@ class Risks(advice.Scenarios):
         node.start()
         self.assertEqual((node.row().id, node.ask("DBSIZE")), (name, len(self.data)))
 
+    def test_a_shutdown_that_cannot_replace_deleted_files_fails(self) -> None:
+        node = self.single('save ""')
+        moved = Path(node.directory).rename(node.directory + ".moved")
+        Path(node.directory).touch()
+        delete(moved)
+        eventually(lambda: node.info("tarn_files_missing") == "1")
+        assert node.process
+        node.process.terminate()
+        self.assertEqual(node.process.wait(), os.EX_IOERR)
+
     def test_a_cluster_survives_the_deletion_of_all_its_files(self) -> None:
         nodes = self.create(3, "write-quorum 2")
         names = [node.row().id for node in nodes]

@@ -36,6 +36,7 @@
 #include "node/server/web/health.h"
 #include "node/server/web/web.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_files.h"
 #include "node/snapshot/write_pause.h"
 #include "node/transactions/resolver.h"
 #include "node/undo/undo.h"
@@ -768,16 +769,23 @@ void server_wait(struct server *server) {
     }
 }
 
+/* Returns EX_IOERR if the data ends with this process because its files were deleted. */
 int server_stop(struct server *server) {
     struct node *node = &server->node;
+    const struct saving_losses losses = saving_files_losses(atomic_load(&server->saving));
+    const int status = losses.is_unsavable ? EX_IOERR : EX_OK;
+    if (losses.is_missing) {
+        log_warning(
+            "Stopping with deleted or moved files. The next startup will not find all data.");
+    }
     readiness_notify(getenv("NOTIFY_SOCKET"), READINESS_STOPPING);
     shutdown_watchdog_set_flags(server->watchdog, SHUTDOWN_FLAG_NOSAVE); /* Saving is over. */
     end_threads(server);
     shutdown_watchdog_note_progress(server->watchdog);
     close_all(server);
-    shutdown_watchdog_note_done(server->watchdog, EX_OK);
+    shutdown_watchdog_note_done(server->watchdog, status);
     free_workers(node, node->worker_count);
     background_free(node->background);
     log_warning("Tarn is now ready to exit, bye bye...");
-    return EX_OK;
+    return status;
 }

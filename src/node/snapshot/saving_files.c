@@ -147,6 +147,7 @@ struct saving_losses saving_files_losses(struct saving *saving) {
     if (saving != NULL) {
         mutex_lock(&saving->mutex);
         losses.is_missing = is_missing(&saving->files);
+        losses.is_unsavable = saving->files.needs_snapshot && saving->files.error != 0;
         losses.count = saving->files.losses;
         mutex_unlock(&saving->mutex);
     }

@@ -10,8 +10,9 @@
 #include "node/snapshot/saving.h"
 
 struct saving_losses {
-    bool is_missing; /* a startup would not find all data */
-    uint64_t count;  /* of the times that this became true */
+    bool is_missing;   /* a startup would not find all data */
+    uint64_t count;    /* of the times that this became true */
+    bool is_unsavable; /* files are deleted, and their directory cannot be restored */
 };
 
 /* Returns the result of the latest check. Any thread; SAVING may be NULL. */
