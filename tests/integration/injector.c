@@ -1,5 +1,5 @@
 /* A preloaded library that applies the faults of injector.h to one server. It identifies the server
- * by the arguments --port and --dir, and has no effect on programs without them.
+ * by the arguments --port and --dir or by INJECTOR_CLOCK_VARIABLE, and affects no other program.
  *
  * Each wrapper calls the next definition of its function instead of the kernel, so that sanitizers
  * still see the call. */
@@ -31,8 +31,25 @@ static struct injection no_faults;
 static struct injection *faults = &no_faults;
 static char data_directory[PATH_MAX];
 
+/* Maps the file that holds this program's clock offset. */
+static void map_clock(const char *path) {
+    const int fd = open(path, O_RDWR | O_CLOEXEC);
+    struct injection *own = mmap(NULL, sizeof(*own), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (own == MAP_FAILED) {
+        perror("injector.so");
+        abort();
+    }
+    close(fd);
+    faults = own;
+}
+
 /* Maps this server's faults. glibc passes the program's arguments to constructors. */
 __attribute__((constructor)) static void begin(int count, char **arguments) {
+    const char *clock_path = getenv(INJECTOR_CLOCK_VARIABLE);
+    if (clock_path != NULL) {
+        map_clock(clock_path);
+        return;
+    }
     const char *descriptor = getenv(INJECTOR_VARIABLE);
     const char *directory = NULL;
     uint16_t port = 0;

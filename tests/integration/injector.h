@@ -7,6 +7,9 @@
 
 /* Names the inherited descriptor of a sparse file with one struct injection for each port. */
 #define INJECTOR_VARIABLE "TARN_INJECTOR"
+/* Alternatively, names a file with one struct injection, of which only the clock offset is used.
+ * This also works for servers that take their port from a configuration file. */
+#define INJECTOR_CLOCK_VARIABLE "TARN_INJECTOR_CLOCK"
 #define INJECTOR_TABLE_BYTES (65536 * sizeof(struct injection))
 
 enum injection_kind {

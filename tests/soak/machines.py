@@ -14,6 +14,7 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
+from clocks import Clocks
 from configurations import TOP, Chart, Documented, Settings
 
 CLONE_NEWNET, CLONE_NEWNS = 0x40000000, 0x20000
@@ -25,7 +26,8 @@ HOSTS_BYTES = 8192
 # These paths are moved into a machine's directory.
 PATHS = re.compile(r"(?<![\w/.])/(?:etc/tarn|var/lib/tarn|var/log/tarn|data|config|secret|tls)\b")
 # Reports go to standard error, also under utils/test.
-SANITIZERS = {"ASAN_OPTIONS": "quarantine_size_mb=16", "TSAN_OPTIONS": "halt_on_error=1:allow_addr2line=1",
+SANITIZERS = {"ASAN_OPTIONS": "quarantine_size_mb=16:verify_asan_link_order=0",
+              "TSAN_OPTIONS": "halt_on_error=1:allow_addr2line=1",
               "UBSAN_OPTIONS": "print_stacktrace=1"}
 REPORT = re.compile(r"(?s)(?:(?:ERROR|WARNING): \w+Sanitizer|runtime error): .{,6000}")
 
@@ -36,12 +38,13 @@ def run(*words: object) -> None:
 
 
 class Network:
-    """A bridge and a hosts file. The calling process moves into this network, and can reach no other."""
+    """A bridge, a hosts file and the clocks. The calling process moves into this network, and can reach no other."""
 
     def __init__(self, root: Path) -> None:
         if ctypes.CDLL(None).unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
             raise unittest.SkipTest("no permission to create namespaces")
         self.root = root
+        self.clocks = Clocks(root)
         self.names = {"localhost": "127.0.0.1"}
         self.numbers = itertools.cycle(range(2, 255))
         run("mount", "--make-rprivate", "/")
@@ -116,6 +119,7 @@ class Machine:
             self.path(path).write_text(relocate(text))
         self.data.mkdir(exist_ok=True)
         environment = {**os.environ, **SANITIZERS, "PATH": f"{self.network.root}/bin:{os.environ['PATH']}",
+                       **self.network.clocks.environment(self.label),
                        **{name: relocate(value) for name, value in installation.environment.items()}}
         with self.output.open("ab") as output:
             self.process = subprocess.Popen(  # pylint: disable=consider-using-with

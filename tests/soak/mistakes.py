@@ -319,7 +319,7 @@ def promote_standby(session: Session, moves: bool = False) -> None:
     if moves:
         deployment.stop(*standby)
         _move(session, standby)
-        deployment.start(*standby)
+    deployment.start(*(machine for machine in standby if not machine.process))
     deployment.home = standby[0].settings.site
     session.repairs.has_lost_nodes = True
     deployment.wait("the standby site is promoted", lambda: any(machine.is_healthy("primary") for machine in standby)

@@ -143,10 +143,14 @@ class Workload:
         self.deployment.wait(f"clients write {when}", lambda: all(
             self.clients[machine].written.get(key, 0) > now for machine in machines for key in self.keys))
 
+    def await_equal_copies(self) -> None:
+        """Waits until all nodes of each shard have the same keys. The clients must be stopped."""
+        self.deployment.wait("all copies are equal", self._are_copies_equal)
+
     def verify(self) -> None:
         """Ends the period. Checks its history, and that the lists of earlier periods are unchanged."""
         self.detach(*self.clients)
-        self.deployment.wait("all copies are equal", self._are_copies_equal)
+        self.await_equal_copies()
         lists: dict[str, list[bytes]] = {}
         self.deployment.wait("the lists are read", lambda: self._read(lists))
         for key, values in self.verified.items():

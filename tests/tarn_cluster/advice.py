@@ -57,6 +57,14 @@ class Faults(ctypes.Structure):
                 ("clock_offset_seconds", ctypes.c_longlong), ("signatures", DiskCalls)]
 
 
+def build_injector(directory: str) -> str:
+    """Compiles the fault injector, and returns its path."""
+    library = os.path.join(directory, "injector.so")
+    subprocess.run(["cc", "-std=c11", "-fPIC", "-shared", f"-I{TOP}", f"{TOP}/tests/integration/injector.c", "-o", library,
+                    "-ldl"], check=True)
+    return library
+
+
 def eventually(attempt: Callable[[], Any]) -> Any:
     """Repeats an attempt until it returns a true value. On timeout, its last failure is raised."""
     deadline = time.monotonic() + PATIENCE_SECONDS
@@ -199,10 +207,8 @@ class Scenarios(unittest.TestCase):
 
     def enable_faults(self) -> None:
         """Preloads the fault injector into the servers that start from now on."""
-        library, table = os.path.join(self.folder, "injector.so"), os.memfd_create("faults")
+        library, table = build_injector(self.folder), os.memfd_create("faults")
         self.addCleanup(os.close, table)
-        subprocess.run(["cc", "-std=c11", "-fPIC", "-shared", f"-I{TOP}", f"{TOP}/tests/integration/injector.c", "-o", library,
-                        "-ldl"], check=True)
         os.ftruncate(table, 65536 * ctypes.sizeof(Faults))
         self.injection = {"pass_fds": [table], "env": {**os.environ, "LD_PRELOAD": library, "TARN_INJECTOR": str(table)}}
 
