@@ -6,7 +6,9 @@ import mmap
 import os
 import re
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import List
 from unittest import mock
@@ -105,6 +107,45 @@ class Clocks(Tools):
         self.assertEqual(self.data(), dict.fromkeys(DATA, b"good"))
         self.follow(said, "To take this undo back")
         self.assertEqual(self.data(), dict.fromkeys(DATA, b"bad"))
+
+    def test_now_splits_no_cross_shard_transaction(self) -> None:
+        ports = [port_pick() for _ in range(3)]
+        self.tool("create", *(self.start(*IN_CLUSTER, "--cluster-standalone-port", str(port)) for port in ports),
+                  "--replicas", 0, "--yes")
+        self.settle()
+        self.shift(self.nodes[1], HOUR)
+        groups = list(zip(*([key for key in DATA if slot_of(key) in slots][:8]
+                            for slots in (set(own_row(node).slots) for node in self.nodes))))
+        self.write({key: b"" for keys in groups for key in keys})
+        stop = threading.Event()
+
+        def write(index: int) -> None:
+            client = Link(Address("127.0.0.1", ports[index % 3]), Access(), ANSWER_SECONDS_MAX)
+            self.addCleanup(client.close)
+            appends = [("APPEND", key, "x") for key in groups[index % len(groups)]]
+            while not stop.is_set():
+                client.ask_in_turn([("MULTI",), *appends, ("EXEC",)] * 20)
+
+        def check_data() -> None:
+            data = self.data()
+            for keys in groups:
+                self.assertEqual([len(data[key]) for key in keys], [len(data[keys[0]])] * 3)
+
+        folders = [os.path.join(self.folder, f"backup{i}") for i in range(4)]
+        with ThreadPoolExecutor(12) as threads:
+            writers = threads.map(write, range(12))
+            try:
+                said = [self.tool("backup", folder, "--at", "now") for folder in folders]
+                said.append(self.tool("undo", "--to", "now", "--match", "absent", "--yes"))
+            finally:
+                stop.set()
+            list(writers)
+        for folder in folders:
+            self.tool("restore", folder, "--replace", "--yes")
+            check_data()
+        said.append(self.tool("undo", "--to", re.findall(r"back: .*--to (\S+)", said[-1])[0], "--yes"))
+        check_data()
+        self.assertNotIn("may split", "".join(said))
 
     def test_a_command_with_a_wrong_timestamp_rolls_no_other_shard_back(self) -> None:
         for node in (self.start(*IN_CLUSTER), self.start(*IN_CLUSTER)):

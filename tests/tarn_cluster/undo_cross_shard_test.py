@@ -9,6 +9,7 @@ from compat.server import port_pick
 from tarn_cluster.link import Access, Address, Link, Word
 from tarn_cluster.node import own_row
 from tarn_cluster.restore import slot_of
+from tarn_cluster.undo_cut import Step, Wal, cut
 from undo_test import ANSWER_SECONDS_MAX, IN_CLUSTER, Tools
 
 FILL = "for i = 1, ARGV[1] do redis.call('SET', KEYS[1] .. i, 'bad') end"
@@ -77,6 +78,27 @@ class CrossShard(Tools):
         self.settle()
         self.assertEqual(self.tool("undo", "--before", "FLUSHALL", "--yes").count("(998 keys)"), 1)
         self.assertEqual(self.client.ask("DBSIZE"), 999)
+
+
+class Cut(unittest.TestCase):
+    """One transaction on two shards. Both have the initial offset 100 and the limit 200."""
+
+    def test_a_transaction_is_included_on_all_shards_or_on_none(self) -> None:
+        for decision, part, expected in (
+                (50, [("p", 40, 0), ("c", 150, 45)], "a:100,b:100+50+1"),       # the commit is late
+                (None, [("c", 150, 0)], "a:100,b:100+50+1"),                    # decided before the start
+                (50, [("p", 120, 0), ("c", 150, 125)], "a:100,b:125+25+1"),     # the prepare is late, too
+                (50, [("p", 40, 0), ("c", 150, 155)], "a:100,b:155"),           # a flush cannot be reordered
+                (150, [("p", 40, 0), ("c", 50, 45)], "a:155,b:100"),            # the decision is late
+                (150, [("p", 40, 0), ("c", 150, 45)], "a:100,b:100+51"),        # excluded
+                (None, [("p", 40, 0), ("e", 150, 0)], "a:100,b:100+51"),        # aborted
+                (150, [("p", 120, 0)], "a:100,b:100"),                          # not begun
+                (50, [("p", 120, 0)], None),                                    # not finished
+                (None, [], None),                                               # prepared before the start
+                (None, [("p", 40, 0), ("c", 250, 45)], None)):                  # the decision may be unread
+            decisions = [Step("d", "id", decision, decision + 5)] if decision else []
+            steps = [Step(kind, "id", position, needs) for kind, position, needs in part]
+            self.assertEqual(cut([Wal("a", 100, 200, set(), decisions), Wal("b", 100, 200, {"id"}, steps)]), expected, part)
 
 
 if __name__ == "__main__":

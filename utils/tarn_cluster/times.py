@@ -13,7 +13,8 @@ _AGO = re.compile(r"(\d{1,11}) ?([smhd]) ago", re.ASCII)
 _UNIX = re.compile(r"@(\d{1,11})(?:\.(\d+))?", re.ASCII)
 _CLOCK = re.compile(r"(?:(\d{4}-\d\d-\d\d)[ t])?(\d\d?):(\d\d)(?::(\d\d)(?:\.(\d+))?)?"
                     r"(?: ?(z|utc|[+-](?:[01]\d|2[0-3]):?[0-5]\d))?", re.ASCII)
-_OFFSETS = re.compile(r"([^/]+)/([0-9a-f]{8}:\d{1,18}(?:,[0-9a-f]{8}:\d{1,18})*)", re.ASCII)
+_OFFSET = r"[0-9a-f]{8}:\d{1,18}(?:\+\d{1,18})*"
+_OFFSETS = re.compile(rf"([^/]+)/({_OFFSET}(?:,{_OFFSET})*)", re.ASCII)
 
 
 class Point(NamedTuple):

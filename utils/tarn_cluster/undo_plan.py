@@ -146,7 +146,8 @@ class Sources:
             if not 0 <= earliest_ms <= moment.time_ms:
                 raise TooEarly(node, earliest_ms) from None
             raise
-        if not node.primary_id:     # A replica may not have received all writes yet.
+        # A replica may not have received all writes yet, and the job's offset omits late commits.
+        if not node.primary_id and "+" not in self._goal.offsets:
             self._goal.found_offsets[node.id] = job.offset
         return job.slots("slots")
 

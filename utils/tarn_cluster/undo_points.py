@@ -42,9 +42,7 @@ def present(jobs: UndoJobs, nodes: Sequence[Node]) -> Point:
 
 
 def resolve(jobs: UndoJobs, nodes: Sequence[Node], clocks: Sequence[Clock], when: When) -> Point:
-    """The point that the user means. Raises AmbiguousTime if that depends on which clock is right."""
-    if when.is_now:
-        return present(jobs, nodes)
+    """The point that a past time means. Raises AmbiguousTime if that depends on which clock is right."""
     slowest = min(clocks, key=lambda clock: clock.now_ms)
     is_relative = when.unix_ms is None and when.time_of_day is None
     # A slow clock must not turn a time of today into one of yesterday.

@@ -25,6 +25,7 @@ from .restore import slot_of
 from .screen import watch
 from .suggestion import suggest
 from .times import Point, When, moment_text
+from .undo_cut import consistent_present
 from .undo_functions import Functions
 from .undo_job import UndoJobs
 from .undo_logs import EARLIEST, FormerLog, has_past
@@ -252,6 +253,8 @@ class UndoRun:
     def _read_point(self, when: When, nodes: Sequence[Node]) -> Point:
         """The recovery point that a time means on these primaries."""
         self._read_clocks(nodes)
+        if when.is_now:
+            return consistent_present(self.jobs, self.shards, nodes)
         return resolve(self.jobs, nodes, self._clocks, when)
 
     def _find_command(self, owners: Sequence[Node], slots: FrozenSet[int]) -> Goal:
@@ -358,7 +361,7 @@ class UndoRun:
 
     def _apply(self, work: Pass, goal: Goal, choice: Choice, functions: Functions) -> int:
         """Runs the undo, and tells how it ended and how to take it back."""
-        began = present(self.jobs, self.shards.owners(choice.slots))
+        began = consistent_present(self.jobs, self.shards, self.shards.owners(choice.slots))
         self.jobs.client_name = RUN_NAME.format(began.time_ms)
 
         def say_way_back() -> None:

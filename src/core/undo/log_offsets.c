@@ -8,8 +8,29 @@
 
 #define ID_DIGITS 8
 
+/* Removes the first number from "1+2+3", and adds it to the sum. Returns false if it is invalid. */
+static bool add_number(struct span *rest, uint64_t *sum) {
+    struct span text = *rest;
+    uint64_t number;
+    if (!span_take_until(rest, '+', &text)) {
+        rest->length = 0;
+    } else if (rest->length == 0) {
+        return false;
+    }
+    if (!number_parse_unsigned(text, &number) || number > INT64_MAX - *sum) {
+        return false;
+    }
+    *sum += number;
+    return true;
+}
+
+bool late_commits_next(struct late_commits *late) {
+    return late->distances.length > 0 && add_number(&late->distances, &late->position) &&
+           late->position < late->end;
+}
+
 /* Removes the first item from a list. Returns false if there is no valid one. */
-static bool take_item(struct span *rest, struct span *id, uint64_t *position) {
+static bool take_item(struct span *rest, struct span *id, struct late_commits *late) {
     struct span item = *rest;
     if (rest->length == 0) {
         return false;
@@ -17,20 +38,26 @@ static bool take_item(struct span *rest, struct span *id, uint64_t *position) {
     if (!span_take_until(rest, ',', &item)) {
         rest->length = 0;
     }
-    return span_take_until(&item, ':', id) && id->length == ID_DIGITS &&
-           number_parse_unsigned(item, position) && *position <= INT64_MAX;
+    uint64_t offset = 0;
+    bool is_valid =
+        span_take_until(&item, ':', id) && id->length == ID_DIGITS && add_number(&item, &offset);
+    *late = (struct late_commits){.distances = item, .position = offset, .end = offset};
+    while (is_valid && item.length > 0) {
+        is_valid = add_number(&item, &late->end);
+    }
+    return is_valid;
 }
 
 bool log_offsets_split(struct span *time, struct span *offsets) {
     struct span rest = *time;
     struct span id;
-    uint64_t position;
+    struct late_commits late;
     *offsets = span_of("", 0);
     if (!span_take_until(&rest, '/', time)) {
         return true;
     }
     *offsets = rest;
-    while (take_item(&rest, &id, &position)) {
+    while (take_item(&rest, &id, &late)) {
         if (rest.length == 0) {
             return true;
         }
@@ -83,11 +110,12 @@ static enum log_offset_match find_item(const struct segments *segments, struct s
 }
 
 enum log_offset_match log_offsets_find(struct span offsets, const struct segments *segments,
-                                       uint64_t *position) {
+                                       uint64_t *position, struct late_commits *late) {
     enum log_offset_match match = LOG_OFFSET_ABSENT;
     struct span id;
-    while (match == LOG_OFFSET_ABSENT && take_item(&offsets, &id, position)) {
-        match = find_item(segments, id, position);
+    while (match == LOG_OFFSET_ABSENT && take_item(&offsets, &id, late)) {
+        match = find_item(segments, id, &late->end);
+        *position = late->position < late->end ? late->position : late->end;
     }
     return match;
 }

@@ -5,6 +5,12 @@
  * Each item has the first digits of a replication ID and an offset in that history. So one list can
  * serve all shards: each node takes the item of its own WAL, also after a failover or a restart.
  *
+ *   5f0c9a1e:4711+96+310+1
+ *
+ * An item may continue with positions, each as its distance from the previous one. All but the last
+ * are late commits: groups that belong to the point, because their cross-shard transactions do.
+ * Any other part that ends before the last position is excluded on all shards.
+ *
  * Pure functions.
  */
 #ifndef TARN_PAST_LOG_OFFSETS_H
@@ -26,6 +32,16 @@ const char *log_offset_format(char text[LOG_OFFSET_TEXT_BYTES], const struct his
 const char *log_offset_format_in(char text[LOG_OFFSET_TEXT_BYTES], const struct segments *segments,
                                  uint64_t position);
 
+/* An iterator over the late commits of an item. A zeroed struct has none. */
+struct late_commits {
+    struct span distances; /* points into the list */
+    uint64_t position;     /* the item's offset, then the current commit */
+    uint64_t end;          /* the item's last position */
+};
+
+/* Advances to the next commit before `end`. Returns false if there is none. */
+bool late_commits_next(struct late_commits *late);
+
 enum log_offset_match {
     LOG_OFFSET_FOUND,
     LOG_OFFSET_ABSENT,   /* no item is of this WAL */
@@ -33,8 +49,8 @@ enum log_offset_match {
 };
 
 /* Finds the position that the list names in these segments. An offset that a failover has discarded
- * becomes the position of that failover. */
+ * becomes the position of that failover, and so does `late->end`. */
 enum log_offset_match log_offsets_find(struct span offsets, const struct segments *segments,
-                                       uint64_t *position);
+                                       uint64_t *position, struct late_commits *late);
 
 #endif

@@ -190,12 +190,16 @@ static enum moment_status place_by_offset(const struct search *search, uint64_t 
 /* Places a wish with MOMENT_BY_TIME, from a position on. */
 static enum moment_status place_by_time_or_offset(struct search *search, uint64_t from) {
     uint64_t offset = 0;
+    struct late_commits late;
     const enum log_offset_match match =
-        log_offsets_find(search->wish->offsets, &search->segments, &offset);
+        log_offsets_find(search->wish->offsets, &search->segments, &offset, &late);
     search->is_by_time = match == LOG_OFFSET_ABSENT;
     if (search->is_by_time) {
         return place_by_time(search, from);
     }
+    /* A commit that this WAL lacks leaves its part open, which is reported. */
+    late.end = late.end < search->files->log_end ? late.end : search->files->log_end;
+    search->moment->late = late;
     return match == LOG_OFFSET_REPLACED || offset < from ? MOMENT_TOO_EARLY
                                                          : place_by_offset(search, offset);
 }

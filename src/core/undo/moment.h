@@ -38,6 +38,7 @@ struct moment {
     uint64_t frame;                 /* where that frame begins; else the same as `position` */
     int64_t time_ms;                /* of the wish; for MOMENT_LATEST, at most that of the data */
     char offset[LOG_OFFSET_TEXT_BYTES]; /* `frame` as an item of log_offsets.h */
+    struct late_commits late;           /* points into the wish */
     /* With wants_slots: the first slots note behind the moment (core/commands/note.h). Without such
      * a note, the shard had the slots that it has at files->log_end. */
     bool has_slots;

@@ -220,6 +220,66 @@ static bool walk_log(struct walk *walk) {
     return position >= plan->moment->position;
 }
 
+/* Walks the late commits in a record batch after the moment, and closes the parts that end there.
+ * `*has_next` says whether `late` is at a commit that is still to come. */
+static bool walk_late_frame(struct walk *walk, const struct oplog_frame *frame,
+                            struct late_commits *late, bool *has_next) {
+    struct effect_record record;
+    struct tail_effect effect = {.position = frame->position, .record = &record};
+    bool is_included = false;
+    for (struct span content = frame->content; content.length > 0;) {
+        const struct span before = content;
+        if (effect_read(&content, &record) != EFFECT_READ_DONE) {
+            buffer_format(walk->items->plan.report, "corrupt record batch at WAL offset %" PRIu64,
+                          frame->position);
+            return false;
+        }
+        if (!record.is_joined) {
+            const uint64_t position = frame->end - before.length;
+            if (position >= late->end) {
+                break;
+            }
+            is_included = *has_next && position == late->position;
+            *has_next = is_included ? late_commits_next(late) : *has_next;
+        }
+        effect.bytes = span_of(before.bytes, before.length - content.length);
+        if ((is_included || record.effect.kind == EFFECT_RECORD_DELETE) &&
+            !take_effect(walk, &effect)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Walks the moment's late commits (log_offsets.h). */
+static bool walk_late_commits(struct walk *walk) {
+    const struct past_plan *plan = &walk->items->plan;
+    struct late_commits late = plan->moment->late;
+    if (late.end <= plan->moment->position) {
+        return true;
+    }
+    struct log_cursor cursor;
+    struct oplog_frame frame;
+    bool has_next = late_commits_next(&late);
+    bool goes_on = true;
+    log_cursor_open(&cursor, &(struct log_cursor_plan){.log = plan->log,
+                                                       .from = plan->moment->position,
+                                                       .to = late.end,
+                                                       .pace = &plan->pace,
+                                                       .report = plan->report});
+    while (goes_on && log_cursor_next(&cursor, &frame)) {
+        goes_on = frame.position < plan->moment->position ||
+                  walk_late_frame(walk, &frame, &late, &has_next);
+    }
+    if (!log_cursor_close(&cursor) || !goes_on) {
+        return false;
+    }
+    if (has_next) {
+        buffer_format(plan->report, "no change starts at WAL offset %" PRIu64, late.position);
+    }
+    return !has_next;
+}
+
 bool past_items_effects(struct past_items *items, struct past_slots slots,
                         const struct past_visitor *visitor) {
     struct walk walk = {.items = items, .slots = slots, .visitor = visitor};
@@ -228,5 +288,6 @@ bool past_items_effects(struct past_items *items, struct past_slots slots,
                                                           take_effect, &walk, items->plan.report)) {
         return false;
     }
-    return items->plan.log == NULL || moment->position == moment->base.end || walk_log(&walk);
+    return items->plan.log == NULL ||
+           ((moment->position == moment->base.end || walk_log(&walk)) && walk_late_commits(&walk));
 }

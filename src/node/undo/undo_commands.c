@@ -235,7 +235,7 @@ static const struct command subcommands[] = {
         .session = find_command,
         .summary = "Starts a job that finds a point in time in the append-only log, and reports "
                    "which slots this shard owned at that time.",
-        .syntax = MOMENT_SYNTAX " [FUNCTIONS] [FORMER id] [ADVANCE]",
+        .syntax = MOMENT_SYNTAX " [FUNCTIONS] [FORMER id] [ADVANCE] [STEPS]",
     },
     {COMMAND_HELP, UNDO_ROW, .session = session_help},
     {

@@ -106,6 +106,7 @@ void undo_job_free(struct undo_job *job) {
     buffer_free(&job->existing);
     buffer_free(&job->lost_keys);
     buffer_free(&job->cover);
+    buffer_free(&job->steps);
     libraries_clear(&job->libraries);
     changes_free(&job->changes);
     pthread_cond_destroy(&job->changed);

@@ -28,6 +28,7 @@ enum word {
     WORD_MARKS,
     WORD_PARTS,
     WORD_ADVANCE,
+    WORD_STEPS,
     WORDS,
 };
 
@@ -54,6 +55,7 @@ static const struct word_row {
     [WORD_MARKS] = {"marks", COMPARISONS, true},
     [WORD_PARTS] = {"parts", 1U << UNDO_HISTORY, true},
     [WORD_ADVANCE] = {"advance", 1U << UNDO_FIND, false},
+    [WORD_STEPS] = {"steps", 1U << UNDO_FIND, false},
 };
 
 static bool parse_up_to(struct span text, int64_t most, int64_t *number) {
@@ -116,6 +118,9 @@ static const char *take_word(struct undo_request *request, enum word word,
         return parse_point(values[0], &request->wish.time_ms, &request->wish.offsets);
     case WORD_ADVANCE:
         request->wish.advances = true;
+        return NULL;
+    case WORD_STEPS:
+        request->wants_steps = true;
         return NULL;
     case WORD_SINCE:
         return parse_up_to(values[0], INT64_MAX, &request->wish.time_ms) ? NULL : WRONG_TIME;

@@ -25,6 +25,7 @@ struct undo_request {
     struct span marks;                   /* core/undo/key_marks.h; among the arguments */
     struct span transactions;            /* of HISTORY; among the arguments */
     bool wants_libraries;                /* of FIND */
+    bool wants_steps;                    /* of FIND */
     bool wants_key_changes;              /* of HISTORY */
     struct key_changes_wish key_changes; /* without its choice */
     const struct span *keys;             /* among the arguments */

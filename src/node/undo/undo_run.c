@@ -4,6 +4,7 @@
 #include "base/io/files.h"
 #include "base/paging.h"
 #include "core/commands/effect.h"
+#include "core/undo/commit_steps.h"
 #include "core/undo/past_export.h"
 #include "node/snapshot/saving.h"
 #include "node/undo/undo_lanes.h"
@@ -466,6 +467,25 @@ static void read_history(struct run *run) {
     mutex_unlock(&job->mutex);
 }
 
+/* Gives the job the steps of two-phase commit that follow the moment. */
+static void read_steps(struct run *run) {
+    const struct log_cursor_plan plan = {.log = run->files.files.log,
+                                         .from = run->moment.frame,
+                                         .to = run->files.files.log_end,
+                                         .pace = &run->pace,
+                                         .report = &run->report};
+    struct buffer steps = BUFFER_EMPTY;
+    if (!commit_steps_read(&plan, &steps)) {
+        buffer_free(&steps);
+        fail(run);
+        return;
+    }
+    mutex_lock(&run->job->mutex);
+    run->job->steps = steps;
+    mutex_unlock(&run->job->mutex);
+}
+
+/* Finds or receives the moment, and does the job's work with it. */
 static void use_moment(struct run *run) {
     struct undo_job *job = run->job;
     const int error = disk_open(&run->folder, ".");
@@ -480,6 +500,9 @@ static void use_moment(struct run *run) {
         rebuild(run);
     } else if (is_found && job->request.wants_libraries) {
         read_libraries(run);
+    }
+    if (is_found && job->request.wants_steps) {
+        read_steps(run);
     }
     if (is_found) {
         moment_close(&run->moment);

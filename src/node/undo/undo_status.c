@@ -197,6 +197,7 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
                job->state == UNDO_DONE ? buffer_span(&job->existing) : span_of_string(""));
     reply_parts(field(&fields, "parts"), &job->changes);
     reply_bulk_string(field(&fields, "offset"), job->offset);
+    reply_bulk(field(&fields, "steps"), buffer_span(&job->steps));
     reply_map_at(reply, mark, fields.count);
 }
 
