@@ -1,4 +1,5 @@
 #include "core/cluster/member/formats/member_notes.h"
+#include "base/hash/hash.h"
 #include "core/store/features.h"
 
 /* A note's ID is the group's, with the key in its last byte. */
@@ -40,6 +41,39 @@ void notes_mark_fork(struct buffer *state, const struct raft_id *old_group) {
         member_state_write(&first, state);
     }
     member_state_free(&first);
+}
+
+/* Returns the two bits of a name in the Bloom filter of NOTE_RESETS. */
+static struct note bits_of(struct span name) {
+    const uint64_t hash = XXH3_64bits(name.bytes, name.length);
+    return (struct note){.major = UINT64_C(1) << (hash % 64),
+                         .minor = UINT64_C(1) << (hash / 64 % 64)};
+}
+
+void notes_mark_resets(struct member_state *state, struct span changes) {
+    struct note fork;
+    struct note resets;
+    notes_read(state, NOTE_FORK, &fork, 1);
+    notes_read(state, NOTE_RESETS, &resets, 1);
+    struct fields fields = {.rest = changes};
+    for (struct override change; fork.major != 0 && override_take(&fields, &change);) {
+        if (change.subject == OVERRIDE_USER && change.action == OVERRIDE_RESET) {
+            const struct note bits = bits_of(change.name);
+            resets.major |= bits.major;
+            resets.minor |= bits.minor;
+        }
+    }
+    if (resets.major != 0) {
+        const struct member_entry entry = note_entry(state, NOTE_RESETS, resets);
+        member_state_put_ticket(state, &entry);
+    }
+}
+
+bool notes_show_reset(const struct member_state *state, struct span name) {
+    const struct note bits = bits_of(name);
+    struct note resets;
+    notes_read(state, NOTE_RESETS, &resets, 1);
+    return (resets.major & bits.major) != 0 && (resets.minor & bits.minor) != 0;
 }
 
 bool notes_may_vanish(const struct member_state *state) {

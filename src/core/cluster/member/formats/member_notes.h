@@ -17,6 +17,7 @@ enum note_key {
     NOTE_STANDING = 0,   /* peers/peers_provisional.c */
     NOTE_FORK = 8,       /* config/member_salvage.h */
     NOTE_SALVAGE = 9,    /* likewise */
+    NOTE_RESETS = 10,    /* likewise */
     NOTE_TIMELINE = 128, /* the first of TIMELINE_MARKS_MAX keys: identity/timeline.h */
 };
 
@@ -33,6 +34,11 @@ void notes_read(const struct member_state *state, unsigned first_key, struct not
 struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note);
 /* Adds NOTE_FORK to the encoded first state of a group that replaces OLD_GROUP. */
 void notes_mark_fork(struct buffer *state, const struct raft_id *old_group);
+/* Adds the users that an applied batch has reset to NOTE_RESETS, if the group has NOTE_FORK.
+ * Version 0.3.0 does not, so applying an entry must never depend on that note. */
+void notes_mark_resets(struct member_state *state, struct span changes);
+/* Whether the user's override was reset or purged since the fork. False positives are possible. */
+bool notes_show_reset(const struct member_state *state, struct span name);
 /* Whether the table of tickets is nearly full. All notes are dropped when it overflows, which takes
  * MEMBER_TICKETS_MAX different nodes. */
 bool notes_may_vanish(const struct member_state *state);

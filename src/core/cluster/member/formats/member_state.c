@@ -5,6 +5,7 @@
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_merge.h"
 #include "core/cluster/map/map_sites.h"
+#include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/formats/moves_codec.h"
 #include "core/store/features.h"
 
@@ -309,6 +310,9 @@ static bool apply_overrides(struct member_state *state, const struct member_entr
     const char *error = state->features < FEATURES_OVERRIDES
                             ? "TRYAGAIN The cluster has not yet enabled support for overrides"
                             : overrides_apply(&state->overrides, entry->changes);
+    if (error == NULL) {
+        notes_mark_resets(state, entry->changes);
+    }
     return error == NULL || refuse(report, error);
 }
 

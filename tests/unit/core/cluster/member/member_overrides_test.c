@@ -710,8 +710,10 @@ static void lose_changes(bool has_sites) {
     commit(at(0), OVERRIDE_SET, "deleted");
     commit(at(0), OVERRIDE_SET, "reset");
     commit(at(0), OVERRIDE_DELETE, "restored");
+    commit(at(0), OVERRIDE_SET, "withdrawn");
     world_stop(at(STANDBY), false);
     pass_ms(5000);
+    commit(at(0), OVERRIDE_SET, "withdrawn");
     commit(at(0), OVERRIDE_SET, "deleted");
     commit(at(0), OVERRIDE_SET, "created");
     commit(at(0), OVERRIDE_SET, "temporary");
@@ -735,6 +737,7 @@ static void lose_changes(bool has_sites) {
     commit(at(STANDBY), OVERRIDE_SET, "renewed");
     commit(at(STANDBY), OVERRIDE_DELETE, "revoked");
     commit(at(STANDBY), OVERRIDE_RESET, "restored");
+    commit(at(STANDBY), OVERRIDE_RESET, "withdrawn");
 }
 
 /* Starts a node of the old group. It loses power soon after it has discarded its Raft log. */

@@ -51,6 +51,7 @@ static void report(struct member *member, const struct override *change, const c
 struct comparison {
     const struct overrides *old;
     const struct overrides *current;
+    const struct member_state *state;
     struct ancestry ancestry;
 };
 
@@ -66,9 +67,10 @@ static void write_missed(const struct comparison *sets, bool only_deletions, str
     for (size_t i = 0; i < sets->old->count; i++) {
         struct override change = sets->old->items[i];
         const struct override *item = overrides_find(sets->current, change.subject, change.name);
+        const bool was_reset = item == NULL && notes_show_reset(sets->state, change.name);
         if (change.subject == OVERRIDE_USER && is_inherited(ancestry, item) &&
             change.version > (item == NULL ? ancestry->salvaged : ancestry->forked) &&
-            (!only_deletions || change.action == OVERRIDE_DELETE)) {
+            (change.action == OVERRIDE_DELETE || !(only_deletions || was_reset))) {
             change.version = item == NULL ? 0 : item->version;
             override_write(&change, batch);
         }
@@ -119,8 +121,10 @@ void member_salvage_received(struct member *member, struct span body) {
     struct overrides old = {.count = 0};
     const struct raft_id group = fields_take_id(&fields);
     overrides_take(&fields, &old);
-    const struct comparison sets = {
-        .old = &old, .current = &member->state.overrides, .ancestry = ancestry_of(member, &group)};
+    const struct comparison sets = {.old = &old,
+                                    .current = &member->state.overrides,
+                                    .state = &member->state,
+                                    .ancestry = ancestry_of(member, &group)};
     if (fields_end(&fields) && sets.ancestry.is_parent && old.version > sets.ancestry.salvaged) {
         propose(member, &sets);
     }

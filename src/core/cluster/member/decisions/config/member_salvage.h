@@ -9,7 +9,8 @@
  * New users are salvaged too, because one of them may have replaced a deleted administrator.
  *
  * Invariants
- *  1. A user that the new group has set or deleted does not change.
+ *  1. A user that the new group has set or deleted does not change. After a reset or a purge
+ *     there, only a deletion is salvaged.
  *  2. A change is salvaged once. A later change of the old group replaces an earlier one, in
  *     whichever order the nodes return.
  *  3. The returning node logs the users whose changes were not salvaged. That includes groups
@@ -17,6 +18,7 @@
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
  * NOTE_SALVAGE: the salvaged version of the old group, and the version that the entry has written.
+ * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed.
  * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write().
  * The file is a member file (member_file.h) of the old group, whose state is overrides_write().
  *
