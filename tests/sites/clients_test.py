@@ -160,6 +160,11 @@ class ClientsTest(unittest.TestCase):
             self.assertRaises(NodeError, client.ask, "PING")
             assert standby.process
             standby.process.send_signal(signal.SIGSTOP)
+            home = cluster.east.nodes[0]
+            for name in "id", "addr":
+                victim, killer = (self.connect(home, home.standalone_port) for _ in range(2))
+                fields = dict(field.split("=", 1) for field in victim.ask("CLIENT", "INFO").decode().split())
+                self.assertEqual(killer.ask("CLIENT", "KILL", "SKIPME", "yes", name, fields[name]), 1)
             for line in ("ACL SETUSER shop resetpass", "CLIENT KILL USER shop", "ACL DELUSER shop", "CONFIG SET requirepass new"):
                 self.assertRaisesRegex(NodeError, f"not acknowledged by .*{standby.address.port}", cluster.east.ask, *line.split())
             standby.process.send_signal(signal.SIGCONT)

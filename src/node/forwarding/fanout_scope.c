@@ -92,13 +92,25 @@ static int64_t sum_of(const struct fanout *fanout) {
 
 /* ---- changes ---- */
 
+/* Whether the filters of a valid CLIENT KILL include exactly one ID or address. */
+static bool filters_one_client(const struct queued_command *command) {
+    uint32_t count = 0;
+    for (uint32_t i = 2; i < command->args_count; i += 2) {
+        int64_t second_id = 0;
+        if (number_parse(command->args[i], &second_id)) {
+            return false;
+        }
+        count += span_is(command->args[i], "id") || span_is(command->args[i], "addr");
+    }
+    return count == 1;
+}
+
 /* Whether CLIENT KILL or UNBLOCK can match at most one client. */
 static bool names_one_client(const struct queued_command *command) {
     const char *name = command->command->full_name;
     return strcmp(name, "client|unblock") == 0 ||
            (strcmp(name, "client|kill") == 0 &&
-            (command->args_count == 3 ||
-             (command->args_count == 4 && span_is(command->args[2], "id"))));
+            (command->args_count == 3 || filters_one_client(command)));
 }
 
 /* Whether the request is a CLIENT KILL that can match clients of several nodes. */
