@@ -8,6 +8,7 @@ from typing import List
 
 import advice
 from advice import Machine, covers, eventually
+from site_scenarios import SiteScenarios
 from tarn_cluster.link import Access, Link, PasswordError
 from tarn_cluster.trouble import Trouble
 
@@ -93,3 +94,31 @@ class Users(advice.Scenarios):
             self.assertEqual((accepts(node, "shop", "SHOP-PASSWORD"), accepts(node, "default", "PASSWORD")), (True, False))
         self.use_password("ADMIN-PASSWORD")
         eventually(lambda: self.tool("check", "--node", nodes[0], "--user", "admin"))
+
+
+class LostChanges(SiteScenarios):
+    """Revocations that the cluster cannot apply when the old site returns."""
+
+    @covers(Trouble.DELETION_LOST, nodes=1)
+    def revocations_miss_a_promotion_and_a_recovery(self) -> None:
+        names = ["deleted", "kept", "rotated"]
+        east, west = self.create_sites(3, 3, "cluster-shared-config yes", *(f"user {name} on >old +@all" for name in names))
+        eventually(lambda: east[0].ask("ACL", "OVERRIDE", "SET", "kept", "~*"))
+        self.lose(*west)
+        east[0].ask("ACL", "OVERRIDE", "DELETE", "deleted", "kept")
+        east[0].ask("ACL", "OVERRIDE", "SET", "rotated", "resetpass", ">new")
+        self.lose(*east)
+        self.restart(west)
+        self.follow("is lost", kind=Trouble.HOME_UNREACHABLE)
+        eventually(lambda: all(node.info("tarn_cluster_voters") == "3" for node in west))
+        self.lose(*west[1:])
+        eventually(lambda: west[0].ask("CLUSTER", "OVERRIDE"))
+        self.restart([*west[1:], *east])
+        eventually(lambda: all(node.ask("ACL", "OVERRIDES", "LOST") for node in east))
+        self.restart(east)
+        self.follow("users delete deleted")
+        self.follow("users set kept")
+        self.assertIn("passwords again: rotated.", self.check(west[0])[0])
+        self.assertEqual([name for name in names if accepts(west[0], name, "old")], names[1:])
+        self.tool("users", "set", "rotated", "resetpass", ">new", "--yes", "--node", west[0])
+        eventually(lambda: not list(Path(self.folder).glob("*/cluster/member.lost")))

@@ -1,4 +1,4 @@
-"""Logins that were revoked on the nodes or in their files, but that an override still accepts. Pure functions."""
+"""Logins that were revoked on some nodes or in their files, but that the cluster still accepts. Pure functions."""
 
 from __future__ import annotations
 
@@ -45,8 +45,20 @@ def _file_state(views: List[_View]) -> str:
     return next((state for state in ("changed", "retired") if state in states), "unknown")
 
 
+def _lost_revocations(cluster: Cluster, *, are_deletions: bool) -> List[str]:
+    """Returns the users that accept a login which a lost deletion, or another lost change, had revoked."""
+    return sorted({name for node in cluster.nodes.values() for name, rules in node.lost_users.items()
+                   if (rules is None) == are_deletions and not accepts_logins_of(rules, (node.users or {}).get(name))})
+
+
 def of_users(cluster: Cluster) -> Iterator[Finding]:
     """Revoked logins that work, or that will work again."""
+    for name in _lost_revocations(cluster, are_deletions=True):
+        yield Finding(Trouble.DELETION_LOST,
+                      f"the user {shown(name)} can log in, although it was deleted on nodes that were separated from "
+                      "this cluster",
+                      either("to delete it again: " + cluster.suggest("users", "delete", name),
+                             "to keep it: " + cluster.suggest("users", "set", name, "on")))
     for name, views in _views(cluster).items():
         if nodes := _revoking_nodes(views):
             is_deleted = name not in (nodes[0].users or ())
@@ -72,4 +84,6 @@ def user_notes(cluster: Cluster) -> List[str]:
     unclear = [name for name, views in users.items() if _file_state(views) in ("retired", "unknown")]
     return [f"Note: {text}: {named(names)}. See: {cluster.suggest('users')}" for text, names in (
         ("these users differ from their overrides, which apply again after a restart", local),
+        ("these users accept passwords that separated nodes did not, so set their passwords again",
+         [shown(name) for name in _lost_revocations(cluster, are_deletions=False)]),
         ("the overrides of these users accept passwords that the configuration files do not", unclear)) if names]

@@ -65,6 +65,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     clock_ahead_seconds: Tuple[float, float] = (0, 0)
     # Each user's rules, and all options, if read_settings() could read them. They contain secrets.
     users: Optional[Dict[str, str]] = field(default=None, repr=False)
+    lost_users: Dict[str, Optional[str]] = field(default_factory=dict, repr=False)    # None: a lost deletion
     user_overrides: Dict[str, UserOverride] = field(default_factory=dict, repr=False)
     options: Optional[Dict[str, str]] = field(default=None, repr=False)
     is_connected: bool = True       # to the node that reported this row, on the cluster bus

@@ -125,6 +125,9 @@ def read_node_settings(node: Node, link: Link) -> None:
                                                     ("INFO", "server")])
     # An override that has changed meanwhile cannot be compared with its user.
     node.user_overrides = dict(sorted(earlier.items() & _read_user_overrides(link).items())) if earlier else {}
+    lost = link.ask_each([("ACL", "OVERRIDES", "LOST")])[0] if node.info.get("cluster_shared_config") else None
+    if isinstance(lost, list):
+        node.lost_users = {os.fsdecode(row[0]): override_text(row[1]) for row in lost}
     if isinstance(users, list):
         node.users = {name: rules for _, name, rules in (os.fsdecode(line).split(" ", 2) for line in users)}
     if isinstance(options, list):

@@ -72,6 +72,7 @@ class Trouble(str, enum.Enum):
     SETTING_DIFFERS = "setting_differs"
     UNREADABLE_SETTING_DIFFERS = "unreadable_setting_differs"
     REVOCATION_NOT_STORED = "revocation_not_stored"
+    DELETION_LOST = "deletion_lost"
     OVERRIDE_KEEPS_LOGIN = "override_keeps_login"
     CANNOT_RECONNECT = "cannot_reconnect"
     PORT_MISSING = "port_missing"

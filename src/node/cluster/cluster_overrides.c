@@ -4,6 +4,12 @@
 #include "node/cluster/cluster_member.h"
 #include "node/config/parts.h"
 
+/* Frees the sets of a copied view. */
+static void view_free(struct overrides_view *view) {
+    overrides_free(&view->set);
+    overrides_free(&view->lost);
+}
+
 bool cluster_overrides_offer(struct cluster_seat *seat, const struct member *member) {
     struct cluster_overrides *overrides = &seat->overrides;
     struct overrides_view view = *member_overrides(member);
@@ -12,8 +18,9 @@ bool cluster_overrides_offer(struct cluster_seat *seat, const struct member *mem
     }
     overrides->offered_serial = view.serial;
     view.set = overrides_copy(&view.set);
+    view.lost = overrides_copy(&view.lost);
     mutex_lock(&seat->mutex);
-    overrides_free(&overrides->offered.set);
+    view_free(&overrides->offered);
     overrides->offered = view;
     mutex_unlock(&seat->mutex);
     return true;
@@ -42,7 +49,7 @@ void cluster_overrides_show(struct cluster_seat *seat) {
     if (view.set.version != before.set.version) {
         inbox_send(&seat->inbox, applied_run, &view.set.version, sizeof(view.set.version));
     }
-    overrides_free(&before.set);
+    view_free(&before);
 }
 
 void cluster_overrides_append_info(const struct cluster_seat *seat, struct buffer *text) {
@@ -58,6 +65,6 @@ void cluster_overrides_append_info(const struct cluster_seat *seat, struct buffe
 }
 
 void cluster_overrides_free(struct cluster_overrides *overrides) {
-    overrides_free(&overrides->offered.set);
-    overrides_free(&overrides->shown.set);
+    view_free(&overrides->offered);
+    view_free(&overrides->shown);
 }

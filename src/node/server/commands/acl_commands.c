@@ -471,7 +471,7 @@ static const struct command acl_subcommands[] = {
         .complexity = "O(N) where N is the size of all overrides",
         .summary =
             "Lists the users that the cluster overrides, and the definitions that they hide.",
-        .syntax = "[VERBOSE]",
+        .syntax = "[VERBOSE | LOST]",
     },
     {
         .name = "save",

@@ -137,9 +137,12 @@ static void reply_user(struct session *session, const struct override *item, boo
 }
 
 void acl_overrides_command(struct session *session) {
-    const struct overrides *overrides = server_overrides_stored(session_server(session));
+    const struct server *server = session_server(session);
+    const bool lists_lost = session->args_count == 3 && span_is(session->args[2], "lost");
+    const struct overrides *overrides =
+        lists_lost ? server_overrides_lost(server) : server_overrides_stored(server);
     const bool is_verbose = session->args_count == 3 && span_is(session->args[2], "verbose");
-    if (session->args_count > 2 && !is_verbose) {
+    if (session->args_count > 2 && !is_verbose && !lists_lost) {
         session_reply_syntax_error(session);
         return;
     }

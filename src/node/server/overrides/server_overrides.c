@@ -15,6 +15,10 @@ const struct overrides *server_overrides_stored(const struct server *server) {
     return server->seat == NULL ? &no_overrides : &server->seat->overrides.shown.set;
 }
 
+const struct overrides *server_overrides_lost(const struct server *server) {
+    return server->seat == NULL ? &no_overrides : &server->seat->overrides.shown.lost;
+}
+
 const struct overrides *server_overrides_active(const struct server *server) {
     return server->options->cluster.ignore_overrides ? &no_overrides
                                                      : server_overrides_stored(server);

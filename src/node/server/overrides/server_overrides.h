@@ -21,6 +21,8 @@ void server_overrides_start(struct server *server);
 const struct overrides *server_overrides_stored(const struct server *server);
 /* Returns the same set, or an empty one if this node ignores the overrides. */
 const struct overrides *server_overrides_active(const struct server *server);
+/* Returns this node's changes of users that the cluster has missed, and cannot apply. */
+const struct overrides *server_overrides_lost(const struct server *server);
 
 /* Returns the row of the named option if it can have an override, and otherwise NULL. */
 const struct option *server_overrides_option(const struct server *server, struct span name);

@@ -196,15 +196,19 @@ bool overrides_merge(struct overrides *overrides, const struct overrides *other)
     return replace_if_fitting(overrides, next, OVERRIDES_BYTES_MAX);
 }
 
+void overrides_add(struct overrides *overrides, const struct override *item) {
+    if (overrides_find(overrides, item->subject, item->name) == NULL &&
+        overrides->size_bytes + size_of(item) <= OVERRIDES_BYTES_MAX) {
+        put(overrides, item);
+    }
+}
+
 void overrides_keep_hiding(struct overrides *overrides, const struct override *old) {
     ASSERT(old->subject == OVERRIDE_USER);
     struct override item = *old;
     item.action = span_equal(item.name, span_of_string("default")) ? OVERRIDE_SET : OVERRIDE_DELETE;
     item.value.length = 0;
-    if (overrides_find(overrides, item.subject, item.name) == NULL &&
-        overrides->size_bytes + size_of(&item) <= OVERRIDES_BYTES_MAX) {
-        put(overrides, &item);
-    }
+    overrides_add(overrides, &item);
 }
 
 /* ---- encoding ---- */

@@ -80,6 +80,8 @@ bool overrides_exceed_limit(const struct overrides *overrides, struct span chang
 /* Adds the items of OTHER. If both have a name, a deletion wins, and otherwise the own item stays.
  * Returns false and changes nothing if the result would be too large. */
 bool overrides_merge(struct overrides *overrides, const struct overrides *other);
+/* Adds a copy of ITEM if the set lacks that name, and the item fits. */
+void overrides_add(struct overrides *overrides, const struct override *item);
 /* Adds a deletion of OLD's user if the set lacks that name, and the deletion fits. The default user
  * cannot be deleted, so it gets no rules instead, which disables it. */
 void overrides_keep_hiding(struct overrides *overrides, const struct override *old);

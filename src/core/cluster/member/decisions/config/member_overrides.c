@@ -395,6 +395,7 @@ void member_overrides_settle(struct member *member) {
 
 void member_overrides_free(struct member *member) {
     overrides_free(&member->overrides->view.set);
+    overrides_free(&member->overrides->view.lost);
     overrides_free(&member->overrides->salvage.set);
     buffer_free(&member->overrides->changes);
 }

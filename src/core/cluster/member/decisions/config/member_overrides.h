@@ -43,6 +43,7 @@ enum overrides_freshness { OVERRIDES_MISSING, OVERRIDES_UNCONFIRMED, OVERRIDES_U
 /* The overrides that a node must put into effect. */
 struct overrides_view {
     struct overrides set;
+    struct overrides lost; /* only to be reported: member_salvage.h */
     enum overrides_freshness freshness;
     uint64_t serial; /* increases whenever the other fields change */
 };

@@ -133,32 +133,86 @@ void member_salvage_received(struct member *member, struct span body) {
 
 /* ---- the returning node ---- */
 
-/* Reads the file that an earlier process has left, once. */
-static void load(struct member *member) {
-    struct salvage_state *own = &member->overrides->salvage;
-    if (own->is_loaded) {
-        return;
-    }
-    own->is_loaded = true;
+/* Reads a file into an empty set, if the file exists. Returns its group. */
+static struct raft_id read_set(struct member *member, const char *name, struct overrides *set) {
     struct member_file file = MEMBER_FILE_EMPTY;
-    const int status = member_file_load_from(member->plan.disk, SALVAGE_FILE_NAME, &file);
+    const int status = member_file_load_from(member->plan.disk, name, &file);
+    const struct raft_id group = file.group;
     if (status == 0) {
-        own->group = file.group;
-        overrides_take(&(struct fields){.rest = buffer_span(&file.state)}, &own->set);
+        overrides_take(&(struct fields){.rest = buffer_span(&file.state)}, set);
     } else if (status != -ENOENT) {
         member_say(member, MEMBER_WARNING,
-                   "Cannot read " SALVAGE_FILE_NAME ": %s. Changes of users may be lost. Review "
-                   "them with tarn-cluster users, and delete that file.",
-                   strerror(-status));
+                   "Cannot read %s: %s. Changes of users may be lost. Review them with "
+                   "tarn-cluster users, and delete that file.",
+                   name, strerror(-status));
+    }
+    member_file_free(&file);
+    return group;
+}
+
+/* Replaces a file with the set and the node's current group, or logs a warning. */
+static void write_set(struct member *member, const char *name, const struct overrides *set) {
+    struct member_file file = {
+        .phase = MEMBER_FOUNDS, .id = member->file.id, .group = member->file.group};
+    overrides_write(set, &file.state);
+    const int status = member_file_save_as(member->plan.disk, name, &file);
+    if (status != 0) {
+        member_say(
+            member, MEMBER_WARNING,
+            "Cannot write %s: %s. If this node restarts, repeat the latest changes of users.", name,
+            strerror(-status));
     }
     member_file_free(&file);
 }
 
-/* Logs the saved changes that the state lacks. Without a known fork, a higher version in the state
- * counts as a later change. */
+/* Reads the files that an earlier process has left, once. */
+static void load(struct member *member) {
+    struct salvage_state *own = &member->overrides->salvage;
+    struct overrides_view *view = &member->overrides->view;
+    if (!own->is_loaded) {
+        own->is_loaded = true;
+        own->group = read_set(member, SALVAGE_FILE_NAME, &own->set);
+        (void)read_set(member, LOST_FILE_NAME, &view->lost);
+        view->serial += view->lost.count != 0;
+    }
+}
+
+/* Returns the version of the user's override in this group, or 0 if there is none. */
+static uint64_t version_of(const struct member *member, struct span name) {
+    const struct override *item = overrides_find(&member->state.overrides, OVERRIDE_USER, name);
+    return item == NULL ? 0 : item->version;
+}
+
+/* Lists the ADDED changes as lost, and drops those whose user has changed. Takes ADDED over. */
+static void update_lost(struct member *member, struct overrides added) {
+    struct overrides_view *view = &member->overrides->view;
+    struct overrides next = added;
+    for (size_t i = 0; i < view->lost.count; i++) {
+        if (view->lost.items[i].version == version_of(member, view->lost.items[i].name)) {
+            overrides_add(&next, &view->lost.items[i]);
+        }
+    }
+    next.version = member->state.overrides.version;
+    if (added.count != 0 || next.count != view->lost.count) {
+        view->serial++;
+        if (next.count == 0) {
+            (void)own_file_remove(member->plan.disk, LOST_FILE_NAME, OWN_FILE_MAGIC);
+        } else {
+            write_set(member, LOST_FILE_NAME, &next);
+        }
+    }
+    overrides_free(&view->lost);
+    view->lost = next;
+}
+
+/* Reports the saved changes that the state lacks. Without a known fork, a higher version in the
+ * state counts as a later change. */
 static void report_missing(struct member *member) {
     const struct salvage_state *own = &member->overrides->salvage;
     const struct ancestry ancestry = ancestry_of(member, &own->group);
+    const bool is_old_disk = raft_id_equal(&own->group, &member->file.group) &&
+                             own->set.version < member->state.overrides.version;
+    struct overrides lost = {.count = 0};
     for (size_t i = 0; own->set.version >= ancestry.salvaged && i < own->set.count; i++) {
         const struct override *old = &own->set.items[i];
         const struct override *item =
@@ -170,8 +224,14 @@ static void report_missing(struct member *member) {
             report(member, old,
                    "That change is lost or superseded. Review the user, and repeat the change if "
                    "it is still needed.");
+            if (!ancestry.is_parent && !is_old_disk) {
+                struct override listed = *old;
+                listed.version = version_of(member, old->name);
+                overrides_add(&lost, &listed);
+            }
         }
     }
+    update_lost(member, lost);
 }
 
 void member_salvage_save(struct member *member) {
@@ -189,16 +249,7 @@ void member_salvage_save(struct member *member) {
     overrides_free(&own->set);
     *own = (struct salvage_state){
         .is_loaded = true, .group = member->file.group, .set = overrides_copy(set)};
-    struct member_file file = {.phase = MEMBER_FOUNDS, .id = member->file.id, .group = own->group};
-    overrides_write(set, &file.state);
-    const int status = member_file_save_as(member->plan.disk, SALVAGE_FILE_NAME, &file);
-    if (status != 0) {
-        member_say(member, MEMBER_WARNING,
-                   "Cannot write " SALVAGE_FILE_NAME ": %s. If this node restarts before it has "
-                   "joined, repeat the latest changes of users.",
-                   strerror(-status));
-    }
-    member_file_free(&file);
+    write_set(member, SALVAGE_FILE_NAME, set);
 }
 
 /* Sends the saved overrides to the leader, which may be this node. */
@@ -221,6 +272,9 @@ static void offer(struct member *member, const struct member_node *leader) {
 void member_salvage_settle(struct member *member) {
     struct salvage_state *own = &member->overrides->salvage;
     load(member);
+    if (member->overrides->view.lost.version != member->state.overrides.version) {
+        update_lost(member, (struct overrides){.count = 0});
+    }
     if (own->set.version == 0) {
         return;
     }

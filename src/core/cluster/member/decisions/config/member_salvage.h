@@ -15,12 +15,15 @@
  *     whichever order the nodes return.
  *  3. The returning node logs the users whose changes were not salvaged. That includes groups
  *     without a matching NOTE_FORK, such as one that was restored from old disks.
+ *  4. Without a matching NOTE_FORK, that node also lists each such change for tarn-cluster check,
+ *     until the user's override next changes. The list is overrides_view.lost, and LOST_FILE_NAME.
+ *     Its items have the version of that override, or 0 if there is none.
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
  * NOTE_SALVAGE: the salvaged version of the old group, and the version that the entry has written.
  * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed.
  * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write().
- * The file is a member file (member_file.h) of the old group, whose state is overrides_write().
+ * Each file is a member file (member_file.h) whose state is overrides_write().
  *
  * Thread: the member's.
  */
@@ -32,9 +35,10 @@
 struct member;
 
 #define SALVAGE_FILE_NAME "member.users"
+#define LOST_FILE_NAME "member.lost"
 
 struct salvage_state {
-    bool is_loaded;       /* the file has been read or written since startup */
+    bool is_loaded;       /* the files have been read since startup */
     bool has_warned;      /* that the leader's version cannot salvage */
     struct raft_id group; /* that the node has left */
     struct overrides set; /* of that group; version 0: nothing is pending */
