@@ -4,12 +4,15 @@ import errno
 import os
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import List, Sequence
 
 from advice import TARN_SERVER, Machine, covers, eventually
 from site_scenarios import SiteScenarios
+from tarn_cluster.cluster import read_cluster
 from tarn_cluster.link import NodeError
+from tarn_cluster.site_plans import plan_promotion
 from tarn_cluster.trouble import Trouble
 
 LIBRARY = "#!lua name=kept\nredis.register_function('kept', function() return 1 end)"
@@ -71,6 +74,21 @@ class Rescue(SiteScenarios):
         self.restore(snapshots(west[1])[0], "--replace")
         eventually(self._has_all_data)
 
+    def test_a_change_of_sites_names_an_unsaved_copy(self) -> None:
+        self.enable_faults()
+        (east,), west = self.create_sites(1, 2, "appendonly no")
+        follower, head = sorted(west, key=lambda node: node.info("connected_slaves"))
+        follower.faults.path_part, follower.faults.is_full = b".snapshot", True
+        east.start()
+        eventually(lambda: follower.info("tarn_rescue_failing") == "1")
+        await_following(east, [head])
+        objection = f"{follower} has not saved"
+        eventually(lambda: objection in self.site(east, "switch", "west", "--dry-run", status=69))
+        east.kill()
+        said = self.site(head, "promote", status=69)
+        self.assertIn(objection, said)
+        self.assertIn(f"rescue snapshots on {head}", said)
+
     def test_a_change_of_shards_saves_nothing(self) -> None:
         east, west = self.create_sites(2, 4, shards=2)
         west[3].ask("CLUSTER", "REPLICATE", east[0].row().id)
@@ -112,6 +130,45 @@ class Writability(SiteScenarios):
         west[2].ask("CONFIG", "SET", "maxmemory", 0)
         self.assertIn("All shards accept writes", self.site(west[2], "promote"))
         self.assertEqual([west[2].ask("INCR", "new"), west[2].ask("DBSIZE")], [1, 41])
+
+    def test_saveconfig_makes_only_its_client_wait(self) -> None:
+        self.enable_faults()
+        node = self.start()
+        node.faults.path_part, node.faults.sync.stall = b"write-check", True
+        with ThreadPoolExecutor() as pool, node.link() as link:
+            reply = pool.submit(node.ask, "CLUSTER", "SAVECONFIG")
+            eventually(lambda: node.faults.sync.waiting)
+            self.assertEqual(link.ask_each([("MULTI",), ("CLUSTER", "SAVECONFIG"), ("EXEC",)])[2], [b"OK"])
+            self.assertEqual(link.ask("EVAL", "return redis.call('CLUSTER', 'SAVECONFIG')", 0), b"OK")
+            node.faults.sync.stall = False
+            self.assertEqual(reply.result(), b"OK")
+
+    def test_a_promotion_accepts_slow_disks_if_all_are_slow(self) -> None:
+        self.enable_faults()
+        (east,), west = self.create_sites(1, 2)
+        east.kill()
+        for node in west:
+            node.faults.path_part, node.faults.sync.delay_us = b"write-check", 5_500_000
+        self.assertIn("All shards accept writes", self.site(west[0], "promote", "--yes"))
+
+    def test_force_tries_a_promotion_if_all_disks_are_nearly_full(self) -> None:
+        self.enable_faults()
+        (east,), west = self.create_sites(1, 2)
+        east.kill()
+        for node in west:
+            node.faults.path_part, node.faults.is_full = b"write-check", True
+        self.site(west[0], "promote", status=69)
+        self.assertIn("is now the home site", self.site(west[0], "promote", "--force", status=1))
+        eventually(lambda: self.write("new") or True)
+        eventually(self._has_all_data)
+
+    def test_a_promotion_names_the_newer_copy_that_it_passes_over(self) -> None:
+        _, west = self.create_sites(1, 2)
+        cluster = read_cluster(west[0].address, west[0].access)
+        older, newer = cluster.site_nodes("west")
+        older.info["slave_repl_offset"], newer.info["slave_repl_offset"], newer.disk_error = "100", "161", "full"
+        self.assertIn(f"{newer.address} has newer writes to slots 0-16383 than {older.address} (61 B of WAL)",
+                      "".join(plan_promotion(cluster, older, []).risks))
 
     def test_recover_passes_over_a_full_disk(self) -> None:
         self.enable_faults()

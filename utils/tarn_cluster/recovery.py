@@ -83,7 +83,7 @@ class RecoveryRun(Run):
         found = survey(self.args.node, self.args.address, self.access)
         found.merged.update(self._merged)
         found = home_survivors(found)
-        check_disks(found.cluster, [*found.cluster.nodes.values(), *found.empty])
+        check_disks(found.cluster, [*found.cluster.nodes.values(), *found.empty], is_emergency=True)
         return found
 
     def _plan(self, found: Survivors) -> Tuple[Survivors, RecoveryPlan]:

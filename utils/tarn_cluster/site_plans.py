@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Iterator, List, NamedTuple, Optional, Sequence, Tuple
 
 from .cluster import Cluster
+from .effort import size_text
 from .findings import of_settings
 from .node import Node, count_text, named
 from .sites import LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
@@ -23,12 +24,29 @@ def switch_errors(cluster: Cluster) -> Iterator[str]:
             yield from (f"{text}." for text in map(disk_problem, shard.nodes) if text)
 
 
+def _awaits_rescue(node: Node) -> bool:
+    """Whether the node stays with an older history until it has saved a rescue snapshot."""
+    return bool(node.number("tarn_rescue_in_progress") or node.number("tarn_rescue_failing"))
+
+
+def _share_history(one: Node, other: Node) -> bool:
+    return one.info.get("master_replid") == other.info.get("master_replid")
+
+
+def _unsaved_copies(shard: SiteShard, primary: Node) -> Iterator[str]:
+    """Names the nodes that would follow a primary in their own site, and so give up their rescue snapshot."""
+    for node in shard.nodes:
+        if _awaits_rescue(node) and not _share_history(node, primary):
+            yield f"{node.address} has not saved its rescue snapshot yet, and would lose data that {primary.address} lacks."
+
+
 def switch_objections(cluster: Cluster) -> Iterator[str]:
     """Returns the reasons against a switchover that --force overrides."""
     for shard in standby_shards(cluster):
         if not shard.lag or shard.lag.seconds > LAG_SECONDS_MAX:
             yield f"The lag of {shard.title} is {shard.lag or 'unknown'}. The limit is {LAG_SECONDS_MAX} s."
         yield from (f"{text}." for node in shard.nodes for text in shortages(node, shard.primary))
+        yield from _unsaved_copies(shard, shard.primary)
     for finding in of_settings(cluster):
         yield f"Clients may fail after the switchover, because {finding.text}\n    {finding.command}"
     if unread := [node.address for node in cluster.nodes.values()
@@ -56,12 +74,16 @@ def writable(shard: SiteShard) -> List[Node]:
     return [node for node in running(shard) if not disk_problem(node)]
 
 
+def _position(node: Node) -> Tuple[int, int]:
+    """Returns the epoch and the offset of the node's latest write. With `appendonly no`, the epoch is unknown, and 0."""
+    return int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset")
+
+
 def _best_copy(shard: SiteShard) -> Optional[Node]:
     """Predicts the choice of the nodes."""
     def rank(node: Node) -> Tuple[int, ...]:
-        return (is_candidate(node), not disk_problem(node), node is shard.primary,
-                int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset"),
-                not memory_shortage(node))
+        return (is_candidate(node), not disk_problem(node), node is shard.primary, not _awaits_rescue(node),
+                *_position(node), not memory_shortage(node))
     return max(running(shard), key=rank) if running(shard) else None
 
 
@@ -79,10 +101,22 @@ def _shard_objections(shard: SiteShard) -> Iterator[str]:
     elif not any(map(is_candidate, running(shard))):
         yield f"The copy of {shard.title} is INCOMPLETE, so keys of any age may be lost."
     best = _best_copy(shard)
+    if best:
+        yield from _unsaved_copies(shard, best)
     if best and disk_problem(best):
         yield f"The best copy of {shard.title} is on a node that cannot write. Fix its disk first."
     if best and memory_shortage(best):
         yield f"The best copy of {shard.title} is on a node that lacks memory. Raise its maxmemory first."
+
+
+def _passed_over(shard: SiteShard) -> Iterator[str]:
+    """Describes the writes that are lost because a newer copy cannot become the primary."""
+    best = _best_copy(shard)
+    for node in running(shard):
+        if best and is_candidate(node) and disk_problem(node) and _position(node) > _position(best):
+            amount = f" ({size_text(_position(node)[1] - _position(best)[1])} of WAL)" if _share_history(node, best) else ""
+            yield (f"{node.address} has newer writes to {shard.title} than {best.address}{amount}. They are lost, even if "
+                   "WAITSTANDBY acknowledged them, unless you fix its disk first.")
 
 
 def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
@@ -98,11 +132,14 @@ def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
         yield "Running slot migrations are canceled."
     for shard in shards:
         yield from (f"{text}." for node in running(shard) for text in (disk_problem(node), memory_shortage(node)) if text)
+        yield from _passed_over(shard)
         if 0 < len(writable(shard)) < shard.quorum:
             yield (f"Writes to {shard.title} need {shard.quorum} nodes, but {site} has {len(writable(shard))}. They fail "
                    "until you add nodes, or lower write-quorum and min-replicas-to-write.")
         elif len(writable(shard)) == 1:
             yield f"The primary of {shard.title} will have no replica."
+    if rescued := [node.address for node in nodes if node.number("tarn_rescue_snapshots")]:
+        yield f"A promotion does not restore the rescue snapshots on {named(rescued)}. See: " + cluster.suggest("check")
     if differing := [node.address for node in nodes if node.number("tarn_cluster_config_differs")]:
         yield f"Users or critical options differ from the rest of the cluster on {named(differing)}."
 

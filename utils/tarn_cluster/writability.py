@@ -13,18 +13,24 @@ from .link import NodeError
 from .node import Node
 
 SAVE_ERROR = "error saving the cluster node config: "
+TIMEOUT_ERROR = "The disk is not responding"
 WAL_BYTES_MIN = 64 << 20        # as in the health warning disk_low
 MEMORY_PART_MAX = 0.9
 MEMORY_TOLERANCE = 1.05         # equal machines differ slightly in their limits, and equal data in its size
 
 
-def check_disks(cluster: Cluster, nodes: Iterable[Node]) -> None:
-    """Lets the running nodes write a test file, and sets their `disk_error`. Earlier versions always pass."""
+def check_disks(cluster: Cluster, nodes: Iterable[Node], is_emergency: bool = False) -> None:
+    """Lets the running nodes write a test file, and sets their `disk_error`. Earlier versions always pass. In an
+    emergency, slow disks pass if no node has a better one."""
     def check(node: Node) -> None:
         with closing(cluster.link(node)) as link, suppress(NodeError):
             node.disk_error = str(link.ask_each([("CLUSTER", "SAVECONFIG")])[0]).partition(SAVE_ERROR)[2]
+    running = [node for node in nodes if node.info and not node.problem]
     with ThreadPoolExecutor(READERS) as readers:
-        list(readers.map(check, (node for node in nodes if node.info and not node.problem)))
+        list(readers.map(check, running))
+    if is_emergency and all(node.disk_error for node in running):
+        for node in running:
+            node.disk_error = "" if node.disk_error == TIMEOUT_ERROR else node.disk_error
 
 
 def disk_problem(node: Node) -> str:

@@ -15,9 +15,10 @@
 #define CHECK_BYTES ((size_t)256 * 1024)
 
 struct write_check {
-    atomic_bool is_taken; /* a caller owns the next two fields */
+    atomic_bool is_taken; /* a caller owns the offload */
     struct offload *offload;
-    uint64_t id;
+    atomic_uint_least64_t started_count;
+    atomic_uint_least64_t finished_count;
     atomic_int result; /* of the last finished check */
 };
 
@@ -52,6 +53,7 @@ static void run(void *argument) {
         disk_close(&disk);
     }
     atomic_store(&check->result, error);
+    atomic_fetch_add(&check->finished_count, 1);
 }
 
 struct write_check *write_check_new(void) {
@@ -65,16 +67,20 @@ void write_check_free(struct write_check *check) {
     memory_free(check);
 }
 
-int write_check_run(struct write_check *check, struct write_check_request request) {
-    if (atomic_exchange(&check->is_taken, true)) {
+uint64_t write_check_request(struct write_check *check) {
+    return atomic_load(&check->started_count) + 1;
+}
+
+int write_check_poll(struct write_check *check, uint64_t ticket) {
+    if (atomic_load(&check->finished_count) >= ticket) {
         return atomic_load(&check->result);
     }
-    if ((request.id == 0 || request.id != check->id) && offload_wait(check->offload, 0)) {
-        check->id = request.id;
-        offload_start(check->offload, run, check);
+    if (!atomic_exchange(&check->is_taken, true)) {
+        if (atomic_load(&check->started_count) < ticket && offload_wait(check->offload, 0)) {
+            atomic_fetch_add(&check->started_count, 1);
+            offload_start(check->offload, run, check);
+        }
+        atomic_store(&check->is_taken, false);
     }
-    const int result =
-        offload_wait(check->offload, request.wait_ms) ? atomic_load(&check->result) : -EINPROGRESS;
-    atomic_store(&check->is_taken, false);
-    return result;
+    return -EINPROGRESS;
 }

@@ -8,7 +8,7 @@
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_placement.h"
 #include "node/cluster/cluster_plans.h"
-#include "node/cluster/cluster_role.h"
+#include "node/cluster/cluster_saveconfig.h"
 #include "node/cluster/cluster_scripts.h"
 #include "node/cluster/cluster_sites.h"
 #include "node/cluster/cluster_slot_stats.h"
@@ -16,8 +16,6 @@
 #include "node/config/parts.h"
 #include "node/transactions/open_transactions.h"
 #include "node/worker/gate.h"
-
-#include <errno.h>
 
 #define IS_DISABLED "ERR This instance has cluster support disabled"
 
@@ -259,19 +257,11 @@ static void unsafe_scripts_command(struct session *session) {
     }
 }
 
-/* What was acknowledged is on disk. */
-/* The topology is saved with each change, so this only checks that it could be saved now. */
+/* CLUSTER SAVECONFIG. */
 static void saveconfig_command(struct session *session) {
     const struct cluster_seat *seat = seat_of(session);
-    if (seat == NULL) {
-        return;
-    }
-    const int error = cluster_role_check_disk(seat);
-    if (error == 0) {
-        reply_ok(session->reply);
-    } else {
-        reply_error_format(session->reply, "ERR error saving the cluster node config: %s",
-                           error == -EINPROGRESS ? "The disk is not responding" : strerror(-error));
+    if (seat != NULL) {
+        cluster_saveconfig(session, seat);
     }
 }
 
@@ -517,7 +507,7 @@ static const struct command cluster_subcommands[] = {
      .session = change_command, .complexity = BY_NODES},
     {MAP_QUESTION("saveconfig", 2, saveconfig_command, "", "3.0.0",
                   "Checks that the disk accepts writes. The topology is saved automatically."),
-     .flags = COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_ASYNC_LOADING, .complexity = "O(1)"},
+     .flags = CHANGE_FLAGS, .complexity = "O(1)"},
     {CHANGE("set-config-epoch", 3, "config-epoch", "3.0.0", "Sets a new node's epoch."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
     {CHANGE("set-databases", 3, "count", "7.2.4",

@@ -27,8 +27,6 @@
 /* A worker that was not seen for so long is woken: it may be idle. */
 #define SEEN_MS 5
 #define DISK_LOOK_MS 1000
-/* A command waits this long for a write check. */
-#define WRITE_CHECK_MS 3000
 
 struct cluster_role {
     struct cluster_seat *seat;
@@ -36,8 +34,9 @@ struct cluster_role {
     struct replication_link links[REPLICATION_LINKS_MAX];
     struct member_follower followers[REPLICATION_LINKS_MAX];
     struct disk_probe *disk_probe;
-    struct write_check *command_check;
-    struct write_check *promotion_check;
+    struct write_check *write_check;
+    uint64_t promotion_attempt;
+    uint64_t promotion_ticket; /* of that attempt's write check */
     atomic_int_least64_t free_disk_bytes;
     uint64_t disk_look_ms; /* when the free disk is measured next */
     bool is_disk_low;
@@ -284,14 +283,17 @@ int64_t cluster_role_free_disk_bytes(const struct cluster_seat *seat) {
     return atomic_load(&seat->role->free_disk_bytes);
 }
 
-int cluster_role_check_disk(const struct cluster_seat *seat) {
-    return write_check_run(seat->role->command_check,
-                           (struct write_check_request){.wait_ms = WRITE_CHECK_MS});
+struct write_check *cluster_role_write_check(const struct cluster_seat *seat) {
+    return seat->role->write_check;
 }
 
 int cluster_role_poll_disk(const struct cluster_seat *seat, uint64_t attempt) {
-    return write_check_run(seat->role->promotion_check,
-                           (struct write_check_request){.id = attempt});
+    struct cluster_role *role = seat->role;
+    if (role->promotion_attempt != attempt) {
+        role->promotion_attempt = attempt;
+        role->promotion_ticket = write_check_request(role->write_check);
+    }
+    return write_check_poll(role->write_check, role->promotion_ticket);
 }
 
 static uint64_t workers_seen_ms(const struct cluster_role *role) {
@@ -418,8 +420,7 @@ struct cluster_role *cluster_role_new(struct cluster_seat *seat) {
     role->seat = seat;
     role->server = seat->server;
     role->disk_probe = disk_probe_new();
-    role->command_check = write_check_new();
-    role->promotion_check = write_check_new();
+    role->write_check = write_check_new();
     atomic_init(&role->free_disk_bytes, -1);
     role->visit = (struct visit){.run = visit_run, .context = role};
     mutex_init(&role->mutex, MUTEX_CLUSTER_ROLE);
@@ -428,8 +429,7 @@ struct cluster_role *cluster_role_new(struct cluster_seat *seat) {
 
 void cluster_role_free(struct cluster_role *role) {
     disk_probe_free(role->disk_probe);
-    write_check_free(role->command_check);
-    write_check_free(role->promotion_check);
+    write_check_free(role->write_check);
     mutex_destroy(&role->mutex);
     memory_free(role);
 }

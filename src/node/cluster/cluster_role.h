@@ -39,9 +39,9 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
 
 /* Returns the free space in `dir` as of about a second ago, or -1 before that. Any thread. */
 int64_t cluster_role_free_disk_bytes(const struct cluster_seat *seat);
-/* Runs a write check (base/io/write_check.h), and waits for a limited time. Any thread. */
-int cluster_role_check_disk(const struct cluster_seat *seat);
-/* For the member's outlet: the same without waiting. */
+/* Returns the node's write check (base/io/write_check.h). Any thread. */
+struct write_check *cluster_role_write_check(const struct cluster_seat *seat);
+/* For the member's outlet: polls one write check for each attempt of a promotion. */
 int cluster_role_poll_disk(const struct cluster_seat *seat, uint64_t attempt);
 
 /* Links, positions or the log may be others than before: the part is told if it waits for that.

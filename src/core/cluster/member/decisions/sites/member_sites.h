@@ -47,7 +47,7 @@ enum site_message_flag {
     SITE_IS_WHOLE = 1,    /* the sender's data is loaded, and of one point in time */
     SITE_HAS_BASE = 2,    /* a restart would recover that data */
     SITE_HEARS_OTHER = 4, /* it still reaches the other site */
-    /* Only in answers. Earlier versions neither set nor read these. */
+    /* Only in answers. */
     SITE_CHECKS_DISK = 8,   /* its test write has not finished */
     SITE_CANNOT_WRITE = 16, /* that write has failed, or its WAL accepts no writes */
     SITE_IS_SHORT = 32,     /* of disk space or memory */

@@ -243,6 +243,26 @@ static bool is_needed_but_unwritable(struct member *member, uint16_t node) {
                                             answer->written > chosen->position);
 }
 
+/* Returns how this node's own disk prevents the promotion, or NULL. If no node has a better disk, a
+ * slow one must do. A full one may still have space for the topology, so FORCE tries it. */
+static const char *own_disk_obstacle(struct member *member) {
+    const int error = check_disk(member, member->sites->attempt);
+    if (error == 0) {
+        return NULL;
+    }
+    for (uint16_t i = 0; i < member->state.map->nodes_count; i++) {
+        const struct site_message *answer = answer_of(member, i);
+        if (answer != NULL && disk_rank_of(answer) == DISK_ACCEPTS) {
+            return "cannot save the promotion, because its disk is full, failing or slow. Run the "
+                   "command on another node";
+        }
+    }
+    return error == -EINPROGRESS || member->sites->is_forced
+               ? NULL
+               : "cannot write to its disk, and no other node passed the test. Fix the disks, or "
+                 "use FORCE to try anyway";
+}
+
 /* Returns how the node prevents the promotion, as the rest of a sentence, or NULL. */
 static const char *obstacle_of(struct member *member, uint16_t node) {
     const struct map *map = member->state.map;
@@ -252,12 +272,9 @@ static const char *obstacle_of(struct member *member, uint16_t node) {
     if (has_newer_topology && disk_rank_of(answer) == DISK_ACCEPTS) {
         return "has a newer cluster topology. Run the command there";
     }
-    if (node == member_me(member) && check_disk(member, member->sites->attempt) != 0) {
-        return "cannot save the promotion, because its disk is full, failing or slow. Run the "
-               "command on another node";
-    }
-    if (member->sites->is_forced) {
-        return NULL;
+    const char *obstacle = node == member_me(member) ? own_disk_obstacle(member) : NULL;
+    if (obstacle != NULL || member->sites->is_forced) {
+        return obstacle;
     }
     if (answer != NULL && (answer->flags & SITE_HEARS_OTHER) != 0) {
         return "still reaches the other site. Use a switchover, which loses nothing, or FORCE";
@@ -269,7 +286,7 @@ static const char *obstacle_of(struct member *member, uint16_t node) {
     }
     if (has_newer_topology || is_needed_but_unwritable(member, node)) {
         return "has the newest data or topology, but cannot write to its disk. Fix the disk, or "
-               "use FORCE";
+               "accept the loss with FORCE";
     }
     if (map_is_primary(map, node) && map->shards[shard].slots > 0) {
         const uint16_t best = choose_primary(member, shard);
