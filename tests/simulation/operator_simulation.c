@@ -663,6 +663,29 @@ static void restore_another_shard(struct run *run) {
     recovers(run, "the data of another shard wins no election");
 }
 
+/* No watermark survives, and the first leader hears the only replica a little later than the
+ * primary. */
+static void restore_a_primary_in_a_full_restart(struct run *run) {
+    struct world *world = run->world;
+    if (!forms_with_old_images(run)) {
+        return;
+    }
+    struct node *primary = primary_of(any_member(run));
+    struct node *replica = mate_of(primary, 1);
+    world_stop(mate_of(primary, 2), false);
+    pass(world, 6000);
+    restart_from_image(run, primary);
+    for (struct node *node = world->nodes; node < world->nodes + NODES_MAX; node++) {
+        world_stop(node, false);
+        node->down_until = world->now_ms + 1;
+    }
+    pass(world, 50);
+    replica->paused_until = UINT64_MAX;
+    AWAIT(world, world_leader(world) != NULL, "the cluster restarts");
+    replica->paused_until = world->now_ms + 100;
+    recovers(run, "a new leader waits briefly for a replica");
+}
+
 /* No copy has the later writes, so waiting would not help. */
 static void restore_a_whole_shard(struct run *run) {
     if (!forms_with_old_images(run)) {
@@ -1014,6 +1037,7 @@ static bool run_seed(uint64_t seed, void *totals) {
         restore_beside_a_stopped_copy,
         restore_another_shard,
         restore_a_whole_shard,
+        restore_a_primary_in_a_full_restart,
         clone_a_running_node,
         clone_a_restarting_node,
         delete_the_cluster_directory,
