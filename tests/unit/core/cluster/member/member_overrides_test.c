@@ -771,9 +771,26 @@ START_TEST(changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unles
             ck_assert(has(at(i), OVERRIDE_DELETE, "revoked") &&
                       has(at(i), OVERRIDE_SET, "renewed"));
             ck_assert_uint_eq(member_overrides(at(i)->member)->set.count, 4);
+            ck_assert_uint_eq(member_overrides(at(i)->member)->lost.count, 0);
         }
         end();
     }
+}
+END_TEST
+
+START_TEST(a_missed_change_that_does_not_fit_is_listed_as_lost) {
+    form_sites(2);
+    lose_changes(true);
+    for (size_t user = 0, length = LONG_NAME_BYTES; length > 0; user++) {
+        submit(at(STANDBY), OVERRIDE_SET, long_name(user) + LONG_NAME_BYTES - length);
+        length /= finish()[0] == 0 ? 1 : 2;
+    }
+    return_with_crash(at(0));
+    const struct overrides *lost = &member_overrides(at(0)->member)->lost;
+    ck_assert(has(at(0), OVERRIDE_DELETE, "deleted"));
+    ck_assert(overrides_find(lost, OVERRIDE_USER, span_of_string("created")) != NULL);
+    ck_assert_uint_eq(lost->count, 2);
+    end();
 }
 END_TEST
 
@@ -799,6 +816,7 @@ int main(void) {
         a_cloned_or_restored_node_checks_logins_against_the_current_users,
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
         changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
+        a_missed_change_that_does_not_fit_is_listed_as_lost,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));
 }

@@ -15,7 +15,7 @@
  *     whichever order the nodes return.
  *  3. The returning node logs the users whose changes were not salvaged. That includes groups
  *     without a matching NOTE_FORK, such as one that was restored from old disks.
- *  4. Without a matching NOTE_FORK, that node also lists each such change for tarn-cluster check,
+ *  4. Unless such a change is known to be superseded, the node lists it for tarn-cluster check,
  *     until the user's override next changes. The list is overrides_view.lost, and LOST_FILE_NAME.
  *     Its items have the version of that override, or 0 if there is none.
  *
