@@ -32,16 +32,18 @@ static bool is_void(const struct member *member, const struct member_node *node,
            mark.shard == shard_tag(member, node);
 }
 
-/* Each epoch has its own history, whereas offsets continue through all epochs of a shard. */
+/* Offsets continue through all epochs of a shard. The history changes with each epoch, and
+ * whenever the primary switches its WAL, which a replica that is out of sync may have missed. */
 enum member_rollback member_rollback(const struct member *member) {
     const struct member_watermark *mark = &member_self(member)->watermark;
     if (member->watermark->is_own || !member->replication.is_loaded ||
-        !member->replication.is_whole || mark->position == 0 ||
+        !member->replication.is_whole || mark->position == 0 || mark->shard == 0 ||
         is_void(member, member_self(member), *mark) ||
         mark->shard != shard_tag(member, member_self(member))) {
         return ROLLBACK_NONE;
     }
-    if (mark->epoch == member->epoch && mark->history != 0 &&
+    const struct map_node *me = &member->state.map->nodes[member_me(member)];
+    if ((me->is_in_sync || me->is_reserve) && mark->epoch == member->epoch && mark->history != 0 &&
         mark->history != history_hash(member)) {
         return ROLLBACK_OTHER_HISTORY;
     }
@@ -130,8 +132,11 @@ void member_watermark_note(const struct member *member, struct member_node *node
 
 struct member_watermark member_watermark_for(const struct member *member,
                                              const struct member_node *node) {
-    return node->watermark.shard == shard_tag(member, node) ? node->watermark
-                                                            : (struct member_watermark){.epoch = 0};
+    const uint64_t shard = shard_tag(member, node);
+    const bool gets_updates = member_is_voter(member, &member->file.id) ||
+                              shard == shard_tag(member, member_self(member));
+    return gets_updates && node->watermark.shard == shard ? node->watermark
+                                                          : (struct member_watermark){.epoch = 0};
 }
 
 void member_watermark_told(struct member *member, struct member_watermark watermark) {

@@ -30,7 +30,7 @@ void member_watermarks_follow(struct member *member);
 /* Stores another node's watermark from a pulse or a census. */
 void member_watermark_note(const struct member *member, struct member_node *node,
                            struct member_watermark watermark);
-/* Returns the watermark for a hello to this node. Its epoch is 0 if its present shard has none. */
+/* Returns the watermark for a hello to this node. Its epoch is 0 if none is known to be current. */
 struct member_watermark member_watermark_for(const struct member *member,
                                              const struct member_node *node);
 /* Takes this node's watermark from a hello. */
