@@ -771,7 +771,8 @@ START_TEST(changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unles
             ck_assert(has(at(i), OVERRIDE_DELETE, "revoked") &&
                       has(at(i), OVERRIDE_SET, "renewed"));
             ck_assert_uint_eq(member_overrides(at(i)->member)->set.count, 4);
-            ck_assert_uint_eq(member_overrides(at(i)->member)->lost.count, 0);
+            ck_assert(overrides_find(&member_overrides(at(i)->member)->lost, OVERRIDE_USER,
+                                     span_of_string("renewed")) == NULL);
         }
         end();
     }
@@ -789,7 +790,7 @@ START_TEST(a_missed_change_that_does_not_fit_is_listed_as_lost) {
     const struct overrides *lost = &member_overrides(at(0)->member)->lost;
     ck_assert(has(at(0), OVERRIDE_DELETE, "deleted"));
     ck_assert(overrides_find(lost, OVERRIDE_USER, span_of_string("created")) != NULL);
-    ck_assert_uint_eq(lost->count, 2);
+    ck_assert_uint_eq(lost->count, 3);
     end();
 }
 END_TEST

@@ -224,9 +224,7 @@ static void report_missing(struct member *member) {
             report(member, old,
                    "That change is lost or superseded. Review the user, and repeat the change if "
                    "it is still needed.");
-            const bool is_superseded = item == NULL ? notes_show_reset(&member->state, old->name)
-                                                    : !is_inherited(&ancestry, item);
-            if (ancestry.is_parent ? !is_superseded : !is_old_disk) {
+            if (ancestry.is_parent ? is_inherited(&ancestry, item) : !is_old_disk) {
                 struct override listed = *old;
                 listed.version = version_of(member, old->name);
                 overrides_add(&lost, &listed);
