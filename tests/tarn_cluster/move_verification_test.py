@@ -1,6 +1,6 @@
 """Each kind of migration names the options that differ, and refuses a copy that lacks functions or keys."""
 
-from typing import Any, Callable, Dict, List
+from typing import Any, Callable, Dict, List, Optional
 from unittest import TestCase, mock
 
 from cluster_move_test import PAUSE_MS, TwoClusters
@@ -29,7 +29,7 @@ def new_move(*words: object) -> Any:
 def before_the_pause(fault: Callable[[], object]) -> Any:
     """Returns a context in which the fault follows the comparison that runs while clients are served."""
     real = comparison.Comparison.compare_serving
-    return mock.patch.object(comparison.Comparison, "compare_serving", lambda *args: (real(*args), fault()))
+    return mock.patch.object(comparison.Comparison, "compare_serving", lambda *args, **more: (real(*args, **more), fault()))
 
 
 @mock.patch.object(cluster_move, "PAUSES_MAX", 1)
@@ -63,7 +63,7 @@ class Migrations(Setup):
     @staticmethod
     def hiding_libraries(port: int) -> Any:
         """Returns a context in which this server seems to have no libraries."""
-        def read(link: Link) -> Dict[bytes, bytes]:
+        def read(link: Link) -> Optional[Dict[bytes, bytes]]:
             return {} if link.address.port == port else libraries_of(link)
         return mock.patch.object(comparison, "libraries_of", read)
 
@@ -95,6 +95,21 @@ class Migrations(Setup):
                                (lambda: at(self.redis).ask("CONFIG", "SET", "maxmemory", 1), "does not fit")):
             with before_the_pause(fault):
                 self.refuse(tarn, [self.redis, "--tarn", tarn, "--back"], pattern)
+
+    def test_a_full_cache_migrates_without_access_to_keys_and_functions(self) -> None:
+        cache = "--maxmemory-policy", "allkeys-lru", "--maxmemory"
+        self.redis, tarn = self.start_redis(*cache, "1gb"), self.start_redis(*cache, "1", program=TARN_SERVER)
+        redis, words = at(self.redis), [self.redis, "--tarn", tarn]
+        redis.ask("FUNCTION", "LOAD", LIBRARY)
+        redis.ask("FUNCTION", "LOAD", PICKY_LIBRARY % redis.text("EVAL", "return redis.REDIS_VERSION", 0))
+        redis.ask("ACL", "SETUSER", "default", "-@read", "-function|list")
+        self.refuse(self.redis, words, "lacks 1 function")
+        redis.ask("FUNCTION", "DELETE", "picky")
+        self.refuse(self.redis, [*words, "--sample", "all"], "Cannot verify the copy")
+        move, said = new_move(*words), []
+        move.say = said.append
+        move.run()
+        self.assertRegex("".join(said), "functions were only counted.*\n.*keys were only counted.*\n.*will evict keys")
 
 
 class ValkeyLibraries(TestCase):

@@ -127,7 +127,7 @@ class Restoring(Tools):
 
     def test_functions_and_databases_wait_for_a_primary_that_does_not_answer(self) -> None:
         self.create(1)
-        ask_each, failing = Link.ask_each, [("FUNCTION", "LOAD"), ("SELECT", 63)]
+        ask_each, failing = Link.ask_each, [("FUNCTION", "RESTORE"), ("SELECT", 63)]
 
         def fail_once(link: Link, commands: Sequence[Any]) -> Any:
             if commands and commands[-1][:2] in failing:
@@ -153,6 +153,21 @@ class Restoring(Tools):
                            (LIBRARY.replace(b"7", b"server.call('PING')"), "'a' uses server.call")):
             for method in (), ("--server", TARN_SERVER):
                 self.assertRegex(self.restore(libraries(code), "--replace", *method, status=INCOMPLETE), text)
+
+    def test_libraries_need_only_function_restore_and_may_exchange_functions(self) -> None:
+        node = self.start()
+        node.ask("ACL", "SETUSER", "default", "-function", "+function|restore")
+
+        def libraries(**functions: str) -> bytes:
+            return rdb_file({}, b"".join(b"\xf5" + rdb_string(
+                f"#!lua name={name}\nredis.register_function('{function}',function()return'{name}'end)".encode())
+                for name, function in functions.items()))
+        self.assertIn("not compared", self.restore(libraries(a="f")))
+        self.assertIn("were kept", self.restore(libraries(a="f", b="g")))
+        self.assertEqual(node.ask("FCALL", "g", 0), b"b")
+        self.restore(libraries(a="g", b="f"), "--replace")
+        self.assertEqual(node.ask("FCALL", "g", 0), b"a")
+        self.assertIn("'c' is missing", self.restore(libraries(c="f"), status=INCOMPLETE))
 
     def test_the_libraries_of_all_shards_are_restored(self) -> None:
         self.create(2)

@@ -64,11 +64,14 @@ def check_databases(source: Side, target: Side) -> None:
 
 
 def check_libraries(source: Side, target: Side) -> None:
-    """Refuses function libraries that cannot be read, or that work only on the source."""
+    """Refuses function libraries that work only on the source."""
     for node in source.primaries:
-        libraries = libraries_of(source.link(node))
-        if "valkey_version" in node.info and (problems := valkey_dependencies(libraries)):
+        if "valkey_version" in node.info and (problems := valkey_dependencies(libraries_of(source.link(node)) or {})):
             raise NodeError("\n    ".join([f"{node.address} has functions that would fail on the {target.title}:", *problems]))
+
+
+class OverMemory(NodeError):
+    """The copy exceeds the target's memory limit."""
 
 
 def check_memory(target: Side) -> None:
@@ -78,9 +81,16 @@ def check_memory(target: Side) -> None:
         limit, used = int(info["maxmemory"]), int(info["used_memory"]) - int(info.get("mem_not_counted_for_evict", 0))
         is_over = 0 < limit < used and info.get("tarn_cold_status") != "ok"
         if is_over or int(info["evicted_keys"]) > node.number("evicted_keys"):
-            raise NodeError(f"The data does not fit on {node.address}: raise its maxmemory (currently {size_text(limit)})"
-                            + (" or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else ""))
+            raise OverMemory(f"The data does not fit on {node.address}: raise its maxmemory (currently {size_text(limit)})"
+                             + (" or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else ""))
     target.each(target.primaries, check)
+
+
+def is_same_cache(source: Node, target: Node) -> bool:
+    """Whether the source is a cache, and the target can free memory by evicting the same class of keys."""
+    old, new = (node.info.get("maxmemory_policy", "").partition("-")[0] for node in (source, target))
+    limit = source.number("maxmemory")
+    return limit > 0 and old == new and (new == "allkeys" or new == "volatile" and target.number("maxmemory") >= limit)
 
 
 def _users(side: Side) -> List[Set[bytes]]:

@@ -12,7 +12,7 @@ from typing import Callable, Dict, Iterable, List, NamedTuple, Optional, Tuple
 from .cluster_fit import check_libraries
 from .copier import TryAgain
 from .fingerprint import Fingerprint, read_fingerprints
-from .libraries import Libraries, differences as library_differences, libraries_of
+from .libraries import Libraries, count_functions, differences as library_differences, libraries_of
 from .link import NodeError, RefusedError
 from .node import count_text, info_lines, printable
 from .server import can_follow
@@ -48,7 +48,7 @@ def _lasting_keys(side: Side) -> int:
     return sum(int(row["keys"]) - int(row["expires"]) for info in infos for row in info_lines(info, "db"))
 
 
-def _libraries(side: Side) -> Dict[str, Libraries]:
+def _libraries(side: Side) -> Dict[str, Optional[Libraries]]:
     """Returns the libraries of each primary, by its ID."""
     return dict(side.each(side.primaries, lambda node: (node.id, libraries_of(side.link(node)))))
 
@@ -63,11 +63,12 @@ class Comparison:
         self._sample = sample
         self._suspects: List[Place] = []
         self._cleared = 0       # so many suspects were equal in a pause
-        self._has_libraries = False
+        self._functions_text = self._skipped_text = ""      # sentences of the result
         self.count = 0
 
-    def compare_serving(self, tick: Tick) -> None:
-        """Compares the functions, all keys or the sample, and then the suspects."""
+    def compare_serving(self, tick: Tick, needs_keys: bool = True) -> None:
+        """Compares the functions, all keys or the sample, and then the suspects. Without `needs_keys`, a forbidden
+        read only ends the sample early."""
         # A lasting difference is reported without a pause. A library that was just loaded arrives within the rounds.
         for left in reversed(range(ROUNDS)):
             self._catch_up(tick)
@@ -81,7 +82,9 @@ class Comparison:
                 first.update(self._compare([batch], True, tick))
                 self.count += len(batch.keys)
         except RefusedError as error:
-            raise NodeError(f"Cannot verify the copy: {error}. With --sample 0, keys are only counted") from None
+            if needs_keys or not error.is_forbidden:
+                raise NodeError(f"Cannot verify the copy: {error}. With --sample 0, keys are only counted") from None
+            self._skipped_text = f"\nWarning: the remaining keys were only counted, because {error}."
         last = steady = first
         for _ in range(ROUNDS if first else 0):
             self._catch_up(tick)
@@ -117,19 +120,28 @@ class Comparison:
     def _compare_libraries(self) -> str:
         """Describes a difference, if there is one. Each primary needs the libraries of its slots' previous owners."""
         old, new = _libraries(self._source), _libraries(self._target)
-        self._has_libraries = any(old.values())
-        for source_id, target_id in sorted(set(zip(self._source.cluster.owners, self._target.cluster.owners))):
-            if source_id and target_id and (found := library_differences(old[source_id], new[target_id])):
-                return (f"The copy on {self._target.cluster.nodes[target_id].address} differs from the source: "
-                        f"{', '.join(found)}. See its server log for the cause")
+        self._functions_text = " The functions are equal too." if any(old.values()) else ""
+        for source_id, target_id in sorted(filter(all, set(zip(self._source.cluster.owners, self._target.cluster.owners)))):
+            source, target = self._source.cluster.nodes[source_id], self._target.cluster.nodes[target_id]
+            wanted, found = old[source_id], new[target_id]
+            if wanted is None or found is None:
+                self._functions_text = ("\nWarning: the functions were only counted, because "
+                                        f"{(source if wanted is None else target).address} does not allow FUNCTION LIST.")
+                missing = count_functions(self._source.link(source)) - count_functions(self._target.link(target))
+                problems = [f"it lacks {count_text(missing, 'function')}"] if missing > 0 else []
+            else:
+                problems = library_differences(wanted, found)
+            if problems:
+                return (f"The copy on {target.address} differs from the source: {', '.join(problems)}. See its server "
+                        "log for the cause")
         return ""
 
     def result_text(self) -> str:
-        """Tells what was compared."""
+        """Tells what was compared, and what could not be."""
         left = len(self._suspects) - self._cleared
         return (f"Compared {count_text(self.count - left, 'key')}: no differences."
-                + (" The functions are equal too." if self._has_libraries else "")
-                + (f" {left:,} more changed too often to be compared." if left else ""))
+                + (f" {left:,} more changed too often to be compared." if left else "")
+                + self._functions_text + self._skipped_text)
 
     def _batches(self, places: Iterable[Place]) -> List[Batch]:
         """Groups keys for pipelines."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 import re
-from typing import Dict, List
+from typing import Dict, Iterable, List, Optional
 
 from .link import Link, NodeError, RefusedError
 from .node import parse_info, printable, read_libraries
@@ -13,6 +13,8 @@ Libraries = Dict[bytes, bytes]      # code by name
 
 LIBRARY_OPCODE = b"\xf5"
 FOOTER_BYTES = 10
+DUMP_VERSION = b"\x0a\x00"          # of Redis 7.0, which all servers with functions accept
+CRC64_POLYNOMIAL = 0x95ac9329ac4bc9b5
 LZF_MARK = b"\xc3"
 NAME = re.compile(rb"""(?i)\bname=["']?(\w+)""")
 COMMENT_OR_STRING = re.compile(rb"""(?s)(?:--)?\[(=*)\[.*?\]\1\]|--[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'""")
@@ -21,14 +23,21 @@ VALKEY_API = re.compile(rb"(?<!\w)(?<!\w\.)server\s*\.\s*(?:p?call|register_func
 OWN_VARIABLE = re.compile(rb"\b(?:local\s+|for\s+|function[\w\s.:]*\(\s*)(?:\w+\s*,\s*)*server\b")
 
 
-def libraries_of(link: Link) -> Libraries:
-    """Returns the libraries that a server has loaded. A server without any need not allow FUNCTION LIST."""
+def libraries_of(link: Link) -> Optional[Libraries]:
+    """Returns the libraries that a server has loaded, or None if it has some but does not allow FUNCTION LIST."""
     try:
         return read_libraries(link)
     except RefusedError as error:
-        if parse_info(link.text("INFO", "memory")).get("number_of_libraries", "0") == "0":
+        if not count_functions(link):
             return {}
-        raise RefusedError(f"Cannot verify the function libraries: {error}") from None
+        if error.is_forbidden:
+            return None
+        raise
+
+
+def count_functions(link: Link) -> int:
+    """Returns the number of callable functions, without the FUNCTION command."""
+    return int(parse_info(link.text("INFO", "memory")).get("number_of_functions", 0))
 
 
 def differences(wanted: Libraries, found: Libraries) -> List[str]:
@@ -43,6 +52,17 @@ def valkey_dependencies(libraries: Libraries) -> List[str]:
     return [f"the function library '{printable(name)}' uses {printable(found[0])}, which only Valkey has: replace "
             "'server.' with 'redis.', and load it again"
             for name, code in bare.items() if (found := VALKEY_API.search(code)) and not OWN_VARIABLE.search(code)]
+
+
+def build_dump(codes: Iterable[bytes]) -> bytes:
+    """Returns a payload for FUNCTION RESTORE with these libraries."""
+    body = b"".join(LIBRARY_OPCODE + b"\x80" + len(code).to_bytes(4, "big") + code for code in codes) + DUMP_VERSION
+    table, crc = list(range(256)), 0
+    for _ in range(8):
+        table = [entry >> 1 ^ (CRC64_POLYNOMIAL if entry & 1 else 0) for entry in table]
+    for byte in body:
+        crc = table[(crc ^ byte) & 0xff] ^ crc >> 8
+    return body + crc.to_bytes(8, "little")
 
 
 def parse_dump(payload: bytes) -> Libraries:

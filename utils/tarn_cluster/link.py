@@ -48,6 +48,11 @@ class RejectedError(NodeError):
 class RefusedError(NodeError):
     """A node has answered a command with an error."""
 
+    @property
+    def is_forbidden(self) -> bool:
+        """Whether the cause is an ACL rule, or a renamed or absent command. redis-py removes the code NOPERM."""
+        return any(text in str(self).lower() for text in ("no permissions", "unknown command"))
+
 
 class LoadingError(NodeError):
     """A node runs, but is loading its data."""

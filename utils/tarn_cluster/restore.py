@@ -12,7 +12,7 @@ from .backup import Shard
 from .cluster import Cluster
 from .database_set import is_sharded
 from .effort import Amount
-from .libraries import Libraries, differences, libraries_of, parse_dump, valkey_dependencies
+from .libraries import Libraries, build_dump, differences, libraries_of, parse_dump, valkey_dependencies
 from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError
 from .node import count_text, owners_of, parse_info, printable, read_nodes
 from .plan import ANCHOR, SLOTS
@@ -49,7 +49,7 @@ class Restore:
         self.restored = 0               # keys
         self.kept_count = 0             # keys that exist in the cluster, and were left alone
         self.kept: Set[Tuple[int, bytes]] = set()   # their databases and names; at least as many as are listed
-        self.notes: List[str] = []      # libraries that were kept
+        self.notes: List[str] = []      # libraries that were kept or not compared
         self.problems: List[str] = []   # why the target lacks, or may lack, a part of the backup
         self.stop = threading.Event()   # ends after the batches under way
         self._shards = shards
@@ -62,7 +62,7 @@ class Restore:
         self._sharded_databases = cluster.sharded_databases
         self._libraries: Libraries = {}     # of the files so far
         self._kept_libraries: Set[bytes] = set()
-        self._library_errors: Dict[bytes, str] = {}
+        self._library_errors: Dict[Tuple[Address, bytes], str] = {}
         self._is_tarn = all(node.is_tarn and node.dialect for node in cluster.nodes.values() if not node.failed)
         self._lock = threading.RLock()
 
@@ -149,14 +149,20 @@ class Restore:
             self._on_primaries(lambda link: self._load_libraries(link, new))
 
     def _load_libraries(self, link: Link, libraries: Libraries) -> None:
-        """Loads libraries one by one, so that an existing or invalid one does not keep out the others."""
-        policy = ["REPLACE"] if self._wishes.replaces else []
-        replies = link.ask_each([("FUNCTION", "LOAD", *policy, code) for code in libraries.values()])
-        for name, reply in zip(libraries, replies):
-            if isinstance(reply, Refusal) and f"Library '{printable(name)}' already exists" in str(reply):
+        """Loads the libraries together, because a function may have moved between them. If that fails, loads them
+        one by one, so that an existing or invalid library does not keep out the others."""
+        policy = "REPLACE" if self._wishes.replaces else "APPEND"
+
+        def load(*codes: bytes) -> object:
+            return link.ask_each([("FUNCTION", "RESTORE", build_dump(codes), policy)])[0]
+        if not isinstance(load(*libraries.values()), Refusal):
+            return
+        for name, code in libraries.items():
+            reply = load(code)
+            if f"Library {printable(name)} already exists" in str(reply):
                 self._kept_libraries.add(name)
             elif isinstance(reply, Refusal):
-                self._library_errors[name] = printable(str(reply).partition(", with args")[0].encode())
+                self._library_errors[link.address, name] = printable(str(reply).partition(", with args")[0].encode())
 
     def verify(self) -> None:
         """Adds to `problems` after run(). The primaries have acknowledged each key, so this looks for events that
@@ -169,19 +175,23 @@ class Restore:
             self.problems += [f"Warning: {text}." for text in valkey_dependencies(used)]
 
     def _verify_libraries(self, link: Link) -> None:
-        """Compares a primary's libraries with those of the backup."""
+        """Compares a primary's libraries with those of the backup. Without FUNCTION LIST, relies on its earlier replies."""
         try:
             found = libraries_of(link)
         except RefusedError as error:
-            self.problems.append(str(error))
+            self.problems.append(f"Cannot verify the function libraries: {error}")
             return
+        if found is None:
+            self.notes.append(f"The function libraries were not compared, because {link.address} does not allow FUNCTION LIST."
+                              + (" Existing ones were kept; use --replace to overwrite them." if self._kept_libraries else ""))
+            found = {name: code for name, code in self._libraries.items() if (link.address, name) not in self._library_errors}
         for name, code in sorted(self._libraries.items()):
             for text in differences({name: code}, found):
                 if name in found and name in self._kept_libraries:
                     self.notes.append(f"Kept on {link.address}: {text}; use --replace to overwrite it.")
                 else:
                     self.problems.append(f"Not restored on {link.address}: {text}: "
-                                         + self._library_errors.get(name, "run restore again"))
+                                         + self._library_errors.get((link.address, name), "run restore again"))
 
     def _on_primaries(self, work: Callable[[Link], None]) -> None:
         """Does the work once on each current owner of slots, and waits for failovers."""

@@ -11,7 +11,7 @@ import time
 from functools import cached_property
 from typing import Callable, Dict, Optional, Tuple
 
-from .cluster_fit import check_libraries, check_memory
+from .cluster_fit import OverMemory, check_libraries, check_memory, is_same_cache
 from .comparison import SAMPLE_KEYS, Comparison
 from .copier import TryAgain
 from .effort import size_text, time_text
@@ -53,6 +53,7 @@ class ServerMove:
         self.say = say
         self._sample = sample
         self._rejected_before = 0       # replicated commands that failed on the target before this run
+        self._eviction_text = ""
 
     @cached_property
     def _sides(self) -> Tuple[LoneServer, LoneServer]:
@@ -189,7 +190,7 @@ class ServerMove:
             self.target.lead()
 
     def _verify(self) -> None:
-        """Compares keys and functions while clients are served."""
+        """Compares keys and functions while clients are served. Only --sample makes access to keys mandatory."""
         told = linked = time.monotonic()
 
         def tick() -> None:
@@ -204,16 +205,21 @@ class ServerMove:
                 told = now
                 self.say(f"  {count_text(self._comparison.count, 'key')} compared")
         self._check_target()
-        self._comparison.compare_serving(tick)
+        self._comparison.compare_serving(tick, needs_keys=self._sample != SAMPLE_KEYS)
         for side in self._sides:
             side.close_wires()
 
     def _check_target(self) -> None:
-        """Refuses a target that has skipped a write, or that would evict keys as a primary."""
+        """Refuses a target that has skipped a write, or that exceeds its memory limit, which is normal only for a cache."""
         if self._count_rejected() > self._rejected_before:
             raise NodeError(f"{self.target.address} rejected a replicated command, so its copy is incomplete. Its server "
                             "log names the command. Stop using that command, or upgrade the server")
-        check_memory(self._sides[1])
+        try:
+            check_memory(self._sides[1])
+        except OverMemory:
+            if not is_same_cache(*(side.nodes[0] for side in self._sides)):
+                raise
+            self._eviction_text = f"\nWarning: {self.target.address} has reached its maxmemory, and will evict keys."
 
     def _catch_up(self, tick: Tick) -> None:
         """Returns when the target has all writes that the source had at the call."""
@@ -268,7 +274,7 @@ class ServerMove:
                            "does not return master, shut that server down, then send REPLICAOF NO ONE to "
                            f"{self.source.address}") from None
         self.say(f"Writes were paused for {(time.monotonic() - began) * 1000:.0f} ms.")
-        self.say(self._comparison.result_text())
+        self.say(self._comparison.result_text() + self._eviction_text)
         # A replica tells its port of the kind that its own link has.
         is_other_kind = bool(self.source.access.tls) != bool(self.target.access.tls)
         return Address(row["ip"], self.target.address.port if is_other_kind else int(row["port"]))
