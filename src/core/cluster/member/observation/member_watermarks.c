@@ -44,7 +44,8 @@ enum member_rollback member_rollback(const struct member *member) {
     }
     const struct map_node *me = &member->state.map->nodes[member_me(member)];
     if ((me->is_in_sync || me->is_reserve) && mark->epoch == member->epoch && mark->history != 0 &&
-        mark->history != history_hash(member)) {
+        mark->history != history_hash(member) &&
+        mark->history != member->watermark->loaded_history) {
         return ROLLBACK_OTHER_HISTORY;
     }
     return member->replication.position < mark->position ? ROLLBACK_SHORTER : ROLLBACK_NONE;
@@ -100,6 +101,9 @@ void member_watermark_update(struct member *member) {
     struct member_watermark *mark = &member_self(member)->watermark;
     ASSERT(member->replication.durable <= member->replication.position);
     const uint64_t shard = shard_tag(member, member_self(member));
+    if (state->loaded_history == 0 && member->replication.is_loaded) {
+        state->loaded_history = history_hash(member);
+    }
     state->is_own = shard != 0 && ((state->is_own && mark->shard == shard) || is_current(member));
     if (state->is_own) {
         mark->shard = shard;

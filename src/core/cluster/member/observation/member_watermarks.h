@@ -17,9 +17,10 @@
 
 /* The state of this node's own watermark. */
 struct watermark_state {
-    bool is_own;         /* this process has set it; otherwise it comes from a hello */
-    uint64_t history;    /* the hash of the present history, which may not count yet */
-    uint64_t changed_ms; /* when its epoch or history last changed */
+    bool is_own;             /* this process has set it; otherwise it comes from a hello */
+    uint64_t history;        /* the hash of the present history, which may not count yet */
+    uint64_t loaded_history; /* the hash of the history at startup; 0 while loading */
+    uint64_t changed_ms;     /* when its epoch or history last changed */
     bool has_warned;
 };
 
