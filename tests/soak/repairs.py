@@ -20,6 +20,7 @@ REACTION_SECONDS = 4
 FINDING = re.compile(r"(?m)^(\S.*)\n((?:    .*\n)+)")
 NODE_OPTION = re.compile(r"--node \S+")
 EMPTY = re.compile(r"(?i)restart (\S+|this node) with an empty data directory|Decide which data to keep")
+PROMOTION = re.compile(r"to move the whole cluster there: \S*tarn-cluster (.*)")
 PLACEHOLDER = re.compile(r" (HOST:PORT|[A-Z-]*NODE|MEMBER|VALUE|SIZE|FILE|-) ")
 
 
@@ -70,7 +71,11 @@ class Repairs:
         if not command or "redis-cli" in line or PLACEHOLDER.search(command[1]) or not self._holds(line[:command.start()]):
             return False
         self.deployment.note(f"follow: {line}")
-        self.deployment.tool(*shlex.split(command[1])[1:])
+        _, said = self.deployment.tool(*shlex.split(command[1])[1:])
+        if promotion := PROMOTION.search(said):     # `recover` has found a shard's best copy in the standby site.
+            self.deployment.note(f"follow: {promotion[0]}")
+            if self.deployment.tool(*shlex.split(promotion[1]))[0] == 0:
+                self.deployment.home = self.deployment.site(is_home=False)[0].settings.site
         return True
 
     def _holds(self, condition: str) -> bool:
