@@ -717,6 +717,7 @@ static void lose_changes(bool has_sites) {
     commit(at(0), OVERRIDE_SET, "deleted");
     commit(at(0), OVERRIDE_SET, "created");
     commit(at(0), OVERRIDE_SET, "temporary");
+    commit(at(0), OVERRIDE_DELETE, "reinstated");
     commit(at(0), OVERRIDE_SET, "revoked");
     commit(at(0), OVERRIDE_DELETE, "renewed");
     world_stop(at(2), false);
@@ -763,6 +764,7 @@ START_TEST(changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unles
         return_with_crash(at(seed % 3));
         ck_assert(has(at(STANDBY), OVERRIDE_SET, "temporary"));
         commit(at(STANDBY), OVERRIDE_RESET, "temporary");
+        commit(at(STANDBY), OVERRIDE_RESET, "reinstated");
         return_with_crash(at((seed + 1) % 3));
         return_with_crash(at((seed + 2) % 3));
         for (size_t i = 0; i < world->count; i++) {
