@@ -124,6 +124,21 @@ START_TEST(each_worker_tells_of_its_ticks) {
 }
 END_TEST
 
+START_TEST(the_latency_monitor_times_every_tick) {
+    struct server server = server_start("--workers 1 --latency-monitor-threshold 1000", NULL);
+    redisContext *client = server_connect(&server);
+    for (int i = 0; i < 20; i++) {
+        EXPECT(client, "+OK", "CONFIG RESETSTAT");
+        char *text = info(client, "workers");
+        ck_assert_ptr_nonnull(strstr(text, "tick_cpu_max_us="));
+        ck_assert_ptr_null(strstr(text, "tick_cpu_max_us=0.000"));
+        free(text);
+    }
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(rates_follow_the_load) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
@@ -223,6 +238,7 @@ int main(void) {
         sections_are_those_that_were_asked_for,
         what_happened_on_all_workers_is_summed,
         each_worker_tells_of_its_ticks,
+        the_latency_monitor_times_every_tick,
         rates_follow_the_load,
         memory_grows_with_data_and_the_peak_stays,
         what_takes_long_is_a_latency_event,

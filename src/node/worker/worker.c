@@ -753,7 +753,9 @@ void worker_tick(struct worker *worker) {
     poll_stage(worker);
     worker->evicts_on = false;
     bool is_sampled = worker->ticks++ % TICK_SAMPLE == 0;
-    int64_t cpu_ns = is_sampled ? clock_thread_cpu_ns() : 0;
+    /* A sample misses most of the rare long ticks, which the latency monitor is there to find. */
+    bool is_timed = is_sampled || worker->node->options->latency_monitor_threshold > 0;
+    int64_t cpu_ns = is_timed ? clock_thread_cpu_ns() : 0;
     worker_read_clock(worker);
     bool is_only = worker->node->worker_count == 1;
     if (LIKELY(is_only)) {
@@ -826,10 +828,10 @@ void worker_tick(struct worker *worker) {
     if (LIKELY(is_only)) {
         tick_work_leave(&worker->work, worker_store(worker));
     }
-    if (is_sampled) {
+    if (is_timed) {
         uint64_t took_ns = (uint64_t)(clock_thread_cpu_ns() - cpu_ns);
         histogram_add(&worker->tick_cpu_ns, took_ns, 1);
-        worker->busy_ns += took_ns * TICK_SAMPLE;
+        worker->busy_ns += is_sampled ? took_ns * TICK_SAMPLE : 0;
     }
     note_work(worker);
 }

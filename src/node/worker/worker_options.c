@@ -510,7 +510,8 @@ static const struct option rows[] = {
         .max = INT64_MAX,
         .default_text = "0",
         .help = "Minimum duration in milliseconds of the events that the LATENCY monitor records; "
-                "0 disables the monitor.",
+                "0 disables the monitor. With the monitor, INFO workers times every event loop "
+                "iteration instead of a sample.",
     },
     {
         .name = "latency-tracking",
