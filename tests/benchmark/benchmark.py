@@ -29,6 +29,7 @@ import memory
 import misses
 import misses_options
 import moves
+import neighbors
 import pauses
 import persistence
 import pipelines
@@ -64,7 +65,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run,
     "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run,
-    "aging": aging.run}
+    "aging": aging.run, "neighbors": neighbors.run}
 
 
 class Bench:
@@ -188,8 +189,8 @@ def main():
                         "are substituted. May be repeated")
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, "
-                        "forwarding, transactions, pipelines, shipped, compare, misses, aging, cold or cold-scale; "
-                        "a name may be a pattern")
+                        "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, cold or "
+                        "cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
@@ -200,7 +201,8 @@ def main():
                         f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data, and for aging (default: "
                         f"{aging.MEMORY_MIB}mb)")
     parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
-                        help="where compare, misses and aging write raw results and charts (default: build/benchmark)")
+                        help="where compare, misses, aging and neighbors write raw results and charts "
+                        "(default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="profile Tarn with perf during the first run of the first row, and exit")
     group = parser.add_argument_group("threads (also named workers), auto, model")
@@ -208,7 +210,7 @@ def main():
                        help="thread counts to compare (default: 1,2,4 for threads; 1,auto for auto)")
     group.add_argument("--before", metavar="PROGRAM",
                        help="compare with this tarn-server in threads, access, undo, forwarding, transactions, "
-                       "pipelines, aging and cold")
+                       "pipelines, aging, neighbors and cold")
     misses_options.add_to(parser)
     options = parser.parse_args()
     what = ["threads" if name == "workers" else name for name in options.what]

@@ -1,0 +1,115 @@
+"""The data and the clients of `utils/benchmark neighbors`."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import random
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from elements import Command, encoded, many, send_encoded
+from peers import Bench
+from server import Server
+
+KEYS, FIELDS, ELEMENTS, LARGE_KEYS = 1_000_000, 500_000, 1000, 20
+MIB = 1 << 20
+CLIENT_CORE = max(os.sched_getaffinity(0))
+DRAIN_SECONDS_MAX = 120
+SCRIPT = "for i = 1, 200 do redis.call('GET', KEYS[1]) end return 1"
+
+
+class Client(NamedTuple):
+    """Connections that send the same kind of request."""
+
+    name: str
+    request: Callable[[int], list[bytes]]  # from the request's number
+    connections: int = 1
+    pipeline: int = 1
+    rate: int = 0        # pipelines a second; 0: as many as the server answers
+    distinct: int = 1    # pipelines, after which they repeat
+
+
+def small_set(_number: int = 0) -> list[bytes]:
+    return [b"SET", b"key:%012d" % random.randrange(KEYS), random.randbytes(64)]
+
+
+def modest_request(number: int) -> list[bytes]:
+    return small_set() if number % 5 == 0 else [b"GET", small_set()[1]]
+
+
+def field_request(number: int) -> list[bytes]:
+    """The modest client's requests, but its writes change the hash that another client reads."""
+    write = [b"HSET", b"hash", b"field:%06d" % random.randrange(FIELDS), b"%012d" % number]
+    return write if number % 5 == 0 else modest_request(number)
+
+
+MODEST = Client("modest", modest_request, rate=1000, distinct=20_000)
+MODEST_FIELDS = MODEST._replace(name="fields", request=field_request)
+SETS = Client("sets", small_set, 50, 2000, distinct=150)
+LRANGES = Client("lranges", lambda _: [b"LRANGE", b"list", b"0", b"-1"], 8, 200)
+SCRIPTS = Client("scripts", lambda _: [b"EVALSHA", hashlib.sha1(SCRIPT.encode()).hexdigest().encode(), b"1",
+                                       small_set()[1]], 8, 200)
+ALL_KEYS = Client("keys", lambda _: [b"KEYS", b"*"], rate=2)
+HGETALL = Client("hgetall", lambda _: [b"HGETALL", b"hash"], rate=2)
+LARGE_GETS = Client("large-gets", lambda number: [b"GET", b"big:%012d" % number], 20, distinct=LARGE_KEYS)
+LARGE_SETS = Client("large-sets", lambda number: [b"SET", b"big:%012d" % number, random.randbytes(MIB)], 20,
+                    distinct=LARGE_KEYS)
+
+
+def collections() -> Iterator[Command]:
+    yield from many("RPUSH", "list", lambda number: [f"element:{number:04}"], ELEMENTS)
+    yield from many("HSET", "hash", lambda number: [f"field:{number:06}", f"{number:012}"], FIELDS)
+
+
+def fill(bench: Bench, server: Server) -> None:
+    """Creates the data of all clients."""
+    bench.fill(server, "--command", "set", "--keys", KEYS, "--size", 64, "--values", "random")
+    bench.load(server, "--fill", "--command", "set", "--prefix", "big:", "--keys", LARGE_KEYS, "--size", MIB,
+               "--connections", 1)
+    if any(server.ask("EXISTS", client.request(0)[1].decode()) != "1" for client in (SETS, LARGE_GETS)):
+        raise RuntimeError("the load generator and the clients name their keys differently")
+    send_encoded(server, encoded(collections))
+    server.ask("SCRIPT", "LOAD", SCRIPT)
+
+
+def pipelines_file(bench: Bench, client: Client) -> Path:
+    """The client's requests, in the format of neighbors_load.c."""
+    path = Path(bench.directory, f"neighbors-{client.name}")
+    if not path.exists():
+        with path.open("wb") as file:
+            for first in range(0, client.distinct * client.pipeline, client.pipeline):
+                pipeline = b"".join(
+                    b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+                    for words in map(client.request, range(first, first + client.pipeline)))
+                file.write(b"%d\n%b" % (len(pipeline), pipeline))
+    return path
+
+
+@contextmanager
+def running(bench: Bench, client: Client, port: int, seconds: float) -> Iterator[dict[str, float]]:
+    """Runs the client beside the block, and waits for it. The dictionary has its results after the block."""
+    binary = Path(bench.directory, "neighbors_load")
+    if not binary.exists():
+        bench.compile(binary.name, "program", "replies")
+    command = [binary, port, pipelines_file(bench, client), client.pipeline, client.connections, client.rate,
+               round(seconds * 1000)]
+    result: dict[str, float] = {}
+    with subprocess.Popen(list(map(str, command)), stdout=subprocess.PIPE) as process:
+        try:
+            os.sched_setaffinity(process.pid, {CLIENT_CORE})
+            if client.rate == MODEST.rate:
+                # Otherwise its latency includes waits for the core that it shares with the greedy clients.
+                with suppress(PermissionError):
+                    os.sched_setscheduler(process.pid, os.SCHED_FIFO, os.sched_param(1))
+            yield result
+            output = process.communicate(timeout=seconds + DRAIN_SECONDS_MAX)[0]
+        finally:
+            process.kill()
+    if not output:
+        raise RuntimeError(f"the client '{client.name}' has failed")
+    result.update(json.loads(output))
