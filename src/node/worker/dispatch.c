@@ -135,6 +135,10 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
         /* The time of EXEC or of a script includes that of its commands. */
         if ((connection->flags & CONNECTION_IN_GROUP) == 0) {
             connection->waits.run_us += (uint64_t)duration_us * timer->weight;
+            const uint64_t cost_us =
+                schedule_command_us(&worker->schedule, duration_us, timer->weight);
+            connection->account.used_us += cost_us;
+            worker->work.command_us += cost_us;
         }
     }
     if (UNLIKELY(notes_may_be_due(worker))) {

@@ -65,15 +65,71 @@ void worker_close_connections(struct worker *worker) {
     close_stage(worker);
 }
 
+/* ---- the order of connections ---- */
+
+/* Updates the connection's account, and returns whether light connections go before it. A visitor
+ * keeps the class that its home worker gave it. */
+static inline bool classify(struct worker *worker, struct connection *connection) {
+    return UNLIKELY(worker->schedule.is_contended) &&
+           (connection->home == worker
+                ? schedule_classify(&worker->schedule, &connection->account, 0)
+                : connection->account.was_heavy);
+}
+
+/* Chooses the queue that the read or run stage serves next. Returns NULL if both are empty. */
+static inline struct list *choose_queue(struct worker *worker, enum schedule_stage stage) {
+    struct list *arrivals = stage == SCHEDULE_READ ? &worker->readable : &worker->runnable;
+    struct list *backlog = stage == SCHEDULE_READ ? &worker->read_backlog : &worker->run_backlog;
+    if (UNLIKELY(!list_is_empty(backlog)) &&
+        (list_is_empty(arrivals) || schedule_backlog_is_due(&worker->schedule, stage))) {
+        worker->schedule.was_served[stage] = true;
+        return backlog;
+    }
+    return list_is_empty(arrivals) ? NULL : arrivals;
+}
+
+/* Whether any connection waits for the read, run or write stage. */
+static inline bool has_ready_connections(const struct worker *worker) {
+    return !list_is_empty(&worker->runnable) || !list_is_empty(&worker->writable) ||
+           !list_is_empty(&worker->readable) || !list_is_empty(&worker->run_backlog) ||
+           !list_is_empty(&worker->read_backlog);
+}
+
+/* Reports the tick's cost and its remaining work to the schedule. */
+static void schedule_stage(struct worker *worker) {
+    const bool has_work_left = has_ready_connections(worker);
+    if (!has_work_left && schedule_is_current(&worker->schedule, worker->now_ms)) {
+        return;
+    }
+    const struct tick_work *work = &worker->work;
+    const struct schedule_tick tick = {
+        .now_ms = worker->now_ms,
+        .cost_us = work->requests + work->command_us +
+                   (work->read_bytes + work->written_bytes) / SCHEDULE_BYTES_PER_US,
+        .has_work_left = has_work_left,
+        .has_backlog = {[SCHEDULE_READ] = !list_is_empty(&worker->read_backlog),
+                        [SCHEDULE_RUN] = !list_is_empty(&worker->run_backlog),
+                        [SCHEDULE_WRITE] = worker->has_write_backlog},
+    };
+    worker->has_write_backlog = false;
+    schedule_end_tick(&worker->schedule, &tick);
+}
+
 /* ---- requests ---- */
 
-/* Those beyond the tick's bounds keep their places: whoever is quick to send again comes behind
- * them. */
+/* Reads from the light connections and then from the heavy ones, up to the tick's limits. The
+ * remaining connections keep their places. */
 static void read_stage(struct worker *worker) {
     const struct tick_work *work = &worker->work;
-    while (!list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX &&
-           work->read_bytes < TICK_READ_BYTES_MAX) {
-        struct connection *connection = connection_at(worker->readable.next);
+    for (const struct list *queue; work->reads < TICK_READS_MAX &&
+                                   work->read_bytes < TICK_READ_BYTES_MAX &&
+                                   (queue = choose_queue(worker, SCHEDULE_READ)) != NULL;) {
+        struct connection *connection = connection_at(queue->next);
+        if (classify(worker, connection) && queue == &worker->readable) {
+            connection_transition(connection, CONNECTION_READABLE, CONNECTION_READABLE,
+                                  &worker->read_backlog);
+            continue;
+        }
         connection->told = 0;
         if (!connection->closes) {
             worker->work.reads++;
@@ -90,14 +146,21 @@ static void read_stage(struct worker *worker) {
     worker->bytes_wait = !list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX;
 }
 
-/* There is more input than was parsed. Its requests come before those of the connections that
- * became ready later, unless the connection has had its turn. A tunnel has short turns, because
- * it shares its writes to the socket with other tunnels. */
+/* Moves a connection that has had its turn to the end of the backlog. */
+static void end_turn(struct worker *worker, struct connection *connection) {
+    connection->turn = 0;
+    connection_move(connection, CONNECTION_RUNNABLE, &worker->run_backlog);
+}
+
+/* Queues a connection that has more input than was parsed. Its requests come before those of the
+ * connections that became ready later, until it has had its turn. A tunnel yields after each list
+ * of requests, which costs no extra write because tunnels share a socket. */
 static void take_turn(struct worker *worker, struct connection *connection) {
-    if (connection->turn < TURN_REQUESTS_MAX && connection->face != FACE_TUNNEL) {
+    if (connection->turn >= TURN_REQUESTS_MAX) {
+        end_turn(worker, connection);
+    } else if (connection->face != FACE_TUNNEL) {
         connection_move(connection, CONNECTION_GROUPED, worker->group.next);
     } else {
-        connection->turn = 0;
         connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
     }
 }
@@ -240,15 +303,20 @@ static enum remote_outcome route_remotely(struct worker *worker, struct connecti
     return outcome;
 }
 
-/* Runs the parsed requests for as long as they may run here. The rest of an extended list waits
- * until other connections have had their turn. */
+/* Whether the tick may begin another command. */
+static inline bool has_time(const struct worker *worker) {
+    return LIKELY(worker->work.command_us < TICK_COMMANDS_US);
+}
+
+/* Runs the parsed requests for as long as they may run here and the tick has time. The rest of an
+ * extended list waits until other connections have had their turn. */
 static void run_requests(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
     if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
         retry_held(worker, connection);
     }
     const uint32_t end = request_list_batch_end(list);
-    while (list->next < end) {
+    while (list->next < end && has_time(worker)) {
         if (UNLIKELY((connection->home == worker && connection->closes) ||
                      (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0)) {
             waits_hold(worker, connection, WAIT_FOR_NOTHING);
@@ -379,13 +447,14 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
 
 /* Bytes that were read took time, too: requests make up for it, by half at most. */
 static uint64_t requests_max(const struct worker *worker) {
-    uint64_t place = worker->work.read_bytes / TICK_REQUEST_BYTES;
+    uint64_t place = worker->work.read_bytes / SCHEDULE_BYTES_PER_US;
     return TICK_REQUESTS_MAX - (place < TICK_REQUESTS_MAX / 2 ? place : TICK_REQUESTS_MAX / 2);
 }
 
 /* False: the rest waits for the next tick. */
 static bool may_run_more(const struct worker *worker, uint64_t most) {
-    return worker->work.requests < most && !worker->evicts_on && !worker->serving_needs_stop;
+    return worker->work.requests < most && has_time(worker) && !worker->evicts_on &&
+           !worker->serving_needs_stop;
 }
 
 /* Whether the connection has parsed requests that may run now. If not, it is put into the list
@@ -403,14 +472,42 @@ static bool has_requests(struct worker *worker, struct connection *connection) {
     return true;
 }
 
-/* The group has ended: its connections are the first of those that wait to run. */
-static void leave_group(struct worker *worker) {
-    connection_move_all(&worker->group, CONNECTION_RUNNABLE, worker->runnable.next);
+/* Ends the group. Its remaining connections return to the front of the queue. */
+static void leave_group(struct worker *worker, struct list *queue) {
+    connection_move_all(&worker->group, CONNECTION_RUNNABLE, queue->next);
+}
+
+/* Whether an interrupted pipeline keeps its replies for its next turn. With `appendfsync always`,
+ * sending them would stop the pipeline for one fsync after every few commands. */
+static bool keeps_replies(const struct worker *worker, const struct connection *connection) {
+    const struct node_state *state = node_state(worker->node);
+    return state->log != NULL && state->log_gates && oplog_syncs_always(state->log) &&
+           (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && !connection->is_gated &&
+           connection->quorum == NULL && connection->passed_bytes == 0 &&
+           connection->commands - connection->waits.answered < TICK_REQUESTS_MAX &&
+           connection_output_bytes(connection) < CONNECTION_WRITE_BYTES_MAX;
+}
+
+/* Queues the connection that has used the last `used_us` of the tick's time, if it has further
+ * requests. It loses its place unless other connections have used most of the tick. */
+static void preempt(struct worker *worker, struct connection *connection, uint64_t used_us) {
+    const enum connection_state state = connection_state(connection);
+    if (state != CONNECTION_RUNNABLE && state != CONNECTION_GROUPED) {
+        return;
+    }
+    if (keeps_replies(worker, connection)) {
+        list_remove(&connection->write_link);
+    }
+    if (used_us >= TICK_COMMANDS_US / 2) {
+        end_turn(worker, connection);
+    } else if (state == CONNECTION_RUNNABLE && connection->requests != NULL) {
+        connection_move(connection, CONNECTION_GROUPED, worker->group.next);
+    }
 }
 
 /* Runs the requests of the group, connection by connection. A connection that has more input goes
- * on before the next one. If the tick ends in the middle, the others keep their places.
- * Returns false if the tick's frame has become so large that the tick has to end. */
+ * on before the next one. Returns false if the tick has to end, because its time is over or its
+ * frame is large. */
 static bool run_group(struct worker *worker, uint64_t most) {
     bool has_room = true;
     while (has_room && !list_is_empty(&worker->group)) {
@@ -426,40 +523,62 @@ static bool run_group(struct worker *worker, uint64_t most) {
             }
             look_ahead(worker, &connection, 1);
         }
+        const uint64_t began_us = worker->work.command_us;
         worker->running = connection;
         run_requests(worker, connection);
         worker->running = NULL;
+        if (!has_time(worker)) {
+            preempt(worker, connection, worker->work.command_us - began_us);
+            return false;
+        }
         has_room = oplog_batch_bytes(&worker->batch) < TICK_FRAME_BYTES;
     }
-    leave_group(worker);
     return has_room;
 }
 
-/* Parses the input of some connections, fetches their keys into the cache, and runs them: group by
- * group, up to the tick's bounds. */
-static void run_stage(struct worker *worker) {
+/* Parses the input of the queue's first connections, and prefetches their keys. Heavy connections
+ * that have just become runnable join the backlog instead. Those that were held join at the front,
+ * because the store or the memory that they have waited for may soon be taken again. */
+static void form_group(struct worker *worker, struct list *queue) {
     struct connection *group[GROUP_CONNECTIONS_MAX];
-    uint64_t most = requests_max(worker);
-    bool has_room = true;
-    while (has_room && !list_is_empty(&worker->runnable) && may_run_more(worker, most)) {
-        uint32_t count = 0;
-        uint32_t requests = 0;
-        uint64_t args = 0;
-        while (count < GROUP_CONNECTIONS_MAX && requests < GROUP_REQUESTS_MAX &&
-               args < LOOK_AHEAD_ARGS_MAX && !list_is_empty(&worker->runnable)) {
-            struct connection *connection =
-                connection_dequeue(&worker->runnable, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
-            if (has_requests(worker, connection)) {
-                const struct request_list *list = connection->requests;
-                requests += request_list_batch_end(list) - list->next;
-                args += list->spans_count - list->items[list->next].args_at;
-                group[count++] = connection;
-                connection_transition(connection, CONNECTION_RUNNING, CONNECTION_GROUPED,
-                                      &worker->group);
-            }
+    struct list *last_held = &worker->run_backlog;
+    uint32_t count = 0;
+    uint32_t requests = 0;
+    uint64_t args = 0;
+    while (count < GROUP_CONNECTIONS_MAX && requests < GROUP_REQUESTS_MAX &&
+           args < LOOK_AHEAD_ARGS_MAX && !list_is_empty(queue)) {
+        struct connection *connection =
+            connection_dequeue(queue, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
+        if (classify(worker, connection) && queue == &worker->runnable) {
+            const bool was_held = (connection->flags & CONNECTION_WAITED) != 0;
+            connection_transition(connection, CONNECTION_RUNNING, CONNECTION_RUNNABLE,
+                                  was_held ? last_held->next : &worker->run_backlog);
+            last_held = was_held ? last_held->next : last_held;
+        } else if (has_requests(worker, connection)) {
+            const struct request_list *list = connection->requests;
+            requests += request_list_batch_end(list) - list->next;
+            args += list->spans_count - list->items[list->next].args_at;
+            group[count++] = connection;
+            connection_transition(connection, CONNECTION_RUNNING, CONNECTION_GROUPED,
+                                  &worker->group);
         }
+    }
+    if (count > 0) {
         look_ahead(worker, group, count);
+    }
+}
+
+/* Runs requests group by group, up to the tick's limits: first those of light connections, and then
+ * the backlog. */
+static void run_stage(struct worker *worker) {
+    const uint64_t most = requests_max(worker);
+    bool has_room = true;
+    worker->work.command_us = 0; /* Earlier stages must not use up the time of this one. */
+    for (struct list *queue; has_room && may_run_more(worker, most) &&
+                             (queue = choose_queue(worker, SCHEDULE_RUN)) != NULL;) {
+        form_group(worker, queue);
         has_room = run_group(worker, most);
+        leave_group(worker, queue);
         release_stores(worker);
     }
     atomic_store_explicit(&worker->locks.long_since_ms, 0, memory_order_relaxed);
@@ -522,15 +641,11 @@ static void release_stage(struct worker *worker) {
     connection_move_all(&worker->held, CONNECTION_RUNNABLE, &worker->runnable);
 }
 
-/* Writes the output that may leave, up to the tick's limits. A short reply ends bulk mode, even if
- * it has to wait for a later tick. */
-static void write_stage(struct worker *worker) {
-    struct list todo;
-    list_init(&todo);
-    for (struct list *link; (link = list_pop_front(&worker->writable)) != NULL;) {
-        list_push_back(&todo, link);
-    }
-    for (struct list *link; (link = list_pop_front(&todo)) != NULL;) {
+/* Empties the queue, and writes the output that may leave, up to the tick's limits. The remaining
+ * connections come first in the next tick. A short reply ends bulk mode, even if it has to wait. */
+static void write_queue(struct worker *worker, struct list *queue) {
+    struct list *last_skipped = &worker->writable;
+    for (struct list *link; (link = list_pop_front(queue)) != NULL;) {
         struct connection *connection = LIST_ENTRY(link, struct connection, write_link);
         if (connection->closes || connection->is_away) {
             continue;
@@ -555,7 +670,8 @@ static void write_stage(struct worker *worker) {
             worker->urgent_tick = worker->ticks;
         }
         if (worker_has_no_writes_left(worker)) {
-            connection_mark_output(connection);
+            list_insert_before(last_skipped->next, link);
+            last_skipped = link;
             continue;
         }
         if (UNLIKELY(gate_holds(worker, connection))) {
@@ -563,6 +679,43 @@ static void write_stage(struct worker *worker) {
         }
         connection_write(connection);
     }
+}
+
+/* Writes to the light connections and then to the heavy ones. Unsent output counts as used time. */
+static void write_by_class(struct worker *worker) {
+    struct schedule *schedule = &worker->schedule;
+    struct list light;
+    struct list backlog;
+    list_init(&light);
+    list_init(&backlog);
+    for (struct list *link; (link = list_pop_front(&worker->writable)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, write_link);
+        const bool is_heavy =
+            !connection->is_away &&
+            schedule_classify(schedule, &connection->account,
+                              connection_output_bytes(connection) / SCHEDULE_BYTES_PER_US);
+        list_push_back(is_heavy ? &backlog : &light, link);
+    }
+    worker->has_write_backlog = !list_is_empty(&backlog);
+    if (!schedule_backlog_is_due(schedule, SCHEDULE_WRITE)) {
+        write_queue(worker, &light);
+    }
+    schedule->was_served[SCHEDULE_WRITE] = !worker_has_no_writes_left(worker);
+    write_queue(worker, &backlog);
+    write_queue(worker, &light);
+}
+
+/* Writes once to each connection that has output, up to the tick's limits. */
+static void write_stage(struct worker *worker) {
+    if (UNLIKELY(worker->schedule.is_contended)) {
+        write_by_class(worker);
+        return;
+    }
+    /* The new head takes the place of the old one, and so takes over all members. */
+    struct list queue;
+    list_insert_before(&worker->writable, &queue);
+    list_remove(&worker->writable);
+    write_queue(worker, &queue);
 }
 
 /* Writes all that leaves in this tick. Forwarded requests go first, so that their owners work while
@@ -652,6 +805,7 @@ void worker_serve_busy(struct worker *worker) {
     list_init(&runnable);
     connection_move_all(&worker->group, CONNECTION_RUNNABLE, &runnable);
     connection_move_all(&worker->runnable, CONNECTION_RUNNABLE, &runnable);
+    connection_move_all(&worker->run_backlog, CONNECTION_RUNNABLE, &runnable);
     while (!list_is_empty(&runnable)) {
         struct connection *connection =
             connection_dequeue(&runnable, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
@@ -661,7 +815,7 @@ void worker_serve_busy(struct worker *worker) {
             run_busy(worker, connection);
         }
     }
-    leave_group(worker);
+    leave_group(worker, &worker->runnable);
     send_stage(worker);
     if (has_appended) {
         mail_send_stage(worker);
@@ -696,9 +850,9 @@ static void stop_stage(struct worker *worker) {
 
 /* ---- the tick ---- */
 
+/* Whether the next tick must begin without waiting for an event. */
 static bool has_work(const struct worker *worker) {
-    return !list_is_empty(&worker->runnable) || !list_is_empty(&worker->writable) ||
-           !list_is_empty(&worker->readable) || !list_is_empty(&worker->served) ||
+    return has_ready_connections(worker) || !list_is_empty(&worker->served) ||
            worker->has_leaving || worker->gated_may_go || worker->evicts_on ||
            worker->serving_needs_stop ||
            atomic_load_explicit(&worker->has_chores, memory_order_relaxed);
@@ -723,8 +877,8 @@ static void note_work(struct worker *worker) {
     worker->work = (struct tick_work){0};
 }
 
-/* While there are bytes for more than a tick, the loop would tell again of those who wait with
- * them, and whoever is new comes behind them. */
+/* Polls the loop. A few polls are skipped while light connections wait to be read, because a new
+ * arrival would come after them anyway. */
 static void poll_stage(struct worker *worker) {
     if (worker->bytes_wait && worker->unpolled_ticks < TICK_UNPOLLED_MAX) {
         worker->unpolled_ticks++;
@@ -833,6 +987,7 @@ void worker_tick(struct worker *worker) {
         histogram_add(&worker->tick_cpu_ns, took_ns, 1);
         worker->busy_ns += is_sampled ? took_ns * TICK_SAMPLE : 0;
     }
+    schedule_stage(worker);
     note_work(worker);
 }
 

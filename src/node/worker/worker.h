@@ -1,6 +1,6 @@
 /* Worker: one thread, one event loop, and connections. It runs their requests in any store that is
  * free (locks.h), and does the housekeeping of one store, its own. A tick goes through stages, each
- * over all connections that are ready:
+ * over the connections that are ready, in the order that schedule.h gives:
  *
  *   mail -> read -> (parse -> look ahead -> execute) in groups -> append -> stop -> write
  *        -> send mail
@@ -34,8 +34,8 @@
 /* Work of one tick: no connection or group is begun beyond these. A command that is itself larger
  * (KEYS, a huge MGET) counts as one. */
 #define TICK_REQUESTS_MAX 256
-#define TICK_REQUEST_BYTES 2048 /* so many bytes read take about as long as a request */
-#define TICK_READS_MAX 256      /* connections that are read from */
+#define TICK_COMMANDS_US 500 /* no command begins once the timed ones have taken this long */
+#define TICK_READS_MAX 256   /* connections that are read from */
 #define TICK_READ_BYTES_MAX ((size_t)128 * 1024)
 #define TICK_UNPOLLED_MAX 8 /* ticks without asking the loop, while bytes wait to be read */
 #define TICK_WRITES_MAX 256 /* connections that are written to */
@@ -63,7 +63,8 @@
 struct tick_work {
     uint64_t accepts;
     uint64_t requests;
-    uint64_t reads; /* connections that were read from */
+    uint64_t command_us; /* the cost of timed commands: schedule_command_us() */
+    uint64_t reads;      /* connections that were read from */
     uint64_t read_bytes;
     uint64_t writes; /* connections that were written to */
     uint64_t written_bytes;
@@ -136,6 +137,10 @@ struct worker {
 
     struct list connections; /* at home here */
     uint32_t connections_count;
+    struct schedule schedule;
+    struct list read_backlog; /* the heavy connections of `readable` */
+    struct list run_backlog;  /* those of `runnable`, and pipelines that have had a turn */
+    bool has_write_backlog;   /* the last write stage found heavy connections */
     /* Queues of connections. Unless another link is named, see connection_state.h. */
     struct list readable;  /* input is there, to be read */
     struct list runnable;  /* requests may be there, to be parsed and run */
@@ -245,7 +250,7 @@ struct worker {
     uint64_t ticks;
     uint64_t urgent_tick;    /* the last tick with work that a long write would delay */
     uint32_t unpolled_ticks; /* since the loop was asked */
-    bool bytes_wait;         /* more of them than the last tick could read */
+    bool bytes_wait;         /* light connections have more than the last tick could read */
     uint64_t read_bytes;
     uint64_t written_bytes;
     uint64_t reads; /* from sockets */

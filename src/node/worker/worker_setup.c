@@ -95,6 +95,8 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     list_init(&worker->connections);
     list_init(&worker->readable);
     list_init(&worker->runnable);
+    list_init(&worker->read_backlog);
+    list_init(&worker->run_backlog);
     list_init(&worker->suspended);
     list_init(&worker->blocked);
     list_init(&worker->lookers);
@@ -133,6 +135,8 @@ static void drop_travellers(struct worker *worker) {
     fetching_end(worker);
     drop_queue(&worker->readable);
     drop_queue(&worker->runnable);
+    drop_queue(&worker->read_backlog);
+    drop_queue(&worker->run_backlog);
     drop_queue(&worker->held);
     drop_queue(&worker->suspended);
     drop_queue(&worker->blocked);

@@ -31,6 +31,7 @@
 #include "node/worker/connection/delays.h"
 #include "node/worker/connection/waits.h"
 #include "node/worker/remote.h"
+#include "node/worker/schedule.h"
 #include "node/worker/worker_options.h"
 
 #define REQUESTS_MAX 32 /* that are parsed, prefetched and run at a time */
@@ -221,6 +222,7 @@ struct connection {
     const struct command_entry *last_command;
     const struct user *user; /* login.h */
     uint64_t commands;
+    struct schedule_account account;
     struct gather gather;
     struct blocked *plan;       /* what the request asks of the cluster, or NULL: node.h */
     uint64_t last_change;       /* log position behind the last change of its own */

@@ -183,9 +183,11 @@ static bool input_make_room(struct connection *connection) {
     return true;
 }
 
-static void count_read(struct connection *connection, size_t bytes) {
+/* Counts input for the statistics, the limits of the tick, and the schedule. */
+static inline void count_read(struct connection *connection, size_t bytes) {
     connection->read_bytes += bytes;
     connection->home->work.read_bytes += bytes;
+    schedule_charge_bytes(&connection->account, bytes, transport_is_tls(&connection->transport));
 }
 
 /* Nothing came. Who has only ended its own side still hears what waits for the log. */
@@ -545,6 +547,7 @@ bool connection_parse(struct connection *connection) {
         return false;
     }
     connection->turn += list->count;
+    connection->account.used_us += list->count;
     return list->count > 0 &&
            (LIKELY(connection->candidate == NULL) || link_candidate_screen(connection));
 }
@@ -582,6 +585,7 @@ static void parse_extension(struct connection *connection, size_t *total_bytes) 
     const size_t bytes = connection->parsed - parsed +
                          (list->count - count) * sizeof(struct request) +
                          (list->spans_count - spans_count) * sizeof(struct span);
+    connection->account.used_us += list->count - count;
     list->extension_bytes += bytes;
     *total_bytes += bytes;
 }

@@ -268,6 +268,8 @@ void connection_write(struct connection *connection) {
     }
     connection->written_bytes += result.bytes;
     connection->home->work.written_bytes += result.bytes;
+    schedule_charge_bytes(&connection->account, result.bytes,
+                          transport_is_tls(&connection->transport));
     if (LIKELY(result.bytes == left)) {
         output_finished(connection);
         return;
@@ -362,6 +364,8 @@ void connection_take_deferred(struct connection *connection) {
 }
 
 void connection_leave(struct connection *connection) {
+    connection->account.was_heavy =
+        schedule_classify(&connection->home->schedule, &connection->account, 0);
     connection->is_away = true;
     connection->away_class = connection_class(connection);
 }

@@ -19,8 +19,10 @@ static const struct {
 } states[CONNECTION_STATES] = {
     /* RUNNABLE: a link fails under the fanout of a client that is closed but not yet freed. */
     FROM(IDLE, TO(READABLE) | TO(RUNNABLE)),
-    FROM(READABLE, TO(IDLE) | TO(RUNNABLE)),
-    FROM(RUNNABLE, TO(RUNNING) | TO(RUNNABLE) | ON_ANSWER),
+    /* READABLE: a heavy connection joins the backlog. */
+    FROM(READABLE, TO(IDLE) | TO(READABLE) | TO(RUNNABLE)),
+    /* GROUPED: a pipeline keeps its place when the time of a tick is over. */
+    FROM(RUNNABLE, TO(RUNNING) | TO(GROUPED) | TO(RUNNABLE) | ON_ANSWER),
     FROM(GROUPED, TO(RUNNING) | TO(RUNNABLE) | ON_ANSWER),
     FROM(RUNNING, TO(IDLE) | TO(RUNNABLE) | TO(GROUPED) | TO(HELD) | TO(SUSPENDED) | TO(BLOCKED) |
                       TO(POLLING) | TO(LEAVING) | TO(STOPPING) | TO(PARKING) | TO(DEPARTING)),

@@ -44,8 +44,8 @@ enum connection_state {
     CONNECTION_DROPPED,    /* about to be freed */
 
     /* In the queue that the comment names. */
-    CONNECTION_READABLE,       /* worker.readable: has input to read */
-    CONNECTION_RUNNABLE,       /* worker.runnable: may have requests to parse and execute */
+    CONNECTION_READABLE,       /* worker.readable or read_backlog: has input to read */
+    CONNECTION_RUNNABLE,       /* worker.runnable or run_backlog: may have requests to execute */
     CONNECTION_GROUPED,        /* worker.group: belongs to the batch that is being executed */
     CONNECTION_HELD,           /* worker.held: is retried in the next tick */
     CONNECTION_SUSPENDED,      /* worker.suspended: waits for the end of CLIENT PAUSE */

@@ -35,7 +35,7 @@ END_TEST
 START_TEST(only_an_idle_connection_may_be_read) {
     for (enum connection_state state = 0; state < CONNECTION_STATES; state++) {
         ck_assert(connection_state_allows(state, CONNECTION_READABLE) ==
-                  (state == CONNECTION_IDLE));
+                  (state == CONNECTION_IDLE || state == CONNECTION_READABLE));
     }
 }
 END_TEST

@@ -67,6 +67,7 @@ static inline void workers_begin(struct node *node, struct worker_options *optio
     for (uint32_t i = 0; i < count; i++) {
         node->workers[i] = worker_new(node, i);
         ck_assert_ptr_nonnull(node->workers[i]);
+        node->workers[i]->schedule.ignores_durations = true;
     }
 }
 
