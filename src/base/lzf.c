@@ -1,108 +1,150 @@
 #include "base/lzf.h"
 
+#include "base/bytes.h"
+
 #include <stdint.h>
 
 #define LITERALS_MAX ((size_t)32)
 #define DISTANCE_MAX ((size_t)8192)
 #define MATCH_MIN ((size_t)3)
+#define WORD_BYTES sizeof(uint32_t) /* loaded at each position, to compare MATCH_MIN of them */
 #define MATCH_MAX ((size_t)264)
 #define MATCH_SHORT_MAX ((size_t)8) /* longer ones have a length byte */
 #define HASH_BITS 13
+/* A short source uses a part of the hash table, because clearing all of it would take longer than
+ * the compression. */
+#define HASH_ENTRIES_MIN ((size_t)256)
+/* After each 64 positions without a match, the search takes longer strides, as in LZ4. The limit
+ * lets it notice compressible data that follows. */
+#define STRIDE_POSITIONS ((size_t)64)
+#define STRIDE_MAX ((size_t)13)
 
 /* ---- compressing ---- */
 
-/* Where a run is being written. The bytes since `literals` are not in it yet. */
-struct writer {
+struct compressor {
     const unsigned char *source;
-    size_t literals;
+    size_t source_length;
+    size_t done; /* bytes of the source that the target covers */
     unsigned char *target;
-    size_t length;
     size_t room;
+    /* The low bits of the last position of each hash. They suffice, because matches are near, and
+     * a wrong guess fails the comparison. */
+    uint16_t *places;
+    size_t hash_mask;
 };
 
-static bool put(struct writer *writer, size_t byte) {
-    if (writer->length == writer->room) {
-        return false;
-    }
-    writer->target[writer->length++] = (unsigned char)byte;
-    return true;
-}
-
-static bool put_literals(struct writer *writer, size_t end) {
-    while (writer->literals < end) {
-        size_t count = end - writer->literals;
-        if (count > LITERALS_MAX) {
-            count = LITERALS_MAX;
-        }
-        if (writer->room - writer->length < count + 1) {
+/* Writes the source up to END as literals. Returns false if they do not fit. */
+static inline bool put_literals(struct compressor *state, size_t end) {
+    while (state->done < end) {
+        const size_t count = end - state->done < LITERALS_MAX ? end - state->done : LITERALS_MAX;
+        const unsigned char *from = state->source + state->done;
+        if (state->room > LITERALS_MAX && state->source_length - state->done >= LITERALS_MAX) {
+            memcpy(state->target + 1, from, LITERALS_MAX); /* A fixed size needs no branches. */
+        } else if (state->room > count) {
+            memmove(state->target + 1, from, count); /* GCC inlines a slow memcpy() here. */
+        } else {
             return false;
         }
-        writer->target[writer->length++] = (unsigned char)(count - 1);
-        memcpy(writer->target + writer->length, writer->source + writer->literals, count);
-        writer->length += count;
-        writer->literals += count;
+        *state->target = (unsigned char)(count - 1);
+        state->target += count + 1;
+        state->room -= count + 1;
+        state->done += count;
     }
     return true;
 }
 
-static bool put_match(struct writer *writer, size_t distance, size_t count) {
-    size_t back = distance - 1;
-    if (count <= MATCH_SHORT_MAX) {
-        return put(writer, (count - 2) << 5 | back >> 8) && put(writer, back & 0xff);
+/* Writes the next COUNT bytes as a back reference. Returns false if it does not fit. */
+static bool put_match(struct compressor *state, size_t distance, size_t count) {
+    const size_t back = distance - 1;
+    const size_t size = 2 + (size_t)(count > MATCH_SHORT_MAX);
+    const size_t head = count - 2 < 7 ? count - 2 : 7;
+    if (state->room < size) {
+        return false;
     }
-    return put(writer, (size_t)7 << 5 | back >> 8) && put(writer, count - 9) &&
-           put(writer, back & 0xff);
+    state->target[0] = (unsigned char)(head << 5 | back >> 8);
+    state->target[1] = (unsigned char)(count - 9); /* A short match overwrites this byte. */
+    state->target[size - 1] = (unsigned char)back;
+    state->target += size;
+    state->room -= size;
+    state->done += count;
+    return true;
 }
 
-static uint32_t three_bytes(const unsigned char *place) {
-    return (uint32_t)place[0] | (uint32_t)place[1] << 8 | (uint32_t)place[2] << 16;
+/* Returns the hash table's entry for the first three bytes of a word. */
+static uint16_t *place_of(const struct compressor *state, uint32_t word) {
+    return &state
+                ->places[(word << 8) * UINT32_C(2654435761) >> (32 - HASH_BITS) & state->hash_mask];
 }
 
-static size_t hash_of(uint32_t three) {
-    return (uint32_t)(three * UINT32_C(2654435761)) >> (32 - HASH_BITS);
+/* Advances *position to the next match and returns its distance, or 0 if there is none. */
+static size_t find_match(const struct compressor *state, size_t *position) {
+    size_t at = *position;
+    const size_t end = state->source_length - WORD_BYTES + 1;
+    for (size_t stride = 1; at < end; stride += stride < STRIDE_MAX) {
+        const size_t next = at + stride * STRIDE_POSITIONS;
+        for (const size_t stop = next < end ? next : end; at < stop; at += stride) {
+            const uint32_t word = bytes_load_u32(state->source + at);
+            uint16_t *place = place_of(state, word);
+            /* The table has only earlier positions, so the distance never exceeds `at`. */
+            const size_t distance = (uint16_t)(at - *place);
+            *place = (uint16_t)at;
+            if ((bytes_load_u32(state->source + at - distance) ^ word) << 8 == 0 &&
+                distance - 1 < DISTANCE_MAX) {
+                *position = at;
+                return distance;
+            }
+        }
+    }
+    return 0;
 }
 
+/* Counts the equal bytes, up to MAX. The first MATCH_MIN are known to be equal. */
 static size_t match_length(const unsigned char *earlier, const unsigned char *place, size_t max) {
-    size_t length = 0;
+    size_t length = MATCH_MIN;
+    for (; length + sizeof(uint64_t) <= max; length += sizeof(uint64_t)) {
+        const uint64_t differs = bytes_load_u64(earlier + length) ^ bytes_load_u64(place + length);
+        if (differs != 0) {
+            return length + (size_t)__builtin_ctzll(differs) / 8;
+        }
+    }
     while (length < max && earlier[length] == place[length]) {
         length++;
     }
     return length;
 }
 
+/* A greedy search with one candidate for each position. */
 size_t lzf_compress(struct span source, char *target, size_t room) {
+    uint16_t places[1 << HASH_BITS];
+    size_t entries = HASH_ENTRIES_MIN;
+    while (entries < 1 << HASH_BITS && entries / 2 < source.length) {
+        entries *= 2;
+    }
+    memset(places, 0, entries * sizeof(*places));
     const unsigned char *bytes = (const unsigned char *)source.bytes;
-    struct writer writer = {
-        .source = bytes, .target = (unsigned char *)target, .room = room, .length = 0};
-    /* Where three bytes of this hash stood last: their place's low bits, which are enough, since
-     * what is too far back is of no use. Wrong guesses are seen when bytes are compared. */
-    uint16_t places[1 << HASH_BITS] = {0};
-    size_t at = 1; /* nothing stands before the first byte */
-    while (at + MATCH_MIN <= source.length) {
-        size_t hash = hash_of(three_bytes(bytes + at));
-        size_t distance = (at - places[hash]) & UINT16_MAX;
-        places[hash] = (uint16_t)at;
-        size_t length = 0;
-        if (distance != 0 && distance <= DISTANCE_MAX && distance <= at) {
-            size_t left = source.length - at;
-            length = match_length(bytes + at - distance, bytes + at,
-                                  left < MATCH_MAX ? left : MATCH_MAX);
-        }
-        if (length < MATCH_MIN) {
-            at++;
-            continue;
-        }
-        if (!put_literals(&writer, at) || !put_match(&writer, distance, length)) {
+    struct compressor state = {.source = bytes,
+                               .source_length = source.length,
+                               .target = (unsigned char *)target,
+                               .room = room,
+                               .places = places,
+                               .hash_mask = entries - 1};
+    size_t at = 1; /* nothing precedes the first byte */
+    size_t distance;
+    while (at + WORD_BYTES <= source.length && (distance = find_match(&state, &at)) != 0) {
+        const size_t left = source.length - at;
+        const size_t length =
+            match_length(bytes + at - distance, bytes + at, left < MATCH_MAX ? left : MATCH_MAX);
+        if (!put_literals(&state, at) || !put_match(&state, distance, length)) {
             return 0;
         }
         at += length;
-        writer.literals = at;
-        size_t last = at - 1;
-        if (last + MATCH_MIN <= source.length) {
-            places[hash_of(three_bytes(bytes + last))] = (uint16_t)last;
+        if (at + WORD_BYTES <= source.length) {
+            *place_of(&state, bytes_load_u32(bytes + at - 2)) = (uint16_t)(at - 2);
+            *place_of(&state, bytes_load_u32(bytes + at - 1)) = (uint16_t)(at - 1);
         }
     }
-    return put_literals(&writer, source.length) ? writer.length : 0;
+    const bool may_fit = source.length - state.done <= state.room;
+    return may_fit && put_literals(&state, source.length) ? room - state.room : 0;
 }
 
 /* ---- expanding ---- */

@@ -19,7 +19,8 @@
 /* No run of n bytes expands to more than n times this: three bytes say 264. */
 #define LZF_EXPANSION_MAX 88
 
-/* Compresses into target[0..room). Answers the bytes written, or 0 when they would not fit. */
+/* Compresses into target[0..room). Answers the bytes written, or 0 when they would not fit.
+ * The rest of the room may be overwritten. */
 size_t lzf_compress(struct span source, char *target, size_t room);
 
 /* Expands into target[0..length). True if the run is well-formed and makes exactly length bytes;

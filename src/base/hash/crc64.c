@@ -2,6 +2,10 @@
 
 #include "base/bytes.h"
 
+#if defined(__x86_64__)
+#include <wmmintrin.h>
+#endif
+
 /* A CRC is linear: that of a byte is the sum of those of its bits. These are the CRCs of one bit
  * with 0 (A) to 7 (H) zero bytes behind its byte; all tables below are sums of them, made by the
  * compiler. */
@@ -91,7 +95,8 @@ static const uint64_t slices[8][256] = {
     SUMS_256(E), SUMS_256(F), SUMS_256(G), SUMS_256(H),
 };
 
-uint64_t crc64_add(uint64_t crc, struct span bytes) {
+/* The portable method: eight bytes at a time. */
+static uint64_t add_by_slices(uint64_t crc, struct span bytes) {
     const unsigned char *place = (const unsigned char *)bytes.bytes;
     size_t rest = bytes.length;
     for (; rest >= 8; rest -= 8, place += 8) {
@@ -104,4 +109,42 @@ uint64_t crc64_add(uint64_t crc, struct span bytes) {
         crc = slices[0][(crc ^ *place) & 0xff] ^ crc >> 8;
     }
     return crc;
+}
+
+#if defined(__x86_64__)
+
+#define FOLD_LANES 4
+#define FOLD_BYTES (FOLD_LANES * sizeof(__m128i))
+
+/* Folds each 64 bytes into the next 64, which keeps the CRC, and leaves the last ones to the
+ * tables. Source: Gopal et al., "Fast CRC Computation for Generic Polynomials Using PCLMULQDQ". */
+__attribute__((target("pclmul"))) static uint64_t add_by_folding(uint64_t crc, struct span bytes) {
+    /* x^511 and x^575 modulo the polynomial, reflected. */
+    const __m128i factors = _mm_set_epi64x((long long)UINT64_C(0xf49784a634f014e4),
+                                           (long long)UINT64_C(0xaf86efb16d9ab4fb));
+    __m128i lanes[FOLD_LANES];
+    memcpy(lanes, bytes.bytes, FOLD_BYTES);
+    lanes[0] ^= _mm_set_epi64x(0, (long long)crc);
+    size_t at = FOLD_BYTES;
+    while (bytes.length - at >= FOLD_BYTES) {
+        for (size_t i = 0; i < FOLD_LANES; i++, at += sizeof(__m128i)) {
+            lanes[i] = _mm_clmulepi64_si128(lanes[i], factors, 0x00) ^
+                       _mm_clmulepi64_si128(lanes[i], factors, 0x11) ^
+                       _mm_loadu_si128((const void *)(bytes.bytes + at));
+        }
+    }
+    crc = add_by_slices(CRC64_EMPTY, span_of(lanes, FOLD_BYTES));
+    return add_by_slices(crc, span_of(bytes.bytes + at, bytes.length - at));
+}
+
+#endif
+
+/* Uses carry-less multiplication if the CPU has it. */
+uint64_t crc64_add(uint64_t crc, struct span bytes) {
+#if defined(__x86_64__)
+    if (bytes.length >= 2 * FOLD_BYTES && __builtin_cpu_supports("pclmul")) {
+        return add_by_folding(crc, bytes);
+    }
+#endif
+    return add_by_slices(crc, bytes);
 }

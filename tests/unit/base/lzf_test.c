@@ -67,6 +67,43 @@ START_TEST(lzf_writes_nothing_beyond_its_room) {
 }
 END_TEST
 
+START_TEST(lzf_stays_within_short_sources_and_tight_targets) {
+    struct random random;
+    random_seed(&random, 4);
+    for (size_t length = 1; length < 150; length++) {
+        char *bytes = memory_alloc(length);
+        for (size_t i = 0; i < length; i++) {
+            bytes[i] = (char)random_below(&random, length % 9 + 1);
+        }
+        char target[200];
+        const size_t needed = lzf_compress(span_of(bytes, length), target, sizeof(target));
+        for (size_t room = 0; room <= needed; room++) {
+            target[room] = '!';
+            ck_assert_uint_eq(lzf_compress(span_of(bytes, length), target, room),
+                              room < needed ? 0 : needed);
+            ck_assert_int_eq(target[room], '!');
+        }
+        ck_assert(expands_to(span_of(target, needed), span_of(bytes, length)));
+        memory_free(bytes);
+    }
+}
+END_TEST
+
+START_TEST(lzf_finds_repetitions_after_a_long_random_prefix) {
+    enum { PREFIX = 150000, TOTAL = 200000, PERIOD = 101 };
+    char *bytes = memory_alloc((size_t)2 * TOTAL);
+    struct random random;
+    random_seed(&random, 5);
+    for (size_t i = 0; i < TOTAL; i++) {
+        bytes[i] = i < PREFIX ? (char)random_next(&random) : bytes[i - PERIOD];
+    }
+    const size_t length = lzf_compress(span_of(bytes, TOTAL), bytes + TOTAL, TOTAL);
+    ck_assert_uint_lt(length, PREFIX + PREFIX / 16);
+    ck_assert(expands_to(span_of(bytes + TOTAL, length), span_of(bytes, TOTAL)));
+    memory_free(bytes);
+}
+END_TEST
+
 START_TEST(lzf_makes_a_byte_repeated_short) {
     char source[4000];
     memset(source, 'x', sizeof(source));
@@ -119,6 +156,8 @@ int main(void) {
     const TTest *tests[] = {
         lzf_expands_what_it_compressed,
         lzf_writes_nothing_beyond_its_room,
+        lzf_stays_within_short_sources_and_tight_targets,
+        lzf_finds_repetitions_after_a_long_random_prefix,
         lzf_makes_a_byte_repeated_short,
         lzf_expands_what_redis_compressed,
         lzf_refuses_what_is_cut_off_or_reaches_outside,
