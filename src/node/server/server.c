@@ -219,6 +219,26 @@ struct server *server_new(struct config *config, struct options *options,
     return server;
 }
 
+/* Freeing the keys one by one takes seconds for each gigabyte, so a large data set is left to the
+ * exit of the process. A small one is freed, because that checks the stores' accounts for leaks. */
+static void free_small_keyspace(struct node *node) {
+#ifndef TARN_SANITIZED
+    const size_t small_bytes_max = (size_t)16 * 1024 * 1024;
+    size_t used_bytes = 0;
+    for (uint32_t i = 0; i < node->keyspace->store_count; i++) {
+        used_bytes += node->keyspace->stores[i]->heap.used_bytes;
+    }
+    if (used_bytes > small_bytes_max) {
+        return;
+    }
+#endif
+    keyspace_free(node->keyspace);
+    if (node_cold(node) != NULL) {
+        cold_threads_free(node_cold(node));
+    }
+}
+
+/* The process must exit afterwards: see free_small_keyspace(). */
 void server_free(struct server *server) {
     web_free(server->web);
     mutex_destroy(&server->users_mutex);
@@ -245,10 +265,7 @@ void server_free(struct server *server) {
     mutex_destroy(&server->node.memory_mutex);
     cutting_turn_destroy(&server->node.cutting_turn);
     tls_free(server->node.tls);
-    keyspace_free(server->node.keyspace);
-    if (node_cold(&server->node) != NULL) {
-        cold_threads_free(node_cold(&server->node));
-    }
+    free_small_keyspace(&server->node);
     memory_free(server);
 }
 
