@@ -37,6 +37,7 @@ import read_leases
 import replication
 import reshard
 import restore
+import saving
 import scripts
 import shipped
 import streams
@@ -63,7 +64,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
-    "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run,
+    "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run, "saving": saving.run,
     "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run,
     "aging": aging.run, "neighbors": neighbors.run}
 
@@ -188,12 +189,14 @@ def main():
                         help="also compare with the server that this command starts; {port}, {threads} and {dir} "
                         "are substituted. May be repeated")
     parser.add_argument("--rows", metavar="NAME,...",
-                        help="run only these rows of collections, scripts, streams, threads, auto, model, undo, "
+                        help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
                         "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, cold or "
                         "cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
+    parser.add_argument("--value-bytes", metavar="N", type=int, default=saving.VALUE_BYTES,
+                        help="size of each value in saving; from 16384 on, all values are equal (default: %(default)d)")
     parser.add_argument("--delay", metavar="MS", type=float, default=pipelines.DELAY_MS,
                         help="round-trip time between nodes in the trips-* rows of pipelines (default: %(default)g)")
     parser.add_argument("--maxmemory", metavar="SIZE", type=cold_data.mib_of,
@@ -209,7 +212,7 @@ def main():
     group.add_argument("--workers", metavar="N,...",
                        help="thread counts to compare (default: 1,2,4 for threads; 1,auto for auto)")
     group.add_argument("--before", metavar="PROGRAM",
-                       help="compare with this tarn-server in threads, access, undo, forwarding, transactions, "
+                       help="compare with this tarn-server in threads, access, undo, saving, forwarding, transactions, "
                        "pipelines, aging, neighbors and cold")
     misses_options.add_to(parser)
     options = parser.parse_args()
