@@ -188,6 +188,7 @@ static enum import_status write_rdb(const struct conversion_plan *plan,
     int error = rdb_file_open(&file, plan->target, temporary);
     bool is_whole = true;
     if (error == 0) {
+        file.write_behind.drops_cache = plan->drops_cache;
         struct rdb_writer *writer =
             rdb_writer_new(&(struct rdb_writer_plan){.target = rdb_file_target(&file),
                                                      .compresses = plan->compresses,

@@ -10,8 +10,6 @@
 #include <sys/uio.h>
 
 #define READ_BYTES ((size_t)1024 * 1024)
-/* So that the last sync has little to do. */
-#define SYNC_EVERY_BYTES ((uint64_t)32 * 1024 * 1024)
 
 /* ---- reading ---- */
 
@@ -92,6 +90,7 @@ int rdb_file_open(struct rdb_file *file, const struct disk *disk, const char *te
     return file->file == NULL ? error : 0;
 }
 
+/* Appends to the file, and syncs it when that is due. */
 static int write_bytes(void *context, struct span bytes) {
     struct rdb_file *file = context;
     struct iovec part = {.iov_base = (void *)bytes.bytes, .iov_len = bytes.length};
@@ -100,11 +99,7 @@ static int write_bytes(void *context, struct span bytes) {
         return error;
     }
     file->length += bytes.length;
-    if (file->length - file->synced < SYNC_EVERY_BYTES) {
-        return 0;
-    }
-    file->synced = file->length;
-    return file->disk.sync(file->file);
+    return write_behind_advance(&file->write_behind, &file->disk, file->file, file->length);
 }
 
 struct rdb_target rdb_file_target(struct rdb_file *file) {

@@ -7,6 +7,7 @@
 #define TARN_SNAPSHOT_RDB_FILE_H
 
 #include "base/io/disk.h"
+#include "base/io/write_behind.h"
 #include "core/snapshot/rdb_reader.h"
 #include "core/snapshot/rdb_writer.h"
 
@@ -26,7 +27,7 @@ struct rdb_file {
     struct disk disk;
     struct disk_file *file;
     uint64_t length;
-    uint64_t synced; /* of length */
+    struct write_behind write_behind;
     char temporary[DISK_NAME_BYTES_MAX];
 };
 

@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "base/paging.h"
+#include "core/snapshot/rdb_compression.h"
 #include "core/snapshot/rdb_format.h"
 #include "core/store/access.h"
 #include "core/store/payload/payload_translation.h"
@@ -13,6 +14,8 @@ struct rdb_writer {
     struct rdb_writer_plan plan;
     struct buffer piece;   /* what is not given to the target yet */
     struct buffer payload; /* of one value, or a piece of it */
+    struct rdb_compression keys;
+    struct rdb_compression values;
     uint64_t crc;
     int error;
 };
@@ -148,7 +151,7 @@ void rdb_writer_key(struct rdb_writer *writer, const struct store *store,
     put_expiry(writer, key->expiry_ms);
     put_access(writer, store, key->has_access ? key->access : store_access_new(store));
     buffer_append_byte(&writer->piece, (char)type);
-    rdb_string_append(&writer->piece, key->key, writer->plan.compresses);
+    rdb_compression_append(&writer->keys, &writer->piece, key->key, writer->plan.compresses);
     flush_if_full(writer);
 }
 
@@ -192,7 +195,7 @@ void rdb_writer_integer(struct rdb_writer *writer, int64_t number) {
 
 void rdb_writer_string(struct rdb_writer *writer, struct span string) {
     if (string.length <= RDB_WRITER_COMPRESSED_BYTES_MAX) {
-        rdb_string_append(&writer->piece, string, writer->plan.compresses);
+        rdb_compression_append(&writer->values, &writer->piece, string, writer->plan.compresses);
         flush_if_full(writer);
         return;
     }

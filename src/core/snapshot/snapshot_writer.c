@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/io/direct_stream.h"
 #include "base/io/own_file.h"
+#include "base/io/write_behind.h"
 #include "base/memory.h"
 
 #include <errno.h>
@@ -12,8 +13,9 @@
 #include <stdio.h>
 #include <sys/uio.h>
 
-/* What does not shrink by one part in so many is stored raw: reading it is faster. */
-#define SHRINK_PARTS 16
+/* What does not shrink by one part in so many is stored raw: that is faster to write and to
+ * read. Key names alone often save a sixteenth. */
+#define SHRINK_PARTS 10
 /* Of lz4: a twentieth larger than at 1, where values compress; three times as fast where they
  * hardly do. */
 #define ACCELERATION 4
@@ -44,8 +46,8 @@ struct snapshot_writer {
     bool wants_direct;            /* from the first full piece on */
     struct direct_stream *direct; /* NULL: writes are buffered */
     uint64_t written;             /* bytes that the file or `direct` has */
-    uint64_t synced;
-    struct buffer pending; /* what follows them */
+    struct buffer pending;        /* what follows them */
+    struct write_behind write_behind;
     struct buffer scratch; /* room for what is compressed */
     struct snapshot_chunk *chunks;
     size_t chunks_count;
@@ -89,15 +91,8 @@ static int write_out(struct snapshot_writer *writer, struct span first, struct s
     }
     writer->written += length;
     buffer_clear(&writer->pending);
-    /* The syncs start small and double. The disk watch thus knows the disk's speed before a large
-     * one, and does not take a slow disk for a hung one. */
-    const uint64_t unsynced = writer->written - writer->synced;
-    if (unsynced < SNAPSHOT_WRITE_BYTES ||
-        (unsynced < writer->synced && unsynced < SNAPSHOT_SYNC_BYTES)) {
-        return 0;
-    }
-    status = writer->disk.sync(writer->file);
-    writer->synced = writer->written;
+    status =
+        write_behind_advance(&writer->write_behind, &writer->disk, writer->file, writer->written);
     return status == 0 ? 0 : fail(writer, status, "cannot sync");
 }
 

@@ -5,7 +5,7 @@
  * thread at a time, which waits for the disk: not a worker.
  *
  * The file is written front to back in pieces of about SNAPSHOT_WRITE_BYTES under the temporary
- * name, and synced every SNAPSHOT_SYNC_BYTES so that no sync is long. It takes its final name once
+ * name, and synced as it grows (base/io/write_behind.h). It takes its final name once
  * it is whole and synced. After an error every call answers it again; only the first one is
  * reported.
  */
@@ -17,7 +17,6 @@
 #include "core/snapshot/snapshot_file.h"
 
 #define SNAPSHOT_WRITE_BYTES ((size_t)1024 * 1024)
-#define SNAPSHOT_SYNC_BYTES ((uint64_t)32 * 1024 * 1024)
 /* After chunks that lz4 could not make smaller, so many are stored without a try, at most. */
 #define SNAPSHOT_UNTRIED_MAX 16
 

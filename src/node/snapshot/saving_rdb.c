@@ -52,6 +52,7 @@ static bool convert(struct saving *saving, int *error, struct buffer *report) {
         .now_ms = clock_wall_ms(),
         .compresses = rdb->terms.compresses,
         .without_checksum = !rdb->terms.has_checksum,
+        .drops_cache = true,
         .key_delay_us = rdb->terms.key_delay_us,
         .redis_version = REDIS_VERSION,
         .gives_up = &rdb->gives_up,

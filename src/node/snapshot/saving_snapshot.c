@@ -222,7 +222,16 @@ static void drop_images(struct saving *saving) {
     cutting_turn_give(&saving->server->node.cutting_turn);
 }
 
+/* Lets the new snapshot reuse the page cache of the old one. This precedes the cut, during which
+ * writes may wait for this thread. */
+static void uncache_old_snapshot(const struct saving *saving) {
+    if (saving->job == SAVING_SNAPSHOT && saving->place.uncache != NULL) {
+        saving->place.uncache(saving->place.context, saving->start_name);
+    }
+}
+
 int saving_write_snapshot(struct saving *saving, struct buffer *report) {
+    uncache_old_snapshot(saving);
     cutting_turn_take(&saving->server->node.cutting_turn);
     stop_visit(&saving->server->node, begin_image, saving);
     int error = saving->is_elsewhere ? -EAGAIN : 0; /* Its log is where dir was before. */

@@ -508,11 +508,14 @@ enum image_status image_read(struct image_reader *reader, struct image_record *r
     }
     unsigned head = (unsigned char)rest.bytes[0];
     skip(&rest, 1);
-    *record = (struct image_record){
-        .is_more = (head & IMAGE_FLAG_MORE) != 0,
-        .database = reader->database,
-        .slot = reader->slot,
-    };
+    /* Field by field, because clearing the whole struct takes a quarter of this function's time. */
+    record->is_more = (head & IMAGE_FLAG_MORE) != 0;
+    record->database = reader->database;
+    record->slot = reader->slot;
+    record->value = span_of(NULL, 0);
+    record->integer = 0;
+    record->total = 0;
+    record->offset = 0;
     if (!reader->has_slot || !read_kind(&rest, head, record) ||
         (record->is_more && record->kind != IMAGE_ELEMENTS) ||
         !read_key(&rest, head, &record->key) || !read_content(&rest, record)) {

@@ -2,6 +2,8 @@
 
 #include "base/bytes.h"
 #include "base/hash/crc64.h"
+#include "base/random.h"
+#include "core/snapshot/rdb_compression.h"
 
 #include "core/store/access.h"
 #include "tests/unit/core/snapshot/memory_disk.h"
@@ -142,7 +144,8 @@ START_TEST(rdb_file_with_more_behind_its_end_is_damaged_unless_that_is_asked_for
 END_TEST
 
 START_TEST(rdb_file_is_synced_on_the_way_so_that_no_sync_is_long) {
-    enum { PIECE_BYTES = 1024 * 1024, PIECES = 70, SYNCS_EXPECTED = 2 };
+    /* At 1, 2, 4, 8, 16, 32 and 64 MiB. */
+    enum { PIECE_BYTES = 1024 * 1024, PIECES = 70, SYNCS_EXPECTED = 7 };
     struct memory_disk memory;
     struct rdb_file file;
     memory_disk_init(&memory);
@@ -170,6 +173,47 @@ START_TEST(rdb_file_that_is_not_there_is_reported) {
 }
 END_TEST
 
+/* Writes strings of which PERCENT are compressible. Returns their size in percent of the size that
+ * they have if each one is tried. */
+static size_t relative_size(struct rdb_compression *compression, size_t length, unsigned percent,
+                            unsigned count) {
+    struct buffer sampled = BUFFER_EMPTY;
+    struct buffer tried = BUFFER_EMPTY;
+    struct random random;
+    random_seed(&random, percent);
+    for (unsigned i = 0; i < count; i++) {
+        char bytes[200];
+        const uint64_t letters = random_below(&random, 100) < percent ? 1 : 256;
+        for (size_t at = 0; at < length; at++) {
+            bytes[at] = (char)random_below(&random, letters);
+        }
+        rdb_compression_append(compression, &sampled, span_of(bytes, length), true);
+        rdb_string_append(&tried, span_of(bytes, length), true);
+    }
+    const size_t size = sampled.length * 100 / tried.length;
+    buffer_free(&sampled);
+    buffer_free(&tried);
+    return size;
+}
+
+START_TEST(rdb_compression_pauses_only_for_lengths_that_do_not_shrink) {
+    struct rdb_compression compression = {0};
+    relative_size(&compression, 100, 0, 1000);
+    ck_assert_uint_gt(relative_size(&compression, 100, 100, 1), 100);
+    ck_assert_uint_eq(relative_size(&compression, 200, 100, 1), 100);
+}
+END_TEST
+
+START_TEST(rdb_compression_resumes_for_mixed_strings) {
+    static const unsigned percents[] = {1, 3, 5, 10, 50, 100};
+    for (size_t i = 0; i < UNIT_COUNT(percents); i++) {
+        struct rdb_compression compression = {0};
+        relative_size(&compression, 100, 0, 1000);
+        ck_assert_uint_le(relative_size(&compression, 100, percents[i], 10000), 103);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         rdb_file_that_was_saved_loads_the_same,
@@ -179,6 +223,8 @@ int main(void) {
         rdb_file_with_more_behind_its_end_is_damaged_unless_that_is_asked_for,
         rdb_file_is_synced_on_the_way_so_that_no_sync_is_long,
         rdb_file_that_is_not_there_is_reported,
+        rdb_compression_pauses_only_for_lengths_that_do_not_shrink,
+        rdb_compression_resumes_for_mixed_strings,
     };
     return unit_run(unit_suite("rdb_file", tests, UNIT_COUNT(tests)));
 }

@@ -1,3 +1,4 @@
+#include "base/io/write_behind.h"
 #include "base/random.h"
 #include "core/snapshot/snapshot_reader.h"
 #include "core/snapshot/snapshot_writer.h"
@@ -261,11 +262,11 @@ START_TEST(no_sync_has_to_write_more_than_the_period) {
     fixture_open(&fixture);
     char *noise = malloc(SNAPSHOT_WRITE_BYTES);
     fill_random(noise, SNAPSHOT_WRITE_BYTES, 1);
-    for (uint64_t sum = 0; sum < 3 * SNAPSHOT_SYNC_BYTES; sum += SNAPSHOT_WRITE_BYTES) {
+    for (uint64_t sum = 0; sum < 3 * WRITE_BEHIND_SYNC_BYTES; sum += SNAPSHOT_WRITE_BYTES) {
         add_image(fixture.writer, 0, 0, span_of(noise, SNAPSHOT_WRITE_BYTES));
         struct memory_file *file = memory_disk_find(&fixture.disk, TEMPORARY);
         ck_assert_uint_le(file->content.length - file->synced,
-                          SNAPSHOT_SYNC_BYTES + 2 * SNAPSHOT_WRITE_BYTES);
+                          WRITE_BEHIND_SYNC_BYTES + 2 * SNAPSHOT_WRITE_BYTES);
         /* The first syncs are small. */
         ck_assert_uint_le(file->content.length, 2 * file->synced + 2 * SNAPSHOT_WRITE_BYTES);
     }
