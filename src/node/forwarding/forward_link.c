@@ -12,6 +12,9 @@
 
 #define DAMAGED_FRAME "the node sent a corrupt message"
 #define OLD_VERSION_ERROR "ERR Unrecognized REPLCONF option"
+/* Reads of one link in one tick. A tick takes more from a link than it passes on to clients, so
+ * large values wait in the queues of their own clients, and not in the socket that all share. */
+#define READS_MAX 4
 
 /* ---- lifecycle ---- */
 
@@ -342,29 +345,41 @@ static void read_twin(struct forward_link *link) {
     buffer_clear(frames);
 }
 
-/* Reads the link's socket once. The link may be freed. */
-static void read_socket(struct forward_link *link) {
+/* Reads the link's socket once. Returns true if more input may be waiting. Otherwise the link may
+ * have been freed. */
+static bool read_socket(struct forward_link *link) {
     struct worker *worker = link->forwarding->worker;
     char *input = link->forwarding->input;
     const struct network_result result = stream_read(&link->stream, input, FORWARD_LINK_READ_BYTES);
     if (result.status == NETWORK_WOULD_BLOCK) {
-        return;
+        return false;
     }
     if (result.status != NETWORK_MOVED) {
         end(link, result.status == NETWORK_CLOSED ? "the node closed the connection"
                                                   : strerror(result.error));
-        return;
+        return false;
     }
     link->heard_ms = worker->steady_ms;
     link->is_late = false;
     link->figures.received_bytes += result.bytes;
     if (link->state == LINK_GREETING) {
         take_greeting(link, span_of(input, result.bytes));
-        return;
+        return false;
     }
     link->unanswered_ms = 0;
     if (!mux_receive(&link->mux, span_of(input, result.bytes))) {
         end(link, DAMAGED_FRAME);
+        return false;
+    }
+    return link->stream.is_readable;
+}
+
+/* Reads the link's socket up to READS_MAX times, for a bounded time. The link may be freed. */
+static void drain_socket(struct forward_link *link) {
+    bool has_more = read_socket(link);
+    const int64_t end_us = has_more ? clock_monotonic_us() + TICK_COMMANDS_US : 0;
+    for (int reads = 1; has_more && reads < READS_MAX && clock_monotonic_us() < end_us; reads++) {
+        has_more = read_socket(link);
     }
 }
 
@@ -379,7 +394,7 @@ void forward_links_read(struct forwarding *forwarding) {
         } else if (link->state != LINK_DOWN && link->stream.has_failed) {
             end(link, "cannot add the socket to the event loop");
         } else if (link->state != LINK_DOWN && link->stream.is_readable) {
-            read_socket(link);
+            drain_socket(link);
         }
     }
 }

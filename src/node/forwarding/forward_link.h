@@ -27,7 +27,7 @@
 
 #define FORWARD_LINK_WORD "tarn-forward" /* of REPLCONF; the version follows */
 #define FORWARD_LINK_VERSION "1"
-#define FORWARD_LINK_READ_BYTES ((size_t)256 * 1024) /* in one tick */
+#define FORWARD_LINK_READ_BYTES ((size_t)256 * 1024) /* in one read */
 #define FORWARD_LINK_REST_MS 20                      /* between two dials */
 #define FORWARD_LINK_DENIED_MS 250 /* between two dials if the node has refused the link */
 #define FORWARD_LINK_PING_MS 1000  /* at most */
