@@ -3,14 +3,17 @@
 /* The average cost of a tick covers about this many ticks. */
 #define AVERAGE_TICKS 16
 /* This many periods empty any account. */
-#define PERIODS_MAX 32
+#define PERIODS_MAX 16
 
 void schedule_settle(struct schedule *schedule, struct schedule_account *account) {
     const uint32_t periods = schedule->period - account->period;
     if (periods != 0) {
         const uint64_t max_us = SCHEDULE_DEBT_LIMITS * schedule->limit_us;
         const uint64_t used_us = account->used_us < max_us ? account->used_us : max_us;
-        account->used_us = periods < PERIODS_MAX ? used_us >> periods : 0;
+        account->used_us = periods < PERIODS_MAX ? used_us : 0;
+        for (uint32_t i = 0; i < periods && account->used_us != 0; i++) {
+            account->used_us = account->used_us * 3 / 4;
+        }
         account->period = schedule->period;
         account->is_active = false;
     }

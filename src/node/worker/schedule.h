@@ -5,10 +5,10 @@
  * light connections first, in the order of arrival. The heavy ones form the stage's *backlog*, and
  * take turns in the rest of the tick.
  *
- * Accounts are halved after each period. A period lasts SCHEDULE_SHARE_TICKS for each active
+ * Accounts lose a quarter after each period. A period lasts SCHEDULE_SHARE_TICKS for each active
  * connection, and the limit is the cost of SCHEDULE_LIMIT_TICKS average ticks. A connection that
- * uses less than a quarter of an equal share therefore stays light, whatever the number of
- * connections and the cost of their commands.
+ * uses less than half of an equal share therefore stays light, whatever the number of connections
+ * and the cost of their commands.
  *
  * Invariants
  *  1. Connections are classified only under contention, that is, if the last tick left work undone.
@@ -29,13 +29,13 @@
  * because the cost of the request covers the usual case. */
 #define SCHEDULE_SAMPLE_US_MIN 25
 
-#define SCHEDULE_SHARE_TICKS 8
+#define SCHEDULE_SHARE_TICKS 2
 #define SCHEDULE_LIMIT_TICKS 4
 #define SCHEDULE_LIMIT_US_MIN 256
 #define SCHEDULE_ACTIVE_US 64   /* the account of an active connection has at least this much */
 #define SCHEDULE_ACTIVE_MIN 8   /* a period is long enough for this many connections */
 #define SCHEDULE_TICKS_PER_MS 4 /* the rate at which periods pass without contention */
-#define SCHEDULE_DEBT_LIMITS 8  /* an account is capped at this multiple of the limit */
+#define SCHEDULE_DEBT_LIMITS 4  /* an account is capped at this multiple of the limit */
 #define SCHEDULE_SKIPS_MAX 3
 
 enum schedule_stage { SCHEDULE_READ, SCHEDULE_RUN, SCHEDULE_WRITE, SCHEDULE_STAGES };
@@ -43,7 +43,7 @@ enum schedule_stage { SCHEDULE_READ, SCHEDULE_RUN, SCHEDULE_WRITE, SCHEDULE_STAG
 /* A member of a connection. Starts zeroed. */
 struct schedule_account {
     uint64_t used_us;
-    uint32_t period; /* up to which used_us has been halved */
+    uint32_t period; /* up to which used_us has decayed */
     bool is_active;  /* that period has counted the connection */
     bool was_heavy;  /* when the connection last left its home worker */
 };
@@ -86,7 +86,7 @@ static inline uint64_t schedule_command_us(const struct schedule *schedule, int6
                : (uint64_t)duration_us * weight;
 }
 
-/* Halves the account for each period that has passed, and counts an active connection. */
+/* Reduces the account for each period that has passed, and counts an active connection. */
 void schedule_settle(struct schedule *schedule, struct schedule_account *account);
 
 /* Updates the account, and returns whether its connection is heavy. `pending_us` is the cost of the

@@ -26,6 +26,10 @@
 #include "node/worker/tracking/freshness.h"
 #include "node/worker/tracking/tracking.h"
 
+/* A turn ends at this much reply text. One write then sends all of it while it is still in the CPU
+ * cache, and the buffer is reused instead of growing. */
+#define TURN_REPLY_BYTES (CONNECTION_WRITE_BYTES_MAX / 4 * 3)
+
 /* ---- connections come and go ---- */
 
 struct connection *worker_adopt(struct worker *worker, struct transport *transport, bool is_unix) {
@@ -308,6 +312,19 @@ static inline bool has_time(const struct worker *worker) {
     return LIKELY(worker->work.command_us < TICK_COMMANDS_US);
 }
 
+/* Checks the output after a command. A connection whose replies will take the tick's writes is
+ * charged the rest of the tick's time, which ends its turn. */
+static inline void check_output(struct worker *worker, struct connection *connection) {
+    if (LIKELY(reply_bytes(&connection->reply) < CONNECTION_OUTPUT_CHECK_BYTES)) {
+        return;
+    }
+    connection_check_reply(worker, connection);
+    if (connection->reply.buffer.length >= TURN_REPLY_BYTES && has_time(worker)) {
+        connection->account.used_us += TICK_COMMANDS_US - worker->work.command_us;
+        worker->work.command_us = TICK_COMMANDS_US;
+    }
+}
+
 /* Runs the parsed requests for as long as they may run here and the tick has time. The rest of an
  * extended list waits until other connections have had their turn. */
 static void run_requests(struct worker *worker, struct connection *connection) {
@@ -353,7 +370,7 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         case DISPATCH_DONE:
             list->next++;
             worker->work.requests++;
-            connection_check_reply(worker, connection);
+            check_output(worker, connection);
             continue;
         case DISPATCH_AGAIN:
             continue;
@@ -485,7 +502,7 @@ static bool keeps_replies(const struct worker *worker, const struct connection *
            (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && !connection->is_gated &&
            connection->quorum == NULL && connection->passed_bytes == 0 &&
            connection->commands - connection->waits.answered < TICK_REQUESTS_MAX &&
-           connection_output_bytes(connection) < CONNECTION_WRITE_BYTES_MAX;
+           connection_output_bytes(connection) < TURN_REPLY_BYTES;
 }
 
 /* Queues the connection that has used the last `used_us` of the tick's time, if it has further

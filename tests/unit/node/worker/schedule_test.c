@@ -10,7 +10,7 @@ static void contend(struct schedule *schedule, uint64_t cost_us) {
     schedule_end_tick(schedule, &(struct schedule_tick){.cost_us = cost_us, .has_work_left = true});
 }
 
-/* `count` greedy connections take turns of one tick. A modest one uses a fifth of such a share. */
+/* `count` greedy connections take turns of one tick. A modest one uses 40 % of such a share. */
 static void expect_separation(uint32_t count, uint64_t turn_us) {
     struct schedule schedule = {0};
     struct schedule_account greedy[GREEDY_MAX] = {{0}};
@@ -21,7 +21,7 @@ static void expect_separation(uint32_t count, uint64_t turn_us) {
         account->used_us += turn_us;
         const bool is_heavy = schedule_classify(&schedule, account, 0);
         if (tick % count == 0) {
-            modest.used_us += turn_us * count / (count + SCHEDULE_ACTIVE_MIN) / 5;
+            modest.used_us += turn_us * count / (count + SCHEDULE_ACTIVE_MIN) * 2 / 5;
             ck_assert(!schedule_classify(&schedule, &modest, 0) || !is_steady);
             ck_assert(is_heavy || !is_steady);
         }
@@ -54,7 +54,7 @@ START_TEST(any_debt_is_forgotten_within_a_few_periods) {
         contend(&schedule, TURN_US);
     } while (schedule_classify(&schedule, &account, 0));
     ck_assert_uint_ge(schedule.period, 1);
-    ck_assert_uint_le(schedule.period, 4);
+    ck_assert_uint_le(schedule.period, 5);
 }
 END_TEST
 

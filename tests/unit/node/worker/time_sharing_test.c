@@ -57,7 +57,7 @@ static struct load load_new(const char *request, int count) {
     return load;
 }
 
-/* Lets each client send more that the worker has caught up with, and runs one tick. */
+/* Sends more requests for each client whose input has been read, and runs one tick. */
 static void load_tick(struct load *load) {
     for (int i = 0; i < GREEDY; i++) {
         const struct peer *peer = &load->peers[i];
@@ -148,6 +148,21 @@ START_TEST(a_tick_interrupts_a_pipeline_when_its_time_is_over) {
 }
 END_TEST
 
+START_TEST(a_turn_produces_no_more_text_than_one_write_sends) {
+    struct workers *workers = workers_new(1);
+    const struct peer peer = peer_new(workers, 0);
+    peer_say(&peer, "SETRANGE k 9999 x\r\n");
+    say_repeatedly(&peer, "GET k\r\n", 100);
+    workers_tick(workers, 0);
+    ck_assert_uint_le(drain(&peer) + connection_output_bytes(peer.connection),
+                      CONNECTION_WRITE_BYTES_MAX);
+    workers_settle(workers);
+    ck_assert_uint_eq(peer.connection->commands, 101); /* The client need not read. */
+    workers_free(workers);
+    close(peer.fd);
+}
+END_TEST
+
 START_TEST(an_interrupted_visitor_goes_on_in_order) {
     struct workers *workers = workers_new(2);
     const uint32_t owner =
@@ -209,6 +224,7 @@ int main(void) {
         a_modest_client_overtakes_large_replies,
         a_modest_client_overtakes_large_requests,
         a_tick_interrupts_a_pipeline_when_its_time_is_over,
+        a_turn_produces_no_more_text_than_one_write_sends,
         an_interrupted_visitor_goes_on_in_order,
         a_stream_of_new_connections_does_not_starve_the_backlog,
         an_interrupted_pipeline_needs_only_one_fsync,
