@@ -63,7 +63,7 @@ enum thread_trait {
         "replicator (for the turn to cut an image), workers, log-writer, log-syncer, saving (7)")  \
     ROW(REPLICATOR, "replicator", THREAD_APART | THREAD_URGENT,                                    \
         "the links to replicas and to the primary, slot moves, anti-entropy, a WAL in memory",     \
-        "a stop of the workers, cold-reader; at the end the workers' work, redis files (5)")       \
+        "a stop of the workers, cold-reader; at the end workers, sync-spool, redis files (5)")     \
     ROW(CLUSTER, "cluster", THREAD_APART | THREAD_URGENT,                                          \
         "the cluster bus, the Raft state and its files, the balancer",                             \
         "raft-writer; a stop of the workers, only when the node gives up its lease")               \
@@ -105,6 +105,9 @@ enum thread_trait {
         "the disk")                                                                                \
     ROW(SCRIPT_SAVER, "script-saver", THREAD_PLAIN,                                                \
         "the file of the scripts that are unsafe to shard, during one save",                       \
+        "the disk")                                                                                \
+    ROW(SYNC_SPOOL, "sync-spool", THREAD_APART,                                                    \
+        "the temporary file of a slow replica or migration target, during one transfer",           \
         "the disk")                                                                                \
     ROW(DISK_PROBE, "disk-probe", THREAD_PLAIN,                                                    \
         "one measurement of the free disk space",                                                  \

@@ -199,6 +199,9 @@ void batch_feed_progress(struct batch_feed *feed, uint64_t held_position,
         collect_digests(feed);
         feed->moves->has_more |= feed->stage != STAGE_DIGESTING;
     }
+    if (feed->stage == STAGE_IMAGES && feed->images.error[0] != '\0') {
+        fail(feed, "", span_of_string(feed->images.error));
+    }
     if (feed->stage == STAGE_FAILED) {
         progress->failure.error = feed->error;
         return;

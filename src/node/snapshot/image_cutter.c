@@ -1,7 +1,10 @@
 #include "node/snapshot/image_cutter.h"
 
+#include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 
+#include <stdio.h>
 #include <time.h>
 
 /* Of a worker's part of a round. */
@@ -11,6 +14,7 @@
 struct item {
     struct list link;
     struct image_chunk *chunk;
+    bool is_spooled; /* the spool has the chunk */
     struct message_slot *slots;
     size_t count;
 };
@@ -19,31 +23,42 @@ void image_cutter_init(struct image_cutter *cutter, struct node *node, void (*re
                        void *context) {
     *cutter = (struct image_cutter){.node = node, .ready = ready, .context = context};
     list_init(&cutter->waiting);
+    cutter->spooler = image_spooler_new(node, ready, context);
+    list_init(&cutter->spooling);
 }
 
 /* ---- a round ---- */
 
+/* Starts a cut of the next slots that the queue wants. The caller has the node's turn. */
 static void round_begin(struct image_cutter *cutter, struct image_queue *queue) {
     size_t bytes = IMAGE_ROUND_BYTES / cutter->node->worker_count;
     list_remove(&queue->link);
     cutter->owner = queue;
     cutter->rounds++;
+    queue->timed_us = 0;
     cutter->cutting = cutting_start(&(struct cutting_plan){
         .node = cutter->node,
         .slots = &queue->wanted,
         .bytes_max = bytes > PART_BYTES_MIN ? bytes : PART_BYTES_MIN,
         .has_access = cutter->node->store_options->maxmemory != 0,
-        .spares_writers = queue->batch != NULL || queue->spares_writers,
+        .spares_writers = true,
         .batch = queue->batch,
         .ready = cutter->ready,
         .context = cutter->context,
     });
 }
 
-static void add_chunk(struct image_queue *queue, struct image_chunk *chunk) {
+/* Appends the chunk to the queue, in memory or in its spool. */
+static void add_chunk(struct image_queue *queue, struct image_chunk *chunk, bool is_spooled) {
     struct item *item = memory_alloc_zeroed(sizeof(*item));
-    item->chunk = chunk;
-    queue->bytes += image_chunk_bytes(chunk);
+    item->is_spooled = is_spooled;
+    if (is_spooled) {
+        image_spool_put(queue->spool, chunk);
+        queue->spooled_count++;
+    } else {
+        item->chunk = chunk;
+        queue->bytes += image_chunk_bytes(chunk);
+    }
     list_push_back(&queue->items, &item->link);
 }
 
@@ -95,17 +110,33 @@ static void round_end(struct image_cutter *cutter) {
     cutting_turn_give(&cutter->node->cutting_turn);
 }
 
-/* Takes what the workers have cut. */
+static bool is_full(const struct image_queue *queue) {
+    return queue->bytes >= IMAGE_QUEUE_BYTES_MAX;
+}
+
+static bool can_spool(const struct image_queue *queue) {
+    return queue->spool != NULL && image_spool_write_error(queue->spool) == 0;
+}
+
+/* Takes what the workers have cut, as far as the queue or its spool has space. */
 static void round_step(struct image_cutter *cutter) {
+    struct image_queue *queue = cutter->owner;
     bool is_done = false;
-    while (!is_done && (cutter->owner == NULL || cutter->owner->bytes < IMAGE_QUEUE_BYTES_MAX)) {
+    while (!is_done) {
+        const bool overflows = queue != NULL && is_full(queue);
+        const bool spools = overflows && can_spool(queue);
+        /* The rest of a finished cut is in memory anyway, and must not keep the turn. */
+        if (spools ? !image_spool_accepts(queue->spool)
+                   : overflows && !cutting_is_finished(cutter->cutting)) {
+            break;
+        }
         struct image_chunk *chunk = cutting_try_take(cutter->cutting, &is_done);
         if (chunk == NULL) {
             break;
         }
         cutting_stored(cutter->cutting, image_chunk_bytes(chunk));
-        if (cutter->owner != NULL) {
-            add_chunk(cutter->owner, chunk);
+        if (queue != NULL) {
+            add_chunk(queue, chunk, spools);
         } else {
             cutting_chunk_free(cutter->node, chunk);
         }
@@ -115,11 +146,76 @@ static void round_step(struct image_cutter *cutter) {
     }
 }
 
+/* ---- slow receivers ---- */
+
+static void spool_end(struct image_queue *queue) {
+    if (queue->spool != NULL) {
+        image_spool_release(queue->spool);
+        list_remove(&queue->spool_link);
+    }
+    queue->spool = NULL;
+    queue->spooled_count = 0;
+}
+
+/* Ends the queue because of its spool. That releases whatever waits for its round. */
+static void fail(struct image_queue *queue, int error) {
+    image_queue_end(queue);
+    (void)snprintf(queue->error, sizeof(queue->error),
+                   "cannot buffer a large slot in the data directory for a slow receiver: %s",
+                   image_spool_error_text(error));
+    queue->cutter->ready(queue->cutter->context);
+}
+
+/* Starts a spool, or fails the queue, if the receiver holds up the current round. */
+static void relieve_round(struct image_cutter *cutter) {
+    struct image_queue *queue = cutter->owner;
+    if (queue == NULL || !is_full(queue)) {
+        return;
+    }
+    const int64_t now_us = clock_monotonic_us();
+    if (queue->timed_us == 0 || queue->timed_bytes >= IMAGE_QUEUE_BYTES_MAX) {
+        queue->timed_us = now_us;
+        queue->timed_bytes = 0;
+    }
+    if (!cutting_is_congested(cutter->cutting)) {
+        return;
+    }
+    const bool is_slow = now_us - queue->timed_us > (int64_t)IMAGE_SLOW_MS * US_PER_MS;
+    const bool is_awaited = atomic_load(&cutter->cutting->writes_held) > 0 ||
+                            cutting_turn_is_awaited(&cutter->node->cutting_turn);
+    if (queue->spool == NULL && (is_slow || is_awaited)) {
+        queue->spool = image_spool_new(cutter->spooler);
+        list_push_back(&cutter->spooling, &queue->spool_link);
+        round_step(cutter);
+    } else if (is_slow && is_awaited) {
+        const int error = image_spool_write_error(queue->spool);
+        if (error != 0) {
+            fail(queue, error);
+        }
+    }
+}
+
+/* Releases the spools that have delivered their round, or cannot deliver it. */
+static void check_spools(struct image_cutter *cutter) {
+    for (struct list *link = cutter->spooling.next; link != &cutter->spooling;) {
+        struct image_queue *queue = LIST_ENTRY(link, struct image_queue, spool_link);
+        const int error = image_spool_fatal_error(queue->spool);
+        link = link->next;
+        if (queue->spooled_count == 0 && (cutter->owner != queue || error != 0)) {
+            spool_end(queue);
+        } else if (error != 0) {
+            fail(queue, error);
+        }
+    }
+}
+
+/* ---- the cutter ---- */
+
 /* The first in turn that has room for a round. */
 static struct image_queue *next_queue(const struct image_cutter *cutter) {
     LIST_FOR_EACH(link, &cutter->waiting) {
         struct image_queue *queue = LIST_ENTRY(link, struct image_queue, link);
-        if (queue->bytes < IMAGE_QUEUE_BYTES_MAX / 2) {
+        if (queue->bytes < IMAGE_QUEUE_BYTES_MAX / 2 && queue->spool == NULL) {
             return queue;
         }
     }
@@ -129,11 +225,18 @@ static struct image_queue *next_queue(const struct image_cutter *cutter) {
 void image_cutter_step(struct image_cutter *cutter) {
     if (cutter->cutting != NULL) {
         round_step(cutter);
+        relieve_round(cutter);
     }
+    check_spools(cutter);
+    image_spooler_step(cutter->spooler);
     struct image_queue *queue = cutter->cutting != NULL ? NULL : next_queue(cutter);
     if (queue != NULL && cutting_turn_try(&cutter->node->cutting_turn)) {
         round_begin(cutter, queue);
     }
+}
+
+bool image_cutter_is_busy(const struct image_cutter *cutter) {
+    return cutter->cutting != NULL || !image_spooler_is_idle(cutter->spooler);
 }
 
 void image_cutter_stop(struct image_cutter *cutter) {
@@ -143,6 +246,7 @@ void image_cutter_stop(struct image_cutter *cutter) {
         round_step(cutter);
         nanosleep(&moment, NULL);
     }
+    image_spooler_free(cutter->spooler);
 }
 
 /* ---- a queue ---- */
@@ -151,6 +255,7 @@ void image_queue_init(struct image_queue *queue, struct image_cutter *cutter) {
     memset(queue, 0, sizeof(*queue));
     queue->cutter = cutter;
     list_init(&queue->link);
+    list_init(&queue->spool_link);
     list_init(&queue->items);
 }
 
@@ -172,19 +277,29 @@ static void item_free(struct image_queue *queue, struct item *item) {
 
 enum feed_image image_queue_next(struct image_queue *queue, struct buffer *chunk,
                                  struct message_slot *slots, size_t *count) {
-    struct list *link = list_pop_front(&queue->items);
-    if (link == NULL) {
+    if (queue->error[0] != '\0') {
+        return FEED_IMAGE_FAILED;
+    }
+    if (list_is_empty(&queue->items)) {
         return slot_set_is_empty(&queue->wanted) ? FEED_IMAGE_END : FEED_IMAGE_NOT_YET;
     }
-    struct item *item = LIST_ENTRY(link, struct item, link);
+    struct item *item = LIST_ENTRY(queue->items.next, struct item, link);
+    const size_t length = chunk->length;
     enum feed_image kind = FEED_IMAGE_CHUNK;
-    if (item->chunk != NULL) {
+    if (item->is_spooled) {
+        if (!image_spool_take(queue->spool, chunk)) {
+            return FEED_IMAGE_NOT_YET;
+        }
+        queue->spooled_count--;
+    } else if (item->chunk != NULL) {
         image_chunk_join(item->chunk, chunk);
     } else {
         kind = FEED_IMAGE_SLOTS;
         memcpy(slots, item->slots, item->count * sizeof(slots[0]));
         *count = item->count;
     }
+    queue->timed_bytes += chunk->length - length;
+    list_remove(&item->link);
     item_free(queue, item);
     return kind;
 }
@@ -199,9 +314,11 @@ void image_queue_end(struct image_queue *queue) {
     for (struct list *link; (link = list_pop_front(&queue->items)) != NULL;) {
         item_free(queue, LIST_ENTRY(link, struct item, link));
     }
+    spool_end(queue);
     queue->is_on = false;
 }
 
 bool image_queue_holds_up(const struct image_queue *queue) {
-    return queue->cutter->owner == queue && queue->bytes >= IMAGE_QUEUE_BYTES_MAX;
+    return queue->cutter->owner == queue && is_full(queue) && queue->spool != NULL &&
+           !can_spool(queue);
 }

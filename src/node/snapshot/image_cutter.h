@@ -4,10 +4,12 @@
  *
  *   feed's slots -> round -> workers cut -> queue of the feed -> its socket
  *
- * Memory: a round begins while less than half of IMAGE_QUEUE_BYTES_MAX waits for the feed's socket,
- * and its chunks are taken from the workers up to that maximum; so a slow replica holds what a
- * round and the cutting's own queue may hold, and, unless a slot is larger than that, no worker and
- * no other feed waits for it.
+ * Memory: a round begins while less than half of IMAGE_QUEUE_BYTES_MAX waits for the feed's socket.
+ * Its chunks are taken from the workers up to that maximum, and the rest once the workers are done.
+ *
+ * A large slot does not fit, so its cut would advance at the receiver's speed. The excess goes to a
+ * spool (image_spool.h) if the receiver is slow, or if a write or a snapshot waits for the round.
+ * If both are true and the spool cannot be written, the queue fails.
  *
  * Thread: the replicator's.
  */
@@ -15,10 +17,13 @@
 #define TARN_SAVING_IMAGE_CUTTER_H
 
 #include "core/replication/feed.h"
-#include "node/worker/slots/cutting.h"
+#include "node/snapshot/image_spool.h"
 
 #define IMAGE_ROUND_BYTES ((size_t)4 * 1024 * 1024)
 #define IMAGE_QUEUE_BYTES_MAX ((size_t)8 * 1024 * 1024)
+/* A receiver is slow if it needs longer than this for IMAGE_QUEUE_BYTES_MAX. */
+#define IMAGE_SLOW_MS 250
+#define IMAGE_ERROR_BYTES 160
 
 struct image_cutter {
     struct node *node;
@@ -28,25 +33,34 @@ struct image_cutter {
     struct image_queue *owner; /* whose round it is; NULL: nobody wants it any more */
     struct list waiting;       /* queues that want a round, by link */
     uint64_t rounds;           /* so far */
+    struct image_spooler *spooler;
+    struct list spooling; /* queues that have a spool, by spool_link */
 };
 
 /* One feed's images. */
 struct image_queue {
     struct list link;
+    struct list spool_link;
     struct image_cutter *cutter;
     bool is_on;                   /* between begin and end */
-    const struct slot_set *batch; /* of a move, which also spares writers: cutting_plan; or NULL */
-    bool spares_writers;          /* likewise without a batch */
+    const struct slot_set *batch; /* of a move: cutting_plan; or NULL */
     struct slot_set wanted;       /* and not done */
     struct list items;            /* chunks, and which slots are whole with those before */
-    size_t bytes;                 /* of the chunks */
+    size_t bytes;                 /* of the chunks that are not in the spool */
+    struct image_spool *spool;    /* for the excess of one round, or NULL */
+    size_t spooled_count;         /* of the chunks in it */
+    int64_t timed_us;   /* when the queue was found full; 0: the receiver is not being timed */
+    size_t timed_bytes; /* taken since then */
+    char error[IMAGE_ERROR_BYTES]; /* why the queue has failed and ended; or empty */
 };
 
 void image_cutter_init(struct image_cutter *cutter, struct node *node, void (*ready)(void *context),
                        void *context);
 /* Moves what was cut to the queues, and begins the next round if it can. */
 void image_cutter_step(struct image_cutter *cutter);
-/* Ends the round under way; waits for the workers. No queue is on. */
+/* Whether periodic steps are needed, even without a queue. */
+bool image_cutter_is_busy(const struct image_cutter *cutter);
+/* Ends the round under way, and waits for the workers and the spooler. No queue is on. */
 void image_cutter_stop(struct image_cutter *cutter);
 
 void image_queue_init(struct image_queue *queue, struct image_cutter *cutter);
@@ -55,7 +69,7 @@ void image_queue_begin(struct image_queue *queue, const struct slot_set *slots);
 enum feed_image image_queue_next(struct image_queue *queue, struct buffer *chunk,
                                  struct message_slot *slots, size_t *count);
 void image_queue_end(struct image_queue *queue);
-/* Workers may wait for the feed: a round of it is under way, and has no room. */
+/* Whether other feeds must wait for this receiver, because its round cannot be spooled. */
 bool image_queue_holds_up(const struct image_queue *queue);
 
 #endif

@@ -63,6 +63,7 @@ static const char *const temporary_ends[SAVING_TEMPORARIES] = {
     [SAVING_TEMPORARY_RELOAD_PART] = "-reload.part",
     [SAVING_TEMPORARY_COPY] = "-copy" SAVING_FILE_SUFFIX,
     [SAVING_TEMPORARY_SPOOL] = "-tail.part",
+    [SAVING_TEMPORARY_SYNC] = "-sync.part",
     [SAVING_TEMPORARY_RDB] = "-save.rdb",
     [SAVING_TEMPORARY_REPLICAS] = "-replicas.rdb",
     [SAVING_TEMPORARY_PRIMARY] = "-primary.rdb",

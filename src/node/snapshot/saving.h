@@ -167,6 +167,9 @@ struct saving_undo_figures {
 /* The disk's free bytes with those of the undo window, which gives way when room is short. Any
  * thread; saving may be NULL. */
 uint64_t saving_free_bytes(struct saving *saving, uint64_t file_system_free_bytes);
+/* Returns the part of log-size-max that is unused, or used only by the undo window. Any thread;
+ * saving may be NULL. */
+uint64_t saving_disk_unused(struct saving *saving);
 
 struct saving_status {
     struct saving_tally snapshots;
@@ -213,6 +216,7 @@ enum saving_temporary {
     SAVING_TEMPORARY_RELOAD_PART,
     SAVING_TEMPORARY_COPY,     /* whole, of SAVING_COPY */
     SAVING_TEMPORARY_SPOOL,    /* unlinked at once */
+    SAVING_TEMPORARY_SYNC,     /* of image_spool.h; unlinked at once */
     SAVING_TEMPORARY_RDB,      /* the RDB file beside a snapshot */
     SAVING_TEMPORARY_REPLICAS, /* an RDB file for replicas */
     SAVING_TEMPORARY_PRIMARY,  /* of a primary */

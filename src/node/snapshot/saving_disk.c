@@ -88,6 +88,17 @@ static uint64_t sum_without_window(const struct saving *saving, uint64_t log_byt
     return sum > saving->undo.figures.bytes ? sum - saving->undo.figures.bytes : 0;
 }
 
+uint64_t saving_disk_unused(struct saving *saving) {
+    if (saving == NULL) {
+        return 0;
+    }
+    mutex_lock(&saving->mutex);
+    const uint64_t max = saving->disk.max;
+    const uint64_t used = sum_without_window(saving, saving->disk.log_bytes);
+    mutex_unlock(&saving->mutex);
+    return max > used ? max - used : 0;
+}
+
 /* ---- by worker 0 ---- */
 
 /* The log position from which on writes are refused, or 0 for no limit. With the mutex. */

@@ -58,6 +58,7 @@ static void add_command(struct needs_walk *walk, const struct queued_command *co
     const bool is_unsharded = cluster != NULL && cluster_keeps_whole(cluster, walk->database);
     const bool uses_any_slot =
         traits.has_undeclared_keys || (traits.has_derived_keys && !has_tagged_keys(command));
+    needs->any_slot |= uses_any_slot;
     needs->shard |= uses_any_slot && (!is_unsharded || traits.leaves_database);
     needs->only_reads = !walk->is_queue && !needs->stop &&
                         (!traits.has_effects || (queued_command_flags(walk->worker, command) &

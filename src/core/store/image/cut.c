@@ -647,14 +647,22 @@ static size_t entries_weigh(const struct store *store, const struct table *table
     return scale_up(table, weight.bytes);
 }
 
-size_t cut_held_bytes(const struct cut *cut) {
-    size_t bytes = cut->copied_bytes + cut_backlog_excess_bytes(&cut->backlog);
+size_t cut_dropped_bytes(const struct cut *cut) {
+    size_t bytes = 0;
     for (uint32_t i = cut->table_next; cut->is_inside && i < cut->tables_count; i++) {
         bytes += cut->tables[i].owned_bytes;
     }
     LIST_FOR_EACH(link, &cut->values) {
+        bytes += LIST_ENTRY(link, struct cut_value, link)->owned_bytes;
+    }
+    return bytes;
+}
+
+size_t cut_held_bytes(const struct cut *cut) {
+    size_t bytes =
+        cut_dropped_bytes(cut) + cut->copied_bytes + cut_backlog_excess_bytes(&cut->backlog);
+    LIST_FOR_EACH(link, &cut->values) {
         const struct cut_value *value = LIST_ENTRY(link, struct cut_value, link);
-        bytes += value->owned_bytes;
         bytes += is_string(value) && value->is_changed ? entry_block(value->entry)->length : 0;
     }
     return bytes;

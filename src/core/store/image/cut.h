@@ -112,6 +112,8 @@ bool cut_is_inside(const struct cut *cut, uint16_t *slot);
  * dropped, which are estimated by a sample, and what was copied of collections that it has a
  * reference to. Also the early buckets that wait for the disk. */
 size_t cut_held_bytes(const struct cut *cut);
+/* The part of those bytes that belongs to dropped tables and collections. */
+size_t cut_dropped_bytes(const struct cut *cut);
 /* What a change of this key may add to them: a large string's bytes, if the key has one, in any
  * database. */
 size_t cut_change_bytes(const struct cut *cut, uint16_t slot, uint64_t hash);

@@ -18,7 +18,7 @@
 #include "core/replication/feed.h"
 #include "core/replication/lag.h"
 
-/* A replica may take nothing for so long while clients wait for that, or the log lacks room. */
+/* A replica may take nothing for so long while others wait for that, or the log lacks room. */
 #define FEEDING_STALL_MS 10000
 /* The same for a remote copy (core/cluster/map/map_link.h). */
 #define FEEDING_REMOTE_STALL_MS 2000
@@ -92,7 +92,7 @@ struct feeding_link {
     bool is_memory;      /* that log is in memory alone, ... */
     uint64_t log_from;   /* ... and may lose what is before this position */
     uint64_t sent;       /* position up to which the replica got the log */
-    bool is_awaited;     /* clients wait until the replica takes images */
+    bool is_awaited;     /* other receivers wait until the replica takes images */
     bool is_short;       /* the log comes near log-size-max */
     int64_t heard_ms;    /* when the replica was last heard */
     int64_t moved_ms;    /* when it last took bytes */

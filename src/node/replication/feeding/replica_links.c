@@ -239,7 +239,7 @@ bool replica_links_are_on(const struct replica_links *links) {
 }
 
 bool replica_links_want_time(const struct replica_links *links) {
-    return links->count > 0 || links->has_backlog || links->cutter.cutting != NULL ||
+    return links->count > 0 || links->has_backlog || image_cutter_is_busy(&links->cutter) ||
            (links->log.log != NULL && links->log.is_memory);
 }
 
@@ -620,7 +620,6 @@ static void apply_topology(struct link *link) {
     feed_figures_read(link->feed, &figures);
     const uint64_t end = oplog_end_position(links->log.log);
     link->site = replication_link_to(links->server->replication, figures.node_id);
-    link->images.spares_writers = link->site.is_remote_copy;
     if (link->site.is_forbidden && feed_stage(link->feed) > FEED_HELLO) {
         link->socket.reason = "the cluster topology no longer makes this node its source";
     }
@@ -647,6 +646,12 @@ static bool link_step(struct link *link) {
     }
     if (link->takes_over[0] == '\0' && link->socket.reason == NULL && link->feed == NULL) {
         begin_if_ready(link);
+    }
+    if (link->images.error[0] != '\0' && link->socket.reason == NULL) {
+        log_warning("Full sync of replica %s:%u failed: %s. Check this node's disk, the network "
+                    "and the replica.",
+                    link->socket.address, link->socket.port, link->images.error);
+        link->socket.reason = "the full sync failed";
     }
     if (link->feed == NULL || link->socket.reason != NULL) {
         return false;

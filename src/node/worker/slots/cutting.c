@@ -5,6 +5,7 @@
 #include "node/worker/connection/connection.h"
 #include "node/worker/gate.h"
 #include "node/worker/route.h"
+#include "node/worker/script_needs.h"
 #include "node/worker/slots/applying.h"
 
 /* Counts memory of images. maxmemory does not limit it: node_counted_memory() leaves it out. */
@@ -191,6 +192,7 @@ struct concern {
     size_t bytes;                /* that the cut would keep */
     uint16_t slot;
     bool is_there;
+    bool has_script;
 };
 
 static void look_at_key(struct concern *concern, uint16_t slot, uint64_t hash) {
@@ -200,39 +202,69 @@ static void look_at_key(struct concern *concern, uint16_t slot, uint64_t hash) {
     }
 }
 
-/* Whose keys are not known, or too many, may change any. */
-static void look_at_command(struct concern *concern, const struct command *command,
-                            const struct span *args, uint32_t args_count) {
-    uint32_t indexes[KEYS_AT_ONCE];
-    int count = command_keys(command, args, args_count, indexes, KEYS_AT_ONCE);
-    if (count <= 0 || count > KEYS_AT_ONCE || (command->flags & COMMAND_ALL_WORKERS) != 0 ||
-        (command->rules & RULE_RUNS_SCRIPT) != 0) {
-        concern->is_there = true;
-        return;
+/* Adds the keys that the command names. Returns false if it has none, or they are unknown. A script
+ * may only read a large string, so it does not wait for one (cut_unshare_string()). */
+static bool look_at_keys(struct concern *concern, const struct queued_command *call) {
+    const struct command *command = call->command->command;
+    uint32_t few[KEYS_AT_ONCE];
+    uint32_t *indexes = few;
+    const int count = command_keys(command, call->args, call->args_count, few, KEYS_AT_ONCE);
+    if (count > KEYS_AT_ONCE) {
+        indexes = memory_try_alloc((size_t)count * sizeof(*indexes));
+        if (indexes == NULL) {
+            return false;
+        }
+        command_keys(command, call->args, call->args_count, indexes, count);
     }
     for (int i = 0; i < count; i++) {
-        struct span key = args[indexes[i]];
-        look_at_key(concern, slot_of_key(key), store_hash(worker_store(concern->worker), key));
+        const struct span key = call->args[indexes[i]];
+        if (slot_of_key(key) != concern->slot) {
+            continue;
+        }
+        concern->is_there = true;
+        if ((command->rules & RULE_RUNS_SCRIPT) == 0) {
+            look_at_key(concern, concern->slot, store_hash(worker_store(concern->worker), key));
+        }
+    }
+    if (indexes != few) {
+        memory_free(indexes);
+    }
+    return count > 0;
+}
+
+/* Adds one command. A write without keys, such as FLUSHALL, may change any slot. */
+static void look_at_command(struct concern *concern, const struct queued_command *call) {
+    const struct command *command = call->command->command;
+    if ((command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) == 0 ||
+        (command->flags & COMMAND_PUBSUB) != 0) {
+        return;
+    }
+    const bool has_keys = look_at_keys(concern, call);
+    if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
+        concern->has_script = true;
+    } else if (!has_keys || (command->flags & COMMAND_ALL_WORKERS) != 0) {
+        concern->is_there = true;
     }
 }
 
+/* Adds the commands that the request runs. */
 static void look_at_request(struct concern *concern, const struct connection *connection,
                             const struct request *request) {
     const struct command *command = request->command->command;
+    const struct transaction *transaction = connection->transaction;
+    if (request_is_queued(connection, request) || (command->flags & COMMAND_PUBSUB) != 0 ||
+        !command_arity_fits(command, request->args_count)) {
+        return;
+    }
     if (request_has_one_key(request)) {
         look_at_key(concern, request->first_slot, request->first_hash);
-    } else if (command->session == NULL) {
-        look_at_command(concern, command, request_args(connection, request), request->args_count);
-    } else if (connection->transaction == NULL) {
-        concern->is_there = true;
-    } else {
-        for (uint32_t i = 0; i < connection->transaction->commands_count; i++) {
-            const struct queued_command *queued = &connection->transaction->commands[i];
-            if ((queued->command->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0) {
-                look_at_command(concern, queued->command->command, queued->args,
-                                queued->args_count);
-            }
+    } else if ((command->rules & RULE_RUNS_QUEUE) != 0 && transaction != NULL) {
+        for (uint32_t i = 0; i < transaction->commands_count; i++) {
+            look_at_command(concern, &transaction->commands[i]);
         }
+    } else {
+        const struct queued_command call = request_command(connection, request);
+        look_at_command(concern, &call);
     }
 }
 
@@ -241,26 +273,43 @@ static bool has_no_room(const struct cutting *cutting, size_t bytes) {
     return taken >= CUTTING_HOLD_BYTES || (bytes != 0 && taken + bytes > CUTTING_HOLD_BYTES);
 }
 
-/* Whether the request must wait for room in the worker's cut. The waker's flag is set before room
- * is looked for again. */
+/* Whether the cut has reached its limit for such a write. Dropped data took its memory before the
+ * cut, so it does not stop scripts that name no key of the slot. */
+static bool is_at_limit(const struct concern *concern) {
+    const struct store_state *state = worker_store_state(concern->worker);
+    if (concern->is_there) {
+        return has_no_room(state->cutting, concern->bytes);
+    }
+    return atomic_load(&state->cutting->queued) + state->cut_kept >=
+           CUTTING_SCRIPT_HOLD_BYTES + cut_dropped_bytes(state->cut);
+}
+
+/* Whether the worker's request must wait for room in the owner's cut. The worker asks to be woken
+ * before it checks for room again. */
 static bool must_wait(struct worker *worker, const struct connection *connection,
-                      const struct request *request, atomic_bool *waker) {
-    struct store_state *state = worker_store_state(worker);
-    struct concern concern = {.worker = worker};
+                      const struct request *request, struct worker *owner) {
+    struct store_state *state = worker_store_state(owner);
+    struct concern concern = {.worker = owner};
     if (state->cut == NULL || !cut_is_inside(state->cut, &concern.slot)) {
         return false;
     }
     look_at_request(&concern, connection, request);
-    if (!concern.is_there) {
+    if (!concern.is_there && !concern.has_script) {
         return false;
     }
-    say_kept(worker, cut_held_bytes(state->cut));
-    if (!has_no_room(state->cutting, concern.bytes)) {
+    say_kept(owner, cut_held_bytes(state->cut));
+    if (!is_at_limit(&concern)) {
         return false;
+    }
+    if (concern.has_script) {
+        const struct script_needs needs = script_needs_of(worker, connection, request);
+        if (needs.only_reads || !(concern.is_there || needs.any_slot)) {
+            return false;
+        }
     }
     state->cut_holds_writes = true;
-    atomic_store(waker, true);
-    return has_no_room(state->cutting, concern.bytes);
+    atomic_store(&worker->awaits_chunk, true);
+    return is_at_limit(&concern);
 }
 
 bool cutting_holds_key(struct worker *worker, uint16_t slot, struct span key) {
@@ -274,10 +323,13 @@ bool cutting_holds_key(struct worker *worker, uint16_t slot, struct span key) {
                        cut_change_bytes(state->cut, slot, store_hash(worker_store(worker), key)));
 }
 
+/* Counts each held request once, and tells the taker about the first. */
 static void count_held(struct cutting *cutting, struct request *request) {
     if (!request->is_held) {
         request->is_held = true;
-        atomic_fetch_add_explicit(&cutting->writes_held, 1, memory_order_relaxed);
+        if (atomic_fetch_add(&cutting->writes_held, 1) == 0 && cutting->plan.ready != NULL) {
+            cutting->plan.ready(cutting->plan.context);
+        }
     }
 }
 
@@ -285,7 +337,7 @@ bool cutting_holds(struct worker *worker, const struct connection *connection,
                    struct request *request, uint64_t stores) {
     for (uint64_t left = stores; left != 0; left &= left - 1) {
         struct worker *owner = worker->node->workers[locks_first(left)];
-        if (must_wait(owner, connection, request, &worker->awaits_chunk)) {
+        if (must_wait(worker, connection, request, owner)) {
             count_held(worker_store_state(owner)->cutting, request);
             return true;
         }
@@ -326,6 +378,13 @@ bool cutting_turn_try(struct cutting_turn *turn) {
     turn->is_taken = turn->is_taken || is_free;
     mutex_unlock(&turn->mutex);
     return is_free;
+}
+
+bool cutting_turn_is_awaited(struct cutting_turn *turn) {
+    mutex_lock(&turn->mutex);
+    const bool is_awaited = turn->waiting > 0;
+    mutex_unlock(&turn->mutex);
+    return is_awaited;
 }
 
 void cutting_turn_give(struct cutting_turn *turn) {
@@ -437,6 +496,17 @@ struct image_chunk *cutting_try_take(struct cutting *cutting, bool *is_done) {
     *is_done = link == NULL && cutting->working == 0;
     mutex_unlock(&cutting->mutex);
     return link == NULL ? NULL : LIST_ENTRY(link, struct image_chunk, link);
+}
+
+bool cutting_is_finished(struct cutting *cutting) {
+    mutex_lock(&cutting->mutex);
+    const bool is_finished = cutting->working == 0;
+    mutex_unlock(&cutting->mutex);
+    return is_finished;
+}
+
+bool cutting_is_congested(const struct cutting *cutting) {
+    return atomic_load(&cutting->queued) >= CUTTING_QUEUE_BYTES_MAX / 2;
 }
 
 static void wake_workers(const struct node *node) {

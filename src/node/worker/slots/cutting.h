@@ -14,7 +14,8 @@
  * before they would make the cut keep a string beyond it; each that is held counts once. So a
  * taker that does not go on holds nobody up but who writes to a slot that is larger than the room
  * in between. Who drops a table is not held, since that adds no memory at that time; who then fills
- * the slot again is.
+ * the slot again is. A script with undeclared keys rarely touches that slot, so it waits only once
+ * writes have added memory up to CUTTING_SCRIPT_HOLD_BYTES.
  *
  * Time: a tick that served requests takes a step in proportion to them, so that a busy worker gives
  * an eighth of its time or so. Whole steps are for who is idle: from the second tick in a row that
@@ -29,6 +30,7 @@
 
 #define CUTTING_QUEUE_BYTES_MAX ((size_t)8 * 1024 * 1024)
 #define CUTTING_HOLD_BYTES (CUTTING_QUEUE_BYTES_MAX + CUTTING_QUEUE_BYTES_MAX / 2)
+#define CUTTING_SCRIPT_HOLD_BYTES (2 * CUTTING_QUEUE_BYTES_MAX)
 
 /* Bytes of a step beside requests: so many for each, and never fewer in all. */
 #define CUTTING_BYTES_PER_REQUEST ((size_t)96)
@@ -50,8 +52,8 @@ struct cutting_plan {
      * CUTTING_HOLD_BYTES is left for the slot's writers, even if the taker is the slower side. */
     bool spares_writers;
     const struct slot_set *batch; /* as in struct cut_plan, but copied */
-    /* A chunk came, or a worker is done: tells who does not wait in cutting_take(). By any worker,
-     * must not wait; or NULL. */
+    /* Called when a chunk is queued, a worker is done, or the first write is held. Any worker calls
+     * it, so it must not wait. May be NULL. */
     void (*ready)(void *context);
     void *context;
 };
@@ -82,6 +84,8 @@ void cutting_turn_destroy(struct cutting_turn *turn);
 void cutting_turn_take(struct cutting_turn *turn); /* waits */
 /* False: somebody has it, or waits for it. */
 bool cutting_turn_try(struct cutting_turn *turn);
+/* Whether a thread waits in cutting_turn_take(). */
+bool cutting_turn_is_awaited(struct cutting_turn *turn);
 void cutting_turn_give(struct cutting_turn *turn);
 
 /* Begins an image of the whole node: under a stop of all workers, with node_state.log on. */
@@ -95,6 +99,10 @@ struct image_chunk *cutting_take(struct cutting *cutting);
 /* The same without waiting; NULL: none is there. *is_done: and none will come, each worker is
  * done; of cutting_start(): then cutting_free(). */
 struct image_chunk *cutting_try_take(struct cutting *cutting, bool *is_done);
+/* Whether all workers are done. Chunks may still be queued. */
+bool cutting_is_finished(struct cutting *cutting);
+/* Whether workers may be waiting for chunks to be taken. */
+bool cutting_is_congested(const struct cutting *cutting);
 /* A chunk of so many bytes has been stored. */
 void cutting_stored(struct cutting *cutting, size_t bytes);
 /* Until then its memory counts as the server's own. */
