@@ -67,6 +67,7 @@ struct simulation {
     uint64_t appends_meanwhile; /* that this life may still have */
     uint64_t written;           /* promises of this life */
     uint64_t synced;
+    bool is_in_writer;
     bool was_power_lost;
     bool was_bit_flipped;
 
@@ -333,6 +334,17 @@ static struct oplog *open_log(struct simulation *simulation, const struct histor
 
 /* ---- a life ---- */
 
+/* Runs a step of the writer thread, unless the caller has interrupted that same thread. */
+static bool step_writer(struct simulation *simulation) {
+    if (simulation->is_in_writer) {
+        return false;
+    }
+    simulation->is_in_writer = true;
+    const bool has_worked = oplog_step_write(simulation->oplog);
+    simulation->is_in_writer = false;
+    return has_worked;
+}
+
 /* Another thread's work during a sync. */
 static void append_meanwhile(void *context) {
     struct simulation *simulation = context;
@@ -340,7 +352,8 @@ static void append_meanwhile(void *context) {
         below(simulation, 3) == 0) {
         simulation->appends_meanwhile--;
         append(simulation);
-        oplog_step_write(simulation->oplog);
+        step_writer(simulation);
+        step_writer(simulation); /* This step can offer the next file to the syncer. */
     }
 }
 
@@ -365,7 +378,7 @@ static void overtake(void *context) {
     for (uint64_t i = below(simulation, 24); i > 0 && simulation->appends_meanwhile > 0; i--) {
         simulation->appends_meanwhile--;
         append(simulation);
-        oplog_step_write(simulation->oplog);
+        step_writer(simulation);
         if (below(simulation, 3) == 0) {
             oplog_step_sync(simulation->oplog);
         }
@@ -480,7 +493,7 @@ static void check_zeros(struct simulation *simulation) {
 static void settle(struct simulation *simulation) {
     simulated_disk_heal(simulation->simulated);
     size_t steps = 0;
-    while (oplog_step_write(simulation->oplog) || oplog_step_sync(simulation->oplog)) {
+    while (step_writer(simulation) || oplog_step_sync(simulation->oplog)) {
         if (!check(simulation, ++steps < 10 * STEPS_MAX, "a log on a working disk comes to rest")) {
             return;
         }
@@ -581,7 +594,7 @@ static void step(struct simulation *simulation) {
     case 13:
     case 14:
     case 15:
-        oplog_step_write(oplog);
+        step_writer(simulation);
         break;
     default:
         append(simulation);

@@ -73,6 +73,16 @@ struct pending_turn {
  */
 enum tail_state { TAIL_NONE, TAIL_FILLING, TAIL_READY, TAIL_RETIRED };
 
+/* The thread that creates the next segment's file. Reserving disk space can wait for a sync that is
+ * in progress, and would stall all writes. So a busy WAL's syncer does it between two syncs.
+ *
+ *   WRITER -> OFFERED    the file is wanted while a sync is running or due [prepare_next()]
+ *   OFFERED -> WRITER    the writer needs the file first [take_next()]
+ *   OFFERED -> SYNCER    the sync has ended [writer_make_offered_next()]
+ *   SYNCER -> WRITER     the file exists, or could not be created [the same]
+ */
+enum next_owner { NEXT_OF_WRITER, NEXT_OFFERED, NEXT_OF_SYNCER };
+
 struct direct {
     enum oplog_direct mode;
     enum tail_state state;
@@ -122,7 +132,8 @@ struct oplog {
     uint64_t file_room;          /* bytes set aside for it, with its header; 0: none */
     struct tail_place file_tail; /* nowhere while there is no file */
     struct direct direct;
-    struct disk_file *next_file; /* the writer's alone: made ahead */
+    enum next_owner next_owner;
+    struct disk_file *next_file; /* next_owner's alone: made ahead */
     struct tail_place next_tail; /* likewise: what its header says */
     atomic_uint_least64_t next_room;
     bool next_was_tried;
@@ -194,6 +205,9 @@ int writer_begin(struct oplog *oplog);
 /* With the mutex, which is let go meanwhile. False: nothing to do. */
 bool writer_step(struct oplog *oplog);
 void writer_main(void *oplog);
+/* Creates the next segment's file if the writer has offered that job. The syncer calls this with
+ * the mutex, which is released meanwhile. */
+void writer_make_offered_next(struct oplog *oplog);
 
 /* direct.c: with the mutex. */
 

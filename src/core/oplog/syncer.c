@@ -163,7 +163,8 @@ bool syncer_step(struct oplog *oplog) {
     };
     bool has_work = work.target != atomic_load(&oplog->synced) || !list_is_empty(&oplog->full) ||
                     work.has_names || oplog->sync_error != 0;
-    if (oplog->must_rebuild || oplog->is_syncing || !has_work) {
+    if (oplog->must_rebuild || oplog->is_syncing || oplog->next_owner == NEXT_OF_SYNCER ||
+        !has_work) {
         return false;
     }
     list_init(&work.full);
@@ -190,6 +191,7 @@ bool syncer_step(struct oplog *oplog) {
         pthread_cond_signal(&oplog->writer_wake);
     }
     oplog_tell_progress(oplog);
+    writer_make_offered_next(oplog);
     return true;
 }
 

@@ -187,6 +187,16 @@ static int next_make(const struct oplog *oplog, struct disk_file **made, uint64_
     return 0;
 }
 
+/* Withdraws an offer to the syncer, so that the writer may use next_file without the mutex. */
+static void take_next(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
+    ASSERT(oplog->next_owner != NEXT_OF_SYNCER);
+    if (oplog->next_owner == NEXT_OFFERED) {
+        oplog->next_owner = NEXT_OF_WRITER;
+        oplog->next_was_tried = false;
+    }
+}
+
 static void next_drop(struct oplog *oplog) {
     oplog->plan.disk->close(oplog->next_file);
     oplog->next_file = NULL;
@@ -316,6 +326,7 @@ static int next_name(struct oplog *oplog, const struct beginning *beginning) {
  * is_writing. With the mutex, which is let go meanwhile. */
 static int next_begin(struct oplog *oplog, struct beginning beginning) {
     ASSERT_HELD(&oplog->mutex);
+    take_next(oplog);
     beginning.tail = direct_choose(oplog, beginning.frame_bytes);
     mutex_unlock(&oplog->mutex);
     int status = next_name(oplog, &beginning);
@@ -429,6 +440,7 @@ static void files_drop(struct oplog *oplog) {
 static void rebuild(struct oplog *oplog) {
     ASSERT_HELD(&oplog->mutex);
     oplog->is_writing = true;
+    take_next(oplog);
     files_drop(oplog);
     direct_retire(oplog);
     uint64_t first = atomic_load(&oplog->synced);
@@ -498,11 +510,19 @@ static void turn_enter(struct oplog *oplog) {
 
 /* ---- the thread ---- */
 
-/* Whether a frame is pending that waits for neither a turn nor a sync. */
+/* Whether the frame has to begin a new segment. */
+static bool needs_segment(const struct oplog *oplog, const struct held_frame *frame) {
+    return segment_is_full(oplog, frame->position) || !direct_takes(oplog, frame);
+}
+
+/* Whether a frame is pending that waits for neither a turn nor the syncer. */
 static bool may_write(const struct oplog *oplog) {
-    return !list_is_empty(&oplog->pending) && !turn_is_next(oplog) &&
-           oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX &&
-           !direct_must_wait(oplog, LIST_ENTRY(oplog->pending.next, struct held_frame, link));
+    if (list_is_empty(&oplog->pending) || turn_is_next(oplog)) {
+        return false;
+    }
+    const struct held_frame *frame = LIST_ENTRY(oplog->pending.next, struct held_frame, link);
+    return oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX && !direct_must_wait(oplog, frame) &&
+           !(oplog->next_owner == NEXT_OF_SYNCER && needs_segment(oplog, frame));
 }
 
 /* Where the segment that is written to ends at the latest. */
@@ -519,7 +539,7 @@ static void write_pending(struct oplog *oplog) {
     oplog->is_writing = true;
     const struct held_frame *frame = LIST_ENTRY(oplog->pending.next, struct held_frame, link);
     uint64_t first = frame->position;
-    if (oplog->file != NULL && (segment_is_full(oplog, first) || !direct_takes(oplog, frame))) {
+    if (oplog->file != NULL && needs_segment(oplog, frame)) {
         segment_leave(oplog);
     }
     int status = 0;
@@ -546,8 +566,8 @@ static void write_pending(struct oplog *oplog) {
     writer_written(oplog, count, status);
 }
 
+/* Creates the next segment's file in advance. With the mutex, which is released meanwhile. */
 static void make_next_ahead(struct oplog *oplog) {
-    oplog->next_was_tried = true;
     mutex_unlock(&oplog->mutex);
     struct disk_file *file = NULL;
     uint64_t room = 0;
@@ -557,6 +577,27 @@ static void make_next_ahead(struct oplog *oplog) {
     atomic_store(&oplog->next_room, room);
     if (status != 0) {
         log_verbose("Cannot create the next WAL segment, will retry: %s", strerror(-status));
+    }
+}
+
+/* Creates the next segment's file, or offers that job to a busy syncer. */
+static void prepare_next(struct oplog *oplog) {
+    oplog->next_was_tried = true;
+    if (oplog->is_syncing || oplog->unsynced_bytes >= OPLOG_SYNC_BYTES) {
+        oplog->next_owner = NEXT_OFFERED;
+    } else {
+        make_next_ahead(oplog);
+    }
+}
+
+void writer_make_offered_next(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
+    if (oplog->next_owner == NEXT_OFFERED && !oplog->must_rebuild) {
+        ASSERT(oplog->next_file == NULL);
+        oplog->next_owner = NEXT_OF_SYNCER;
+        make_next_ahead(oplog);
+        oplog->next_owner = NEXT_OF_WRITER;
+        pthread_cond_signal(&oplog->writer_wake);
     }
 }
 
@@ -585,6 +626,7 @@ static void room_fit(struct oplog *oplog) {
     }
     uint64_t file_room = oplog->file_room;
     uint64_t next_room = atomic_load(&oplog->next_room);
+    take_next(oplog);
     oplog->must_fit = false;
     oplog->is_writing = true;
     mutex_unlock(&oplog->mutex);
@@ -621,7 +663,7 @@ static void renew(struct oplog *oplog) {
 
 bool writer_step(struct oplog *oplog) {
     ASSERT_HELD(&oplog->mutex);
-    if (oplog->is_writing) {
+    if (oplog->is_writing || (oplog->next_owner == NEXT_OF_SYNCER && !may_write(oplog))) {
         return false;
     }
     if (oplog->must_rebuild) {
@@ -640,7 +682,7 @@ bool writer_step(struct oplog *oplog) {
         renew(oplog);
         return true;
     } else if (wants_next(oplog)) {
-        make_next_ahead(oplog);
+        prepare_next(oplog);
         return true;
     } else if (direct_has_work(oplog)) {
         direct_step(oplog);

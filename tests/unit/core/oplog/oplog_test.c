@@ -475,6 +475,43 @@ START_TEST(no_more_is_written_than_may_be_unsynced) {
 }
 END_TEST
 
+/* Appends so many bytes, and runs the writer. Returns whether they have been written. */
+static bool write_zeros(struct oplog *oplog, size_t size_bytes) {
+    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
+    memset(buffer_reserve(&batch.bytes, size_bytes), 0, size_bytes);
+    buffer_commit(&batch.bytes, size_bytes);
+    const uint64_t end = oplog_append(oplog, &batch, 1);
+    oplog_batch_free(&batch);
+    while (oplog_step_write(oplog)) {
+    }
+    return oplog_written_position(oplog) == end;
+}
+
+static struct oplog *allocating_log;
+
+/* Replaces disk.allocate. Meanwhile, writes must continue up to the end of the segment. */
+static int allocate_slowly(struct disk_file *file, uint64_t size) {
+    (void)file;
+    ck_assert(write_zeros(allocating_log, size / 2));
+    ck_assert(!write_zeros(allocating_log, 1));
+    return 0;
+}
+
+START_TEST(a_busy_log_keeps_writing_while_its_next_segment_is_allocated) {
+    struct failing failing;
+    struct oplog *oplog = failing_open(&failing, OPLOG_SYNC_NO);
+    oplog_set_segment_bytes(oplog, 2 * OPLOG_SYNC_BYTES);
+    allocating_log = oplog;
+    failing.disk.allocate = allocate_slowly;
+    ck_assert(write_zeros(oplog, OPLOG_SYNC_BYTES));
+    ck_assert(oplog_step_sync(oplog));
+    ck_assert_uint_gt(oplog_written_position(oplog), 2 * OPLOG_SYNC_BYTES);
+    ck_assert(write_zeros(oplog, 1));
+    ck_assert_int_eq(oplog_close(oplog), 0);
+    failing_close(&failing);
+}
+END_TEST
+
 struct sizes {
     const struct disk *disk;
     uint64_t bytes;
@@ -712,6 +749,7 @@ int main(void) {
         close_of_a_log_that_cannot_be_written_tells_what_is_lost,
         log_is_full_from_its_maximum_of_pending_bytes_on,
         no_more_is_written_than_may_be_unsynced,
+        a_busy_log_keeps_writing_while_its_next_segment_is_allocated,
         bytes_on_disk_are_those_of_the_files_with_room_set_aside,
         pending_frames_take_room_set_aside_before_they_add_to_the_space,
         room_set_aside_goes_where_segments_become_smaller,
