@@ -48,6 +48,7 @@ static void record(void *context, const struct call *call, const struct place *p
     struct worker *worker = context;
     if (worker->running != NULL && gate_is_write(call)) {
         worker->running->flags |= CONNECTION_HAS_WRITTEN | CONNECTION_WROTE;
+        worker->running->pacing.recent_bytes += effect->field.length + effect->value.length;
     }
     struct effect_record entry = {
         .effect = *effect, .slot = EFFECT_NODE_SLOT, .is_joined = worker->group_is_open};
@@ -63,9 +64,14 @@ static void record(void *context, const struct call *call, const struct place *p
     } else {
         worker->has_changed_all = true;
     }
-    if (UNLIKELY(effect->value.length >= PAGING_BUFFER_BYTES_MIN) && effect->block == NULL) {
-        write_paged(&worker->batch, entry);
-    } else if (effect_write(&worker->batch.bytes, &entry)) {
+    if (UNLIKELY(effect->value.length >= PACING_HEAVY_BYTES)) {
+        worker->may_hold = true; /* The rest of this tick could fill the WAL. */
+        if (effect->value.length >= PAGING_BUFFER_BYTES_MIN && effect->block == NULL) {
+            write_paged(&worker->batch, entry);
+            return;
+        }
+    }
+    if (effect_write(&worker->batch.bytes, &entry)) {
         oplog_batch_add_block(&worker->batch, effect->block);
     }
 }
@@ -142,6 +148,7 @@ void gate_configure(struct worker *worker) {
     const struct node_state *state = node_state(node);
     const struct store *store = worker_store(worker);
     worker->locks.changed = 0;
+    worker->pacing.check_position = 0;
     for (uint32_t i = 0; i < store->slot_count; i++) {
         node_slot_writable(node, (uint16_t)(store->slot_first + i))->changed = 0;
     }
@@ -392,6 +399,9 @@ static void let_go(struct connection *connection) {
 
 void gate_open_step(struct worker *worker) {
     worker->gated_may_go = false;
+    if (UNLIKELY(worker->appended >= worker->pacing.check_position)) {
+        worker->may_hold |= write_pacing_begin_tick(worker);
+    }
     if (LIKELY(list_is_empty(&worker->gated))) {
         return;
     }

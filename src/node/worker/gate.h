@@ -132,7 +132,7 @@ void gate_tell_reader(struct node *node);
 
 /* True: the connection's output must wait; it has been put among those that do. */
 bool gate_holds(struct worker *worker, struct connection *connection);
-/* Lets go of what is safe now: it is written. */
+/* Writes the replies that have become safe, and decides whether this tick paces its writes. */
 void gate_open_step(struct worker *worker);
 
 /* Returns where the output begins that has not passed the gate. Earlier bytes wait only for the

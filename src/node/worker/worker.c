@@ -218,8 +218,8 @@ static bool may_write(const struct worker *worker, const struct connection *conn
 /* Whether the request, which uses these stores, has to wait. Clients that wait for a ready key come
  * first, and may need a stop. A write waits for room in the log or in an image. If the answer is
  * true, worker.hold_cause says why. */
-static bool must_hold(struct worker *worker, const struct connection *connection,
-                      struct request *request, uint64_t stores) {
+static bool must_hold(struct worker *worker, struct connection *connection, struct request *request,
+                      uint64_t stores) {
     if (!serving_step(worker)) {
         worker->hold_cause = WAIT_FOR_STORE;
         return true;
@@ -233,6 +233,9 @@ static bool must_hold(struct worker *worker, const struct connection *connection
         request->is_late = true;
         worker->hold_cause = WAIT_FOR_LOG;
         return log_is_full(worker->node);
+    }
+    if (write_pacing_holds(worker, connection, request)) {
+        return true;
     }
     worker->hold_cause = WAIT_FOR_SNAPSHOT;
     return cutting_holds_back(worker, request) ||

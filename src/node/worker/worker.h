@@ -196,6 +196,8 @@ struct worker {
     struct cold_reads *cold_reads; /* NULL until the first read: cold/cold_reads.h */
     bool is_alone;                 /* all others stand still for it: worker_is_alone() */
 
+    struct worker_pacing pacing;
+
     /* The changes of the running script, EXEC or large command, for its note: notes.h. */
     struct key_tally group_keys;
     enum databases_change databases_change;

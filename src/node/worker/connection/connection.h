@@ -33,6 +33,7 @@
 #include "node/worker/remote.h"
 #include "node/worker/schedule.h"
 #include "node/worker/worker_options.h"
+#include "node/worker/write_pacing.h"
 
 #define REQUESTS_MAX 32 /* that are parsed, prefetched and run at a time */
 
@@ -93,6 +94,7 @@ struct request {
     bool is_delayed : 1;  /* the request has had to wait, and connection.delay is valid for it */
     bool is_counted : 1;  /* PUBLISH: remote_receivers is set, and the request may run here */
     bool is_withheld : 1; /* admission has kept at least one retry from being forwarded */
+    bool is_heavy : 1;    /* connection.pacing is valid for the request: write_pacing.h */
     uint8_t tries;        /* how often it has failed to get all its stores: route.h */
     uint32_t remote_receivers; /* subscribers on other nodes */
     uint64_t first_hash;
@@ -235,6 +237,7 @@ struct connection {
     struct outlet *outlet;   /* with FACE_TUNNEL, else NULL */
     struct tracker *tracker; /* NULL until it takes part in tracking; see trackers.h */
     uint64_t standby_change; /* last_change when WAITSTANDBY last reported on it */
+    struct client_pacing pacing;
 
     /* What stays at home. */
     _Alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */

@@ -1,0 +1,61 @@
+/* Write pacing: heavy writers wait before they change data, so that the WAL's backlog stays short.
+ * A reply waits for all records before its own, so a small write can overtake a large one only at
+ * this point. The gates alone decide when a reply may leave.
+ *
+ *  1. A write is heavy if the request, its transaction, or the connection's recent log records
+ *     reach PACING_HEAVY_BYTES. The last condition covers scripts, COPY and pipelines.
+ *  2. A heavy write waits while the WAL, or the quorum of its connection, has a long backlog. A
+ *     worker admits such writes in the order in which it retries them.
+ *  3. No write starves. It runs regardless once the WAL has grown by PACING_OVERTAKE_BYTES more
+ *     than the earlier waiting writes explain.
+ *  4. A write does not wait on a node that refuses writes, or for a quorum that is unreachable. If
+ *     replicas delay a write for PACING_QUORUM_MS or its quorum timeout, the worker ignores their
+ *     backlog until they have caught up. The quorum gate then reports the failure as usual.
+ *  5. A request that has begun, or that takes part in slot locking, never waits here.
+ *
+ * Thread: the worker that has the connection.
+ */
+#ifndef TARN_WORKER_WRITE_PACING_H
+#define TARN_WORKER_WRITE_PACING_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define PACING_HEAVY_BYTES ((uint64_t)64 * 1024)
+#define PACING_OVERTAKE_BYTES ((uint64_t)64 * 1024 * 1024)
+#define PACING_QUORUM_MS 1000
+
+struct connection;
+struct request;
+struct worker;
+
+struct client_pacing {
+    uint64_t recent_bytes; /* logged since the last heavy write was admitted; decays over time */
+    int64_t decayed_ms;    /* worker.now_ms of the last decay */
+
+    /* Valid if the next request has `is_heavy`. */
+    uint64_t size_bytes;   /* the estimated size of its log records */
+    uint64_t due_position; /* the WAL offset of rule 3 */
+    int64_t quorum_due_us; /* the deadline of rule 4; 0: replicas have not delayed the request */
+};
+
+struct worker_pacing {
+    uint64_t check_position;  /* ticks check the backlog once worker.appended reaches this offset */
+    uint64_t held_bytes;      /* the size of the writes that were held in this tick */
+    uint64_t last_held_bytes; /* the same for the previous tick */
+    bool log_is_behind;       /* a write was held for the WAL in this tick */
+    bool awaits_sync;         /* only a sync can admit that write */
+    uint32_t lagging_members; /* the quorum for which a write was held in this tick, or 0 */
+    uint32_t ignored_members; /* the quorum that rule 4 ignores, or 0 */
+};
+
+/* Starts a tick in which check_position has been reached. Returns whether the tick must pass its
+ * writes to write_pacing_holds(). */
+bool write_pacing_begin_tick(struct worker *worker);
+
+/* Returns true if the connection's next request must wait. In that case, sets worker.hold_cause
+ * and arranges a wake-up. Otherwise admits the request. */
+bool write_pacing_holds(struct worker *worker, struct connection *connection,
+                        struct request *request);
+
+#endif
