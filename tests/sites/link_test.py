@@ -97,6 +97,23 @@ class LinkTest(unittest.TestCase):
             self.assertNotRegex(primary.log()[start:], "now receives the WAL|no longer complete")
             self.assertLess(number(primary, "tarn_site_link_sent_bytes") - sent, 5 * MIB)
 
+    def test_a_slow_full_sync_delays_no_write_at_home(self) -> None:
+        with TwoSites(config="appendonly no\nrepl-backlog-size 16kb") as cluster:
+            cluster.form()
+            primary, head = cluster.east.primary(), cluster.west.head()
+            head.kill()
+            for _ in range(40):
+                primary.ask("APPEND", "large", os.urandom(MIB))
+            cluster.link.limit(MIB // 2)
+            start, sent = len(primary.log()), cluster.link.bytes_from(cluster.east)
+            head.start()
+            wait_until("the key is in transit", lambda: cluster.link.bytes_from(cluster.east) > sent + MIB)
+            primary.ask("SETBIT", "large", 0, 1)
+            self.assertLess(cluster.link.bytes_from(cluster.east) - sent, 12 * MIB)
+            cluster.link.limit(0)
+            converge(primary, [head])
+            self.assertEqual(primary.log()[start:].count("is starting a full sync"), 1, primary.log()[start:])
+
     def test_a_high_node_timeout_allows_slow_handshakes(self) -> None:
         with TwoSites(config="cluster-node-timeout 8000", round_trip_ms=10) as cluster:
             cluster.form()
