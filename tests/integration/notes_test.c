@@ -30,6 +30,9 @@ struct seen {
 static void see(struct seen *seen, const struct effect_record *record) {
     struct buffer text = BUFFER_EMPTY;
     struct note note;
+    if (note_read(&record->effect, &note) && note.kind == NOTE_TRANSFER) {
+        return;
+    }
     if (note_read(&record->effect, &note)) {
         seen->count++;
         log_export_line(record, &text);

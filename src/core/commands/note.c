@@ -5,6 +5,8 @@
 #include "base/varint.h"
 #include "core/store/slot_text.h"
 
+#include <inttypes.h>
+
 #define SHARDED 1
 #define SET_AS_BITS 0
 #define THRESHOLDS_MARK 1
@@ -76,6 +78,25 @@ static bool take_change(struct span *rest, struct note_change *change) {
            varint_read_span(rest, &change->name) && varint_read_span(rest, &change->user);
 }
 
+/* Reads the fields of a transfer note, except for its slots. */
+static bool take_transfer(struct span *rest, struct note_transfer *transfer) {
+    uint64_t step = 0;
+    if (!varint_read(rest, &step) || step >= TRANSFER_STEPS) {
+        return false;
+    }
+    transfer->step = (enum transfer_step)step;
+    return varint_read(rest, &transfer->route) && varint_read(rest, &transfer->index_before) &&
+           varint_read(rest, &transfer->index_after);
+}
+
+/* Reads a time of a clock note. */
+static bool take_time(struct span *rest, int64_t *time_ms) {
+    uint64_t number = 0;
+    const bool is_valid = varint_read(rest, &number) && number <= NOTE_CLOCK_MS_MAX;
+    *time_ms = (int64_t)number;
+    return is_valid;
+}
+
 /* Consumes the next byte if it is this mark. */
 static bool take_mark(struct span *rest, char mark) {
     if (rest->length == 0 || rest->bytes[0] != mark) {
@@ -117,15 +138,20 @@ bool note_read(const struct effect *effect, struct note *note) {
     }
     struct span rest = span_of(effect->value.bytes + 1, effect->value.length - 1);
     const enum note_kind kind = (enum note_kind)(unsigned char)effect->value.bytes[0];
+    *note = (struct note){.kind = kind};
     if (kind == NOTE_CHANGE || kind == NOTE_PART) {
-        *note = (struct note){.kind = kind};
         return take_change(&rest, &note->change);
     }
+    if (kind == NOTE_TRANSFER) {
+        return take_transfer(&rest, &note->transfer) && take_set(&rest, &note->slots);
+    }
+    if (kind == NOTE_CLOCK) {
+        return varint_read(&rest, &note->clock.position) &&
+               take_time(&rest, &note->clock.from_ms) && take_time(&rest, &note->clock.to_ms);
+    }
     if (bare_name(kind) != NULL) {
-        *note = (struct note){.kind = kind};
         return true;
     }
-    *note = (struct note){.kind = NOTE_SLOTS};
     if (effect->value.bytes[0] != NOTE_SLOTS || !take_set(&rest, &note->slots) ||
         !take_set(&rest, &note->slots_after) || !take_sharded(&rest, note)) {
         return false;
@@ -202,6 +228,16 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
         put_set(room, &note->slots);
         put_set(room, &difference);
         put_sharded(room, note);
+    } else if (note->kind == NOTE_TRANSFER) {
+        varint_append(room, note->transfer.step);
+        varint_append(room, note->transfer.route);
+        varint_append(room, note->transfer.index_before);
+        varint_append(room, note->transfer.index_after);
+        put_set(room, &note->slots);
+    } else if (note->kind == NOTE_CLOCK) {
+        varint_append(room, note->clock.position);
+        varint_append(room, (uint64_t)note->clock.from_ms);
+        varint_append(room, (uint64_t)note->clock.to_ms);
     }
     return effect_of(buffer_span(room));
 }
@@ -283,6 +319,19 @@ void note_append_fields(struct buffer *text, const struct note *note) {
         append_set(text, "slots", &note->slots);
         append_set(text, "slots_after", &note->slots_after);
         append_sharded(text, note);
+        return;
+    }
+    if (note->kind == NOTE_TRANSFER) {
+        static const char *const names[TRANSFER_STEPS] = {"departed", "arrived", "importing",
+                                                          "imported", "kept"};
+        append_set(text, names[note->transfer.step], &note->slots);
+        buffer_format(text, " route=%016" PRIx64 " topology=%" PRIu64 "-%" PRIu64,
+                      note->transfer.route, note->transfer.index_before,
+                      note->transfer.index_after);
+        return;
+    }
+    if (note->kind == NOTE_CLOCK) {
+        buffer_format(text, " clock_step_ms=%" PRId64, note->clock.to_ms - note->clock.from_ms);
         return;
     }
     append_text(text, "command", note->change.command);

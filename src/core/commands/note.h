@@ -8,6 +8,8 @@
  *            the whole transaction may be
  *   slots    which slots the shard had whole, from the slots note before it up to this one
  *   undo     the effects from undo_begin to undo_end in one frame are an undo's, not a client's
+ *   transfer that slots came from or went to another shard (tools/diverged_owners.h)
+ *   clock    that the wall clock was stepped (core/undo/clock_steps.h). It has a frame of its own
  *   padding  nothing: it lengthens its frame (core/replication/redis_padding.h)
  *
  * A note is a sharded message (core/commands/effect.h) on NOTE_CHANNEL. Every version reads that
@@ -21,6 +23,8 @@
  *            then `sharded` and `sharded_after`, unless both are {0}: the byte 1 and their
  *            thresholds if both have one, or else the byte 2 and both sets (database_set.h)
  *   undo     nothing
+ *   transfer the fields of struct note_transfer, then the set `slots`
+ *   clock    the fields of struct note_clock
  *   padding  zeros
  *
  * A set is the number 0 and a struct slot_set, or else 1 + the number of its runs. A run is the
@@ -44,6 +48,10 @@
 /* A note shows so many arguments, and so many bytes of an argument or a name. */
 #define NOTE_ARGUMENTS_MAX 6
 #define NOTE_WORD_BYTES_MAX 80
+/* A larger step of the wall clock leaves a note. */
+#define NOTE_CLOCK_STEP_MS_MIN 1000
+/* A clock note with a later time is invalid. */
+#define NOTE_CLOCK_MS_MAX ((int64_t)1 << 50)
 
 /* Permanent. */
 enum note_kind {
@@ -53,6 +61,32 @@ enum note_kind {
     NOTE_UNDO_BEGIN = 4,
     NOTE_UNDO_END = 5,
     NOTE_PART = 6,
+    NOTE_TRANSFER = 7,
+    NOTE_CLOCK = 8,
+};
+
+/* What a new topology means for some slots of the writer's shard. Permanent. */
+enum transfer_step {
+    TRANSFER_DEPARTED = 0,
+    TRANSFER_ARRIVED = 1,
+    TRANSFER_IMPORTING = 2, /* an import with CLUSTER SETSLOT has begun */
+    TRANSFER_IMPORTED = 3,  /* the slots have arrived by such an import */
+    TRANSFER_KEPT = 4,      /* an export with CLUSTER SETSLOT was canceled */
+    TRANSFER_STEPS,
+};
+
+struct note_transfer {
+    enum transfer_step step;
+    uint64_t route;        /* a hash of the Raft group, the former owner and the new owner */
+    uint64_t index_before; /* of the writer's previous topology; a node can skip versions */
+    uint64_t index_after;
+};
+
+/* The writer's last check of the clock before the step. */
+struct note_clock {
+    uint64_t position; /* the end of the WAL then */
+    int64_t from_ms;   /* what the clock showed */
+    int64_t to_ms;     /* the same instant by the clock after the step */
 };
 
 struct note_change {
@@ -67,6 +101,8 @@ struct note_change {
 struct note {
     enum note_kind kind;
     struct note_change change;
+    struct note_transfer transfer;
+    struct note_clock clock;
     struct slot_set slots;
     struct slot_set slots_after; /* that the writer had from this note on: for its successor */
     struct database_set sharded; /* the sharded databases, for the same period as `slots` */

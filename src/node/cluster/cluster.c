@@ -25,6 +25,7 @@
 #include "node/cluster/cluster_scripts.h"
 #include "node/cluster/member_options.h"
 #include "node/cluster/sentinel.h"
+#include "node/cluster/transfer_notes.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
 #include "node/moves/migrate/migrate.h"
@@ -325,12 +326,15 @@ static bool leads_itself(const struct cluster_seat *seat) {
     return !node_is_led(&seat->server->node) && atomic_load(&seat->server->saving) != NULL;
 }
 
+/* Whether the node is a primary that may append to its log. */
+static bool is_writer(const struct cluster_seat *seat) {
+    return leads_itself(seat) && seat->face.is_primary &&
+           !node_has_flag(&seat->server->node, NODE_IS_LOADING);
+}
+
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before) {
     ASSERT(node_is_stopped(&seat->server->node));
-    struct node *node = &seat->server->node;
-    notes_follow_map(node, &seat->face, before,
-                     leads_itself(seat) && seat->face.is_primary &&
-                         !node_has_flag(node, NODE_IS_LOADING));
+    notes_follow_map(&seat->server->node, &seat->face, before, is_writer(seat));
 }
 
 /* Another shard has got the slot. Its keys go to a file, unless this node is its importer or may
@@ -501,6 +505,7 @@ static bool changes_shard(const struct cluster *face, const struct map *map, uin
                                        map->shards[map->nodes[myself].shard].id, MAP_ID_BYTES) != 0;
 }
 
+/* Makes a topology take effect on this node, whose ID is given. Under a stop. */
 static void show(struct cluster_seat *seat, struct map *map, const unsigned char *id) {
     uint16_t myself = map_find(map, id);
     ASSERT(myself != MAP_NOBODY);
@@ -516,6 +521,9 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     const bool has_left_place = seat->face.is_primary ? !map_is_primary(map, myself)
                                                       : changes_shard(&seat->face, map, myself);
     ASSERT(node_is_stopped(&seat->server->node));
+    if (!is_first && !has_left_place && is_writer(seat)) {
+        transfer_notes_write(&seat->server->node, map, myself);
+    }
     cluster_set_map(&seat->face, map, myself);
     cluster_databases_follow(seat, &whole);
     if (!is_first) {

@@ -208,6 +208,7 @@ void housekeeping_tick(struct worker *worker) {
         } else {
             notes_pay_padding(worker);
         }
+        notes_check_clock(worker);
         if (worker->node->cron != NULL) {
             worker->node->cron(worker->node);
         }

@@ -1,11 +1,16 @@
 #include "node/worker/notes.h"
 
+#include "base/io/clock.h"
 #include "core/execute/secrets.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/monitor.h"
 
 #include <ctype.h>
+#include <stdlib.h>
+
+/* A slower reading of both clocks was interrupted, and cannot be used to compare them. */
+#define CLOCK_READING_MS_MAX 2
 
 /* ---- change notes ---- */
 
@@ -265,26 +270,29 @@ void notes_flush_all(struct worker *worker, const struct note_change *origin) {
 
 /* ---- slots notes ---- */
 
-/* The note gets a frame of its own, outside of any worker's batch. */
+uint64_t notes_append(struct node *node, const struct note *note) {
+    struct buffer room = BUFFER_EMPTY;
+    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
+    effect_write(&batch.bytes, &(struct effect_record){.effect = note_effect(note, &room),
+                                                       .slot = EFFECT_NODE_SLOT});
+    const uint64_t end = oplog_append(node_state(node)->log, &batch, OPLOG_NOW);
+    oplog_batch_free(&batch);
+    buffer_free(&room);
+    gate_progress(node);
+    return end;
+}
+
 void notes_write_slots(struct node *node) {
     const struct cluster *cluster = node->cluster;
     if (node_state(node)->log == NULL || node_is_led(node) || !cluster->is_primary) {
         return;
     }
-    struct buffer room = BUFFER_EMPTY;
-    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
     const struct note note = {.kind = NOTE_SLOTS,
                               .slots = cluster->noted,
                               .slots_after = cluster->whole,
                               .sharded = cluster->noted_databases,
                               .sharded_after = cluster->sharded};
-    effect_write(&batch.bytes, &(struct effect_record){.effect = note_effect(&note, &room),
-                                                       .slot = EFFECT_NODE_SLOT});
-    atomic_store(&node->cluster->noted_position,
-                 oplog_append(node_state(node)->log, &batch, OPLOG_NOW));
-    oplog_batch_free(&batch);
-    buffer_free(&room);
-    gate_progress(node);
+    atomic_store(&node->cluster->noted_position, notes_append(node, &note));
 }
 
 /* Sets what the next slots note is to say. */
@@ -365,6 +373,31 @@ void notes_pay_padding(const struct worker *worker) {
     oplog_append(node_state(node)->log, &batch, OPLOG_NOW);
     oplog_batch_free(&batch);
     gate_progress(node);
+}
+
+void notes_check_clock(struct worker *worker) {
+    struct node *node = worker->node;
+    const bool is_writer = node_state(node)->log != NULL && !node_is_led(node) &&
+                           !node_has_flag(node, NODE_IS_LOADING) &&
+                           (node->cluster == NULL || node->cluster->is_primary);
+    const struct clock_check last = worker->clock_check;
+    struct clock_check now = {.position =
+                                  is_writer ? oplog_end_position(node_state(node)->log) : 0};
+    now.boot_ms = clock_boot_ms();
+    now.wall_ms = clock_wall_ms();
+    if (clock_boot_ms() - now.boot_ms > CLOCK_READING_MS_MAX) {
+        return;
+    }
+    const struct note_clock step = {.position = last.position,
+                                    .from_ms = last.wall_ms,
+                                    .to_ms = now.wall_ms - (now.boot_ms - last.boot_ms)};
+    if (now.position != 0 && llabs(step.to_ms - step.from_ms) > NOTE_CLOCK_STEP_MS_MIN) {
+        if (!may_write_unasked(worker)) {
+            return; /* The next check sees the same step. */
+        }
+        notes_append(node, &(struct note){.kind = NOTE_CLOCK, .clock = step});
+    }
+    worker->clock_check = now;
 }
 
 /* This note only saves a reader time. So it leaves the log alone while writes are paused or

@@ -113,8 +113,16 @@ void notes_write_undo(struct worker *worker, enum note_kind kind);
  * reaches the offset of its redis-server replicas. On worker 0, each period. */
 void notes_pay_padding(const struct worker *worker);
 
+/* ---- clock notes ---- */
+
+/* Appends a clock note if a primary's wall clock was stepped since the last call. On worker 0, each
+ * period. */
+void notes_check_clock(struct worker *worker);
+
 /* ---- slots notes ---- */
 
+/* Appends a note as a frame of its own, and returns its end. The node must be writing a log. */
+uint64_t notes_append(struct node *node, const struct note *note);
 /* A replica's log was cut, or begins anew with a copy: only the map tells which slots the shard
  * has. It says nothing of log that an earlier version wrote. Under a stop. */
 void notes_trust_map(const struct node *node, bool is_log_empty);

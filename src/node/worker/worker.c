@@ -1035,6 +1035,8 @@ int worker_start(struct worker *worker) {
     if (atomic_fetch_add(&node->stop.started_workers, 1) == 0) {
         node->constants_checksum = node_constants_checksum(node);
     }
+    worker->clock_check =
+        (struct clock_check){.wall_ms = clock_wall_ms(), .boot_ms = clock_boot_ms()};
     loop_timer_start(worker->loop, &worker->cron, HOUSEKEEPING_PERIOD_MS, housekeeping_period_ms(),
                      cron_is_due, worker);
     worker->thread.number = worker->index;

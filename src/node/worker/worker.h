@@ -228,6 +228,11 @@ struct worker {
     int64_t now_ms;    /* of the tick, or of its last command that took long */
     int64_t steady_ms; /* the monotonic clock at the last cron: for times without requests */
     int64_t time_us;   /* what TIME answered in the EXEC or script that runs; 0: it was not asked */
+    struct clock_check {
+        int64_t wall_ms;
+        int64_t boot_ms;
+        uint64_t position; /* the end of the WAL, or 0 if this node was not writing it */
+    } clock_check;         /* the last one: notes_check_clock() */
     struct loop_timer cron;
     struct loop_timer slow_timer; /* wakes it for writes that are slowed: slot_holds.h */
     uint64_t slow_window_ms;      /* boot_ms at which those last ran */
