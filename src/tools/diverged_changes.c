@@ -21,6 +21,7 @@ void diverged_changes_free(struct diverged_changes *changes) {
         memory_free(changes->steps);
         diverged_transactions_free(&changes->transactions);
         diverged_libraries_free(&changes->libraries);
+        diverged_owners_free(&changes->owners);
         memory_free(changes);
     }
 }
@@ -42,10 +43,15 @@ static void change_add(struct diverged_changes *changes, struct span bytes,
     buffer_append_span(&changes->bytes, bytes);
 }
 
-/* Follows a slots note of the files, and ignores other records. */
+/* Follows a slots note or transfer note of the files, and ignores other records. */
 static void follow_note(struct diverged_changes *changes, const struct effect *effect) {
     struct note note;
-    if (note_read(effect, &note) && note.kind == NOTE_SLOTS) {
+    if (!note_read(effect, &note)) {
+        return;
+    }
+    if (note.kind == NOTE_TRANSFER) {
+        diverged_owners_add(&changes->owners, NULL, &note.transfer, &note.slots);
+    } else if (note.kind == NOTE_SLOTS) {
         slot_set_add_all(&changes->departed, &note.slots);
         slot_set_remove_all(&changes->departed, &note.slots_after);
         changes->sharded = note.sharded_after;

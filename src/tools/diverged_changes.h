@@ -72,9 +72,10 @@ struct diverged_key {
 struct diverged_source {
     bool is_successor;
     bool has_note;
-    struct slot_set slots;  /* of the shard, by its last slots note */
-    struct slot_set owned;  /* by the topology */
-    struct slot_set gained; /* whose arrival the WAL shows */
+    struct slot_set slots;       /* of the shard, by its last slots note */
+    struct slot_set owned;       /* by the topology */
+    struct slot_set gained;      /* whose arrival the WAL shows */
+    struct slot_set transferred; /* by transfer notes since the last slots note */
     struct buffer pending;
 };
 

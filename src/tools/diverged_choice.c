@@ -2,9 +2,6 @@
 #include "base/memory.h"
 #include "tools/diverged_parts.h"
 
-/* A migration copies a key before its slot changes owner. This allows for clock skew. */
-#define COPY_SKEW_MS 2000
-
 /* ---- choosing ---- */
 
 static enum diverged_outcome outcome_of(const struct diverged_changes *changes, size_t step) {
@@ -120,13 +117,8 @@ static enum diverged_choice hold_of(const struct diverged_changes *changes,
     if (key->begins_like_copy && lacked_slot(changes, key)) {
         return key->is_from_client ? DIVERGED_FOREIGN : DIVERGED_COPIED;
     }
-    if (may_be_written(key)) {
-        return may_precede_fork(changes, key) ? DIVERGED_UNORDERED : key->seen.held;
-    }
-    /* An unexplained return or a late first copy came from a shard whose WAL is gone. */
-    const bool has_gap = (key->has_migrated && key->slot_returns > key->slot_entries) ||
-                         (key->left_ms != 0 && key->copied_ms > key->left_ms + COPY_SKEW_MS);
-    return has_gap ? DIVERGED_UNKNOWN : key->seen.held;
+    return may_be_written(key) && may_precede_fork(changes, key) ? DIVERGED_UNORDERED
+                                                                 : key->seen.held;
 }
 
 /* Adds what is known about a key to what is known about its group. */

@@ -6,6 +6,7 @@
 #include "core/commands/effect_codec.h"
 #include "tools/diverged_changes.h"
 #include "tools/diverged_libraries.h"
+#include "tools/diverged_owners.h"
 #include "tools/diverged_transactions.h"
 
 #define DIVERGED_NONE SIZE_MAX
@@ -60,14 +61,12 @@ struct diverged_entry {
     struct diverged_seen seen;
     struct diverged_seen elsewhere; /* on other shards, possibly before the fork */
     uint32_t slot_returns;          /* how often its slot came back to the new primary */
-    uint32_t slot_entries;          /* how often its slot came to another shard */
     uint32_t slot_exits;            /* how often its slot left another shard */
     uint32_t deletions;             /* seen at the primary that took over */
     uint32_t departures;            /* deletions, wherever they were seen */
     uint32_t arrivals;              /* by RESTORE, seen elsewhere */
     int64_t moved_ms;               /* when the last of these was seen */
-    int64_t left_ms;                /* when its slot first left the new primary, or 0 */
-    int64_t copied_ms;              /* when an atomic migration first copied it since, or 0 */
+    bool has_slot_left;             /* the new primary, at least once */
     bool has_migrated;              /* the new primary deleted or received such a copy */
     bool has_copy_elsewhere;        /* from an atomic migration at any time */
     bool may_have_left;             /* the new primary, so the other shards' records count */
@@ -96,6 +95,7 @@ struct diverged_changes {
     bool knows_fork_slots;
     struct diverged_transactions transactions;
     struct diverged_libraries libraries;
+    struct diverged_owners owners;
     struct diverged_entry *keys;
     size_t keys_count;
     size_t *places; /* the keys by slot */

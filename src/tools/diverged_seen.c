@@ -40,13 +40,6 @@ static void note_write(struct diverged_seen *seen, int64_t time_ms) {
     seen->written_ms = diverged_later(seen->written_ms, time_ms);
 }
 
-/* Notes that a migration copied the key. */
-static void note_copy(struct diverged_entry *key, int64_t time_ms) {
-    if (key->copied_ms == 0 || time_ms < key->copied_ms) {
-        key->copied_ms = time_ms;
-    }
-}
-
 /* Decides the pending records, which were written while the shard had these slots. */
 static void resolve(struct diverged_changes *changes, struct diverged_source *source,
                     const struct slot_set *owned) {
@@ -61,9 +54,6 @@ static void resolve(struct diverged_changes *changes, struct diverged_source *so
         }
         key->has_migrated |= source->is_successor;
         key->has_copy_elsewhere |= pending.may_copy && !source->is_successor;
-        if (pending.may_copy && pending.time_ms >= changes->begin_ms) {
-            note_copy(key, pending.time_ms);
-        }
     }
     buffer_clear(&source->pending);
     if (source->is_successor && !changes->knows_fork_slots) {
@@ -76,12 +66,31 @@ void diverged_changes_seen_all(struct diverged_changes *changes, struct diverged
     resolve(changes, source, diverged_source_slots(source));
 }
 
-/* Follows a slots note, and ignores other messages. */
+/* Records gained slots that no transfer note explains as arrivals from an unknown shard. A new
+ * primary's first note may only make up for a note that was lost in the failover. */
+static void add_unexplained(struct diverged_changes *changes, struct diverged_source *source,
+                            struct slot_set gained) {
+    slot_set_remove_all(&gained, &source->transferred);
+    slot_set_clear(&source->transferred);
+    if (source->has_note) {
+        diverged_owners_add(&changes->owners, source,
+                            &(struct note_transfer){.step = TRANSFER_ARRIVED}, &gained);
+    }
+}
+
+/* Follows a slots note or transfer note, and ignores other messages. */
 static void see_message(const struct sighting *sighting) {
     struct diverged_changes *changes = sighting->changes;
     struct diverged_source *source = sighting->frame->source;
     struct note note;
-    if (source == NULL || !note_read(&sighting->record.effect, &note) || note.kind != NOTE_SLOTS) {
+    if (source == NULL || !note_read(&sighting->record.effect, &note)) {
+        return;
+    }
+    if (note.kind == NOTE_TRANSFER) {
+        diverged_owners_add(&changes->owners, source, &note.transfer, &note.slots);
+        slot_set_add_all(&source->transferred, &note.slots);
+    }
+    if (note.kind != NOTE_SLOTS) {
         return;
     }
     resolve(changes, source, &note.slots);
@@ -92,6 +101,7 @@ static void see_message(const struct sighting *sighting) {
     slot_set_remove_all(&gained, &lost);
     slot_set_remove_all(&lost, &note.slots_after);
     slot_set_add_all(&source->gained, &gained);
+    add_unexplained(changes, source, gained);
     source->has_note = true;
     source->slots = note.slots_after;
     if (slot_set_is_empty(&lost) && slot_set_is_empty(&gained)) {
@@ -102,13 +112,14 @@ static void see_message(const struct sighting *sighting) {
         const bool is_lost = slot_set_has(&lost, key->slot);
         if (!source->is_successor) {
             key->slot_exits += is_lost;
-            key->slot_entries += slot_set_has(&gained, key->slot);
             key->is_written_by_owner &= !(is_lost && slot_set_has(&source->owned, key->slot));
-        } else if (key->left_ms != 0) {
+        } else if (key->has_slot_left) {
             key->slot_returns += slot_set_has(&gained, key->slot);
         } else if (is_lost) {
-            key->left_ms = sighting->frame->time_ms;
+            key->has_slot_left = true;
             key->may_have_left = true;
+        } else if (slot_set_has(&gained, key->slot)) {
+            key->may_have_left |= slot_set_has(&changes->departed, key->slot);
         }
     }
 }

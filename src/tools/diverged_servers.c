@@ -286,11 +286,15 @@ static bool has_moved(const struct diverged_entry *key, const struct diverged_se
     return server != NULL && (!server->is_successor || key->has_migrated);
 }
 
-/* Whether the server's WAL has every write to the slot since it migrated there. */
-static bool covers_slot(const struct diverged_server *server, uint16_t slot) {
-    return server->has_log && (server->is_successor || server->is_whole ||
-                               slot_set_has(&server->source.gained, slot) ||
-                               !slot_set_has(diverged_source_slots(&server->source), slot));
+/* Whether the WALs have every write to the slot on its way to this server, which owns or imports
+ * the slot. */
+static bool covers_slot(struct diverged_servers *servers, const struct diverged_server *server,
+                        uint16_t slot) {
+    const struct diverged_owners *owners = &servers->changes->owners;
+    if (diverged_owners_is_importer(owners, &server->source, slot)) {
+        server = diverged_servers_owner(servers, slot);
+    }
+    return server != NULL && diverged_owners_are_known(owners, &server->source, slot);
 }
 
 bool diverged_servers_check(struct diverged_servers *servers, const struct diverged_server *target,
@@ -314,7 +318,8 @@ bool diverged_servers_check(struct diverged_servers *servers, const struct diver
         }
         if (server == NULL) {
             diverged_changes_hold(changes, index, DIVERGED_UNSERVED);
-        } else if (has_moved(key, server) && !(knows_all && covers_slot(server, key->slot))) {
+        } else if ((has_moved(key, server) && !knows_all) ||
+                   (key->may_have_left && !covers_slot(servers, server, key->slot))) {
             diverged_changes_hold(changes, index, DIVERGED_UNKNOWN);
         }
     }

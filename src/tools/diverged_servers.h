@@ -8,7 +8,8 @@
  *   diverged_servers_owner()  where the keys of a slot go
  *
  * A slot can have gone to another primary since the fork, through any of them. So the others' logs
- * are read from their beginning, and count only if they begin before the fork.
+ * are read from their beginning, and count only if they begin before the fork. They must also show
+ * each owner of the slot (diverged_owners.h).
  *
  * Lifecycle: diverged_servers_open(), diverged_servers_close() whatever was answered. What goes
  * wrong is a sentence in the report of the plan. Blocks. One owner, one thread.

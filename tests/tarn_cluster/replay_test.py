@@ -220,18 +220,34 @@ class Migrations(advice.Scenarios):
         self.other.faults.clock_offset_seconds = -HOUR
         self.migrate(self.new, self.other)
         self.other.ask("SET", "{b}both", "newer")
+        self.other.ask("DEL", "{b}both")
         end = int(self.other.info("master_repl_offset"))
         eventually(lambda: self.other.ask("SET", "a", os.urandom(1 << 20)) and self.other.ask("SAVE")
                    and int(self.other.info("repl_backlog_first_byte_offset")) > end)
         self.other.ask("SET", "a", 1)
         self.other.faults.clock_offset_seconds = 0
         self.assertEqual(self.replay(INCOMPLETE), ["{b}both"])
-        # Now the WAL shows an arrival of the slot, and only the clock can tell that it is not the first one.
+        # Now the WAL shows an arrival of the slot, but not the first one.
         self.other.faults.clock_offset_seconds = -HOUR
         self.migrate(self.other, self.new)
         self.migrate(self.new, self.other)
+        self.other.faults.clock_offset_seconds = 0
         self.assertEqual(self.replay(INCOMPLETE), ["{b}both"])
-        self.assertEqual(self.other.ask("GET", "{b}both"), b"newer")
+        self.assertIsNone(self.other.ask("GET", "{b}both"))
+
+    def test_a_shard_that_has_left_hides_no_deletion(self) -> None:
+        self.lose_writes("SET {b}deleted lost")
+        self.fail_over()
+        visitor = self.start()
+        eventually(lambda: self.new.ask("CLUSTER", "MEET", *visitor.address))
+        self.migrate(self.new, visitor)
+        self.send(visitor, "SET {b}deleted newer")
+        self.send(visitor, "DEL {b}deleted")
+        self.migrate(visitor, self.other)
+        eventually(lambda: self.tool("remove", "--node", self.new, visitor, "--yes"))
+        self.assertEqual(self.replay(INCOMPLETE), ["{b}deleted"])
+        self.migrate(self.other, self.new)
+        self.assertEqual(self.replay(INCOMPLETE), ["{b}deleted"])
 
     def test_a_fast_clock_makes_no_earlier_write_newer(self) -> None:
         self.other.faults.clock_offset_seconds = HOUR
