@@ -27,7 +27,8 @@ class MomentBackup(Backup):
         found.check(advises_shard=False)
         if found.missing:
             raise NodeError(f"no backup was created: no node retains {slots_text(list(found.missing))} as of "
-                            f"{moment_text(goal.time_ms)}")
+                            f"{moment_text(goal.time_ms)}. If a slot migration was in progress then, choose another time. "
+                            f"To finish an interrupted one, run {shards.cluster.suggest('heal')}")
         super().__init__(shards.cluster, folder, [Source(tuple(sorted(slots)), (found.logs[name],))
                                                   for name, slots in found.slots_of.items()])
         self.stop = jobs.stop
