@@ -48,6 +48,12 @@ class Clocks(Tools):
         """Sets how far the node's clock is ahead."""
         Faults.from_buffer(self.table, node.address.port * ctypes.sizeof(Faults)).clock_offset_seconds = seconds
 
+    def step(self, node: Node, seconds: int) -> None:
+        """Shifts the clock of an idle primary, and waits for its note in the WAL."""
+        end = node.info("tarn_undo_offset")
+        self.shift(node, seconds)
+        wait_until("the step is in the WAL", lambda: node.info("tarn_undo_offset") != end)
+
     def candidates(self, *words: str) -> List[str]:
         """The candidates with which an undo is refused."""
         return re.findall(r"(?m)^  (\S+/\S+) \(", self.tool("undo", *words, "--yes", status=REFUSED))
@@ -92,6 +98,24 @@ class Clocks(Tools):
 
     def test_a_jump_back_beyond_the_retention(self) -> None:
         self.check_jump(-5 * HOUR)
+
+    def test_a_slow_clock_that_was_corrected(self) -> None:
+        node = self.start()
+        node.ask("SET", "key", "first")
+        self.step(node, -HOUR)
+        node.ask("SET", "key", "good")
+        time.sleep(0.02)    # The server measures a step to within a few milliseconds.
+        moment = f"@{time.time():.3f}"
+        time.sleep(0.02)
+        node.ask("SET", "key", "bad")
+        self.step(node, 0)
+        node.ask("SET", "key", "later")
+        later = self.moment()
+        self.assertIn("is ambiguous", self.tool("backup", os.path.join(self.folder, "at"), "--at", moment, status=REFUSED))
+        self.tool("undo", "--to", self.candidates("--to", moment)[-2], "--yes")
+        self.assertEqual(node.data(), {b"key": b"good"})
+        self.tool("undo", "--to", later, "--yes")
+        self.assertEqual(node.data(), {b"key": b"later"})
 
     def test_shards_whose_clocks_differ(self) -> None:
         self.create(2)

@@ -78,7 +78,7 @@ def are_skewed(clocks: Sequence[Clock]) -> bool:
 
 
 def find_offsets(jobs: UndoJobs, points: Sequence[Tuple[Node, Point]]) -> List[str]:
-    """The offsets of the nodes that retain their points. Raises AmbiguousTime if a node's clock was set back."""
+    """The offsets of the nodes that retain their points. Raises AmbiguousTime if a node's clock was changed."""
     results = jobs.each(lambda pair: jobs.finish(pair[0].address, "FIND", "AT", pair[1].word).offset,
                         [pair for pair in points if OFFSET in pair[0].info])
     for result in results:
@@ -100,16 +100,26 @@ def _candidates(jobs: UndoJobs, nodes: Sequence[Tuple[Node, Clock]], point: Poin
     """Describes what the point means by each of the reference clocks. Empty if that changes nothing."""
     if not are_skewed([*references, *(clock for _, clock in nodes)]):
         return []
-    literal = find_offsets(jobs, [(node, point) for node, _ in nodes])
+    refusals: List[str] = []
+
+    def offsets_at(times: Sequence[int]) -> List[str]:
+        """Empty if a node finds its time ambiguous. That node's candidates are then listed last."""
+        try:
+            return find_offsets(jobs, [(node, Point(time_ms, point.offsets)) for (node, _), time_ms in zip(nodes, times)])
+        except AmbiguousTime as error:
+            refusals.append(str(error))
+            return []
+
+    literal = offsets_at([point.time_ms] * len(nodes))
     found: Dict[str, str] = {}
     for index, reference in enumerate(references):
         times = [point.time_ms + clock.lead_ms(reference) for _, clock in nodes]
         if not all(are_skewed([reference, other]) for other in references[:index]):
             continue
-        offsets = find_offsets(jobs, [(node, Point(time_ms, point.offsets)) for (node, _), time_ms in zip(nodes, times)])
+        offsets = offsets_at(times)
         if offsets != literal and len(offsets) >= len(literal):
             where = "this machine" if reference is OWN_CLOCK else reference.address
             found.setdefault(",".join(offsets), f"{Point(min(times), ','.join(offsets)).text} (by the clock on {where})")
-    if found and len(literal) == len(nodes):
+    if (found or refusals) and len(literal) == len(nodes):
         found[",".join(literal)] = f"{Point(point.time_ms, ','.join(literal)).text} (by each server's own clock)"
-    return list(found.values())
+    return [*found.values(), *dict.fromkeys(refusals)]

@@ -4,6 +4,7 @@
 
 #include "core/commands/note.h"
 #include "core/oplog/segment.h"
+#include "core/undo/clock_steps.h"
 #include "core/undo/log_time.h"
 #include "core/undo/time_candidates.h"
 
@@ -17,7 +18,9 @@ struct search {
     struct moment *moment;
     struct buffer *report;
     struct segments segments;
-    bool is_by_time; /* no offset or position has placed the moment */
+    bool is_by_time;          /* no offset or position has placed the moment */
+    struct clock_steps steps; /* while it is placed by time */
+    bool converts_times;      /* by these steps */
 };
 
 void moment_time_append(struct buffer *text, int64_t time_ms) {
@@ -58,7 +61,7 @@ static void report_ambiguity(const struct search *search,
     moment_time_append(report, candidates->time_ms);
     buffer_append_string(
         report,
-        " is ambiguous, because the clock was set back. Replace it with one of these candidates");
+        " is ambiguous, because the clock was changed. Replace it with one of these candidates");
     for (size_t i = 0; i < candidates->count; i++) {
         const struct time_candidate *candidate = &candidates->list[i];
         char offset[LOG_OFFSET_TEXT_BYTES];
@@ -80,7 +83,7 @@ static void report_ambiguity(const struct search *search,
         if (candidate->next_ms != 0) {
             moment_time_append(report, candidate->next_ms);
         }
-        buffer_append_byte(report, ')');
+        buffer_append_string(report, candidate->is_converted ? ", by the corrected clock)" : ")");
     }
 }
 
@@ -98,8 +101,8 @@ static uint64_t next_segment(const struct search *search, uint64_t position) {
 
 /* Collects the candidates from a position on. A step of the clock can be anywhere, so all frames
  * are read. Damage is skipped, unless the time may lie in it: a rollback is a way to remove
- * damage. */
-static bool read_candidates(const struct search *search, uint64_t from,
+ * damage. A clock note is no write, so the places before and after it count as one. */
+static bool read_candidates(struct search *search, uint64_t from,
                             struct time_candidates *candidates) {
     const size_t reported = search->report->length;
     uint64_t end = from;
@@ -108,12 +111,22 @@ static bool read_candidates(const struct search *search, uint64_t from,
         struct log_cursor cursor;
         struct oplog_frame frame;
         open_cursor(search, &cursor, next);
+        bool follows_note = false;
         while (log_cursor_next(&cursor, &frame)) {
+            const int64_t time_ms = search->converts_times
+                                        ? clock_steps_convert(&search->steps, &frame)
+                                        : frame.time_ms;
             if (frame.position < from) {
-                candidates->previous_ms = frame.time_ms;
+                candidates->previous_ms = time_ms;
                 continue;
             }
-            time_candidates_add(candidates, frame.position, frame.time_ms);
+            const uint64_t position = follows_note ? end : frame.position;
+            follows_note = clock_steps_add(&search->steps, &frame);
+            if (follows_note) {
+                end = position;
+                continue;
+            }
+            time_candidates_add(candidates, position, time_ms);
             may_be_in_damage &= candidates->count > 0;
             end = frame.end;
         }
@@ -138,20 +151,50 @@ static bool read_candidates(const struct search *search, uint64_t from,
     return !may_be_in_damage;
 }
 
-/* Places the moment at the only candidate from a position on. */
-static enum moment_status place_by_time(const struct search *search, uint64_t from) {
-    struct time_candidates candidates = {.time_ms = search->wish->time_ms};
-    if (!read_candidates(search, from, &candidates)) {
-        return MOMENT_FAILED;
+/* Adds the places of a time on the clock as it was last set. */
+static bool add_converted(struct search *search, uint64_t from, int64_t time_ms,
+                          struct time_candidates *candidates) {
+    struct time_candidates converted = {.time_ms = time_ms};
+    search->converts_times = true;
+    const bool is_read = read_candidates(search, from, &converted);
+    search->converts_times = false;
+    time_candidates_merge(candidates, &converted);
+    return is_read;
+}
+
+/* Collects the candidates by the timestamps, and by the clocks before and after recorded steps. */
+static bool find_candidates(struct search *search, uint64_t from,
+                            struct time_candidates *candidates) {
+    const int64_t time_ms = candidates->time_ms;
+    if (!read_candidates(search, from, candidates)) {
+        return false;
     }
-    if (candidates.count == 1 && candidates.lead_ms != 0) {
-        struct time_candidates corrected = {.time_ms = candidates.time_ms + candidates.lead_ms};
-        if (!read_candidates(search, candidates.list[0].position, &corrected)) {
-            return MOMENT_FAILED;
+    if (search->steps.count > 0 && !add_converted(search, from, time_ms, candidates)) {
+        return false;
+    }
+    if (clock_steps_have_skipped(&search->steps, time_ms) &&
+        !add_converted(search, from, time_ms + search->steps.total_ms, candidates)) {
+        return false;
+    }
+    if (candidates->count == 1 && candidates->lead_ms != 0) {
+        struct time_candidates corrected = {.time_ms = time_ms + candidates->lead_ms};
+        if (!read_candidates(search, candidates->list[0].position, &corrected)) {
+            return false;
         }
-        if (corrected.list[0].position != candidates.list[0].position) {
-            candidates.list[candidates.count++] = corrected.list[0];
+        if (corrected.list[0].position != candidates->list[0].position) {
+            candidates->list[candidates->count++] = corrected.list[0];
         }
+    }
+    return true;
+}
+
+/* Places the moment at the only candidate from a position on. */
+static enum moment_status place_by_time(struct search *search, uint64_t from) {
+    struct time_candidates candidates = {.time_ms = search->wish->time_ms};
+    const bool is_read = find_candidates(search, from, &candidates);
+    clock_steps_free(&search->steps);
+    if (!is_read) {
+        return MOMENT_FAILED;
     }
     if (candidates.count > 1) {
         report_ambiguity(search, &candidates);

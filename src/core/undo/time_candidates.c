@@ -33,7 +33,7 @@ static void track_lead(struct time_candidates *candidates, int64_t first_ms, int
 }
 
 void time_candidates_add(struct time_candidates *candidates, uint64_t position, int64_t batch_ms) {
-    const struct time_candidate here = {position, candidates->previous_ms, batch_ms};
+    const struct time_candidate here = {position, candidates->previous_ms, batch_ms, false};
     const bool has_passed = candidates->passed_ms != 0;
     candidates->previous_ms = batch_ms;
     if (has_passed && !went_back(candidates->passed_ms, batch_ms)) {
@@ -52,8 +52,30 @@ void time_candidates_add(struct time_candidates *candidates, uint64_t position, 
 
 void time_candidates_end(struct time_candidates *candidates, uint64_t position, int64_t now_ms) {
     if (candidates->passed_ms == 0 || (now_ms != 0 && went_back(candidates->passed_ms, now_ms))) {
-        pass(candidates, (struct time_candidate){position, candidates->previous_ms, 0});
+        pass(candidates, (struct time_candidate){position, candidates->previous_ms, 0, false});
     } else if (now_ms != 0) {
         track_lead(candidates, candidates->previous_ms, now_ms);
+    }
+}
+
+void time_candidates_merge(struct time_candidates *candidates,
+                           const struct time_candidates *converted) {
+    struct time_candidate *list = candidates->list;
+    for (size_t i = 0; i < converted->count; i++) {
+        struct time_candidate added = converted->list[i];
+        bool is_listed = false;
+        for (size_t j = 0; j < candidates->count; j++) {
+            is_listed |= list[j].position == added.position;
+        }
+        if (is_listed) {
+            continue;
+        }
+        added.is_converted = true;
+        append(candidates, added);
+        for (size_t j = candidates->count - 1; j > 0 && list[j - 1].position > added.position;
+             j--) {
+            list[j] = list[j - 1];
+            list[j - 1] = added;
+        }
     }
 }

@@ -36,6 +36,7 @@ struct time_candidate {
     uint64_t position;
     int64_t previous_ms; /* the time of the batch before, or 0 */
     int64_t next_ms;     /* the time of the batch after, or 0 */
+    bool is_converted;   /* both times are from clock_steps_convert() */
 };
 
 struct time_candidates {
@@ -57,5 +58,8 @@ void time_candidates_add(struct time_candidates *candidates, uint64_t position, 
 /* Takes the end of the WAL, and the time that its writer's clock shows now, or 0 if unknown. At
  * least one candidate exists afterwards. */
 void time_candidates_end(struct time_candidates *candidates, uint64_t position, int64_t now_ms);
+/* Adds the candidates of a search in converted times, and keeps the list in the WAL's order. */
+void time_candidates_merge(struct time_candidates *candidates,
+                           const struct time_candidates *converted);
 
 #endif

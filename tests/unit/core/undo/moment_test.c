@@ -197,6 +197,32 @@ START_TEST(an_ambiguous_time_lists_offsets_that_select_each_candidate) {
 }
 END_TEST
 
+START_TEST(a_noted_step_forward_makes_earlier_and_skipped_times_ambiguous) {
+    struct written_node *node = written_node_new(1, SEGMENT_BYTES);
+    uint64_t ends[5];
+    ends[0] = write_at(node, SECOND(10));
+    ends[1] = write_at(node, SECOND(20));
+    ends[2] = write_at(node, SECOND(30));
+    ends[3] = write_at(node, SECOND(45)); /* after the step, but before its note */
+    struct buffer room = BUFFER_EMPTY;
+    const struct effect effect = note_effect(
+        &(struct note){.kind = NOTE_CLOCK, .clock = {ends[1], SECOND(30), SECOND(45)}}, &room);
+    written_node_add(node, &effect);
+    buffer_free(&room);
+    written_node_end_frame(node);
+    ends[4] = write_at(node, SECOND(50));
+    /* A second, and the write that one of its candidates follows. */
+    static const int cases[][2] = {{26, 0}, {26, 1}, {36, 1}, {36, 2}, {36, 4}};
+    for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
+        char offset[LOG_OFFSET_TEXT_BYTES];
+        snprintf(offset, sizeof(offset), ":%llu (", (unsigned long long)ends[cases[i][1]]);
+        expect_none(node, at(SECOND(cases[i][0])), MOMENT_FAILED, offset);
+    }
+    ck_assert_uint_eq(find(node, at(SECOND(46))).position, ends[3]);
+    written_node_free(node);
+}
+END_TEST
+
 START_TEST(a_base_of_a_replica_whose_clock_is_behind_is_not_taken_for_older) {
     struct written_node *node = written_node_new(1, SEGMENT_BYTES);
     uint64_t end = write_at(node, SECOND(10));
@@ -315,6 +341,7 @@ int main(void) {
         damage_matters_only_around_the_moment,
         frames_that_pass_each_other_do_not_hide_a_later_one,
         a_clock_that_steps_back_does_not_hide_a_later_frame,
+        a_noted_step_forward_makes_earlier_and_skipped_times_ambiguous,
         an_ambiguous_time_lists_offsets_that_select_each_candidate,
         a_base_of_a_replica_whose_clock_is_behind_is_not_taken_for_older,
         the_oldest_base_of_a_replica_that_lagged_serves_times_before_its_own,
