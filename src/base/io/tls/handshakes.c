@@ -12,17 +12,22 @@
 
 #include <errno.h>
 #include <sched.h>
+#include <sys/resource.h>
 
+#define STORM_NICENESS 10
 #define PLAIN_REFUSAL                                                                              \
     "-ERR This port requires TLS, but the client connected without it. With redis-cli, add "       \
     "--tls\r\n"
 
 struct handshake {
-    struct list link; /* in its thread's `pending` */
+    struct list link; /* in its thread's `pending` or `queue` */
     struct handshake_thread *thread;
     struct transport transport;
     struct loop_timer timeout;
     uint64_t timeout_ms;
+    struct loop_watch first_input;
+    int64_t added_us;
+    bool had_last_chance;             /* since its timeout was started */
     char peer[NETWORK_ADDRESS_BYTES]; /* A broken socket does not tell it any more. */
     handshake_done done;
     void *context;
@@ -31,17 +36,27 @@ struct handshake {
 struct handshake_thread {
     struct inbox arrivals;
     struct handshakes *owner;
+    const struct handshake_pool *pool;
     struct thread thread;
     struct loop *loop;
-    struct list pending;
+    struct list pending; /* wait for their clients */
+    struct list queue;   /* have their first input and wait for a turn, oldest first */
+    uint32_t turns;
     int64_t log_second; /* monotonic clock */
     uint32_t log_lines; /* failures in that second */
 };
 
-struct handshakes {
+struct handshake_pool {
     struct handshake_thread threads[HANDSHAKES_THREADS_MAX];
     uint32_t thread_count;
     uint32_t next_thread;
+};
+
+/* There are two pools, because an unprivileged thread cannot raise its priority again. */
+struct handshakes {
+    struct handshake_pool normal;
+    struct handshake_pool storm; /* has a low priority, and is started when first needed */
+    atomic_uint queued;          /* in the queues of all threads */
     struct tls *tls;
     uint64_t timeout_ms;
     atomic_uint count;
@@ -50,8 +65,10 @@ struct handshakes {
 
 /* ---- one handshake ---- */
 
+/* Reports the outcome to the owner, and frees the handshake. */
 static void end(struct handshake *handshake, bool is_complete) {
     struct transport transport = {.fd = -1};
+    loop_watch_stop(handshake->thread->loop, &handshake->first_input);
     if (is_complete) {
         transport = transport_take(&handshake->transport);
     }
@@ -74,6 +91,13 @@ static void log_failure(const struct handshake *handshake, const char *reason) {
               handshake->peer);
 }
 
+/* Ends the handshake of a client that has disconnected. Health checks do this. */
+static void abandon(struct handshake *handshake) {
+    log_verbose("A client disconnected during the TLS handshake (addr=%s)", handshake->peer);
+    end(handshake, false);
+}
+
+/* Logs why the handshake has failed, and ends it. */
 static void fail(struct handshake *handshake) {
     const struct transport *transport = &handshake->transport;
     if (tls_transport_peer_is_plain(transport)) {
@@ -82,8 +106,8 @@ static void fail(struct handshake *handshake) {
     } else if (tls_transport_failure(transport) != NULL) {
         log_failure(handshake, tls_transport_failure(transport));
     } else {
-        /* Health checks do this. */
-        log_verbose("A client disconnected during the TLS handshake (addr=%s)", handshake->peer);
+        abandon(handshake);
+        return;
     }
     end(handshake, false);
 }
@@ -99,53 +123,134 @@ static void has_ended(void *context, unsigned events) {
     }
 }
 
+/* Timer callback: ends a handshake. Timers run before watches, so a thread that is late first
+ * handles the input that has already arrived. */
 static void is_overdue(void *context) {
+    struct handshake *handshake = context;
+    if (!handshake->had_last_chance) {
+        handshake->had_last_chance = true;
+        loop_timer_start(handshake->thread->loop, &handshake->timeout, 1, 0, is_overdue, handshake);
+        return;
+    }
     log_failure(context, "the TLS handshake timed out");
     end(context, false);
 }
 
-static void begin(void *owner, void *argument) {
-    struct handshake_thread *thread = owner;
-    struct handshake *handshake = memory_copy(argument, sizeof(*handshake));
+static uint64_t age_ms(const struct handshake *handshake) {
+    return (uint64_t)(clock_monotonic_us() - handshake->added_us) / US_PER_MS;
+}
+
+/* Watch callback: queues a handshake whose first input has arrived, and suspends its timeout. */
+static void enqueue(void *context, unsigned events) {
+    struct handshake *handshake = context;
+    struct handshake_thread *thread = handshake->thread;
+    (void)events;
+    loop_watch_stop(thread->loop, &handshake->first_input);
+    loop_timer_stop(thread->loop, &handshake->timeout);
+    list_remove(&handshake->link);
+    list_push_back(&thread->queue, &handshake->link);
+    atomic_fetch_add(&thread->owner->queued, 1);
+}
+
+/* Makes a handshake wait for its client, until the timeout. */
+static void await_client(struct handshake *handshake) {
+    struct handshake_thread *thread = handshake->thread;
     list_push_back(&thread->pending, &handshake->link);
-    network_peer_address(handshake->transport.fd, handshake->peer);
-    network_set_no_delay(handshake->transport.fd);
-    tls_begin(thread->owner->tls, &handshake->transport, TLS_ACCEPTS_CLIENT);
-    transport_watch(&handshake->transport, thread->loop, LOOP_WRITE, has_ended, handshake);
+    handshake->had_last_chance = false;
     loop_timer_start(thread->loop, &handshake->timeout, handshake->timeout_ms, 0, is_overdue,
                      handshake);
 }
 
+/* Inbox callback: waits for the first input of a new socket. */
+static void begin(void *owner, void *argument) {
+    const struct handshake_thread *thread = owner;
+    struct handshake *handshake = memory_copy(argument, sizeof(*handshake));
+    const int fd = handshake->transport.fd;
+    network_peer_address(fd, handshake->peer);
+    loop_watch_start(thread->loop, &handshake->first_input, fd, LOOP_READ, enqueue, handshake);
+    await_client(handshake);
+}
+
+/* Whether a queued client has disconnected. A plaintext client may have closed only its sending
+ * side, and still gets its error. */
+static bool has_left(const struct handshake *handshake) {
+    const int fd = handshake->transport.fd;
+    unsigned char byte = 0;
+    return network_peer_has_left(fd) &&
+           (network_peek(fd, &byte).status != NETWORK_MOVED || tls_is_first_byte(byte));
+}
+
+/* Gives a queued handshake its turn. The next iteration of the loop answers the client. */
+static void start(struct handshake *handshake) {
+    const struct handshake_thread *thread = handshake->thread;
+    network_set_no_delay(handshake->transport.fd);
+    tls_begin(thread->owner->tls, &handshake->transport, TLS_ACCEPTS_CLIENT);
+    transport_watch(&handshake->transport, thread->loop, LOOP_WRITE, has_ended, handshake);
+    list_remove(&handshake->link);
+    await_client(handshake);
+}
+
 /* ---- the threads ---- */
 
-static void thread_main(void *context) {
-    struct handshake_thread *thread = context;
-    for (bool is_ending = false; !is_ending;) {
-        loop_run(thread->loop, LOOP_WAIT_FOREVER);
-        is_ending = atomic_load(&thread->owner->is_ending);
-        inbox_run(&thread->arrivals);
+/* Starts at most one queued handshake, in the order that the header describes. */
+static void start_next(struct handshake_thread *thread) {
+    if (list_is_empty(&thread->queue)) {
+        return;
     }
-    for (struct list *link; (link = list_pop_front(&thread->pending)) != NULL;) {
+    struct handshake *next = LIST_ENTRY(thread->queue.next, struct handshake, link);
+    if (age_ms(next) >= HANDSHAKES_BACKLOG_MS && thread->turns % HANDSHAKES_OLDEST_EVERY != 0 &&
+        !has_left(next)) {
+        next = LIST_ENTRY(thread->queue.previous, struct handshake, link);
+    }
+    atomic_fetch_sub(&thread->owner->queued, 1);
+    if (has_left(next)) {
+        abandon(next);
+    } else {
+        thread->turns++;
+        start(next);
+    }
+}
+
+/* Ends all handshakes of a list as failed. */
+static void end_all(struct list *handshakes) {
+    for (struct list *link; (link = list_pop_front(handshakes)) != NULL;) {
         end(LIST_ENTRY(link, struct handshake, link), false);
     }
 }
 
+/* Alternates between continuing all handshakes in progress and starting one more. */
+static void thread_main(void *context) {
+    struct handshake_thread *thread = context;
+    if (thread->pool == &thread->owner->storm) {
+        (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + STORM_NICENESS);
+    }
+    for (bool is_ending = false; !is_ending;) {
+        loop_run(thread->loop, list_is_empty(&thread->queue) ? LOOP_WAIT_FOREVER : 0);
+        is_ending = atomic_load(&thread->owner->is_ending);
+        inbox_run(&thread->arrivals);
+        start_next(thread);
+    }
+    end_all(&thread->pending);
+    end_all(&thread->queue);
+}
+
 /* Starts one more thread. False with errno. */
-static bool add_thread(struct handshakes *handshakes) {
-    struct handshake_thread *thread = &handshakes->threads[handshakes->thread_count];
-    *thread = (struct handshake_thread){.owner = handshakes, .loop = loop_new()};
+static bool add_thread(struct handshakes *handshakes, struct handshake_pool *pool) {
+    struct handshake_thread *thread = &pool->threads[pool->thread_count];
+    *thread = (struct handshake_thread){.owner = handshakes, .pool = pool, .loop = loop_new()};
     if (thread->loop == NULL) {
         return false;
     }
     inbox_init(&thread->arrivals, thread->loop, thread);
     list_init(&thread->pending);
+    list_init(&thread->queue);
     int error = thread_start(&thread->thread, THREAD_HANDSHAKES, thread_main, thread);
     if (error != 0) {
         loop_free(thread->loop);
         errno = error;
         return false;
     }
-    handshakes->thread_count++;
+    pool->thread_count++;
     return true;
 }
 
@@ -154,23 +259,31 @@ struct handshakes *handshakes_new(struct tls *tls, uint64_t timeout_ms) {
     *handshakes = (struct handshakes){.tls = tls, .timeout_ms = timeout_ms};
     cpu_set_t allowed;
     int processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? CPU_COUNT(&allowed) : 1;
-    for (int i = 0; i < processors && i < HANDSHAKES_THREADS_MAX && add_thread(handshakes); i++) {
+    for (int i = 0; i < processors && i < HANDSHAKES_THREADS_MAX &&
+                    add_thread(handshakes, &handshakes->normal);
+         i++) {
     }
-    if (handshakes->thread_count == 0) {
+    if (handshakes->normal.thread_count == 0) {
         memory_free(handshakes);
         return NULL;
     }
     return handshakes;
 }
 
-void handshakes_free(struct handshakes *handshakes) {
-    atomic_store(&handshakes->is_ending, true);
-    for (uint32_t i = 0; i < handshakes->thread_count; i++) {
-        struct handshake_thread *thread = &handshakes->threads[i];
+/* Waits for the threads of a pool to end. */
+static void join_pool(struct handshake_pool *pool) {
+    for (uint32_t i = 0; i < pool->thread_count; i++) {
+        struct handshake_thread *thread = &pool->threads[i];
         loop_wake(thread->loop);
         thread_join(&thread->thread);
         loop_free(thread->loop);
     }
+}
+
+void handshakes_free(struct handshakes *handshakes) {
+    atomic_store(&handshakes->is_ending, true);
+    join_pool(&handshakes->normal);
+    join_pool(&handshakes->storm);
     memory_free(handshakes);
 }
 
@@ -178,11 +291,26 @@ void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms) 
     handshakes->timeout_ms = timeout_ms;
 }
 
+/* Returns the thread for a new handshake. Starts a thread for storms if one is missing. */
+static struct handshake_thread *choose_thread(struct handshakes *handshakes) {
+    struct handshake_pool *pool = &handshakes->normal;
+    if (atomic_load(&handshakes->queued) >= HANDSHAKES_STORM_MIN) {
+        if (handshakes->storm.thread_count < pool->thread_count) {
+            (void)add_thread(handshakes, &handshakes->storm);
+        }
+        pool = handshakes->storm.thread_count > 0 ? &handshakes->storm : pool;
+    }
+    ASSERT(pool->thread_count > 0);
+    return &pool->threads[pool->next_thread++ % pool->thread_count];
+}
+
 void handshakes_add(struct handshakes *handshakes, int fd, handshake_done done, void *context) {
-    struct handshake_thread *thread = &handshakes->threads[handshakes->next_thread];
-    handshakes->next_thread = (handshakes->next_thread + 1) % handshakes->thread_count;
-    struct handshake handshake = {
-        .thread = thread, .timeout_ms = handshakes->timeout_ms, .done = done, .context = context};
+    struct handshake_thread *thread = choose_thread(handshakes);
+    struct handshake handshake = {.thread = thread,
+                                  .timeout_ms = handshakes->timeout_ms,
+                                  .added_us = clock_monotonic_us(),
+                                  .done = done,
+                                  .context = context};
     transport_open(&handshake.transport, fd);
     atomic_fetch_add(&handshakes->count, 1);
     inbox_send(&thread->arrivals, begin, &handshake, sizeof(handshake));

@@ -3,6 +3,17 @@
  *
  *     accepted socket -> handshakes_add() -> a thread of these -> done()
  *
+ * Under overload, the oldest clients are about to time out. Serving them first would spend all CPU
+ * time on handshakes that never finish, and their retries would sustain the overload. Therefore:
+ *  1. A client that has disconnected while it waited costs no cryptography.
+ *  2. Handshakes in progress continue before another one starts.
+ *  3. Once a client has waited HANDSHAKES_BACKLOG_MS, the newest clients go first ("adaptive LIFO":
+ *     Maurer, Fail at Scale, 2015). Every HANDSHAKES_OLDEST_EVERY-th turn still goes to the oldest,
+ *     so no client starves.
+ *  4. While HANDSHAKES_STORM_MIN clients wait, new ones go to threads with a low priority. If CPU
+ *     time is short, established clients then keep most of it, and do not time out too.
+ *  5. The timeout applies to the wait for the first input, and again from the client's turn.
+ *
  * A client that does not speak TLS gets an error in plain text. Each failure is logged with the
  * client's address and its cause, up to HANDSHAKES_LOG_LINES_MAX lines per second and thread.
  *
@@ -16,6 +27,9 @@
 
 #define HANDSHAKES_THREADS_MAX 4
 #define HANDSHAKES_LOG_LINES_MAX 10
+#define HANDSHAKES_BACKLOG_MS 100
+#define HANDSHAKES_OLDEST_EVERY 8
+#define HANDSHAKES_STORM_MIN 16
 
 struct handshakes;
 

@@ -1,4 +1,5 @@
 /* base/io/tls/: both ends of a connection in one process, over a pair of sockets. */
+#define _GNU_SOURCE 1
 #include "base/io/tls/tls.h"
 
 #include "base/io/clock.h"
@@ -11,7 +12,9 @@
 
 #include <poll.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdatomic.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -305,6 +308,104 @@ START_TEST(a_client_that_says_nothing_is_closed_when_its_time_is_over) {
 }
 END_TEST
 
+START_TEST(a_client_that_has_left_gets_no_handshake) {
+    begin();
+    struct tls *tls = configured();
+    struct handshakes *handshakes = handshakes_new(tls, PATIENCE_MS);
+    int fds[2];
+    atomic_int outcome = 0;
+    struct transport client;
+    unsigned char byte = 0;
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    open_end(&client, fds[1], "good", TLS_CONNECTS);
+    tls_transport_shake_hands(&client);
+    shutdown(fds[1], SHUT_WR);
+    handshakes_add(handshakes, fds[0], keep_outcome, &outcome);
+    ck_assert_int_eq(network_wait(fds[1], POLLIN, PATIENCE_MS), 1);
+    ck_assert_int_ne(network_peek(fds[1], &byte).status, NETWORK_MOVED);
+    handshakes_free(handshakes);
+    transport_close(&client);
+    tls_free(tls);
+    end();
+}
+END_TEST
+
+struct queued_client {
+    int fds[2];
+    pthread_barrier_t *barrier;
+    struct queued_client **served;
+};
+
+/* Tells the test whose turn it is, and holds the thread until the test lets it continue. */
+static void report_turn(void *context, struct transport *transport) {
+    struct queued_client *client = context;
+    (void)transport;
+    *client->served = client;
+    pthread_barrier_wait(client->barrier);
+    pthread_barrier_wait(client->barrier);
+}
+
+static void keep_priority(void *context, struct transport *transport) {
+    (void)transport;
+    atomic_store((atomic_int *)context, getpriority(PRIO_PROCESS, 0));
+}
+
+/* Adds a client that disconnects at once. Its thread stores its nice value in `priority`. */
+static void probe_priority(struct handshakes *handshakes, atomic_int *priority) {
+    int fds[2];
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    close(fds[1]);
+    handshakes_add(handshakes, fds[0], keep_priority, priority);
+}
+
+/* The clients send plain text, so each handshake ends in its first turn. */
+START_TEST(a_backlog_is_served_newest_first_without_starving_the_oldest) {
+    static const int order[] = {0,  19, 18, 17, 16, 15, 14, 13, 1, 12,
+                                11, 10, 9,  8,  7,  6,  2,  5,  4, 3};
+    cpu_set_t allowed;
+    cpu_set_t one;
+    CPU_ZERO(&one);
+    CPU_SET((size_t)sched_getcpu(), &one);
+    begin();
+    struct tls *tls = configured();
+    ck_assert_int_eq(sched_getaffinity(0, sizeof(allowed), &allowed), 0);
+    ck_assert_int_eq(sched_setaffinity(0, sizeof(one), &one), 0);
+    struct handshakes *handshakes = handshakes_new(tls, PATIENCE_MS);
+    ck_assert_int_eq(sched_setaffinity(0, sizeof(allowed), &allowed), 0);
+    pthread_barrier_t barrier;
+    pthread_barrier_init(&barrier, NULL, 2);
+    struct queued_client clients[UNIT_COUNT(order)];
+    struct queued_client *served = NULL;
+    for (size_t i = 0; i < UNIT_COUNT(order); i++) {
+        clients[i] = (struct queued_client){.barrier = &barrier, .served = &served};
+        ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, clients[i].fds), 0);
+        ck_assert_int_eq(write(clients[i].fds[1], "PING\r\n", 6), 6);
+        handshakes_add(handshakes, clients[i].fds[0], report_turn, &clients[i]);
+        if (i == 0) {
+            pthread_barrier_wait(&barrier);
+        }
+    }
+    atomic_int priority = PRIO_MIN;
+    usleep(2 * HANDSHAKES_BACKLOG_MS * 1000);
+    for (size_t i = 0; i < UNIT_COUNT(order); i++) {
+        if (i > 0) {
+            pthread_barrier_wait(&barrier);
+        }
+        ck_assert_int_eq(served - clients, order[i]);
+        if (i == 1) {
+            probe_priority(handshakes, &priority);
+        }
+        close(served->fds[1]);
+        pthread_barrier_wait(&barrier);
+    }
+    handshakes_free(handshakes);
+    ck_assert(priority > getpriority(PRIO_PROCESS, 0) || priority == PRIO_MAX - 1);
+    pthread_barrier_destroy(&barrier);
+    tls_free(tls);
+    end();
+}
+END_TEST
+
 /* ---- files ---- */
 
 static void expect_serial(struct tls *tls, const char *serial) {
@@ -517,6 +618,8 @@ int main(void) {
         half_a_record_wakes_nobody_and_a_damaged_one_is_an_error,
         each_side_refuses_a_bad_certificate_and_says_why,
         a_client_that_says_nothing_is_closed_when_its_time_is_over,
+        a_client_that_has_left_gets_no_handshake,
+        a_backlog_is_served_newest_first_without_starving_the_oldest,
         a_wrong_option_is_refused_with_its_value_and_the_reason,
         files_that_were_saved_on_windows_load,
         changed_files_are_loaded_once_they_stand_still_and_fit_together,
