@@ -1,5 +1,6 @@
 /* Clients, Sentinel clients and links between nodes have separate budgets. */
 #define _GNU_SOURCE 1
+#include "node/worker/connection/link_candidate.h"
 #include "tests/integration/faces.h"
 #include "tests/integration/replicas.h"
 #include "tests/integration/tls.h"
@@ -113,9 +114,46 @@ START_TEST(a_full_primary_accepts_a_replica_over_tls) {
 }
 END_TEST
 
+/* Asks for a reserved connection, and sends a command before and after the login. */
+static redisContext *connect_tool(const struct server *server) {
+    static const char requests[] = RESERVED_MARK "DBSIZE\r\nAUTH secret\r\nDBSIZE\r\n";
+    server_pause(server); /* so that a slow test cannot miss the deadline */
+    redisContext *tool = server_connect(server);
+    ck_assert_int_eq(write(tool->fd, requests, strlen(requests)), (ssize_t)strlen(requests));
+    server_resume(server);
+    return tool;
+}
+
+START_TEST(authenticated_tools_get_a_limited_number_of_reserved_connections) {
+    struct server server = server_start("--workers 1 --maxclients 100", NULL);
+    redisContext *admin = server_connect(&server);
+    EXPECT(admin, "+OK", "CONFIG SET maxclients 1 requirepass secret");
+    for (int round = 0; round < 2; round++) {
+        redisContext *tools[RESERVED_CLIENTS_MAX];
+        for (size_t i = 0; i < UNIT_COUNT(tools); i++) {
+            tools[i] = connect_tool(&server);
+            EXPECT_NEXT(tools[i], "-NOAUTH Authentication required.");
+            EXPECT_NEXT(tools[i], "+OK");
+            EXPECT_NEXT(tools[i], ":0");
+            expect_full(server, "AUTH secret");
+        }
+        redisContext *surplus = connect_tool(&server);
+        expect_closed(surplus);
+        redisFree(surplus);
+        for (size_t i = 0; i < UNIT_COUNT(tools); i++) {
+            EXPECT(tools[i], "+OK", "QUIT");
+            redisFree(tools[i]);
+        }
+    }
+    redisFree(admin);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         sentinel_clients_have_their_own_limit,
+        authenticated_tools_get_a_limited_number_of_reserved_connections,
         a_node_at_its_descriptor_limit_accepts_links_among_refused_clients,
         a_full_primary_accepts_a_replica_over_tls};
     return unit_run(unit_suite("connection_budgets", tests, UNIT_COUNT(tests)));

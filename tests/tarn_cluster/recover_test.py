@@ -2,6 +2,7 @@
 
 import argparse
 import unittest
+from contextlib import ExitStack
 from dataclasses import replace
 from typing import Any, Dict, List, Sequence
 from unittest import mock
@@ -12,7 +13,7 @@ from compat.server import port_pick
 from tarn_cluster import recovery
 from tarn_cluster.cluster import Cluster
 from tarn_cluster.findings_membership import of_membership
-from tarn_cluster.link import Access, Address, Link, NodeError, Word
+from tarn_cluster.link import Access, Address, Link, NodeError, RejectedError, Word
 from tarn_cluster.node import Node, is_replacement, parse_nodes
 from tarn_cluster.recovery_plan import loss_lines, make_plan
 from tarn_cluster.survivors import Survivors, View
@@ -122,9 +123,19 @@ class Guards(advice.Scenarios):
 
     def test_a_node_that_rejects_connections_is_not_lost(self) -> None:
         left, full = self.create(2)
+        with full.link() as link, ExitStack() as reserved:
+            link.ask("CONFIG", "SET", "maxclients", 1)
+            with self.assertRaisesRegex(RejectedError, "max number of clients"):
+                for _ in range(100):
+                    reserved.enter_context(full.link()).ask("PING")
+            self.assertIn("does not count as lost", self.tool("recover", "--node", left, "--yes", status=69))
+
+    def test_status_answers_at_maxclients(self) -> None:
+        self.use_password("sesame")
+        full = self.create(1, "requirepass sesame")[0]
         with full.link() as link:
             link.ask("CONFIG", "SET", "maxclients", 1)
-            self.assertIn("does not count as lost", self.tool("recover", "--node", left, "--yes", status=69))
+            self.assertIn('"problem": ""', self.tool("status", "--json", "--node", full))
 
     def test_a_rejected_login_is_not_a_network_problem(self) -> None:
         left, other = self.create(2)

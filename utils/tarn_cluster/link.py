@@ -22,6 +22,10 @@ LOGIN_DEFERRED_TEXT = "LOADING Logins allow only inspection"
 WAITING_TEXT = "LOADING This node is waiting to join"
 # How a TLS port answers a plaintext request.
 TLS_REQUIRED_TEXT = "ERR This port requires TLS"
+MAXCLIENTS_TEXT = "max number of clients reached"
+# An empty request that asks Tarn for a reserved connection. Redis ignores it, but a proxy might not, so it is sent only
+# after the error above.
+RESERVED_MARK = b"*-1\r\n"
 # tarn-cluster takes the password from the first of these variables that is set.
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "TARN_PASSWORD", "TARN_AUTH")
 
@@ -106,7 +110,7 @@ class _Parser(redis.connection.DefaultParser):  # type: ignore[misc,valid-type]
     """Each version of redis-py turns more errors into exceptions of their own, and drops their first word. With
     this table all versions behave alike: any other error is a Refusal with its whole text, but for "ERR"."""
 
-    EXCEPTION_CLASSES = {"ERR": {"max number of clients reached": redis.ConnectionError},
+    EXCEPTION_CLASSES = {"ERR": {MAXCLIENTS_TEXT: redis.ConnectionError},
                          "LOADING": redis.BusyLoadingError, "NOAUTH": redis.AuthenticationError}
     is_login_deferred = False
 
@@ -121,15 +125,29 @@ class _Parser(redis.connection.DefaultParser):  # type: ignore[misc,valid-type]
         return Refusal(response) if response.startswith(WAITING_TEXT) else super().parse_error(response)
 
 
-class _TlsConnection(redis.Connection):  # type: ignore[misc]
-    """redis-py's own class would read the files for each connection, and knows no --sni."""
+class _TcpConnection(redis.Connection):  # type: ignore[misc]
+    """A connection with optional TLS. redis-py's own class for TLS would read the files for each connection, and knows
+    no --sni."""
 
-    def __init__(self, tls: Tls, **options: Any) -> None:
+    def __init__(self, tls: Optional[Tls], is_reserved: bool, **options: Any) -> None:
         super().__init__(**options)
         self._tls = tls
+        self._is_reserved = is_reserved
+        self._needs_mark = False
 
     def _connect(self) -> socket.socket:
-        return self._tls.wrap(super()._connect(), self.host)
+        self._needs_mark = self._is_reserved
+        plain: socket.socket = super()._connect()
+        return self._tls.wrap(plain, self.host) if self._tls else plain
+
+    def send_packed_command(self, command: Any, check_health: bool = True) -> None:
+        """Sends the mark of a reserved connection in one write with the first command, which may be the login."""
+        if self._is_reserved:
+            self.connect()
+        if self._needs_mark and command:
+            self._needs_mark = False
+            command = [RESERVED_MARK + b"".join(command)]
+        super().send_packed_command(command, check_health)
 
 
 def _is_rejection(error: BaseException) -> bool:
@@ -148,6 +166,7 @@ class Link:
         self.address = address
         self.access = access
         self._answer_seconds_max = answer_seconds_max
+        self._is_reserved = False
         self._connection = self._new()
 
     def ask(self, *words: Word) -> Any:
@@ -163,7 +182,9 @@ class Link:
         return answer.decode(errors="replace") if isinstance(answer, bytes) else str(answer)
 
     def ask_each(self, commands: Sequence[Sequence[Word]]) -> List[Any]:
-        """The answers to commands that are sent together. An error is a Refusal in the list."""
+        """The answers to commands that are sent together. An error is a Refusal in the list. If the node is at
+        maxclients, the commands have not run, and are sent again on a reserved connection."""
+        is_new = getattr(self._connection, "_sock") is None
         try:
             packed: Any = self._connection.pack_commands(commands)
             self._connection.send_packed_command(packed)
@@ -181,12 +202,14 @@ class Link:
             self.close()
             if not any(text in str(error) for text in NO_PASSWORD_TEXTS):
                 raise PasswordError(f"{self.address}: {error}") from None
+            self.access = Access(tls=self.access.tls)
         except (redis.RedisError, OSError) as error:
             self.close()
-            reason = str(error).rpartition(f"{self.address}. ")[2].rstrip(".")
-            kind = RejectedError if _is_rejection(error) else NodeError
-            raise kind(f"{self.address} does not answer: {reason}") from None
-        self.access = Access(tls=self.access.tls)
+            if str(error) != MAXCLIENTS_TEXT or self._is_reserved or not is_new:
+                reason = str(error).rpartition(f"{self.address}. ")[2].rstrip(".")
+                kind = RejectedError if _is_rejection(error) else NodeError
+                raise kind(f"{self.address} does not answer: {reason}") from None
+            self._is_reserved = True
         self._connection = self._new()
         return Link.ask_each(self, commands)
 
@@ -224,7 +247,7 @@ class Link:
         if not self.address.port:
             return redis.UnixDomainSocketConnection(path=self.address.host, **common)
         common.update(host=self.address.host, port=self.address.port, socket_connect_timeout=CONNECT_SECONDS_MAX)
-        return _TlsConnection(self.access.tls, **common) if self.access.tls else redis.Connection(**common)
+        return _TcpConnection(self.access.tls, self._is_reserved, **common)
 
     def _answer(self) -> Any:
         try:

@@ -4,7 +4,11 @@
  * A candidate becomes a link for replication, forwarding or slot migration, or carries another
  * node's MIGRATE. Otherwise it gets the error for maxclients, and is closed.
  *
- * Invariants
+ * An administration tool asks for a reserved connection by sending RESERVED_MARK in the same write
+ * as its first command. Once authenticated, it may run any command, and has no deadline. Reserved
+ * connections take at most half of the budget, so they cannot keep links out.
+ *
+ * Invariants for all other candidates
  *  1. A candidate runs nothing until its input looks like a node's greeting. So an ordinary client
  *     gets the error in reply to its first command. The exception is one AUTH from the host of a
  *     cluster node, because version 0.2.0 begins its links that way if there is no cluster-secret.
@@ -22,6 +26,9 @@
 #include "node/worker/worker.h"
 
 #define MAXCLIENTS_ERROR "-ERR max number of clients reached\r\n"
+/* An empty request, which Redis and every version of Tarn ignore. */
+#define RESERVED_MARK "*-1\r\n"
+#define RESERVED_CLIENTS_MAX 32
 
 /* Whether more than half of the budget for candidates is in use. */
 static inline bool link_candidates_are_crowded(const struct node *node, uint64_t budget) {
