@@ -30,6 +30,7 @@ import misses
 import misses_options
 import moves
 import neighbors
+import overload
 import pauses
 import persistence
 import pipelines
@@ -60,6 +61,7 @@ LOAD_CORE = 1
 LOAD_SECONDS_MAX = 600
 PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "collections": elements.run, "pauses": pauses.run, "reshard": reshard.reshard_run,
+    "overload": overload.run,
     "access": access.run, "moves": moves.run, "leases": read_leases.run, "json": documents.run,
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
@@ -95,7 +97,7 @@ class Bench:
         binary = os.path.join(self.directory, names[0])
         sources = [os.path.join(HERE, name + ".c") for name in names]
         compiler = os.environ.get("CC", "cc").split()
-        subprocess.run(compiler + ["-std=gnu11", "-O2", "-Wall", "-Wextra", *flags, "-o", binary] + sources,
+        subprocess.run(compiler + ["-std=gnu11", "-O2", "-Wall", "-Wextra", "-o", binary, *sources, *flags],
                        check=True)
         return binary
 
@@ -190,8 +192,8 @@ def main():
                         "are substituted. May be repeated")
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
-                        "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, cold or "
-                        "cold-scale; a name may be a pattern")
+                        "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, overload, "
+                        "cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
