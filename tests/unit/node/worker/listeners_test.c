@@ -187,11 +187,52 @@ START_TEST(the_unix_socket_stays_when_tcp_listeners_are_exchanged) {
 }
 END_TEST
 
+#define PIPELINE 2000
+#define INCREMENT "INCR a-name-that-makes-the-pipeline-need-several-reads\r\n"
+
+/* Lets clients send a pipeline each and disconnect. On a slow worker, each tick takes the grace
+ * period. Returns whether all requests ran. */
+static bool departed_clients_finish(uint32_t clients, bool is_slow) {
+    struct workers *workers = workers_new(1);
+    struct worker *worker = workers_at(workers, 0);
+    struct buffer pipeline = BUFFER_EMPTY;
+    for (int i = 0; i < PIPELINE; i++) {
+        buffer_append_string(&pipeline, INCREMENT);
+    }
+    for (uint32_t i = 0; i < clients; i++) {
+        const struct peer peer = peer_new(workers, 0);
+        ck_assert_uint_eq(peer_send(&peer, pipeline.bytes, pipeline.length), pipeline.length);
+        close(peer.fd);
+    }
+    while (worker->connections_count > 0) {
+        workers_tick(workers, 0);
+        worker->steady_ms += is_slow ? DEPARTURES_GRACE_MS : 0;
+    }
+    ck_assert_uint_eq(worker->departures.count, 0);
+    const struct peer reader = peer_new(workers, 0);
+    peer_say(&reader, INCREMENT);
+    workers_settle(workers);
+    char reply[32] = "";
+    ck_assert_int_gt(recv(reader.fd, reply, sizeof(reply) - 1, 0), 0);
+    close(reader.fd);
+    buffer_free(&pipeline);
+    workers_free(workers);
+    return strtoul(reply + 1, NULL, 10) == (unsigned long)clients * PIPELINE + 1;
+}
+
+START_TEST(only_a_standing_backlog_of_disconnected_clients_is_dropped) {
+    ck_assert(departed_clients_finish(DEPARTURES_KEPT, true));
+    ck_assert(departed_clients_finish(4 * DEPARTURES_KEPT, false));
+    ck_assert(!departed_clients_finish(4 * DEPARTURES_KEPT, true));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_tick_accepts_a_bounded_number_of_connections,
         several_listeners_share_what_a_tick_accepts,
         workers_get_connections_in_turn,
+        only_a_standing_backlog_of_disconnected_clients_is_dropped,
         who_comes_beyond_maxclients_is_told_and_closed,
         budgets_fit_the_descriptor_limit_and_leave_some_for_links,
         without_descriptors_it_pauses_until_the_next_period,
