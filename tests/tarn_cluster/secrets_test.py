@@ -31,6 +31,7 @@ class Secrets(advice.Scenarios):
                 ("AUTH", "too", "many", SECRET), ("HELLO", 9, "AUTH", "user", SECRET), (*migrate, "a", 0, 1, "TYPO", "AUTH", SECRET),
                 ("CONFIG", "SET", "sentinel-requirepass", SECRET), ("ACL", "SETUSER", "user", b">" + SECRET),
                 ("CONFIG", "SET", "masterauth", SECRET, "odd"), ("ACL", "DRYRUN", "user", "AUTH", SECRET),
+                ("CONFIG", "SET", "requirepas", SECRET), ("CONFIG", "SET", "timeout", "requirepass", SECRET),
                 ("COMMAND", "GETKEYS", *migrate, "a", 0, 1, "AUTH", SECRET),
                 ("MULTI",), ("MSET", "a", 2, "b", 2), (*migrate, "{a}none", 0, 1, "AUTH", SECRET),
                 (*migrate, "", 0, 1, "AUTH2", "user", SECRET, "KEYS", "{b}none"), ("HELLO", 2, "AUTH", "default", SECRET), ("EXEC",)])

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "node/cluster/cluster_profile.h"
 #include "node/config/client_ports.h"
+#include "node/config/config_overrides.h"
 #include "node/forwarding/forward_tally.h"
 #include "node/forwarding/info_history.h"
 #include "node/scripts/scripts.h"
@@ -74,10 +75,17 @@ static void get_command(struct session *session) {
     reply_map_at(session->reply, mark, listing.count);
 }
 
+/* Hides sensitive values, and unknown names with their values. An unknown name may be a misspelled
+ * sensitive option, or a password in the wrong position. */
 static void redact_secrets(struct session *session) {
     const struct config *config = session_server(session)->config;
-    for (uint32_t i = 2; i + 1 < session->args_count; i += 2) {
-        if (config_is_sensitive(config, session->args[i])) {
+    for (uint32_t i = 2; i < session->args_count; i += 2) {
+        const bool is_unknown = config_row(config, session->args[i]) == NULL;
+        if (is_unknown) {
+            session_redact(session, i);
+        }
+        if (i + 1 < session->args_count &&
+            (is_unknown || config_is_sensitive(config, session->args[i]))) {
             session_redact(session, i + 1);
         }
     }
