@@ -266,5 +266,6 @@ def loss_lines(plan: RecoveryPlan, found: Survivors) -> Iterator[str]:
                    f"has {count_text(found.shard_keys[shard.nodes[0].id], 'key')} and {state}.")
     if plan.seed:
         yield "Any writes and topology changes that the lost nodes accepted while cut off from the survivors."
+        yield "Deletions of users and changes of passwords that did not reach the survivors. Repeat the recent ones."
     for option, (_, new) in plan.options.items():
         yield f"Redundancy: {option} will require only {count_text(new + QUORUM_OPTIONS[option], 'node')} for a write."

@@ -90,11 +90,33 @@ static bool machine_has_saved(void *context, bool must_wait) {
     return outlet->await_offload(outlet->context, must_wait ? UINT64_MAX : 0);
 }
 
+/* Whether an entry that is about to be applied changes users or shared options. */
+static bool commits_overrides(const struct member *member) {
+    if (member->log == NULL) {
+        return false; /* Opening the log has just synced it. */
+    }
+    const struct raft *raft = raft_member_raft(member->log);
+    const uint64_t base = raft_log_of(raft)->base_index;
+    struct raft_status status;
+    raft_status_read(raft, &status);
+    for (uint64_t index = status.commit; index > status.applied && index > base; index--) {
+        const struct raft_entry *stored = raft_entry(raft, index);
+        struct member_entry entry;
+        if (stored->kind == RAFT_ENTRY_NORMAL && member_entry_read(stored->bytes, &entry) &&
+            entry.kind == MEMBER_ENTRY_OVERRIDES) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A promotion starts from the topology on the disks of its site, without a leader to complete
- * it. Home nodes sync too, because the entries to be applied may contain a switchover. */
+ * it. Home nodes sync too, because the entries to be applied may contain a switchover.
+ * CLUSTER OVERRIDE has no leader either, and must not bring back a revoked login. */
 static bool machine_syncs_commit(void *context) {
     const struct member *member = context;
-    return member_me(member) == MAP_NOBODY || map_has_standby(member->state.map);
+    return member_me(member) == MAP_NOBODY || map_has_standby(member->state.map) ||
+           commits_overrides(member);
 }
 
 /* ---- opening ---- */

@@ -184,6 +184,26 @@ START_TEST(a_node_without_a_leader_uses_its_stored_overrides_and_keeps_them_in_a
 }
 END_TEST
 
+START_TEST(an_acknowledged_deletion_survives_a_power_loss_and_a_recovery) {
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        start_nodes(seed, 3);
+        form();
+        commit(at(0), OVERRIDE_DELETE, "a");
+        for (size_t i = 0; i < 3; i++) {
+            world_stop(at(i), true);
+        }
+        struct node *survivor = at(seed % 3);
+        world_start(survivor);
+        AWAIT(is_usable(survivor));
+        world->is_overridden = true;
+        member_override(survivor->member, TICKET, world_clock(survivor));
+        ck_assert_str_eq(await(), "");
+        ck_assert(has(survivor, OVERRIDE_DELETE, "a"));
+        end();
+    }
+}
+END_TEST
+
 START_TEST(an_older_node_prevents_overrides_until_it_is_upgraded) {
     start_nodes(2, 3);
     world_stop(at(1), false);
@@ -723,8 +743,8 @@ static void lose_changes(bool has_sites) {
     world_stop(at(2), false);
     commit(at(0), OVERRIDE_DELETE, "deleted");
     commit(at(0), OVERRIDE_RESET, "reset");
-    world_stop(at(0), has_sites);
-    world_stop(at(1), has_sites);
+    world_stop(at(0), true);
+    world_stop(at(1), true);
     world->is_overridden = true;
     world->is_split = true;
     world_start(at(STANDBY));
@@ -801,6 +821,7 @@ int main(void) {
     const TTest *tests[] = {
         a_change_is_answered_once_every_running_node_has_applied_it,
         a_node_without_a_leader_uses_its_stored_overrides_and_keeps_them_in_a_recovery,
+        an_acknowledged_deletion_survives_a_power_loss_and_a_recovery,
         an_older_node_prevents_overrides_until_it_is_upgraded,
         merging_clusters_unite_their_overrides_and_a_deletion_wins,
         only_the_side_with_slots_keeps_its_overrides_whichever_absorbs_the_other,
