@@ -6,7 +6,7 @@ import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import List, Sequence
+from typing import List, Sequence, Tuple
 
 from advice import TARN_SERVER, Machine, covers, eventually
 from site_scenarios import SiteScenarios
@@ -74,7 +74,8 @@ class Rescue(SiteScenarios):
         self.restore(snapshots(west[1])[0], "--replace")
         eventually(self._has_all_data)
 
-    def test_a_change_of_sites_names_an_unsaved_copy(self) -> None:
+    def fail_one_rescue(self) -> Tuple[Machine, Machine, Machine]:
+        """Returns an emptied home node, the head that follows it, and a node that cannot save its copy."""
         self.enable_faults()
         (east,), west = self.create_sites(1, 2, "appendonly no")
         follower, head = sorted(west, key=lambda node: node.info("connected_slaves"))
@@ -82,12 +83,33 @@ class Rescue(SiteScenarios):
         east.start()
         eventually(lambda: follower.info("tarn_rescue_failing") == "1")
         await_following(east, [head])
+        return east, head, follower
+
+    def finish_rescue(self, head: Machine, follower: Machine) -> None:
+        """Repairs the follower's disk after it has contacted its new primary, and expects the snapshot."""
+        eventually(lambda: head.info("role") == "master" and follower.row().primary_id == head.row().id)
+        failures = follower.log().count("Background saving error")
+        eventually(lambda: follower.log().count("Background saving error") > failures or not follower.ask("DBSIZE"))
+        self.assertEqual(follower.ask("DBSIZE"), 40)
+        follower.faults.is_full = False
+        await_following(head, [follower])
+        self.assertEqual(len(snapshots(follower)), 1)
+
+    def test_a_raw_switchover_keeps_an_unsaved_copy(self) -> None:
+        east, head, follower = self.fail_one_rescue()
+        eventually(lambda: east.ask("CLUSTER", "SITE", "SWITCH", "west"))
+        self.finish_rescue(head, follower)
+
+    def test_a_change_of_sites_names_and_keeps_an_unsaved_copy(self) -> None:
+        east, head, follower = self.fail_one_rescue()
         objection = f"{follower} has not saved"
         eventually(lambda: objection in self.site(east, "switch", "west", "--dry-run", status=69))
         east.kill()
         said = self.site(head, "promote", status=69)
         self.assertIn(objection, said)
         self.assertIn(f"rescue snapshots on {head}", said)
+        eventually(lambda: head.ask("CLUSTER", "SITE", "PROMOTE"))
+        self.finish_rescue(head, follower)
 
     def test_a_change_of_shards_saves_nothing(self) -> None:
         east, west = self.create_sites(2, 4, shards=2)

@@ -81,7 +81,7 @@ def of_standby(cluster: Cluster) -> Iterator[Finding]:
     """Returns what would make a promotion fail, or lose more than the latest writes."""
     home, standby = cluster.sites.home, cluster.sites.standby
     if failing := [node.address for node in cluster.nodes.values() if node.number("tarn_rescue_failing")]:
-        yield Finding(Trouble.RESCUE_FAILS, f"site {home} may have lost data. These nodes cannot save their copy in a rescue "
+        yield Finding(Trouble.RESCUE_FAILS, "the cluster may have lost data. These nodes cannot save their copy in a rescue "
                       f"snapshot, and replicate nothing until they can: {named(failing)}",
                       "keep these nodes running, and free up disk space or repair their disks. Earlier rescue snapshots "
                       "stay until you move or delete them")

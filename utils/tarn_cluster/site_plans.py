@@ -34,10 +34,11 @@ def _share_history(one: Node, other: Node) -> bool:
 
 
 def _unsaved_copies(shard: SiteShard, primary: Node) -> Iterator[str]:
-    """Names the nodes that would follow a primary in their own site, and so give up their rescue snapshot."""
+    """Names the nodes that cannot follow the primary until they have saved their rescue snapshot."""
     for node in shard.nodes:
         if _awaits_rescue(node) and not _share_history(node, primary):
-            yield f"{node.address} has not saved its rescue snapshot yet, and would lose data that {primary.address} lacks."
+            yield (f"{node.address} has not saved its rescue snapshot yet. Until it has, it does not replicate or count "
+                   "toward the write quorum.")
 
 
 def switch_objections(cluster: Cluster) -> Iterator[str]:

@@ -16,6 +16,12 @@
 
 /* ---- the request ---- */
 
+/* Whether a rescue of the WAL that ends at END has begun, and has not succeeded. */
+static bool is_pending(const struct rescue *rescue, const struct lineage_part *end) {
+    return (rescue->is_running || rescue->has_failed) && rescue->end.position == end->position &&
+           history_equal(&rescue->end.history, &end->history);
+}
+
 bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struct rescue_loss loss,
                            struct buffer *report) {
     const struct lineage_part end = {.history = replication_history(saving->server->replication),
@@ -23,6 +29,9 @@ bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struc
     struct saving_rescue *rescue = &saving->rescue;
     mutex_lock(&saving->mutex);
     loss.divergence_bytes_max = saving->disk.divergence_max;
+    if (is_pending(&rescue->state, &end)) {
+        scope = RESCUE_ALWAYS; /* A promotion or a switchover must not cancel the rescue. */
+    }
     const enum rescue_step step = rescue_is_needed(scope, &loss)
                                       ? rescue_advance(&rescue->state, &end, clock_boot_ms())
                                       : RESCUE_DONE;
@@ -35,7 +44,7 @@ bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struc
     const bool has_failed = rescue->state.has_failed;
     mutex_unlock(&saving->mutex);
     if (step != RESCUE_DONE) {
-        buffer_format(report, "the primary may lack data that this standby node has. %s",
+        buffer_format(report, "the primary may lack data that this node has. %s",
                       has_failed ? "The node cannot save a rescue snapshot and keeps its data. "
                                    "Free disk space or repair the disk"
                                  : "The node saves a rescue snapshot first");
@@ -74,7 +83,7 @@ void saving_rescue_set_name(struct saving *saving) {
 
 void saving_rescue_announce(struct saving *saving) {
     saving_rescue_list(saving);
-    log_warning("The home site may have lost data. This standby node saved its copy (%llu "
+    log_warning("The home site may have lost data. This node saved its copy (%llu "
                 "keys) in %s/%s before following the primary. To restore it, run "
                 "`tarn-snapshot export %s/%s rescue.rdb` and `tarn-cluster restore rescue.rdb "
                 "--node HOST:PORT`. Delete the file when you no longer need it.",
