@@ -56,6 +56,27 @@ class Rescue(SiteScenarios):
         eventually(self._has_all_data)
         self.assertEqual(east.ask("FCALL", "kept", 0), 1)
 
+    def test_a_full_disk_gives_up_only_the_smaller_copies(self) -> None:
+        self.enable_faults()
+        (east,), (west,) = self.create_sites(1, 1, "appendonly no")
+        earlier = [Path(west.directory, f"rescue-2020010{day}T000000Z-00000000.snapshot") for day in range(1, 5)]
+        for path, size in zip(earlier, (1, 20, 90, 30)):
+            path.write_bytes(b"TARNSNAP" * size)
+        east.start()
+        await_following(east, [west])
+        *kept, largest = snapshots(west)
+        self.assertEqual(kept, earlier)
+        self.write("second", 1)
+        eventually(lambda: west.ask("DBSIZE"))
+        west.faults.path_part, west.faults.is_full = b".snapshot", True
+        east.start()
+        eventually(lambda: west.info("tarn_rescue_failing") == "1")
+        west.faults.is_full = False
+        await_following(east, [west])
+        self.assertEqual(snapshots(west)[:-1], [earlier[0], largest])
+        self.assertIn(f"Deleted the rescue snapshot {earlier[1]}", west.log())
+        eventually(lambda: "deleted 3 rescue snapshots" in self.check(east)[0])
+
     def test_a_rolled_back_home_is_rescued_but_a_complete_one_is_not(self) -> None:
         (east,), west = self.create_sites(1, 2)
         log, old = os.path.join(east.directory, "log"), os.path.join(self.folder, "old")

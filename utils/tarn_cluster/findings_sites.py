@@ -83,8 +83,8 @@ def of_standby(cluster: Cluster) -> Iterator[Finding]:
     if failing := [node.address for node in cluster.nodes.values() if node.number("tarn_rescue_failing")]:
         yield Finding(Trouble.RESCUE_FAILS, "the cluster may have lost data. These nodes cannot save their copy in a rescue "
                       f"snapshot, and replicate nothing until they can: {named(failing)}",
-                      "keep these nodes running, and free up disk space or repair their disks. Earlier rescue snapshots "
-                      "stay until you move or delete them")
+                      "keep these nodes running, and free up disk space or repair their disks. Up to two earlier rescue "
+                      "snapshots stay until you move or delete them")
     if cluster.sites.is_switching:
         yield _switchover(cluster, either(
             "to wait for it: " + cluster.suggest("site", "switch", home),

@@ -49,3 +49,6 @@ def rescue_notes(cluster: Cluster) -> Iterator[str]:
                    f"{count_text(count, 'rescue snapshot')}{', the oldest being' if count > 1 else ':'} {path}\n"
                    f"    to restore the missing keys, run on that machine: tarn-snapshot export {shlex.quote(path)} rescue.rdb && "
                    + cluster.suggest("restore", "rescue.rdb") + "\n    delete both files when you no longer need them")
+            if deleted := node.number("tarn_rescue_deleted"):
+                yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to free disk space, and kept "
+                       "the oldest and the largest. See its server log")

@@ -259,7 +259,9 @@ static bool take_rescue(struct saving *saving, struct saving_outcome *outcome,
     if (!saving_rescue_prepare(saving)) {
         return true;
     }
+    saving_rescue_prune(saving);
     const bool is_done = take_snapshot(saving, outcome, report);
+    saving->rescue.lacked_space = outcome->lacked_room;
     if (is_done) {
         saving_rescue_announce(saving);
     }

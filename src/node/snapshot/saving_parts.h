@@ -118,9 +118,11 @@ struct saving_rescue {
     /* With the mutex. */
     struct rescue state;
     uint32_t file_count;
+    uint64_t deleted_count;
     struct buffer oldest_path;
     /* The thread's. */
     bool has_data;
+    bool lacked_space; /* in the last attempt */
 };
 
 struct saving {
@@ -327,6 +329,8 @@ void saving_rewind(struct saving *saving, struct saving_change *change);
 
 /* Begins a SAVING_RESCUE. Returns false if the node is empty, and needs no file. */
 bool saving_rescue_prepare(struct saving *saving);
+/* Before the snapshot: deletes earlier files if they take too much disk space. */
+void saving_rescue_prune(struct saving *saving);
 /* Names the file, on the thread that begins the snapshot. */
 void saving_rescue_set_name(struct saving *saving);
 /* Logs where the finished file is. */

@@ -2,17 +2,23 @@
 
 #include "base/hex.h"
 #include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/io/own_file.h"
 #include "base/logger.h"
+#include "base/memory.h"
 #include "base/protocol/info_fields.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving_parts.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 #define PREFIX "rescue-"
 /* This much of the replication ID is in the name, so that a wrong clock replaces no file. */
 #define NAME_ID_BYTES 4
+/* Pruning spares the oldest file, and the largest of the others. */
+#define FILES_KEPT_MIN 2
 
 /* ---- the request ---- */
 
@@ -98,12 +104,16 @@ struct listing {
     char oldest[DISK_NAME_BYTES_MAX];
 };
 
+static bool is_rescue_name(const char *name) {
+    int length = 0;
+    (void)sscanf(name, PREFIX "%*16[0-9TZ]-%*8[0-9a-f]" SAVING_FILE_SUFFIX "%n", &length);
+    return length != 0 && name[length] == '\0';
+}
+
 /* Adds a file to the listing if it is named like a rescue snapshot. */
 static void list_file(void *context, const char *name) {
     struct listing *listing = context;
-    int length = 0;
-    (void)sscanf(name, PREFIX "%*16[0-9TZ]-%*8[0-9a-f]" SAVING_FILE_SUFFIX "%n", &length);
-    if (length == 0 || name[length] != '\0') {
+    if (!is_rescue_name(name)) {
         return;
     }
     if (listing->count++ == 0 || strcmp(name, listing->oldest) < 0) {
@@ -124,6 +134,92 @@ void saving_rescue_list(struct saving *saving) {
     mutex_unlock(&saving->mutex);
 }
 
+struct sized_file {
+    uint64_t size_bytes;
+    char name[DISK_NAME_BYTES_MAX];
+};
+
+struct inventory {
+    const struct disk *disk;
+    struct listing listing;
+    struct sized_file *files; /* listing.count of them */
+    uint64_t total_bytes;
+};
+
+/* Returns the size of the file, or a negative errno. */
+static int64_t size_of(const struct disk *disk, const char *name) {
+    int error = 0;
+    struct disk_file *file = disk->open(disk->context, name, false, &error);
+    if (file == NULL) {
+        return error;
+    }
+    const int64_t size_bytes = disk->size(file);
+    disk->close(file);
+    return size_bytes;
+}
+
+/* Adds a rescue snapshot to the inventory. A file of unknown size is left out, and so stays. */
+static void measure_file(void *context, const char *name) {
+    struct inventory *inventory = context;
+    const int64_t size_bytes = is_rescue_name(name) ? size_of(inventory->disk, name) : -1;
+    if (size_bytes < 0) {
+        return;
+    }
+    list_file(&inventory->listing, name);
+    const size_t count = inventory->listing.count;
+    inventory->files = memory_realloc(inventory->files, count * sizeof(*inventory->files));
+    struct sized_file *file = &inventory->files[count - 1];
+    file->size_bytes = (uint64_t)size_bytes;
+    (void)snprintf(file->name, sizeof(file->name), "%s", name);
+    inventory->total_bytes += file->size_bytes;
+}
+
+/* Orders files by size, and then by age. */
+static int compare_files(const void *one, const void *other) {
+    const struct sized_file *a = one;
+    const struct sized_file *b = other;
+    if (a->size_bytes != b->size_bytes) {
+        return a->size_bytes < b->size_bytes ? -1 : 1;
+    }
+    return strcmp(a->name, b->name);
+}
+
+/* Deletes the smallest files until the rest fit the limit. */
+static void delete_smallest(struct saving *saving, struct inventory *inventory,
+                            uint64_t bytes_max) {
+    uint32_t left = inventory->listing.count;
+    qsort(inventory->files, left, sizeof(*inventory->files), compare_files);
+    for (size_t i = 0; left > FILES_KEPT_MIN && inventory->total_bytes > bytes_max; i++) {
+        const struct sized_file *file = &inventory->files[i];
+        if (strcmp(file->name, inventory->listing.oldest) == 0) {
+            continue;
+        }
+        left--;
+        if (own_file_remove(&saving->home, file->name, OWN_FILE_MAGIC) == 0) {
+            inventory->total_bytes -= file->size_bytes;
+            log_warning(
+                "Deleted the rescue snapshot %s/%s (%llu bytes) to free disk space for a new one. "
+                "The oldest and the largest remain. Restore them, and move them off this disk.",
+                saving->start_dir, file->name, (unsigned long long)file->size_bytes);
+            mutex_lock(&saving->mutex);
+            saving->rescue.deleted_count++;
+            mutex_unlock(&saving->mutex);
+        }
+    }
+}
+
+void saving_rescue_prune(struct saving *saving) {
+    struct inventory inventory = {.disk = &saving->home};
+    if (saving->home.list(saving->home.context, measure_file, &inventory) == 0 &&
+        inventory.listing.count > FILES_KEPT_MIN) {
+        const uint64_t free_bytes =
+            saving->rescue.lacked_space ? 0 : file_system_free(saving->start_dir);
+        delete_smallest(saving, &inventory, (inventory.total_bytes + free_bytes) / 2);
+        saving_rescue_list(saving);
+    }
+    memory_free(inventory.files);
+}
+
 void saving_rescue_append_info(struct saving *saving, struct buffer *info) {
     if (saving == NULL) {
         return;
@@ -134,6 +230,7 @@ void saving_rescue_append_info(struct saving *saving, struct buffer *info) {
     info_bool(info, "tarn_rescue_in_progress", rescue->state.is_running);
     info_bool(info, "tarn_rescue_failing", rescue->state.has_failed && is_replica);
     info_unsigned(info, "tarn_rescue_snapshots", rescue->file_count);
+    info_unsigned(info, "tarn_rescue_deleted", rescue->deleted_count);
     info_text(info, "tarn_rescue_oldest", rescue->file_count > 0 ? rescue->oldest_path.bytes : "");
     mutex_unlock(&saving->mutex);
 }

@@ -1,5 +1,11 @@
 /* The files of core/replication/rescue.h. Each rescue snapshot gets a new name in `dir`. The server
- * never loads, replaces or deletes one. Any thread.
+ * never loads or replaces one.
+ *
+ * A crash loop of the home site must not fill the disk. So before each new snapshot, the smallest
+ * files are deleted until the rest take no more space than is free. The oldest file, which precedes
+ * the first loss, and the largest of the others always stay.
+ *
+ * Any thread.
  */
 #ifndef TARN_SAVING_SAVING_RESCUE_H
 #define TARN_SAVING_SAVING_RESCUE_H
