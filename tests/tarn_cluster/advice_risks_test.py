@@ -22,6 +22,17 @@ def delete(*paths: Path) -> None:
             path.unlink()
 
 
+def alter(path: Path, how: str, old: bytes) -> None:
+    """Truncates a file, or puts its old content back as cp or mv would."""
+    if how == "move":
+        path.with_name("copy").write_bytes(old)
+        path.with_name("copy").replace(path)
+    elif how == "copy":
+        path.write_bytes(old)
+    else:
+        os.truncate(path, 200 if how == "shorten" else 0)
+
+
 def wait_for_repair(node: Machine, losses: int = 1) -> None:
     """Waits until the node has noticed so many losses, and has all its files again."""
     eventually(lambda: int(node.info("tarn_file_losses")) >= losses and node.info("tarn_files_missing") == "0")
@@ -55,6 +66,60 @@ class Risks(advice.Scenarios):
                     node.start()
                     self.assertEqual(node.ask("DBSIZE"), 82)
                     node.kill()
+
+    def test_a_server_survives_a_crash_after_files_are_overwritten(self) -> None:
+        cases = [("dump.snapshot", 0, "empty", "no"), ("dump.snapshot", 0, "copy", "no"), (SEGMENTS, 2, "shorten", "no"),
+                 (SEGMENTS, -1, "shorten", "no"), (SEGMENTS, -1, "copy", "no"), (SEGMENTS, -1, "move", "no"),
+                 (SEGMENTS, -1, "empty", "yes"), (SEGMENTS, -1, "copy", "yes")]
+        nodes = [self.single("appendfsync always", f"log-direct {direct}") for *_, direct in cases]
+        for node, (pattern, index, how, _) in zip(nodes, cases):
+            path = sorted(Path(node.directory).glob(pattern))[index]
+            old = path.read_bytes()
+            node.ask("SET", "before", LARGE)
+            if pattern != SEGMENTS:
+                node.ask("SAVE")
+            alter(path, how, old)
+            node.ask("SET", "during", 1)
+        for node, case in zip(nodes, cases):
+            with self.subTest(case=case):
+                wait_for_repair(node)
+                node.start()
+                self.assertEqual(node.ask("DBSIZE"), 82)
+
+    def test_an_emptied_tail_does_not_reach_the_segment(self) -> None:
+        node = self.single("log-direct yes", "appendfsync always")
+        tail = Path(node.directory, "log/tail")
+        if not tail.exists():
+            self.skipTest("the file system has no direct IO")
+        os.truncate(tail, 0)
+        eventually(lambda: node.ask("SET", "after", 1))
+        node.start()
+        self.assertEqual(node.ask("DBSIZE"), 81)
+
+    def test_touched_files_and_a_slow_save_are_no_loss(self) -> None:
+        self.enable_faults()
+        node = self.single()
+        node.ask("SAVE")
+        for path in (*Path(node.directory).glob(SEGMENTS), Path(node.directory, "dump.snapshot")):
+            os.utime(path)
+        node.faults.sync.delay_us = 1_200_000       # a check runs between the rename and the end of the save
+        node.ask("BGSAVE")
+        eventually(lambda: node.info("rdb_bgsave_in_progress") == "0")
+        self.assertEqual(node.info("tarn_file_losses"), "0")
+
+    def test_a_cluster_survives_overwritten_state_files(self) -> None:
+        nodes = self.create(3)
+        names = [node.row().id for node in nodes]
+        for node, name, how in zip(nodes, ("raft.log", "raft.log", "member.node"), ("empty", "copy", "empty")):
+            path = Path(node.directory, "cluster", name)
+            with path.open("rb") as file:
+                alter(path, how, file.read())
+                eventually(lambda file=file: os.fstat(file.fileno()).st_nlink == 0)
+        self.lose(*nodes)
+        for node in nodes:
+            node.start(waits=False)
+        self.verify()
+        self.assertEqual([node.row().id for node in nodes], names)
 
     def test_deleting_old_segments_needs_no_snapshot(self) -> None:
         node = self.single()
@@ -94,7 +159,7 @@ class Risks(advice.Scenarios):
         for node in nodes:
             wait_for_repair(node, losses=2)
         self.verify()
-        self.assertIn("were deleted or moved", self.check(nodes[0])[0])
+        self.assertIn("were deleted, altered or moved", self.check(nodes[0])[0])
         self.lose(*nodes)
         for node in nodes:
             node.start(waits=False)

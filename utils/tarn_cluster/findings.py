@@ -103,8 +103,8 @@ def incident_notes(cluster: Cluster) -> List[str]:
             notes.append(f"Note: {node.address} has restarted {restarts} times in the past hour. Unless this was planned, "
                          "check its server log and its memory limit.")
         if node.number("tarn_file_losses") and not node.number("tarn_files_missing"):
-            notes.append(f"Note: data files of {node.address} were deleted or moved while it was running. They are complete "
-                         "again, but point-in-time recovery may not cover earlier writes. Find the process that did this.")
+            notes.append(f"Note: data files of {node.address} were deleted, altered or moved while it was running. They are "
+                         "complete again, but point-in-time recovery may not cover earlier writes. Find the process that did this.")
     return notes
 
 
@@ -298,7 +298,8 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
                 yield Finding(Trouble.DISK_FAILS, f"{node.address} could not write its {what}",
                               "check its server log and its disk" + (retry if name.startswith("rdb") else ""))
         if node.number("tarn_files_missing"):
-            yield Finding(Trouble.FILES_MISSING, f"data files of {node.address} were deleted or moved: a restart would lose data",
+            yield Finding(Trouble.FILES_MISSING,
+                          f"data files of {node.address} were deleted, altered or moved: a restart would lose data",
                           "keep the node running while it saves them again; if this persists, its server log says what to do")
         if node.info.get("tarn_log_is_at_max", "0") != "0":
             yield Finding(Trouble.DISK_FULL, f"{node.address} is rejecting writes: its disk is full",

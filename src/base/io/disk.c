@@ -540,6 +540,10 @@ void disk_set_private(const struct disk *disk) {
     ((struct folder *)disk->context)->is_private = true;
 }
 
+int disk_directory_fd(const struct disk *disk) {
+    return disk->open == file_open ? ((const struct folder *)disk->context)->fd : -1;
+}
+
 /* fstatat() under the disk watch. Returns 0 or a negative errno. */
 static int look_up(int directory, const char *path, struct stat *status) {
     disk_watch_begin(0);

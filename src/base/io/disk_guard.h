@@ -11,6 +11,9 @@
 /* Creates all later files with mode 0600. Call it before the disk is shared. */
 void disk_set_private(const struct disk *disk);
 
+/* Returns the directory's descriptor, or -1 for a disk that disk.c did not open. */
+int disk_directory_fd(const struct disk *disk);
+
 /* Whether the file certainly does not exist. An I/O error proves nothing. Always false for disks
  * that disk.c did not open, because no other process can reach their files. */
 bool disk_lacks(const struct disk *disk, const char *name);

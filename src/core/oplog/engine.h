@@ -22,6 +22,7 @@
 #include "base/io/mutex.h"
 #include "base/io/thread.h"
 #include "base/list.h"
+#include "base/memory.h"
 #include "core/oplog/oplog.h"
 #include "core/oplog/tail.h"
 
@@ -56,6 +57,8 @@ struct segment_record {
     struct segment_name name;
     int64_t time_ms; /* of the first frame; 0: none yet, or not known */
     bool is_uncached;
+    bool is_altered; /* by another process: gap.c */
+    struct file_stamp stamp;
 };
 
 /* A history that begins behind what is written. */
@@ -133,8 +136,9 @@ struct oplog {
     struct tail_place file_tail; /* nowhere while there is no file */
     struct direct direct;
     enum next_owner next_owner;
-    struct disk_file *next_file; /* next_owner's alone: made ahead */
-    struct tail_place next_tail; /* likewise: what its header says */
+    struct disk_file *next_file;  /* next_owner's alone: made ahead */
+    struct tail_place next_tail;  /* likewise: what its header says */
+    struct file_stamp next_stamp; /* likewise */
     atomic_uint_least64_t next_room;
     bool next_was_tried;
     bool names_changed;     /* since the last sync of names */
@@ -174,6 +178,11 @@ struct oplog {
 
 static inline uint64_t held_frame_end(const struct held_frame *frame) {
     return frame->position + frame->bytes;
+}
+
+static inline void segment_record_free(struct segment_record *record) {
+    file_stamp_release(&record->stamp);
+    memory_free(record);
 }
 
 static inline bool segment_is_full(const struct oplog *oplog, uint64_t position) {

@@ -2,7 +2,6 @@
 
 #include "base/io/clock.h"
 #include "base/io/disk_guard.h"
-#include "base/memory.h"
 #include "core/oplog/engine.h"
 
 #include <errno.h>
@@ -23,41 +22,103 @@ static uint64_t active_tail(const struct oplog *oplog) {
     return oplog->direct.state == TAIL_READY ? oplog->direct.tail->id : 0;
 }
 
-/* Finds the newest missing segment. Releases the mutex while it accesses the disk. */
+/* Whether the active tail is deleted or altered. Releases the mutex meanwhile. */
+static bool check_tail(struct oplog *oplog) {
+    const struct disk *disk = oplog->plan.disk;
+    const uint64_t id = active_tail(oplog);
+    if (id == 0) {
+        return false;
+    }
+    struct file_stamp stamp = oplog->direct.tail->stamp;
+    mutex_unlock(&oplog->mutex);
+    const bool is_lost =
+        disk_lacks(disk, TAIL_NAME) || file_stamp_detect_change(&stamp, disk, TAIL_NAME);
+    mutex_lock(&oplog->mutex);
+    return is_lost && active_tail(oplog) == id;
+}
+
+static uint64_t smaller(uint64_t one, uint64_t other) {
+    return one < other ? one : other;
+}
+
+/* Returns the size below which the WAL itself does not truncate the segment at present. */
+static uint64_t size_min(const struct oplog *oplog, const struct segment_record *record) {
+    ASSERT_HELD(&oplog->mutex);
+    if (record->stamp.kind != FILE_STAMP_ACTIVE) {
+        return record->stamp.size_bytes;
+    }
+    const uint64_t first = record->name.first;
+    const bool is_last = record->link.next == &oplog->segments;
+    const uint64_t end = smaller(atomic_load(&oplog->synced),
+                                 is_last ? UINT64_MAX : name_at(record->link.next).first);
+    const uint64_t used = segment_offset(first, end > first ? end : first);
+    const uint64_t allocated = smaller(smaller(record->stamp.size_bytes, oplog->file_room),
+                                       atomic_load(&oplog->segment_bytes));
+    return is_last && oplog->file != NULL && allocated > used ? allocated : used;
+}
+
+/* Whether the writer may have replaced or truncated the segment since its stamp was copied. */
+static bool is_outdated(const struct oplog *oplog, const struct segment_record *record,
+                        const struct file_stamp *copy) {
+    const bool is_empty = record->name.first == atomic_load(&oplog->written);
+    return (is_empty && (oplog->is_writing || oplog->write_error != 0)) ||
+           record->stamp.inode != copy->inode || size_min(oplog, record) < copy->size_bytes;
+}
+
+enum verdict { SEGMENT_INTACT, SEGMENT_LOST, SEGMENT_UNKNOWN };
+
+/* Checks one segment, and stamps it again once it is finished. Releases the mutex meanwhile. After
+ * SEGMENT_UNKNOWN the record may be gone: the writer removes segments after a failed sync. */
+static enum verdict check_segment(struct oplog *oplog, struct segment_record *record) {
+    const struct disk *disk = oplog->plan.disk;
+    const uint64_t failures = oplog->failures;
+    const bool is_finished =
+        record->name.first < oplog->durable_first || record->name.first < oplog->plan.begin;
+    struct file_stamp before = record->stamp;
+    before.size_bytes = size_min(oplog, record);
+    char name[SEGMENT_NAME_BYTES];
+    segment_name_write(name, record->name);
+    mutex_unlock(&oplog->mutex);
+    /* The new stamp comes first, so that no change falls between the two. */
+    const bool needs_stamp = is_finished && before.kind != FILE_STAMP_FINISHED;
+    const struct file_stamp fresh = needs_stamp ? file_stamp_finished(disk, name) : before;
+    struct file_stamp after = before;
+    const bool is_altered = file_stamp_detect_change(&after, disk, name);
+    const bool is_deleted = disk_lacks(disk, name);
+    mutex_lock(&oplog->mutex);
+    if (oplog->failures != failures) {
+        return SEGMENT_UNKNOWN;
+    }
+    record->is_altered |= is_altered && !is_outdated(oplog, record, &before);
+    if (is_finished) {
+        file_stamp_release(&record->stamp);
+        record->stamp = needs_stamp ? fresh : after;
+    }
+    return is_deleted || record->is_altered ? SEGMENT_LOST : SEGMENT_INTACT;
+}
+
+/* Finds the newest lost segment. Releases the mutex while it accesses the disk. */
 static struct oplog_gap find_segment(struct oplog *oplog) {
     ASSERT_HELD(&oplog->mutex);
-    struct segment_name *names = memory_alloc(oplog->segments_count * sizeof(*names));
-    size_t count = 0;
-    LIST_FOR_EACH(link, &oplog->segments) {
-        names[count++] = name_at(link);
-    }
-    mutex_unlock(&oplog->mutex);
     struct oplog_gap gap = {.last.first = UINT64_MAX};
-    while (count > 0 && !gap.has_segments) {
-        char name[SEGMENT_NAME_BYTES];
+    enum verdict verdict = oplog->must_rebuild ? SEGMENT_UNKNOWN : SEGMENT_INTACT;
+    struct list *link = &oplog->segments;
+    while (verdict == SEGMENT_INTACT && link->previous != &oplog->segments) {
+        link = link->previous;
         gap.end = gap.last.first;
-        gap.last = names[--count];
-        segment_name_write(name, gap.last);
-        gap.has_segments = disk_lacks(oplog->plan.disk, name);
+        gap.last = name_at(link);
+        verdict = check_segment(oplog, LIST_ENTRY(link, struct segment_record, link));
     }
-    memory_free(names);
-    mutex_lock(&oplog->mutex);
+    gap.has_segments = verdict == SEGMENT_LOST;
     return gap;
 }
 
 struct oplog_gap oplog_gap_find(struct oplog *oplog) {
     mutex_lock(&oplog->mutex);
-    const uint64_t tail_id = active_tail(oplog);
-    const uint64_t failures = oplog->failures;
-    const bool is_rebuilding = oplog->must_rebuild;
-    mutex_unlock(&oplog->mutex);
-    const bool lacks_tail = tail_id != 0 && disk_lacks(oplog->plan.disk, TAIL_NAME);
-    mutex_lock(&oplog->mutex);
+    const bool lacks_tail = check_tail(oplog);
     struct oplog_gap gap = find_segment(oplog);
-    /* After a failed sync, the writer removes segments itself. */
-    gap.has_segments &= !is_rebuilding && oplog->failures == failures;
-    gap.is_growing = (lacks_tail && active_tail(oplog) == tail_id) ||
-                     (gap.has_segments && !is_after(name_at(oplog->segments.previous), gap.last));
+    gap.is_growing =
+        lacks_tail || (gap.has_segments && !is_after(name_at(oplog->segments.previous), gap.last));
     mutex_unlock(&oplog->mutex);
     return gap;
 }
@@ -98,7 +159,8 @@ void oplog_gap_trim(struct oplog *oplog, const struct oplog_gap *gap) {
         if (error != 0 && error != -ENOENT) {
             break;
         }
-        memory_free(LIST_ENTRY(list_pop_front(&oplog->segments), struct segment_record, link));
+        segment_record_free(
+            LIST_ENTRY(list_pop_front(&oplog->segments), struct segment_record, link));
         oplog->segments_count--;
     }
     mutex_unlock(&oplog->mutex);

@@ -1,4 +1,4 @@
-/* Gaps: files of an open WAL that another process has deleted.
+/* Gaps: files of an open WAL that another process has deleted, truncated or overwritten.
  *
  *   oplog_gap_find() -> oplog_gap_bypass() -> the owner takes a snapshot -> oplog_gap_trim()
  *
@@ -14,13 +14,13 @@
 #include "core/oplog/oplog.h"
 
 struct oplog_gap {
-    bool has_segments;        /* at least one segment is missing */
+    bool has_segments;        /* at least one segment is lost */
     struct segment_name last; /* the newest of them */
     uint64_t end;             /* offset of the next segment, or UINT64_MAX */
-    bool is_growing;          /* new writes go to a deleted segment or tail */
+    bool is_growing;          /* new writes go to a lost segment or tail */
 };
 
-/* Looks for deleted files. */
+/* Looks for lost files. */
 struct oplog_gap oplog_gap_find(struct oplog *oplog);
 /* Moves the unsynced record batches to a new segment, as after a failed sync. Returns when that is
  * done or has failed. */

@@ -368,8 +368,9 @@ static int segments_begin(struct oplog *oplog) {
 
 static void segments_forget(struct oplog *oplog) {
     for (struct list *link; (link = list_pop_front(&oplog->segments)) != NULL;) {
-        memory_free(LIST_ENTRY(link, struct segment_record, link));
+        segment_record_free(LIST_ENTRY(link, struct segment_record, link));
     }
+    file_stamp_release(&oplog->next_stamp);
 }
 
 static void conditions_init(struct oplog *oplog) {
@@ -781,6 +782,7 @@ int oplog_trim(struct oplog *oplog, uint64_t position) {
     for (struct segment_record *record; (record = trim_take(oplog, position)) != NULL;) {
         char name[SEGMENT_NAME_BYTES];
         segment_name_write(name, record->name);
+        file_stamp_release(&record->stamp);
         int status = disk->remove(disk->context, name);
         status = status == -ENOENT ? 0 : status;
         bool is_removed = status == 0;
@@ -791,7 +793,7 @@ int oplog_trim(struct oplog *oplog, uint64_t position) {
             oplog->segments_count++;
             mutex_unlock(&oplog->mutex);
         } else {
-            memory_free(record);
+            segment_record_free(record);
             removed++;
         }
         if (status != 0) {

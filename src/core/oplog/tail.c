@@ -183,6 +183,7 @@ int tail_make(const struct disk *disk, uint64_t ring_bytes, struct tail **made) 
         disk->remove(disk->context, TAIL_NAME);
         return status;
     }
+    tail->stamp = file_stamp_active(disk, TAIL_NAME);
     *made = tail;
     return 0;
 }
@@ -283,6 +284,12 @@ static void store_add_mapped(const struct tail *tail, struct store *store) {
     }
 }
 
+/* Fails if the ring may have lost bytes, in a failed write-back or through another process. */
+static int ring_check(const struct tail *tail) {
+    return file_stamp_was_emptied(&tail->stamp) ? -ESTALE
+                                                : tail->disk->check_write_back(tail->file);
+}
+
 /* After a failed write-back the ring may have old pages again. The first block has bytes that are
  * synced already, so it is copied and known to be good before the segment is touched. The last
  * block is copied because the ring has other bytes behind the range. */
@@ -296,9 +303,9 @@ int tail_store(const struct tail *tail, struct disk_file *segment, struct tail_r
         store_add_mapped(tail, &store);
         status = store_add_copy(tail, &store, tail->blocks + disk->block_bytes);
     }
-    status = status != 0 ? status : disk->check_write_back(tail->file);
+    status = status != 0 ? status : ring_check(tail);
     status = status != 0 ? status : disk->write(segment, store.parts, store.count, range.begin);
-    return status != 0 ? status : disk->check_write_back(tail->file);
+    return status != 0 ? status : ring_check(tail);
 }
 
 /* ---- reading ---- */
@@ -349,6 +356,7 @@ bool tail_is_marker(const unsigned char bytes[TAIL_MARKER_BYTES], uint64_t addre
 
 void tail_close(struct tail *tail) {
     if (tail != NULL) {
+        file_stamp_release(&tail->stamp);
         tail->disk->close(tail->file);
         memory_free(tail->blocks_memory);
         memory_free(tail);

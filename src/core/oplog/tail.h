@@ -36,6 +36,7 @@
 #define TARN_OPLOG_TAIL_H
 
 #include "base/io/disk.h"
+#include "base/io/file_stamp.h"
 #include "core/oplog/segment.h"
 
 #define TAIL_NAME "tail"
@@ -58,6 +59,7 @@ struct tail {
     const unsigned char *mapping; /* of the file */
     unsigned char *blocks;        /* two, aligned, inside blocks_memory */
     void *blocks_memory;
+    struct file_stamp stamp;
 };
 
 /* A range of a segment's file, by offsets. */

@@ -198,6 +198,7 @@ static void take_next(struct oplog *oplog) {
 }
 
 static void next_drop(struct oplog *oplog) {
+    file_stamp_release(&oplog->next_stamp);
     oplog->plan.disk->close(oplog->next_file);
     oplog->next_file = NULL;
     oplog->next_tail = TAIL_NOWHERE;
@@ -271,14 +272,16 @@ static int next_prepare(struct oplog *oplog, struct beginning beginning) {
     return next_write_header(oplog, &beginning);
 }
 
-static int next_rename(const struct oplog *oplog, const struct history_origin *origin,
-                       uint64_t first) {
+/* Stamps the next file, and gives it the name of a segment. */
+static int next_rename(struct oplog *oplog, const struct history_origin *origin, uint64_t first) {
     char name[SEGMENT_NAME_BYTES];
     segment_name_write(name, (struct segment_name){
                                  .first = first,
                                  .epoch = origin->history.epoch,
                              });
     const struct disk *disk = oplog->plan.disk;
+    file_stamp_release(&oplog->next_stamp);
+    oplog->next_stamp = file_stamp_active(disk, NEXT_SEGMENT_NAME);
     return disk->rename(disk->context, NEXT_SEGMENT_NAME, name);
 }
 
@@ -294,8 +297,7 @@ static void next_enter(struct oplog *oplog, uint64_t first) {
     oplog->next_was_tried = false;
     oplog->names_changed = true;
     oplog->must_renew = false;
-    const struct segment_record *last =
-        LIST_ENTRY(oplog->segments.previous, struct segment_record, link);
+    struct segment_record *last = LIST_ENTRY(oplog->segments.previous, struct segment_record, link);
     uint64_t epoch = oplog->writing.history.epoch;
     /* After a failed sync, or an opening where nothing was behind it, it may have taken the place
      * of one with that name. */
@@ -304,7 +306,12 @@ static void next_enter(struct oplog *oplog, uint64_t first) {
         *record = (struct segment_record){.name = {.first = first, .epoch = epoch}};
         list_push_back(&oplog->segments, &record->link);
         oplog->segments_count++;
+        last = record;
     }
+    file_stamp_release(&last->stamp);
+    last->stamp = oplog->next_stamp;
+    last->is_altered = false;
+    oplog->next_stamp = (struct file_stamp){.kind = FILE_STAMP_BLANK};
 }
 
 /* Gives the next file its header and its name. Without the mutex. */
@@ -396,7 +403,7 @@ static int superseded_remove(struct oplog *oplog, uint64_t first) {
             status = 0;
             list_remove(&record->link);
             oplog->segments_count--;
-            memory_free(record);
+            segment_record_free(record);
         }
     }
     mutex_unlock(&oplog->mutex);

@@ -20,9 +20,11 @@ struct cluster_files {
     struct offload *checker;
     uint64_t due_ms;
     bool is_checking;
-    /* The checker owns these two while it runs. */
+    /* The checker owns these four while it runs. */
     int error; /* why the directory cannot be restored, or 0 */
-    bool lacks_file;
+    bool suspects_loss;
+    struct file_stamp log_stamp;    /* a copy */
+    struct file_stamp member_stamp; /* as of the previous check */
     atomic_bool are_missing;
     atomic_uint_least64_t losses;
 };
@@ -50,22 +52,31 @@ static void check(void *argument) {
         log_warning("Cannot restore %s: %s.", files->path, disk_restore_error(error));
     }
     files->error = error;
-    files->lacks_file = disk_lacks(disk, MEMBER_FILE_NAME) || disk_lacks(disk, RAFT_STORE_NAME);
+    const bool is_new = files->member_stamp.kind == FILE_STAMP_BLANK ||
+                        file_stamp_detect_change(&files->member_stamp, disk, MEMBER_FILE_NAME);
+    if (is_new) {
+        files->member_stamp = file_stamp_finished(disk, MEMBER_FILE_NAME);
+    }
+    files->suspects_loss = is_new || atomic_load(&files->are_missing) ||
+                           disk_lacks(disk, MEMBER_FILE_NAME) ||
+                           disk_lacks(disk, RAFT_STORE_NAME) ||
+                           file_stamp_detect_change(&files->log_stamp, disk, RAFT_STORE_NAME);
 }
 
-/* Acts on a finished check. The member confirms a loss, because it removes the Raft log itself when
- * it joins a cluster. Returns true if a loss has ended. */
+/* Acts on a finished check. The member confirms a loss, because it also replaces the files
+ * itself. Returns true if a loss has ended. */
 static bool repair(struct cluster_files *files, struct member *member, uint64_t now_ms) {
     const bool are_missing =
-        files->error != 0 || (files->lacks_file && member_repair_files(member, now_ms));
+        files->error != 0 || (files->suspects_loss && member_repair_files(member, now_ms));
     if (are_missing == atomic_exchange(&files->are_missing, are_missing)) {
         return false;
     }
     if (are_missing) {
         atomic_fetch_add(&files->losses, 1);
-        log_warning("The cluster state files in %s were deleted or moved. Do not kill this node "
-                    "until it has saved them again.",
-                    files->path);
+        log_warning(
+            "The cluster state files in %s were deleted, altered or moved. Do not kill this node "
+            "until it has saved them again.",
+            files->path);
         return false;
     }
     log_warning("The cluster state files are complete again.");
@@ -83,6 +94,7 @@ bool cluster_files_step(struct cluster_files *files, struct member *member, uint
     if (now_ms >= files->due_ms) {
         files->due_ms = now_ms + CHECK_PERIOD_MS;
         files->is_checking = true;
+        files->log_stamp = member_log_stamp(member);
         offload_start(files->checker, check, files);
     }
     return false;
@@ -90,6 +102,8 @@ bool cluster_files_step(struct cluster_files *files, struct member *member, uint
 
 void cluster_files_finish(struct cluster_files *files, struct member *member, uint64_t now_ms) {
     (void)offload_wait(files->checker, UINT64_MAX);
+    files->log_stamp = member_log_stamp(member);
+    files->member_stamp.kind = FILE_STAMP_BLANK; /* The last result may not have been used. */
     check(files);
     (void)repair(files, member, now_ms);
 }

@@ -1,5 +1,6 @@
 /* Watches the directory cluster/, and writes the node's identity and Raft log again if another
- * process deletes them. A helper thread checks once per second, so a slow disk delays no heartbeat.
+ * process deletes or alters them. A helper thread checks once per second, so a slow disk delays no
+ * heartbeat.
  *
  * Thread: the cluster thread, except where noted.
  */

@@ -792,8 +792,8 @@ int server_stop(struct server *server) {
     const struct saving_losses losses = saving_files_losses(atomic_load(&server->saving));
     const int status = losses.is_unsavable ? EX_IOERR : EX_OK;
     if (losses.is_missing) {
-        log_warning(
-            "Stopping with deleted or moved files. The next startup will not find all data.");
+        log_warning("Stopping with deleted, altered or moved files. The next startup will not find "
+                    "all data.");
     }
     readiness_notify(getenv("NOTIFY_SOCKET"), READINESS_STOPPING);
     shutdown_watchdog_set_flags(server->watchdog, SHUTDOWN_FLAG_NOSAVE); /* Saving is over. */

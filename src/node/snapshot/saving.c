@@ -168,7 +168,9 @@ static int write_snapshot(struct saving *saving, struct buffer *report) {
     if (thread_start(&thread, THREAD_SNAPSHOT, write_main, &write) != 0) {
         return saving_write_snapshot(saving, report);
     }
+    saving->files.is_saving = true;
     wait_for_write(saving, &write);
+    saving->files.is_saving = false;
     thread_join(&thread);
     return write.error;
 }
@@ -245,6 +247,8 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
     }
     if (error == 0) {
         saving_files_saved(saving, &gap);
+    } else {
+        saving_files_accept_new(saving);
     }
     outcome->lacked_room = file_lacks_room(-error);
     if (error != 0 && !ends_with_cause(report, error)) {

@@ -46,9 +46,10 @@ static void publish(struct saving *saving, bool needs_snapshot, int error) {
     files->losses += is_missing(files) && !was_missing;
     mutex_unlock(&saving->mutex);
     if (is_missing(files) && !was_missing) {
-        log_warning("The snapshot or WAL files in %s were deleted or moved. Do not kill this node "
-                    "until it has saved its data again.",
-                    saving->start_dir);
+        log_warning(
+            "The snapshot or WAL files in %s were deleted, altered or moved. Do not kill this node "
+            "until it has saved its data again.",
+            saving->start_dir);
     } else if (was_missing && !is_missing(files)) {
         log_warning("The snapshot and WAL files are complete again.");
     }
@@ -62,13 +63,35 @@ static struct oplog_gap check_wal(struct saving *saving) {
         oplog_trim(saving->log, gap.end) == 0) {
         return gap;
     }
-    log_warning(
-        "Old WAL segments in %s were deleted. Point-in-time recovery no longer covers them.",
-        saving->start_dir);
+    log_warning("Old WAL segments in %s were deleted or overwritten. Point-in-time recovery no "
+                "longer covers them.",
+                saving->start_dir);
     mutex_lock(&saving->mutex);
     saving->files.losses++;
     mutex_unlock(&saving->mutex);
     return oplog_gap_find(saving->log);
+}
+
+void saving_files_accept_new(struct saving *saving) {
+    const struct file_stamp stamp = file_stamp_finished(&saving->home, saving->start_name);
+    if (stamp.inode != saving->files.stamp.inode) {
+        saving->files.stamp = stamp;
+    }
+}
+
+/* Whether the snapshot is deleted or altered. Standalone servers without a WAL may share a
+ * directory, and must not answer each other's snapshots with new ones. */
+static bool check_snapshot(struct saving *saving) {
+    struct file_stamp *stamp = &saving->files.stamp;
+    if (saving->files.is_saving ||
+        !file_stamp_detect_change(stamp, &saving->home, saving->start_name)) {
+        return disk_lacks(&saving->home, saving->start_name);
+    }
+    const uint64_t inode = stamp->inode;
+    if (!has_wal(saving) && !saving->server->options->cluster.enabled) {
+        saving_files_accept_new(saving);
+    }
+    return stamp->inode == inode;
 }
 
 void saving_files_check(struct saving *saving) {
@@ -85,8 +108,7 @@ void saving_files_check(struct saving *saving) {
     }
     files->gap = has_wal(saving) ? check_wal(saving) : (struct oplog_gap){0};
     const bool is_lost = files->needs_snapshot || files->gap.has_segments ||
-                         files->gap.is_growing ||
-                         (files->has_snapshot && disk_lacks(&saving->home, saving->start_name));
+                         files->gap.is_growing || (files->has_snapshot && check_snapshot(saving));
     publish(saving, is_persistent && is_lost, error);
     if (error == 0 && files->gap.is_growing) {
         oplog_gap_bypass(saving->log);
@@ -111,6 +133,7 @@ bool saving_files_step(struct saving *saving) {
 
 void saving_files_follow(struct saving *saving) {
     saving->files.has_snapshot = !disk_lacks(&saving->home, saving->start_name);
+    saving->files.stamp = file_stamp_finished(&saving->home, saving->start_name);
 }
 
 void saving_files_saved(struct saving *saving, const struct oplog_gap *covered) {
@@ -118,9 +141,13 @@ void saving_files_saved(struct saving *saving, const struct oplog_gap *covered) 
         saving->files.saves_elsewhere = !saving->new_is_for_start;
     }
     if (!saving->new_is_for_start || saving->files.error != 0) {
+        if (strcmp(saving->name, saving->start_name) == 0) {
+            saving_files_accept_new(saving); /* Another path may lead to the same directory. */
+        }
         return;
     }
     saving->files.has_snapshot = true;
+    saving->files.stamp = file_stamp_finished(&saving->home, saving->start_name);
     if (saving->files.needs_snapshot && has_wal(saving)) {
         oplog_gap_trim(saving->log, covered);
         if (oplog_gap_find(saving->log).has_segments) {

@@ -1,5 +1,6 @@
 /* Watches the snapshot and the WAL that the next startup needs, and replaces them if another
- * process deletes them. The saving thread checks them once per second and before each job.
+ * process deletes or alters them. The saving thread checks them once per second and before each
+ * job.
  *
  * A deleted directory is created again. A directory that was moved, or replaced by one with files,
  * is only reported: the first still receives the writes, and the second may be another server's.

@@ -9,6 +9,7 @@
 #ifndef TARN_SAVING_SAVING_PARTS_H
 #define TARN_SAVING_SAVING_PARTS_H
 
+#include "base/io/file_stamp.h"
 #include "base/io/mutex.h"
 #include "base/io/thread.h"
 #include "core/oplog/gap.h"
@@ -108,9 +109,11 @@ struct saving_files {
     int error; /* why a directory cannot be restored, or 0 */
     uint64_t losses;
     /* The thread's. */
-    bool has_snapshot;    /* start_name should exist */
-    bool saves_elsewhere; /* dir or dbfilename was changed, so only a WAL needs start_name */
-    struct oplog_gap gap; /* as of the latest check */
+    bool has_snapshot;       /* start_name should exist */
+    bool saves_elsewhere;    /* dir or dbfilename was changed, so only a WAL needs start_name */
+    struct file_stamp stamp; /* of start_name */
+    bool is_saving;          /* so another thread may replace that file at any time */
+    struct oplog_gap gap;    /* as of the latest check */
 };
 
 /* saving_rescue.c */
@@ -306,6 +309,8 @@ void saving_files_check(struct saving *saving);
 bool saving_files_step(struct saving *saving);
 /* Notes whether there is a snapshot, after the node itself may have removed or replaced it. */
 void saving_files_follow(struct saving *saving);
+/* Accepts a new file under start_name. A snapshot can fail after it has got that name. */
+void saving_files_accept_new(struct saving *saving);
 /* Ends a loss after a successful snapshot. COVERED is the gap from before that snapshot. */
 void saving_files_saved(struct saving *saving, const struct oplog_gap *covered);
 /* By worker 0, with the mutex: requests the periodic check. Returns whether a snapshot is due. */

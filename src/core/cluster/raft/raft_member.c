@@ -286,6 +286,11 @@ bool raft_member_is_saving(const struct raft_member *member) {
     return member->is_saving;
 }
 
+struct file_stamp raft_member_stamp(const struct raft_member *member) {
+    return member->is_saving ? (struct file_stamp){.kind = FILE_STAMP_BLANK}
+                             : raft_store_stamp(member->store);
+}
+
 const char *raft_member_problem(const struct raft_member *member) {
     return is_broken(member) ? member->problem.bytes : NULL;
 }

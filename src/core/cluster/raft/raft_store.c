@@ -4,6 +4,7 @@
 #include "base/io/files.h"
 #include "base/io/own_file.h"
 #include "base/memory.h"
+#include "core/cluster/raft/raft_repair.h"
 #include "core/cluster/raft/raft_store_file.h"
 
 #include <errno.h>
@@ -133,6 +134,7 @@ static void snapshot_set(struct raft_store *store, struct raft_snapshot *snapsho
 
 static void file_close(struct raft_store *store) {
     if (store->file != NULL) {
+        file_stamp_release(&store->stamp);
         store->disk->close(store->file);
         store->file = NULL;
     }
@@ -179,12 +181,21 @@ static int replace(struct raft_store *store, const struct raft_record_step *last
         return status;
     }
     store->file = file;
+    store->stamp = file_stamp_active(store->disk, RAFT_STORE_NAME);
+    store->is_altered = false;
     store->files++;
     snapshot_set(store, snapshot);
     return 0;
 }
 
 /* ---- saving ---- */
+
+/* Whether another process has deleted or altered the file. */
+static bool detect_loss(struct raft_store *store) {
+    store->is_altered =
+        store->is_altered || file_stamp_detect_change(&store->stamp, store->disk, RAFT_STORE_NAME);
+    return store->is_altered || disk_lacks(store->disk, RAFT_STORE_NAME);
+}
 
 static bool is_overgrown(const struct raft_store *store) {
     return store->end - store->header.base > RAFT_STORE_GROWTH_STEPS * store->allocate_bytes;
@@ -210,7 +221,8 @@ static int append(struct raft_store *store, const struct raft_record_step *step,
 static bool can_go_on(const struct raft_store *store, const struct raft_output *output,
                       int status) {
     const bool is_deleted =
-        status == -ENOENT || (status != 0 && disk_lacks(store->disk, RAFT_STORE_NAME));
+        status == -ENOENT ||
+        (status != 0 && (store->is_altered || disk_lacks(store->disk, RAFT_STORE_NAME)));
     return (file_lacks_room(-status) || is_deleted) && store->file != NULL &&
            output->restored == NULL;
 }
@@ -223,8 +235,7 @@ int raft_store_save(struct raft_store *store, const struct raft_output *output,
     struct raft_record_step step = {
         .term = output->term, .vote = output->vote, .commit = output->commit};
     struct raft_snapshot *snapshot = output->snapshot != NULL ? output->snapshot : store->snapshot;
-    bool is_anew =
-        output->snapshot != NULL || is_overgrown(store) || disk_lacks(store->disk, RAFT_STORE_NAME);
+    bool is_anew = detect_loss(store) || output->snapshot != NULL || is_overgrown(store);
     int status = is_anew ? replace(store, &step, snapshot, log) : 0;
     if (!is_anew || can_go_on(store, output, status)) {
         if (output->snapshot != NULL) {
@@ -323,6 +334,10 @@ void raft_store_opened_free(struct raft_store_opened *opened) {
 
 void raft_store_figures_read(const struct raft_store *store, struct raft_store_figures *figures) {
     *figures = (struct raft_store_figures){.size_bytes = store->end, .files = store->files};
+}
+
+struct file_stamp raft_store_stamp(const struct raft_store *store) {
+    return store->stamp;
 }
 
 int raft_store_remove(const struct disk *disk) {

@@ -161,7 +161,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Data files were deleted or moved. A restart would lose data."
+          summary: "Data files were deleted, altered or moved. A restart would lose data."
           description: "On {{ $labels.instance }}. See TarnFilesMissing in docs/operations.md."
       - alert: TarnFilesDeleted
         expr: "increase(tarn_file_losses_total[1h]) > 0"
@@ -169,7 +169,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Another process deleted or moved files in the data directory."
+          summary: "Another process deleted, altered or moved files in the data directory."
           description: "On {{ $labels.instance }}. See TarnFilesDeleted in docs/operations.md."
       - alert: TarnWritesRefused
         expr: "tarn_log_is_at_max == 1"

@@ -12,6 +12,8 @@
 #include "core/cluster/member/step/member_step.h"
 #include "core/cluster/raft/raft_repair.h"
 
+#include <errno.h>
+
 static void advance_clock(struct member *member, uint64_t now_ms) {
     member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
 }
@@ -81,9 +83,29 @@ void member_stay(struct member *member, uint64_t now_ms) {
     member_leave_cancel(member);
 }
 
+struct file_stamp member_log_stamp(const struct member *member) {
+    return member->log == NULL ? (struct file_stamp){.kind = FILE_STAMP_BLANK}
+                               : raft_member_stamp(member->log);
+}
+
+/* Whether the member file is missing, corrupt, or from another node, group or startup. */
+static bool is_file_lost(const struct member *member) {
+    struct member_file stored = MEMBER_FILE_EMPTY;
+    const int status = member_file_load_from(member->plan.disk, MEMBER_FILE_NAME, &stored);
+    const bool is_other = status == 0 && member->next.phase == 0 &&
+                          (!raft_id_equal(&stored.id, &member->file.id) ||
+                           !raft_id_equal(&stored.group, &member->file.group) ||
+                           stored.starts != member->file.starts);
+    member_file_free(&stored);
+    return is_other || status == -ENOENT || status == -EBADMSG;
+}
+
 bool member_repair_files(struct member *member, uint64_t now_ms) {
-    const bool lacks_log = member->log != NULL && disk_lacks(member->plan.disk, RAFT_STORE_NAME);
-    const bool lacks_file = disk_lacks(member->plan.disk, MEMBER_FILE_NAME);
+    struct file_stamp stamp = member_log_stamp(member);
+    const bool lacks_log = member->log != NULL &&
+                           (disk_lacks(member->plan.disk, RAFT_STORE_NAME) ||
+                            file_stamp_detect_change(&stamp, member->plan.disk, RAFT_STORE_NAME));
+    const bool lacks_file = is_file_lost(member);
     advance_clock(member, now_ms);
     if (lacks_log) {
         raft_member_request_save(member->log);
