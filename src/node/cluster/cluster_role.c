@@ -16,6 +16,7 @@
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_rescue.h"
 #include "node/snapshot/write_pause.h"
 #include "node/worker/cold/cold_status.h"
 #include "node/worker/gate.h"
@@ -398,6 +399,9 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
     const bool is_remote = me != MAP_NOBODY && map_is_remote(map, me);
     atomic_store(&server->replica->has_sites, map_has_standby(map));
     atomic_store(&server->replica->is_remote, is_remote);
+    const struct lineage_part end = {.history = state->history, .position = state->position};
+    state->awaits_rescue =
+        is_remote && saving_rescue_is_pending(atomic_load(&server->saving), &end);
     if (me != MAP_NOBODY) {
         read_durability(server, map, me, state);
     }

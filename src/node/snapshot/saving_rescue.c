@@ -28,6 +28,16 @@ static bool is_pending(const struct rescue *rescue, const struct lineage_part *e
            history_equal(&rescue->end.history, &end->history);
 }
 
+bool saving_rescue_is_pending(struct saving *saving, const struct lineage_part *end) {
+    if (saving == NULL) {
+        return false;
+    }
+    mutex_lock(&saving->mutex);
+    const bool result = is_pending(&saving->rescue.state, end);
+    mutex_unlock(&saving->mutex);
+    return result;
+}
+
 bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struct rescue_loss loss,
                            struct buffer *report) {
     const struct lineage_part end = {.history = replication_history(saving->server->replication),

@@ -19,6 +19,8 @@ struct saving;
  * and appends the reason for the wait to the report. Fills in the loss's limit. Does not block. */
 bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struct rescue_loss loss,
                            struct buffer *report);
+/* Whether the WAL that ends at END still awaits its rescue snapshot. `saving` may be NULL. */
+bool saving_rescue_is_pending(struct saving *saving, const struct lineage_part *end);
 /* Appends the INFO fields. `saving` may be NULL. */
 void saving_rescue_append_info(struct saving *saving, struct buffer *info);
 

@@ -308,9 +308,10 @@ struct member_replication {
     bool is_copying;        /* a replica of this site is linked, and still lacks images */
     bool is_copying_remote; /* likewise in the other site */
     /* For the reports of a node whose primary is in the other site. */
-    bool lacks_base;  /* its data is not on disk yet after a sync */
-    uint64_t written; /* WAL offset */
-    uint64_t synced;  /* WAL offset; without appendonly, the same as written */
+    bool awaits_rescue; /* it stays in an abandoned history until its rescue snapshot is saved */
+    bool lacks_base;    /* its data is not on disk yet after a sync */
+    uint64_t written;   /* WAL offset */
+    uint64_t synced;    /* WAL offset; without appendonly, the same as written */
 };
 /* Returns the longest allowed interval between two calls of member_replication_set(). */
 uint64_t member_reading_period_ms(const struct member *member);

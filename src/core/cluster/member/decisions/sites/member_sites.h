@@ -48,9 +48,10 @@ enum site_message_flag {
     SITE_HAS_BASE = 2,    /* a restart would recover that data */
     SITE_HEARS_OTHER = 4, /* it still reaches the other site */
     /* Only in answers. */
-    SITE_CHECKS_DISK = 8,   /* its test write has not finished */
-    SITE_CANNOT_WRITE = 16, /* that write has failed, or its WAL accepts no writes */
-    SITE_IS_SHORT = 32,     /* of disk space or memory */
+    SITE_CHECKS_DISK = 8,    /* its test write has not finished */
+    SITE_CANNOT_WRITE = 16,  /* that write has failed, or its WAL accepts no writes */
+    SITE_IS_SHORT = 32,      /* of disk space or memory */
+    SITE_AWAITS_RESCUE = 64, /* see struct member_replication */
 };
 
 struct site_message {

@@ -91,6 +91,7 @@ static struct site_message own_answer(const struct member *member, uint64_t atte
     const int error = check_disk(member, attempt);
     struct site_message answer = member_sites_describe(member, SITE_ANSWER);
     answer.attempt = attempt;
+    answer.flags |= replication->awaits_rescue ? SITE_AWAITS_RESCUE : 0U;
     if (replication->disk != MEMBER_DISK_WRITES || (error != 0 && error != -EINPROGRESS)) {
         answer.flags |= SITE_CANNOT_WRITE;
     } else if (error != 0) {
@@ -181,6 +182,12 @@ static bool is_newer(struct member *member, uint16_t one, uint16_t other) {
     const struct site_message *b = answer_of(member, other);
     if (fitness_of(member, one) != fitness_of(member, other)) {
         return fitness_of(member, one) > fitness_of(member, other);
+    }
+    /* Epochs and offsets start over when the home site loses its data. A node that awaits its
+     * rescue has the earlier history, and will still save it. */
+    if (((a->flags ^ b->flags) & SITE_AWAITS_RESCUE) != 0 &&
+        !history_equal(&a->history, &b->history)) {
+        return (b->flags & SITE_AWAITS_RESCUE) != 0;
     }
     return a->history.epoch != b->history.epoch ? a->history.epoch > b->history.epoch
                                                 : a->position > b->position;
