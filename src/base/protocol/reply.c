@@ -41,6 +41,13 @@ void reply_refuse(struct reply *reply, struct reply_mark mark) {
                 "OOM The reply is too large for the available memory. Request less data at once");
 }
 
+void reply_cut(struct reply *reply) {
+    if (!reply->is_cut) {
+        reply->is_cut = true;
+        reply->cut_bytes = reply_bytes(reply);
+    }
+}
+
 bool reply_check_limits(struct reply *reply) {
     if (reply->is_cut) {
         return true;
@@ -166,6 +173,28 @@ void reply_bulk_block(struct reply *reply, struct block *block, size_t offset, s
     buffer_append(&reply->buffer, "\r\n", 2);
 }
 
+/* The last CR LF stays in the buffer, as it does after the block of a bulk string. */
+void reply_seal(struct reply *reply, size_t from, size_t bytes_min) {
+    struct buffer *text = &reply->buffer;
+    if (reply->blocks_count != 0 && reply->blocks[reply->blocks_count - 1].at + 2 > from) {
+        from = reply->blocks[reply->blocks_count - 1].at + 2;
+    }
+    ASSERT(from <= text->length && bytes_min > 2);
+    if (text->length - from < bytes_min) {
+        return;
+    }
+    const size_t length = text->length - from - 2;
+    struct block *block = headroom_fits(length) ? block_try_new(length) : NULL;
+    if (block != NULL) {
+        memcpy(block->bytes, text->bytes + from, length);
+        block->length = length;
+        memmove(text->bytes + from, text->bytes + from + length, 2);
+        text->length = from + 2;
+        push_block(reply, (struct reply_block){.at = from, .block = block, .length = length});
+        reply->private_bytes += length;
+    }
+}
+
 void reply_double_text(struct reply *reply, struct span text) {
     if (reply->protocol == 3) {
         reply_line(reply, ',', text);
@@ -277,35 +306,50 @@ void reply_set_at(struct reply *reply, struct reply_mark mark, size_t count) {
     insert_header(reply, mark, set_header(reply, count));
 }
 
-/* Behind the content of a bulk string, which may be a block. */
-static struct reply_mark skip_content(const struct reply *reply, struct reply_mark mark,
-                                      size_t length) {
-    bool is_block =
-        mark.blocks_count < reply->blocks_count && reply->blocks[mark.blocks_count].at == mark.at;
-    return (struct reply_mark){
-        .at = mark.at + (is_block ? 0 : length) + 2,
-        .blocks_count = mark.blocks_count + is_block,
-    };
+/* Passes the line at *at, and updates the number of values that are still to come. Returns the size
+ * of the string that follows the line, with its CR LF, or 0. Sealed text lacks its last CR LF. */
+static size_t skip_line(struct span text, size_t *at, int64_t *values) {
+    const char *line = text.bytes + *at;
+    const char *end = memchr(line, '\r', text.length - *at);
+    const size_t length = end == NULL ? text.length - *at : (size_t)(end - line);
+    int64_t count = 0;
+    *at += length + 2;
+    *values -= 1;
+    if (strchr("$=*~>%|", line[0]) == NULL ||
+        !number_parse(span_of(line + 1, length - 1), &count) || count < 0) {
+        return 0;
+    }
+    if (line[0] == '$' || line[0] == '=') {
+        return (size_t)count + 2;
+    }
+    *values += line[0] == '%' || line[0] == '|' ? 2 * count : count;
+    *values += line[0] == '|'; /* Attributes stand before what they belong to. */
+    return 0;
+}
+
+static bool is_at_block(const struct reply *reply, struct reply_mark mark) {
+    return mark.blocks_count < reply->blocks_count &&
+           reply->blocks[mark.blocks_count].at == mark.at;
 }
 
 struct reply_mark reply_skip(const struct reply *reply, struct reply_mark mark) {
     /* CLIENT REPLY OFF inside EXEC leaves an array that lacks its last values. */
-    for (int64_t values = 1; values > 0 && mark.at < reply->buffer.length; values--) {
-        const char *line = reply->buffer.bytes + mark.at;
-        const char *end = memchr(line, '\r', reply->buffer.length - mark.at);
-        ASSERT(end != NULL);
-        mark.at += (size_t)(end - line) + 2;
-        int64_t count = 0;
-        if (strchr("$=*~>%|", line[0]) == NULL ||
-            !number_parse(span_of(line + 1, (size_t)(end - line - 1)), &count) || count < 0) {
-            continue;
-        }
-        if (line[0] == '$' || line[0] == '=') {
-            mark = skip_content(reply, mark, (size_t)count);
+    for (int64_t values = 1; values > 0 && mark.at < reply->buffer.length;) {
+        if (UNLIKELY(is_at_block(reply, mark))) {
+            const struct span sealed = block_span(reply->blocks[mark.blocks_count].block);
+            for (size_t at = 0; at < sealed.length;) {
+                const size_t string_bytes = skip_line(sealed, &at, &values);
+                at += string_bytes;
+            }
         } else {
-            values += line[0] == '%' || line[0] == '|' ? 2 * count : count;
-            values += line[0] == '|'; /* Attributes stand before what they belong to. */
+            const size_t string_bytes = skip_line(buffer_span(&reply->buffer), &mark.at, &values);
+            if (string_bytes == 0 || !is_at_block(reply, mark)) {
+                mark.at += string_bytes;
+                continue;
+            }
         }
+        mark.at += 2;
+        mark.blocks_count++;
     }
     ASSERT(mark.at <= reply->buffer.length);
     return mark;
@@ -341,9 +385,8 @@ void reply_append_part(struct reply *to, const struct reply *from, struct reply_
         block_hold(item.block);
         push_block(to, item);
     }
-    if (UNLIKELY(from->is_cut) && !to->is_cut) {
-        to->is_cut = true;
-        to->cut_bytes = reply_bytes(to);
+    if (UNLIKELY(from->is_cut)) {
+        reply_cut(to);
     }
 }
 

@@ -72,6 +72,9 @@ bool reply_has_memory_for(const struct reply *reply, size_t bytes);
 /* Replaces everything after the mark with an error that says that the reply does not fit. */
 void reply_refuse(struct reply *reply, struct reply_mark mark);
 
+/* Marks the reply as cut, until its latest content is rewound. */
+void reply_cut(struct reply *reply);
+
 /* The slow half of reply_is_full(). */
 bool reply_check_limits(struct reply *reply);
 
@@ -187,6 +190,13 @@ static inline struct reply_mark reply_mark_here(const struct reply *reply) {
 void reply_array_at(struct reply *reply, struct reply_mark mark, size_t count);
 void reply_map_at(struct reply *reply, struct reply_mark mark, size_t pairs);
 void reply_set_at(struct reply *reply, struct reply_mark mark, size_t count);
+
+/* Moves the end of the text into a block, so that a long reply grows and is appended to others
+ * without a long copy. That text begins at `from` or after the last block, whichever is later, and
+ * must consist of whole headers and strings inside one aggregate. Does nothing if it is shorter
+ * than `bytes_min`. reply_skip() can pass the whole aggregate, but its elements cannot be
+ * parsed. */
+void reply_seal(struct reply *reply, size_t from, size_t bytes_min);
 
 /* Where the reply (or push) ends that begins at the mark. */
 struct reply_mark reply_skip(const struct reply *reply, struct reply_mark mark);

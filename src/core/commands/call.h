@@ -22,6 +22,8 @@
 struct call;
 struct call_waiting;
 struct command;
+struct long_read;
+struct read_limits;
 struct restoring;
 
 /* Changes of whole databases. A group with several is noted under the highest one. */
@@ -75,6 +77,10 @@ struct call_environment {
     void *level_context;
     size_t result_bytes_max; /* of the data that one command may add; 0: no limit. result_size.h */
     bool is_committed;       /* the commands are one shard's part of a committed transaction */
+    /* Set while a command runs that may leave the rest of its reply in `long_read`. The caller then
+     * takes that read: long_read/long_read.h. */
+    const struct read_limits *read_limits;
+    struct long_read *long_read;
 };
 
 /* State of a command that asks worker by worker (COMMAND_GATHERS): it runs once on each, in the

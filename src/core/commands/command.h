@@ -69,6 +69,7 @@ enum command_rule {
     RULE_READS_IN_STEPS = 1 << 20,  /* MGET: needs one store at a time; call_reach() */
     RULE_CHANGES_CONFIG = 1 << 21,  /* may commit overrides to the cluster before it runs */
     RULE_SHARES_VALUE = 1 << 22,    /* SET: the WAL does not copy a large argument 2 */
+    RULE_READS_LONG = 1 << 23,      /* a large reply is written in steps: long_read/long_read.h */
 };
 
 /* ACL categories beyond those that follow from flags and group. */
@@ -207,6 +208,7 @@ struct command_entry {
     uint8_t first_key;  /* of a data command whose keys always begin at this argument; or 0 */
     bool has_one_key;   /* and never another */
     bool is_plain;      /* a data command with first_key that ends in one run, and never waits */
+    bool is_simple;     /* has neither find_features nor RULE_READS_LONG */
     bool is_off;        /* nobody can call it, nor see it in lists: command_table_rename() */
     char *new_name;     /* by which alone it is called, or NULL: as the row says; owned */
     char full_name[48]; /* "config|get", whatever it is called by */

@@ -119,6 +119,7 @@ static void add_row(struct command_table *table, const struct command *command,
         .first_key = first_key_of(command),
         .has_one_key = has_one_key(command),
         .is_plain = is_plain(command),
+        .is_simple = command->find_features == NULL && (command->rules & RULE_READS_LONG) == 0,
         .is_off = parent != NULL ? parent->is_off : (command->rules & RULE_SENTINEL_ONLY) != 0,
     };
     table->count++;

@@ -4,6 +4,7 @@
 #include "core/snapshot/snapshot_section.h"
 #include "core/store/cold/cold_arrivals.h"
 #include "core/store/image/image.h"
+#include "core/store/open_reads.h"
 
 /* ---- reports ---- */
 
@@ -16,6 +17,14 @@ static void report_place(const struct snapshot_load *load, uint32_t index, struc
 
 static bool begins_key(const struct image_record *record) {
     return !record->is_more && record->offset == 0;
+}
+
+/* Tells long reads of the record's key, because loading writes no log records. */
+static void tell_reads(const struct store *store, const struct image_record *record) {
+    if (open_reads_exist(store) && record->database < store->database_count) {
+        open_reads_before_key(store, record->database, record->slot,
+                              store_hash(store, record->key.key));
+    }
 }
 
 /* The key that the record begins goes, if it is there. */
@@ -44,6 +53,7 @@ static bool load_images(struct snapshot_load *load, uint32_t index, struct buffe
     const char *at = images.rest.bytes;
     while ((status = image_read(&images, &record)) == IMAGE_DONE) {
         if (store_owns(load->store, record.slot)) {
+            tell_reads(load->store, &record);
             if (load->replaces && begins_key(&record)) {
                 make_way(load->store, &record);
             }

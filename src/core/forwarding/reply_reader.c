@@ -4,12 +4,14 @@
 
 #define LINE_END_BYTES 2
 #define SIMPLE_DIGITS_MAX 4
+#define SEALED_BYTES_MIN ((size_t)48 * 1024)
 
 void reply_reader_trim(struct reply_reader *reader) {
     if (UNLIKELY(reader->collected != NULL) && reader->values_left == 0) {
         reply_free(reader->collected);
         memory_free(reader->collected);
         reader->collected = NULL;
+        reader->may_seal = false;
     }
 }
 
@@ -93,6 +95,15 @@ static void collect(struct reply_reader *reader, const char *begin, const char *
     buffer_append(&reader->collected->buffer, begin, (size_t)(end - begin));
 }
 
+/* Seals the elements that have been collected, unless they belong to a push. */
+static void seal(struct reply *collected) {
+    const struct buffer *text = &collected->buffer;
+    const char *header_end = memchr(text->bytes, '\n', text->length);
+    if (text->bytes[0] != '>' && header_end != NULL) {
+        reply_seal(collected, (size_t)(header_end - text->bytes) + 1, SEALED_BYTES_MIN);
+    }
+}
+
 /* Passes `length` bytes of the current string. Those of a large string go into its block. */
 static void read_string(struct reply_reader *reader, const char *at, size_t length) {
     struct block *large = reader->large;
@@ -155,6 +166,12 @@ enum reply_reader_status reply_reader_take(struct reply_reader *reader, struct s
             read_string(reader, at, length);
             at += length;
             continue;
+        }
+        if (UNLIKELY(reader->may_seal) && reader->type == 0) {
+            collect(reader, begin, at);
+            begin = at;
+            seal(reader->collected);
+            reader->may_seal = false;
         }
         const bool is_bulk = (reader->type == 0 ? *at : reader->type) == '$';
         if ((at = read_line(reader, at, end)) == NULL) {

@@ -26,6 +26,9 @@ struct reply_reader {
     uint32_t line_length; /* counted for lines with a number */
     char type;            /* its first byte; 0: no line has begun */
     bool is_negative;
+    /* The owner may set this between two calls if nobody will parse the elements of the unfinished
+     * reply. The reader then calls reply_seal() once, before the next element. */
+    bool may_seal;
 };
 
 enum reply_reader_status {

@@ -283,5 +283,6 @@ bool fields_relocate(struct table *table, struct relocation *relocation) {
 }
 
 uint32_t fields_references(const struct store *store, const struct table *table) {
-    return store->open_cut != NULL && cut_is_walking(store->open_cut, table) ? 2 : 1;
+    const bool is_cut = store->open_cut != NULL && cut_is_walking(store->open_cut, table);
+    return is_cut || open_reads_use(store, table) ? 2 : 1;
 }

@@ -121,7 +121,7 @@ bool fields_drain(struct store *store, struct table *table, size_t *fields);
 size_t field_bytes(const void *element);
 /* Relocates a table whose fields are referenced only by its cells. */
 bool fields_relocate(struct table *table, struct relocation *relocation);
-/* Returns the number of references to the table and its collection, including that of a cut. */
+/* Returns 2 if a cut or a long read refers to the table and its collection, and otherwise 1. */
 uint32_t fields_references(const struct store *store, const struct table *table);
 
 /* ---- reading ---- */

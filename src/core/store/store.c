@@ -9,6 +9,7 @@
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/image/cut.h"
+#include "core/store/open_reads.h"
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
 #include "core/store/stream/stream_value.h"
@@ -29,6 +30,7 @@ struct grave {
     /* A dropped database: its slots come into `table` one after the other. */
     struct database *database;
     uint32_t slot_next;
+    struct open_read *read; /* if set, the grave is only a barrier */
 };
 
 static uint64_t element_hash(const void *element, const void *context) {
@@ -65,6 +67,7 @@ struct store *store_new(const struct store_plan *plan) {
     watch_table_init(&store->watches, plan->secret);
     list_init(&store->tracked.dropped);
     list_init(&store->graveyard);
+    list_init(&store->reads);
     libraries_init(&store->libraries);
     libraries_init(&store->incoming_libraries);
     records_init(&store->records);
@@ -133,6 +136,9 @@ static void database_free(struct database *database) {
 }
 
 void store_free(struct store *store) {
+    while (open_reads_exist(store)) {
+        open_reads_step(store);
+    }
     for (uint32_t i = 0; i < store->database_count; i++) {
         store_flush(store, i);
     }
@@ -361,6 +367,7 @@ static void database_drop(struct store *store, uint32_t database_index) {
     const uint64_t keys = database->keys;
     store->databases[database_index] = NULL;
     store->change_count++;
+    open_reads_before_flush(store, database);
     uint64_t kept = cut_takes_database(store, database);
     struct grave *grave = memory_alloc_zeroed(sizeof(*grave));
     grave->database = database;
@@ -460,6 +467,7 @@ uint64_t store_flush_slot(struct store *store, uint32_t database_index, uint16_t
         return 0;
     }
     store_charge(store, slot);
+    open_reads_before_slot(store, store_table(store, database_index, slot), true);
     struct slot_content content = slot_take(store, database, slot);
     uint64_t keys = content.table.element_count;
     store->change_count++;
@@ -477,6 +485,7 @@ void store_swap_slot(struct store *store, uint32_t first, uint32_t second, uint1
         if (store->databases[indexes[i]] == NULL) {
             store->databases[indexes[i]] = database_new(store);
         }
+        open_reads_before_slot(store, store_table(store, indexes[i], slot), false);
         contents[i] = slot_take(store, store->databases[indexes[i]], slot);
     }
     slot_put(store, store->databases[first], slot, &contents[1]);
@@ -599,6 +608,19 @@ void store_bury_dropped(struct store *store, struct table *table) {
     *table = TABLE_EMPTY;
 }
 
+struct grave *store_add_barrier(struct store *store, struct open_read *read) {
+    struct grave *barrier = memory_alloc_zeroed(sizeof(*barrier));
+    barrier->read = read;
+    list_push_back(&store->graveyard, &barrier->link);
+    return barrier;
+}
+
+void store_remove_barrier(struct grave *barrier) {
+    ASSERT(barrier->read != NULL);
+    list_remove(&barrier->link);
+    memory_free(barrier);
+}
+
 struct burial {
     struct store *store;
     struct grave *grave;
@@ -674,6 +696,13 @@ bool store_bury_step(struct store *store, size_t elements) {
     };
     while (!list_is_empty(&store->graveyard)) {
         struct grave *grave = LIST_ENTRY(store->graveyard.next, struct grave, link);
+        if (UNLIKELY(grave->read != NULL)) {
+            grave->read->step(grave->read, burial.elements_left);
+            if (elements != SIZE_MAX) {
+                return list_is_empty(&store->graveyard);
+            }
+            continue;
+        }
         burial.grave = grave;
         if (!grave_empty(&burial)) {
             return false;

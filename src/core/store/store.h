@@ -124,6 +124,8 @@ struct store_statistics {
     double expired_stale_percent;
 };
 
+struct grave;
+struct open_read;
 struct type;
 
 struct store {
@@ -156,7 +158,10 @@ struct store {
     struct change_journal *journal; /* NULL until the first optimistic read */
     struct tracked_keys tracked;
     struct list graveyard;
-    struct cut *open_cut;          /* that is inside a slot of this store, or NULL: see cut.h */
+    struct cut *open_cut; /* that is inside a slot of this store, or NULL: see cut.h */
+    uint32_t reads_count;
+    bool reads_are_paused;         /* by DEBUG PAUSE-LONG-READS */
+    struct list reads;             /* in the order of their next steps: open_reads.h */
     struct background *background; /* frees large blocks; NULL: the worker itself does */
     uint64_t buried_elements;      /* freed by burials so far */
     uint64_t graveyard_count;
@@ -311,5 +316,9 @@ bool store_bury_step(struct store *store, size_t elements);
 void store_bury_large(struct store *store, const struct type *type, void *large);
 /* The same for a slot's table that was dropped, with its entries: takes it over. */
 void store_bury_dropped(struct store *store, struct table *table);
+/* Appends a barrier to the graveyard. Until the barrier is removed, a burial that reaches it takes
+ * steps of the read instead of freeing what follows. */
+struct grave *store_add_barrier(struct store *store, struct open_read *read);
+void store_remove_barrier(struct grave *barrier);
 
 #endif

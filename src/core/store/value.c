@@ -126,13 +126,15 @@ static void block_free(struct store *store, struct block *block) {
     }
 }
 
-/* Frees a large collection, or buries it if it has more elements than at_once_max. */
+/* Frees a large collection, or buries it if a read needs it or it has more elements than
+ * at_once_max. */
 static void large_free(struct store *store, const struct entry *entry, size_t at_once_max) {
     const struct type *type = type_of(entry);
     if (cut_takes_large(store, entry)) {
         return;
     }
-    if (type->count(entry) > at_once_max) {
+    if ((open_reads_exist(store) && open_reads_keep(store, type->table(entry))) ||
+        type->count(entry) > at_once_max) {
         store_bury_large(store, type, entry_large(entry));
     } else {
         size_t elements = SIZE_MAX;

@@ -198,8 +198,14 @@ static void lost(struct inlet *inlet, enum inlet_loss loss) {
     arrive(inlet, loss == INLET_MAY_RETRY ? QUESTION_NOT_RUN : QUESTION_UNKNOWN);
 }
 
+/* KEYS only joins the arrays of the shards. */
+static bool relays(const struct inlet *inlet) {
+    const struct queued_command command = fanout_command(fanout_of(inlet->connection));
+    return (command.command->command->rules & RULE_READS_LONG) != 0;
+}
+
 static const struct inlet_listener listener = {
-    .reply = take_reply, .waits = take_wait, .landed = landed, .lost = lost};
+    .relays = relays, .reply = take_reply, .waits = take_wait, .landed = landed, .lost = lost};
 
 /* ---- asking ---- */
 

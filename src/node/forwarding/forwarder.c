@@ -453,8 +453,13 @@ static void lost(struct inlet *inlet, enum inlet_loss loss) {
     }
 }
 
+/* The reply of a data command goes to the client as it is. */
+static bool relays(const struct inlet *inlet) {
+    return next_request(inlet->connection)->command->command->session == NULL;
+}
+
 static const struct inlet_listener listener = {
-    .reply = take_reply, .waits = take_wait, .landed = landed, .lost = lost};
+    .relays = relays, .reply = take_reply, .waits = take_wait, .landed = landed, .lost = lost};
 
 bool forwarder_unblock(struct connection *connection, bool is_error) {
     if (connection->forwarder->is_unblocked) {

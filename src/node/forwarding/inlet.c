@@ -367,6 +367,10 @@ static void take(struct tunnel *tunnel, struct span bytes) {
         }
     }
     reply_reader_trim(&inlet->reader);
+    if (UNLIKELY(inlet->reader.collected != NULL) && !flight_has_landed(&inlet->flight) &&
+        !connection->closes && inlet->listener->relays != NULL) {
+        inlet->reader.may_seal = inlet->listener->relays(inlet);
+    }
     if (LIKELY(flight_bytes != 0 && !connection->is_away)) {
         account(inlet, flight_bytes);
     }

@@ -36,6 +36,9 @@ enum inlet_loss {
 
 /* Who sent a flight. The functions run while a link is read or ended, so they send nothing. */
 struct inlet_listener {
+    /* Whether the elements of the next reply are passed on without being parsed. A long reply is
+     * then collected in blocks, and needs no copy at its end. May be NULL. */
+    bool (*relays)(const struct inlet *inlet);
     /* The reply to the next request, or to the next prelude. It is a loan. */
     void (*reply)(struct inlet *inlet, const struct reply *reply, bool is_prelude);
     /* The next request has blocked: tunnel_words.h. May be NULL. */

@@ -233,7 +233,18 @@ static void lost(struct inlet *inlet, enum inlet_loss loss) {
     end_flight(inlet->connection);
 }
 
-static const struct inlet_listener listener = {.reply = take_reply, .landed = landed, .lost = lost};
+/* The reply of a request that was not split goes to the client as it is. */
+static bool relays(const struct inlet *inlet) {
+    const struct scatter *scatter = scatter_of(inlet->connection);
+    const struct leg *leg = scatter->legs;
+    while (leg->inlet != inlet->number) {
+        leg++;
+    }
+    return scatter->cuts[scatter->shares[leg->first].request].step == 0;
+}
+
+static const struct inlet_listener listener = {
+    .relays = relays, .reply = take_reply, .landed = landed, .lost = lost};
 
 /* ---- rounds ---- */
 

@@ -84,7 +84,7 @@ static void deduct_delay(struct connection *connection) {
     const struct request_list *list = connection->requests;
     const int64_t due_us = connection->delay.due_ms * US_PER_MS;
     if (due_us != 0 && list->next > 0 && list->items[list->next - 1].is_delayed &&
-        due_us < connection->blocked->due_us) {
+        due_us < connection->blocked->due_us && !connection->blocked->kind->is_job) {
         connection->blocked->due_us = due_us;
     }
 }

@@ -24,6 +24,7 @@
 struct blocked;
 
 struct blocking_kind {
+    bool is_job; /* even for a command that can also wait for keys: blocking_is_for_job() */
     /* Whether the wait is over. Called in each tick in which the log or replicas may have advanced,
      * or in which the end of a job woke the worker. NULL: the code that ends the wait calls
      * blocking_finish() itself. */
@@ -68,7 +69,8 @@ void blocking_free(struct blocked *blocked);
  * nor a client that has ended its side of the socket breaks that off, and INFO does not count it,
  * as redis-server does such work without letting others in. */
 static inline bool blocking_is_for_job(const struct blocked *blocked) {
-    return (blocked->command.command->command->flags & COMMAND_BLOCKING) == 0;
+    return blocked->kind->is_job ||
+           (blocked->command.command->command->flags & COMMAND_BLOCKING) == 0;
 }
 /* A connection with a blocked command is at home. */
 void blocking_arrive(struct connection *connection);

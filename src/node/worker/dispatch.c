@@ -12,6 +12,7 @@
 #include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/hot_keys.h"
+#include "node/worker/long_reads.h"
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/notices.h"
@@ -163,6 +164,21 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
     return duration_us;
 }
 
+/* Returns whether the command has left a long read. If so, this run counts toward the time of the
+ * read and of the tick, and the other bookkeeping waits for answer_long_read(). */
+static inline bool defer_finish(struct worker *worker, struct connection *connection,
+                                const struct execution_timer *timer) {
+    struct long_read *read = worker->executor.environment.long_read;
+    if (UNLIKELY(read != NULL) && timer->started_us != 0) {
+        const int64_t duration_us = worker->executor.clock_us() - timer->started_us;
+        const uint64_t cost_us = schedule_command_us(&worker->schedule, duration_us, 1);
+        long_read_add_time(read, duration_us);
+        connection->account.used_us += cost_us;
+        worker->work.command_us += cost_us;
+    }
+    return read != NULL;
+}
+
 static struct session session_of(struct worker *worker, struct connection *connection,
                                  const struct queued_command *command) {
     worker->redacted_args = 0;
@@ -228,11 +244,10 @@ static inline void gate_other_run(const struct worker *worker, struct connection
 }
 
 /* The common case: a data command whose stores are usable. known: what is known of its first
- * key. */
-__attribute__((always_inline)) static inline void run_data(struct worker *worker,
-                                                           struct connection *connection,
-                                                           const struct queued_command *command,
-                                                           const struct request *known) {
+ * key. reads_long: a constant that is true only in run_read(). */
+__attribute__((always_inline)) static inline void
+run_data(struct worker *worker, struct connection *connection, const struct queued_command *command,
+         const struct request *known, bool reads_long) {
     struct call call = call_of(worker, connection, command);
     call.is_confined = permission_confines(connection, command);
     if (LIKELY(known != NULL)) {
@@ -250,6 +265,9 @@ __attribute__((always_inline)) static inline void run_data(struct worker *worker
         gate_look(worker, connection, known->first_slot);
     } else {
         gate_other_run(worker, connection, command);
+    }
+    if (reads_long && defer_finish(worker, connection, &timer)) {
+        return;
     }
     int64_t duration_us = finish(worker, connection, command, &timer);
     slot_load_count(
@@ -342,7 +360,9 @@ static void run_gather(struct worker *worker, struct connection *connection,
         struct worker *part = is_alone ? node->workers[gather.store_index] : worker;
         run_gather_part(part, connection, command, &gather);
     }
-    finish(worker, connection, command, &timer);
+    if (!defer_finish(worker, connection, &timer)) {
+        finish(worker, connection, command, &timer);
+    }
 }
 
 /* Runs the next part of PUBLISH or its like: that of this worker's subscribers. */
@@ -380,7 +400,7 @@ static void run(struct worker *worker, struct connection *connection,
     if (UNLIKELY((row->flags & COMMAND_GATHERS) != 0)) {
         run_gather(worker, connection, command);
     } else if (row->session == NULL) {
-        run_data(worker, connection, command, known);
+        run_data(worker, connection, command, known, false);
     } else {
         struct session session;
         bool is_done = run_session(worker, connection, command, &session);
@@ -451,6 +471,9 @@ static bool run_data_or_wait(struct worker *worker, struct connection *connectio
         return false;
     }
     buffer_free(&waiting.note);
+    if (defer_finish(worker, connection, &timer)) {
+        return true;
+    }
     int64_t duration_us = finish(worker, connection, command, &timer);
     slot_load_count(
         worker, &(struct slot_run){.command = command,
@@ -578,6 +601,124 @@ static void apply_reply_mode(const struct worker *worker, struct connection *con
     }
 }
 
+/* The command has its reply. Does what few connections need then. */
+static inline void end_reply(struct worker *worker, struct connection *connection,
+                             struct reply_mark mark) {
+    const unsigned unusual = CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP |
+                             CONNECTION_REPLY_SKIP_NEXT | CONNECTION_PUSHED | CONNECTION_QUORUM |
+                             CONNECTION_ASKING | CONNECTION_CACHING | CONNECTION_WAITED |
+                             CONNECTION_OPTIMISTIC;
+    if (UNLIKELY((connection->flags & unusual) != 0)) {
+        if ((connection->flags & CONNECTION_WAITED) != 0) {
+            waits_end_hold(worker, connection);
+        }
+        if ((connection->flags & CONNECTION_OPTIMISTIC) != 0) {
+            worker->node->remote->end_read(worker, connection, mark);
+        }
+        apply_reply_mode(worker, connection, mark);
+    }
+}
+
+/* The bookkeeping after the reply of a blocked command. Returns the command's duration. */
+static int64_t count_answer(struct worker *worker, struct connection *connection,
+                            const struct execution_timer *timer, size_t bytes_before) {
+    const struct queued_command *command = &connection->blocked->command;
+    note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
+    int64_t duration_us =
+        executor_end(&worker->executor, command->command, &connection->reply, timer);
+    if (client_counts_are_remote(connection)) {
+        exclude_run(worker, connection, command, *timer, duration_us);
+    }
+    connection->waits.run_us += (uint64_t)duration_us * timer->weight;
+    if (UNLIKELY(duration_us >= worker->note_from_us)) {
+        note_duration(worker, connection, command, duration_us);
+    }
+    return duration_us;
+}
+
+/* ---- long reads ---- */
+
+/* Takes over the long read of a command whose reply began at the mark. The request ends now, with a
+ * placeholder for its reply, so that the gates judge the data of this moment.
+ *
+ * The read is dropped if the client wants no reply. So is an optimistic read: the tunnel refuses
+ * its cut reply as too large, and the entry node sends the request again on its own. */
+__attribute__((noinline)) static enum dispatch_outcome
+begin_long_read(struct worker *worker, struct connection *connection,
+                const struct queued_command *command, struct reply_mark mark) {
+    struct long_read *read = worker->executor.environment.long_read;
+    struct reply *reply = &connection->reply;
+    worker->executor.environment.long_read = NULL;
+    worker->is_late = true;
+    if (connection_is_silent(connection) || (connection->flags & CONNECTION_OPTIMISTIC) != 0) {
+        long_read_release(read);
+        long_reads_schedule(worker);
+        reply_rewind(reply, mark);
+        const struct execution_timer timer =
+            executor_begin(&worker->executor, command->command, reply, false);
+        reply_null(reply);
+        reply_cut(reply);
+        finish(worker, connection, command, &timer);
+        return DISPATCH_DONE;
+    }
+    connection->long_read = read;
+    long_reads_begin(worker, connection, command, mark);
+    if (worker->note_from_us == 0) {
+        tell_monitors(worker, connection, command);
+    }
+    reply_null(reply);
+    end_reply(worker, connection, mark);
+    quorum_gate_postpone(connection);
+    reply_rewind(reply, mark);
+    return DISPATCH_BLOCK;
+}
+
+/* Runs a request with RULE_READS_LONG. */
+__attribute__((noinline)) static enum dispatch_outcome
+run_read(struct worker *worker, struct connection *connection, const struct queued_command *command,
+         const struct request *request) {
+    struct call_environment *environment = &worker->executor.environment;
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    const unsigned flags = command->command->command->flags;
+    enum dispatch_outcome outcome = DISPATCH_DONE;
+    environment->read_limits = &long_reads_limits;
+    if ((flags & COMMAND_BLOCKING) != 0) {
+        outcome = run_waiting(worker, connection, command);
+    } else if ((flags & COMMAND_GATHERS) != 0) {
+        run_gather(worker, connection, command);
+    } else {
+        run_data(worker, connection, command, request, true);
+    }
+    environment->read_limits = NULL;
+    return LIKELY(environment->long_read == NULL)
+               ? outcome
+               : begin_long_read(worker, connection, command, mark);
+}
+
+/* Appends the reply of a long read that is done, counts the command, and lets the pushes follow. */
+static void answer_long_read(struct worker *worker, struct connection *connection) {
+    const struct blocked *blocked = connection->blocked;
+    const struct queued_command *command = &blocked->command;
+    struct reply *reply = &connection->reply;
+    const size_t bytes_before = reply_bytes(reply);
+    struct execution_timer timer = executor_begin(&worker->executor, command->command, reply, true);
+    timer.started_us -= long_read_add_time(connection->long_read, 0);
+    blocked->kind->answer(connection, blocked);
+    const int64_t duration_us = count_answer(worker, connection, &timer, bytes_before);
+    if (command->args_count != 0 && hot_keys_count_down(worker)) {
+        hot_keys_note(worker, &(struct hot_run){.connection = connection,
+                                                .command = command,
+                                                .reply_at = timer.reply_at,
+                                                .duration_us = duration_us});
+    }
+    quorum_gate_resume(connection);
+    connection_end_over_limit(worker, connection);
+    connection_take_deferred(connection);
+    connection->last_active_ms = worker->steady_ms;
+}
+
+/* ---- requests ---- */
+
 /* What only tells of the node or the connection has no need of a quorum. */
 static bool shows_data(const struct command *row) {
     return row->session == NULL || (row->rules & (RULE_MOVES_KEYS | RULE_RUNS_SCRIPT)) != 0 ||
@@ -663,6 +804,9 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && (flags & COMMAND_PUBSUB) != 0 && !is_stopped &&
         worker->node->worker_count > 1) {
         return gather_step(worker, connection, &command, route, mark);
+    }
+    if (UNLIKELY((request->command->command->rules & RULE_READS_LONG) != 0)) {
+        return run_read(worker, connection, &command, request);
     }
     if (UNLIKELY((flags & (COMMAND_WAITS | COMMAND_BLOCKING)) != 0)) {
         return run_waiting(worker, connection, &command);
@@ -805,24 +949,6 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     return outcome;
 }
 
-/* The command has its reply. Does what few connections need then. */
-static inline void end_reply(struct worker *worker, struct connection *connection,
-                             struct reply_mark mark) {
-    const unsigned unusual = CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP |
-                             CONNECTION_REPLY_SKIP_NEXT | CONNECTION_PUSHED | CONNECTION_QUORUM |
-                             CONNECTION_ASKING | CONNECTION_CACHING | CONNECTION_WAITED |
-                             CONNECTION_OPTIMISTIC;
-    if (UNLIKELY((connection->flags & unusual) != 0)) {
-        if ((connection->flags & CONNECTION_WAITED) != 0) {
-            waits_end_hold(worker, connection);
-        }
-        if ((connection->flags & CONNECTION_OPTIMISTIC) != 0) {
-            worker->node->remote->end_read(worker, connection, mark);
-        }
-        apply_reply_mode(worker, connection, mark);
-    }
-}
-
 void dispatch_end_reply(struct worker *worker, struct connection *connection,
                         struct reply_mark mark) {
     if (connection->face != FACE_TUNNEL) {
@@ -875,7 +1001,7 @@ static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
         gate_begin_group(worker);
         note_reply(worker, connection, request->command->command);
         size_t bytes_before = reply_bytes(&connection->reply);
-        run_data(worker, connection, &command, request);
+        run_data(worker, connection, &command, request, false);
         note_sizes(worker, connection, &command, request->bytes,
                    reply_bytes(&connection->reply) - bytes_before);
     } else if (outcome != DISPATCH_DONE) {
@@ -898,6 +1024,31 @@ dispatch_by_features(struct worker *worker, struct connection *connection,
                : dispatch_any(worker, connection, request, is_stopped, route);
 }
 
+/* dispatch_plain() for a request with RULE_READS_LONG. */
+__attribute__((noinline)) static enum dispatch_outcome dispatch_read(struct worker *worker,
+                                                                     struct connection *connection,
+                                                                     const struct request *request,
+                                                                     bool is_stopped) {
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    enum dispatch_outcome outcome;
+    if ((worker->node->store_options->maxmemory == 0 ||
+         make_room(worker, connection, request, is_stopped, &outcome)) &&
+        has_values(worker, connection, is_stopped, &outcome)) {
+        const struct queued_command command = command_of(connection, request);
+        const size_t bytes_before = reply_bytes(&connection->reply);
+        connection_count_command(connection, request->command);
+        gate_begin_group(worker);
+        note_reply(worker, connection, request->command->command);
+        outcome = run_read(worker, connection, &command, request);
+        note_sizes(worker, connection, &command, request->bytes,
+                   reply_bytes(&connection->reply) - bytes_before);
+    }
+    if (LIKELY(outcome == DISPATCH_DONE)) {
+        end_reply(worker, connection, mark);
+    }
+    return outcome;
+}
+
 enum dispatch_outcome dispatch_request(struct worker *worker, struct connection *connection,
                                        const struct request *request, bool is_stopped,
                                        const struct route *route) {
@@ -910,8 +1061,11 @@ enum dispatch_outcome dispatch_request(struct worker *worker, struct connection 
     connection->last_command = request->command;
     if (LIKELY(route->kind == ROUTE_HERE && !connection_in_multi(connection) &&
                admission_is_plain(worker, connection, request))) {
-        return LIKELY(request->command->command->find_features == NULL)
-                   ? dispatch_plain(worker, connection, request, is_stopped)
+        if (LIKELY(request->command->is_simple)) {
+            return dispatch_plain(worker, connection, request, is_stopped);
+        }
+        return request->command->command->find_features == NULL
+                   ? dispatch_read(worker, connection, request, is_stopped)
                    : dispatch_by_features(worker, connection, request, is_stopped, route);
     }
     return dispatch_any(worker, connection, request, is_stopped, route);
@@ -919,6 +1073,10 @@ enum dispatch_outcome dispatch_request(struct worker *worker, struct connection 
 
 void dispatch_answer(struct worker *worker, struct connection *connection,
                      void (*answer)(struct connection *connection)) {
+    if (connection->long_read != NULL) {
+        answer_long_read(worker, connection);
+        return;
+    }
     const struct blocked *blocked = connection->blocked;
     const struct queued_command *command = &blocked->command;
     struct reply_mark mark = reply_mark_here(&connection->reply);
@@ -934,16 +1092,7 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
     if (connection->face == FACE_TUNNEL && !blocking_is_for_job(blocked)) {
         remote_notify_answer(connection, mark);
     }
-    note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
-    int64_t duration_us =
-        executor_end(&worker->executor, command->command, &connection->reply, &timer);
-    if (client_counts_are_remote(connection)) {
-        exclude_run(worker, connection, command, timer, duration_us);
-    }
-    connection->waits.run_us += (uint64_t)duration_us * timer.weight;
-    if (UNLIKELY(duration_us >= worker->note_from_us)) {
-        note_duration(worker, connection, command, duration_us);
-    }
+    count_answer(worker, connection, &timer, bytes_before);
     /* Asked first, because end_reply() ends CLIENT CACHING. */
     const uint64_t reader = tracking_reader(connection, command->command->command);
     end_reply(worker, connection, mark);

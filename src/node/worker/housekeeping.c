@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/store/open_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
@@ -11,6 +12,7 @@
 #include "node/worker/connection/transit.h"
 #include "node/worker/databases.h"
 #include "node/worker/hot/hot_keys.h"
+#include "node/worker/long_reads.h"
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/serving.h"
@@ -63,7 +65,8 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
     connection_check_output_limit(connection);
     if (timeout_ms != 0 && worker->steady_ms - connection->last_active_ms > timeout_ms &&
         connection_class(connection) == CLIENT_CLASS_NORMAL && connection->face != FACE_TUNNEL &&
-        (connection->flags & CONNECTION_MONITOR) == 0 && !connection_is_kept(connection)) {
+        (connection->flags & CONNECTION_MONITOR) == 0 && !connection_is_kept(connection) &&
+        connection->long_read == NULL) {
         log_verbose("Closing idle client");
         connection_close(connection);
         return;
@@ -136,6 +139,9 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     }
     if (!list_is_empty(&worker_store(worker)->graveyard)) {
         store_bury_step(worker_store(worker), TICK_BURIED_ELEMENTS_MAX);
+    }
+    if (open_reads_exist(worker_store(worker))) {
+        long_reads_step(worker);
     }
     removal_rebase_step(worker);
     if (UNLIKELY(node_cold(worker->node) != NULL)) {

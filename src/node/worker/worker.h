@@ -33,7 +33,7 @@
 #include "node/worker/node.h"
 
 /* Work of one tick: no connection or group is begun beyond these. A command that is itself larger
- * (KEYS, a huge MGET) counts as one. */
+ * (SORT, a huge MGET) counts as one. */
 #define TICK_REQUESTS_MAX 256
 #define TICK_COMMANDS_US 500 /* no command begins once the timed ones have taken this long */
 #define TICK_READS_MAX 256   /* connections that are read from */

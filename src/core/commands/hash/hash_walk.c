@@ -1,6 +1,7 @@
 #include "core/commands/hash/hash.h"
 
 #include "core/commands/collection.h"
+#include "core/commands/long_read/reads.h"
 
 /* ---- HGETALL, HKEYS, HVALS ---- */
 
@@ -31,14 +32,10 @@ static size_t count_fields(const struct call *call, const struct entry *entry) {
                : expiring_value_view.count(entry, call_past_ms(call));
 }
 
+/* Replies with the fields of a hash that may be missing. */
 static void visit_fields(struct call *call, const struct entry *entry, hash_visit *visit) {
-    if (entry == NULL) {
-        return;
-    }
-    if (LIKELY(!entry_is_expiring_hash(entry))) {
-        hash_value_each(entry, visit, call->reply);
-    } else {
-        expiring_value_view.each(entry, call_past_ms(call), visit, call->reply);
+    if (entry != NULL) {
+        table_reply(call, entry, visit);
     }
 }
 
@@ -79,6 +76,7 @@ const struct command hash_walk_commands[] = {
         .name = "hgetall",
         .arity = 2,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = hgetall,
         .group = "hash",
@@ -92,6 +90,7 @@ const struct command hash_walk_commands[] = {
         .name = "hkeys",
         .arity = 2,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = hkeys,
         .group = "hash",
@@ -119,6 +118,7 @@ const struct command hash_walk_commands[] = {
         .name = "hvals",
         .arity = 2,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = hvals,
         .group = "hash",

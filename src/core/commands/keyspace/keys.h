@@ -37,6 +37,11 @@ static inline bool keys_is_expired(const struct call *call, const struct entry *
             expiring_value_is_past(entry, call_past_ms(call)));
 }
 
+/* The same for a client's call at that time. */
+static inline bool keys_is_expired_at(const struct entry *entry, int64_t now_ms) {
+    return keys_is_expired(&(const struct call){.now_ms = now_ms}, entry);
+}
+
 /* Whether the key's slot is pinned (core/store/pins.h). A call that meets keys which no argument
  * names asks this before it deletes an expired one. */
 static inline bool keys_is_pinned(const struct call *call, struct span key) {

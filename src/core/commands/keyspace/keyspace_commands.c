@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "base/memory.h"
 #include "core/commands/keyspace/keys.h"
+#include "core/commands/long_read/reads.h"
 #include "core/store/hidden_slots.h"
 
 /* On a replica, whose expired keys stay, RANDOMKEY gives up after so many of them: as in Redis. */
@@ -30,7 +31,16 @@ static void list_key(void *element, void *context) {
     }
 }
 
+/* Lists the matching keys of one store. A large database is left to a long read, unless the
+ * pattern is too large to copy for each store. */
 static void keys(struct call *call) {
+    const struct call_environment *environment = call->environment;
+    if (environment->read_limits != NULL && call->args[1].length < BLOCK_BYTES_MIN &&
+        keyspace_keys(environment->keyspace, call->database) >
+            environment->read_limits->at_once.elements) {
+        keys_reply_later(call);
+        return;
+    }
     struct gather *gather = call->gather;
     const struct store *store = call->environment->keyspace->stores[gather->store_index];
     struct listing listing = {
@@ -259,6 +269,7 @@ const struct command keyspace_commands[] = {
         .name = "keys",
         .arity = 2,
         .flags = COMMAND_READONLY | COMMAND_GATHERS,
+        .rules = RULE_READS_LONG,
         .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,
         .run = keys,
         .group = "generic",

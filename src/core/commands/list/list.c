@@ -1,6 +1,7 @@
 #include "core/commands/list/list.h"
 
 #include "core/commands/arguments.h"
+#include "core/commands/long_read/reads.h"
 
 /* ---- what the families of this type share ---- */
 
@@ -204,7 +205,8 @@ static void lrange(struct call *call) {
         return;
     }
     struct part part = part_of(&range, list_value_length(entry));
-    list_reply_elements(call->reply, entry, part.first, part.count, false);
+    reply_array(call->reply, part.count);
+    list_range_reply(call, entry, (struct rank_range){.next = part.first, .count = part.count});
 }
 
 /* WATCH takes it for a change, as in Redis, though nothing goes. */
@@ -302,6 +304,7 @@ const struct command list_commands[] = {
         .name = "lrange",
         .arity = 4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = lrange,
         .group = "list",

@@ -5,6 +5,7 @@
 #include "core/commands/arguments.h"
 #include "core/commands/collection.h"
 #include "core/commands/keyspace/keys.h"
+#include "core/commands/long_read/reads.h"
 #include "core/commands/result_size.h"
 #include "core/store/features.h"
 #include "core/store/value.h"
@@ -143,7 +144,7 @@ static void pop(struct call *call, struct place *place, enum event event) {
 static void reply_members(struct call *call, const struct entry *entry) {
     reply_set(call->reply, entry == NULL ? 0 : set_value_count(entry));
     if (entry != NULL) {
-        value_each(entry, collection_of_set.name, call->reply);
+        table_reply(call, entry, collection_of_set.name);
     }
 }
 
@@ -306,6 +307,7 @@ const struct command set_commands[] = {
         .name = "smembers",
         .arity = 2,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = smembers,
         .group = "set",

@@ -1,5 +1,6 @@
 #include "core/commands/sorted_set/sorted.h"
 
+#include "core/commands/long_read/reads.h"
 #include "core/commands/result_size.h"
 #include "core/commands/sorted_set/sorted_result.h"
 #include "core/commands/value_needs.h"
@@ -91,35 +92,27 @@ static void cut_run(const struct request *request, struct sorted_run *run) {
     }
 }
 
-/* Finds what is asked for, and opens the reader there. */
-static uint64_t open_reader(const struct entry *entry, const struct request *request,
-                            struct sorted_reader *reader) {
+/* Finds the members that the request asks for. */
+static struct rank_range find_ranks(const struct entry *entry, const struct request *request) {
     struct sorted_run run = sorted_range_find(entry, &request->range);
     if (request->range.by != SORTED_BY_RANK) {
         cut_run(request, &run);
     } else if (request->goes_back) {
         run.rank = sorted_value_count(entry) - run.rank - run.count;
     }
-    uint64_t first = request->goes_back ? run.rank + run.count - 1 : run.rank;
-    sorted_reader_open(reader, entry, first, request->goes_back);
-    return run.count;
+    return (struct rank_range){.next = request->goes_back ? run.rank + run.count - 1 : run.rank,
+                               .count = run.count,
+                               .goes_back = request->goes_back,
+                               .has_scores = request->has_scores};
 }
 
+/* Replies with the requested members. RESP2 has members and scores in one flat array. */
 static void reply_members(struct call *call, const struct entry *entry,
                           const struct request *request) {
-    struct reply *reply = call->reply;
-    struct sorted_reader reader;
-    struct sorted_member member;
-    bool is_nested = reply->protocol != 2;
-    uint64_t count = open_reader(entry, request, &reader);
-    reply_array(reply, request->has_scores && !is_nested ? 2 * count : count);
-    for (; count != 0 && !reply_is_full(reply) && sorted_reader_next(&reader, &member); count--) {
-        if (request->has_scores) {
-            sorted_reply_pair(reply, &member, is_nested);
-        } else {
-            reply_bulk(reply, member.name);
-        }
-    }
+    const struct rank_range range = find_ranks(entry, request);
+    const bool is_flat = range.has_scores && call->reply->protocol == 2;
+    reply_array(call->reply, is_flat ? 2 * range.count : range.count);
+    sorted_range_reply(call, entry, range);
 }
 
 static void reply_range(struct call *call, struct request *request) {
@@ -180,8 +173,10 @@ static void zrangestore(struct call *call) {
     if (entry != NULL) {
         struct sorted_reader reader;
         struct sorted_member member;
-        uint64_t count = open_reader(entry, &request, &reader);
-        for (; count != 0 && sorted_reader_next(&reader, &member); count--) {
+        const struct rank_range range = find_ranks(entry, &request);
+        sorted_reader_open(&reader, entry, range.next, range.goes_back);
+        for (uint64_t count = range.count; count != 0 && sorted_reader_next(&reader, &member);
+             count--) {
             if (!result_size_add(&size, call, member.name, sizeof(member.score)) ||
                 !sorted_result_add(&result, member.name, member.score)) {
                 sorted_result_free(&result);
@@ -204,6 +199,7 @@ const struct command sorted_walk_commands[] = {
         .name = "zrange",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = zrange,
         .group = "sorted-set",
@@ -217,6 +213,7 @@ const struct command sorted_walk_commands[] = {
         .name = "zrangebylex",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = zrangebylex,
         .group = "sorted-set",
@@ -231,6 +228,7 @@ const struct command sorted_walk_commands[] = {
         .name = "zrangebyscore",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = zrangebyscore,
         .group = "sorted-set",
@@ -261,6 +259,7 @@ const struct command sorted_walk_commands[] = {
         .name = "zrevrange",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = zrevrange,
         .group = "sorted-set",
@@ -275,6 +274,7 @@ const struct command sorted_walk_commands[] = {
         .name = "zrevrangebylex",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = zrevrangebylex,
         .group = "sorted-set",
@@ -289,6 +289,7 @@ const struct command sorted_walk_commands[] = {
         .name = "zrevrangebyscore",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = zrevrangebyscore,
         .group = "sorted-set",

@@ -1,3 +1,4 @@
+#include "core/commands/long_read/reads.h"
 #include "core/commands/stream/stream.h"
 
 /* Argument 4 on: [COUNT count]. UINT64_MAX: all. */
@@ -30,7 +31,15 @@ static void range_command(struct call *call, bool goes_back) {
     } else if (count == 0) {
         reply_null_array(call->reply);
     } else {
-        stream_reply_entries(call->reply, stream, &range, count, goes_back);
+        struct read_budget budget = read_budget_of(call, NULL);
+        entries_reply(call, stream,
+                      (struct entries_range){.key = call->args[1],
+                                             .next = goes_back ? range.last : range.first,
+                                             .last = goes_back ? range.first : range.last,
+                                             .goes_back = goes_back,
+                                             .count_max = count,
+                                             .bytes_max = UINT64_MAX},
+                      &budget);
     }
 }
 
@@ -47,6 +56,7 @@ const struct command stream_range_commands[] = {
         .name = "xrange",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = xrange,
         .group = "stream",
@@ -59,6 +69,7 @@ const struct command stream_range_commands[] = {
         .name = "xrevrange",
         .arity = -4,
         .flags = COMMAND_READONLY,
+        .rules = RULE_READS_LONG,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = xrevrange,
         .group = "stream",

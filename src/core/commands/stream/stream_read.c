@@ -1,3 +1,4 @@
+#include "core/commands/long_read/reads.h"
 #include "core/commands/result_size.h"
 #include "core/commands/stream/stream.h"
 #include "core/commands/wait.h"
@@ -160,11 +161,14 @@ struct answer {
     uint64_t entries;       /* of all streams so far */
     struct reply_mark mark; /* of the whole */
     size_t streams;
+    struct read_budget budget; /* of XREAD */
     int64_t again_ms; /* CLAIM: until an entry of those that did not answer may be idle, or 0 */
 };
 
 static struct answer answer_begin(const struct call *call, const struct read *read) {
-    return (struct answer){.read = read, .bytes_before = reply_bytes(call->reply)};
+    return (struct answer){.read = read,
+                           .bytes_before = reply_bytes(call->reply),
+                           .budget = read_budget_of(call, NULL)};
 }
 
 /* Whether MAXCOUNT and MAXSIZE allow another entry. The first one always comes. */
@@ -279,20 +283,25 @@ static const struct stream_value *stream_to_read(struct call *call, uint32_t key
     return entry == NULL || value_type_of(entry) != VALUE_STREAM ? NULL : stream_of(entry);
 }
 
-/* The array of a stream's entries in the range, as many as the options allow. */
-static void answer_range(struct call *call, struct answer *answer,
-                         const struct stream_value *stream, const struct stream_range *range) {
-    struct reply_mark mark = reply_mark_here(call->reply);
-    struct entries_reader entry;
-    uint64_t count = 0;
-    entries_open(&entry, &stream->entries, range->first, range->last, false);
-    while (answer_takes(call, answer, count) && !reply_is_full(call->reply) &&
-           entries_next(&entry)) {
-        stream_reply_entry(call->reply, &entry);
-        answer->entries++;
-        count++;
-    }
-    reply_array_at(call->reply, mark, count);
+/* Replies with the entries from `first` on of the stream in argument `key`: at least one, and as
+ * many as the options allow. With MAXCOUNT or MAXSIZE, each stream depends on the size of the
+ * earlier ones, so only the last one can be left to a long read. */
+static void answer_range(struct call *call, struct answer *answer, uint32_t key,
+                         const struct stream_value *stream, struct stream_id first) {
+    const struct read *read = answer->read;
+    const uint64_t entries_left = read->total_count - answer->entries;
+    const uint64_t bytes = reply_bytes(call->reply) - answer->bytes_before;
+    const struct entries_range range = {
+        .key = call->args[key],
+        .next = first,
+        .last = STREAM_ID_MAX,
+        .count_max = read->count < entries_left ? read->count : entries_left,
+        .bytes_max = bytes < read->size_bytes ? read->size_bytes - bytes : 1,
+    };
+    const bool may_defer = key + 1 == read->first_key + read->keys_count ||
+                           (read->total_count == UINT64_MAX && read->size_bytes == UINT64_MAX);
+    answer->entries +=
+        entries_reply(call, stream, range, may_defer ? &answer->budget : &READ_BUDGET_UNLIMITED);
 }
 
 /* Answers the entries behind the ids, stream by stream, or waits for some. */
@@ -310,9 +319,12 @@ static void answer_entries(struct call *call, const struct read *read, const str
         }
         stream_id_increment(&range.first);
         answer_key(call, &answer, call->args[key]);
-        answer_range(call, &answer, stream, &range);
+        answer_range(call, &answer, key, stream, range.first);
     }
-    if (!answer_end(call, &answer)) {
+    const size_t length = call->reply->buffer.length;
+    if (answer_end(call, &answer)) {
+        read_parts_shift(call, call->reply->buffer.length - length);
+    } else {
         wait_for_entries(call, read, &answer);
     }
 }
@@ -730,6 +742,7 @@ const struct command stream_read_commands[] = {
         .name = "xread",
         .arity = -4,
         .flags = COMMAND_READONLY | COMMAND_BLOCKING | COMMAND_MOVABLE_KEYS,
+        .rules = RULE_READS_LONG,
         .keys = {{.flags = KEY_RO | KEY_ACCESS,
                   .keyword = "STREAMS",
                   .begin = 1,

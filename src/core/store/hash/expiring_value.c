@@ -564,6 +564,13 @@ static void visit_present_allocation(void *allocation, void *context) {
     visit_present(field_read(allocation).name, &timed, context);
 }
 
+uint64_t expiring_fields_walk(const struct table *table, uint64_t index, int64_t now_ms,
+                              element_visit *visit, void *context) {
+    struct present present = {.now_ms = now_ms, .visit = visit, .context = context};
+    table_visit_bucket(table, (uint32_t)index, visit_present_allocation, &present);
+    return index + 1 < table->bucket_count ? index + 1 : 0;
+}
+
 static size_t view_count(const struct entry *entry, int64_t now_ms) {
     return expiring_value_count(entry) - expiring_value_count_past(entry, now_ms);
 }

@@ -74,6 +74,9 @@ bool expiring_value_find_past(const struct entry *entry, int64_t now_ms,
                               char scratch[ELEMENT_SCRATCH_BYTES], struct span *name);
 /* Fields that are not past, with their plain values. */
 extern const struct type_view expiring_value_view;
+/* Like fields_walk() on the table of a large hash, but without stamps and expired fields. */
+uint64_t expiring_fields_walk(const struct table *table, uint64_t index, int64_t now_ms,
+                              element_visit *visit, void *context);
 
 /* ---- changes ---- */
 

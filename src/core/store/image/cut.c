@@ -2,25 +2,17 @@
 
 #include "base/memory.h"
 #include "base/paging.h"
+#include "core/store/bucket_walk.h"
 #include "core/store/image/cut_backlog.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "core/store/value.h"
 
-#define WORD_BITS 64
 /* Bytes of each entry that are fetched ahead of its turn. */
 #define FETCH_BYTES 256
 
-/* A walk over the buckets that a table had when it began. */
-struct walk {
-    struct table *table;
-    uint32_t bucket_count; /* when it began */
-    uint32_t next;
-    uint64_t *early; /* a bit per bucket that was done before its turn; NULL: none was */
-};
-
 struct cut_table {
-    struct walk walk;
+    struct bucket_walk walk;
     const struct database *home; /* NULL: the table was dropped, `owned` is it */
     struct table owned;
     size_t owned_bytes; /* estimated when it was dropped */
@@ -34,11 +26,11 @@ struct cut_value {
     uint64_t hash;       /* of the key */
     uint32_t database;
     bool is_begun;
-    bool is_changed;    /* the key, since: then the block may be nobody else's any more */
-    bool is_owned;      /* the content of a collection: it was dropped, or is a reference */
-    uint64_t position;  /* where the next piece begins, if there is no table */
-    struct walk fields; /* the table of a large collection, if it has one */
-    size_t owned_bytes; /* estimated when it was dropped */
+    bool is_changed;           /* the key, since: then the block may be nobody else's any more */
+    bool is_owned;             /* the content of a collection: it was dropped, or is a reference */
+    uint64_t position;         /* where the next piece begins, if there is no table */
+    struct bucket_walk fields; /* the table of a large collection, if it has one */
+    size_t owned_bytes;        /* estimated when it was dropped */
 };
 
 struct cut {
@@ -113,46 +105,6 @@ static struct image_chunk *chunk_for(struct cut *cut, uint32_t database) {
     return cut->chunk;
 }
 
-/* ---- walks ---- */
-
-static void walk_begin(struct walk *walk, struct table *table) {
-    *walk = (struct walk){.table = table, .bucket_count = table->bucket_count};
-}
-
-static bool walk_is_early(const struct walk *walk, uint32_t index) {
-    return walk->early != NULL && (walk->early[index / WORD_BITS] >> index % WORD_BITS & 1) != 0;
-}
-
-static bool walk_has_done(const struct walk *walk, uint32_t index) {
-    return index < walk->next || index >= walk->bucket_count || walk_is_early(walk, index);
-}
-
-static void walk_mark(struct walk *walk, uint32_t index) {
-    if (walk->early == NULL) {
-        size_t words = (walk->bucket_count + WORD_BITS - 1) / WORD_BITS;
-        walk->early = memory_alloc_zeroed(words * sizeof(uint64_t));
-    }
-    walk->early[index / WORD_BITS] |= UINT64_C(1) << index % WORD_BITS;
-}
-
-/* The next bucket that is not done; false when there is none. */
-static bool walk_next(struct walk *walk, uint32_t *index) {
-    /* Buckets that are gone were merged into others: they were done before. */
-    while (walk->next < walk->bucket_count && walk->next < walk->table->bucket_count) {
-        *index = walk->next++;
-        if (!walk_is_early(walk, *index)) {
-            return true;
-        }
-    }
-    walk->next = walk->bucket_count;
-    return false;
-}
-
-static void walk_end(struct walk *walk) {
-    memory_free(walk->early);
-    walk->early = NULL;
-}
-
 /* ---- values in pieces ---- */
 
 static bool is_string(const struct cut_value *value) {
@@ -178,7 +130,7 @@ static void collection_begin(struct cut *cut, uint32_t database, const struct en
     void *held = type->hold == NULL ? NULL : type->hold(cut->plan.store, entry);
     bool is_begun = table != NULL && table->element_count != 0;
     if (is_begun) {
-        walk_begin(&value_add(cut, database, &plan)->fields, table);
+        bucket_walk_begin(&value_add(cut, database, &plan)->fields, table);
     }
     if (held != NULL) {
         plan.fixed = (uint64_t)(uintptr_t)held;
@@ -201,7 +153,7 @@ static void piecewise_begin(struct cut *cut, uint32_t database, const struct ent
 
 static void value_end(struct cut *cut, struct cut_value *value) {
     struct store *store = cut->plan.store;
-    walk_end(&value->fields);
+    bucket_walk_end(&value->fields);
     list_remove(&value->link);
     if (list_is_empty(&cut->values)) {
         cut->copied_bytes = 0;
@@ -280,14 +232,14 @@ static bool record_has_room(const struct elements_record *record) {
 /* The next buckets of a collection's table; true when they were the last. */
 static bool buckets_step(struct cut *cut, struct cut_value *value) {
     uint32_t index;
-    if (!walk_next(&value->fields, &index)) {
+    if (!bucket_walk_next(&value->fields, &index)) {
         return true;
     }
     struct elements_record record = record_begin(cut, value);
     bool has_next = true;
     do {
         record_add(&record, index);
-    } while (record_has_room(&record) && (has_next = walk_next(&value->fields, &index)));
+    } while (record_has_room(&record) && (has_next = bucket_walk_next(&value->fields, &index)));
     record_end(&record);
     return !has_next;
 }
@@ -389,16 +341,14 @@ static void write_bucket(struct cut *cut, const struct cut_table *table, uint32_
 
 /* Serialises a bucket whose turn has not come, if that is still to be done. */
 static void write_bucket_early(struct cut *cut, struct cut_table *table, uint32_t index) {
-    if (!walk_has_done(&table->walk, index)) {
-        walk_mark(&table->walk, index);
+    if (bucket_walk_claim(&table->walk, index)) {
         cut->early_buckets++;
         write_bucket(cut, table, index);
     }
 }
 
 static void write_fields_early(struct cut *cut, struct cut_value *value, uint32_t index) {
-    if (!walk_has_done(&value->fields, index)) {
-        walk_mark(&value->fields, index);
+    if (bucket_walk_claim(&value->fields, index)) {
         cut->early_buckets++;
         struct elements_record record = record_begin(cut, value);
         record_add(&record, index);
@@ -416,7 +366,7 @@ static void table_add(struct cut *cut, uint32_t number, const struct database *h
     }
     struct cut_table *added = &cut->tables[cut->tables_count++];
     *added = (struct cut_table){.home = home, .database = number};
-    walk_begin(&added->walk, table);
+    bucket_walk_begin(&added->walk, table);
 }
 
 static void write_libraries(struct cut *cut) {
@@ -468,14 +418,14 @@ static void slot_end(struct cut *cut) {
 }
 
 static void table_end(struct cut *cut, struct cut_table *table) {
-    walk_end(&table->walk);
+    bucket_walk_end(&table->walk);
     if (table->home == NULL) {
         store_bury_dropped(cut->plan.store, &table->owned);
     }
 }
 
 /* Entries lie anywhere: those of the next bucket are on their way while one is written. */
-static void fetch_ahead(const struct walk *walk, uint32_t index) {
+static void fetch_ahead(const struct bucket_walk *walk, uint32_t index) {
     if (index == 0) {
         table_prefetch_bucket(walk->table, index, FETCH_BYTES);
     }
@@ -495,7 +445,7 @@ static bool slot_step(struct cut *cut) {
     }
     struct cut_table *table = &cut->tables[cut->table_next];
     uint32_t index;
-    if (walk_next(&table->walk, &index)) {
+    if (bucket_walk_next(&table->walk, &index)) {
         cut->work->buckets++;
         fetch_ahead(&table->walk, index);
         write_bucket(cut, table, index);
@@ -698,7 +648,7 @@ size_t cut_change_bytes(const struct cut *cut, uint16_t slot, uint64_t hash) {
         const struct cut_table *table = &cut->tables[i];
         if (table->home != NULL && table->walk.table->bucket_count > 0) {
             uint32_t index = table_bucket_index(table->walk.table, hash);
-            if (!walk_has_done(&table->walk, index)) {
+            if (!bucket_walk_has_done(&table->walk, index)) {
                 table_visit_bucket(table->walk.table, index, string_find, &search);
             }
         }

@@ -28,6 +28,7 @@
 
 #include "core/store/cold/cold_waker.h"
 #include "core/store/image/image.h"
+#include "core/store/open_reads.h"
 #include "core/store/slot_set.h"
 
 /* A step ends once it has serialised so many bytes or looked at so many buckets, of which a slot's
@@ -141,11 +142,15 @@ struct cut_place {
 };
 void cut_swap_tables(struct cut *cut, const struct cut_place *one, const struct cut_place *other);
 
-/* An element of this hash is about to change, come or go. */
+/* An element of this hash is about to change, come or go. This hook and the next two also tell the
+ * store's long reads. */
 static inline void cut_before_change(const struct store *store, uint32_t database, uint16_t slot,
                                      uint64_t hash) {
     if (UNLIKELY(store->open_cut != NULL)) {
         cut_change(store->open_cut, database, slot, hash);
+    }
+    if (open_reads_exist(store)) {
+        open_reads_before_key(store, database, slot, hash);
     }
 }
 
@@ -154,6 +159,9 @@ static inline void cut_before_step(const struct store *store, const struct table
     if (UNLIKELY(store->open_cut != NULL)) {
         cut_table_step(store->open_cut, table);
     }
+    if (open_reads_exist(store)) {
+        open_reads_before_step(store, table);
+    }
 }
 
 /* A field of this hash is about to change, come or go. */
@@ -161,6 +169,9 @@ static inline void cut_before_field_change(const struct store *store, const stru
                                            uint64_t hash) {
     if (UNLIKELY(store->open_cut != NULL)) {
         cut_fields_change(store->open_cut, fields, hash);
+    }
+    if (open_reads_exist(store)) {
+        open_reads_before_change(store, fields, hash);
     }
 }
 

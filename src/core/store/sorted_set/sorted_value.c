@@ -5,6 +5,7 @@
 #include "base/relocation.h"
 #include "core/store/entry_pack.h"
 #include "core/store/fields.h"
+#include "core/store/open_reads.h"
 
 #include <math.h>
 
@@ -149,6 +150,14 @@ static void order_replace(struct store *store, struct large_sorted *large, const
 
 /* ---- large ones ---- */
 
+/* Lets long reads copy a member that is about to be changed or freed. */
+static void before_change(const struct store *store, const struct large_sorted *large,
+                          const void *allocation) {
+    if (open_reads_exist(store)) {
+        open_reads_before_member(store, &large->members, allocation);
+    }
+}
+
 static bool large_put(struct store *store, struct large_sorted *large,
                       const struct sorted_member *member) {
     char place[SCORE_BYTES_MAX];
@@ -166,6 +175,7 @@ static bool large_put(struct store *store, struct large_sorted *large,
     if (score_read(field_read(allocation).value) == member->score) {
         return false;
     }
+    before_change(store, large, allocation);
     uint64_t before = find_rank(large, allocation);
     uint64_t after = find_place(large, member); /* with the member where it was */
     allocation = fields_replace(store, &large->members, hash, cell, score);
@@ -184,6 +194,7 @@ static bool large_remove(struct store *store, struct large_sorted *large, struct
     if (cell == NULL) {
         return false;
     }
+    before_change(store, large, table_cell_element(*cell));
     order_remove(store, large, find_rank(large, table_cell_element(*cell)));
     fields_remove(store, &large->members, hash, cell);
     return true;
@@ -454,6 +465,19 @@ static void read_from_pack(struct sorted_reader *reader, struct sorted_member *m
     }
 }
 
+/* Returns the address of the member with this rank, and prefetches one that follows. */
+static inline const void *address_at(const struct sequence *order, struct sequence_run *run,
+                                     uint64_t rank, int step) {
+    if (run->count == 0 || rank - run->first >= run->count) {
+        sequence_read(order, &order_kind, rank, run);
+    }
+    uint64_t ahead = rank + (uint64_t)(int64_t)(step * FETCH_AHEAD);
+    if (ahead - run->first < run->count) {
+        fetch(sequence_run_element(run, ahead).bytes);
+    }
+    return address_of(sequence_run_element(run, rank).bytes);
+}
+
 bool sorted_reader_next(struct sorted_reader *reader, struct sorted_member *member) {
     if (reader->rank >= reader->count) { /* before the first one, too */
         return false;
@@ -461,19 +485,24 @@ bool sorted_reader_next(struct sorted_reader *reader, struct sorted_member *memb
     if (is_pack(reader->entry)) {
         read_from_pack(reader, member);
     } else {
-        struct sequence_run *run = &reader->run;
-        if (run->count == 0 || reader->rank - run->first >= run->count) {
-            sequence_read(&large_of(reader->entry)->order, &order_kind, reader->rank, run);
-        }
-        uint64_t ahead = reader->rank + (uint64_t)(int64_t)(reader->step * FETCH_AHEAD);
-        if (ahead - run->first < run->count) {
-            fetch(sequence_run_element(run, ahead).bytes);
-        }
-        struct field field = field_read(address_of(sequence_run_element(run, reader->rank).bytes));
+        struct field field = field_read(
+            address_at(&large_of(reader->entry)->order, &reader->run, reader->rank, reader->step));
         *member = (struct sorted_member){.name = field.name, .score = score_read(field.value)};
     }
     reader->rank += (uint64_t)(int64_t)reader->step;
     return true;
+}
+
+void *sorted_value_hold_order(struct store *store, const struct entry *entry) {
+    struct large_sorted *held = heap_alloc(&store->heap, sizeof(*held));
+    *held = (struct large_sorted){.members = TABLE_EMPTY,
+                                  .order = sequence_hold(&large_of(entry)->order)};
+    return held;
+}
+
+const void *sorted_order_address(const void *held, struct sequence_run *run, uint64_t rank,
+                                 int step) {
+    return address_at(&((const struct large_sorted *)held)->order, run, rank, step);
 }
 
 /* ---- walking ---- */
@@ -554,13 +583,14 @@ struct table *sorted_value_table(const struct entry *entry) {
 struct member_owner {
     struct store *store;
     struct large_sorted *large;
+    bool is_being_read; /* a long read has the addresses of the members */
 };
 
 /* Relocates a member, and updates its address in the order of scores. */
 static bool member_relocate(struct table_cell *cell, struct relocation *relocation, void *context) {
     const struct member_owner *owner = context;
     void *member = table_cell_element(*cell);
-    if (relocation_visit(relocation, member, field_bytes(member))) {
+    if (relocation_visit(relocation, member, field_bytes(member)) && !owner->is_being_read) {
         const uint64_t rank = find_rank(owner->large, member);
         member = relocation_move(relocation, member, field_bytes(member));
         table_cell_move(cell, member);
@@ -572,7 +602,8 @@ static bool member_relocate(struct table_cell *cell, struct relocation *relocati
 
 bool sorted_value_relocate(struct store *store, void **large, struct relocation *relocation) {
     struct large_sorted *sorted = *large;
-    struct member_owner owner = {.store = store, .large = sorted};
+    struct member_owner owner = {
+        .store = store, .large = sorted, .is_being_read = open_reads_use(store, &sorted->members)};
     if (relocation_resume(relocation) == 0 &&
         !table_relocate(&sorted->members, relocation, member_relocate, &owner)) {
         return relocation_suspend(relocation, 0);

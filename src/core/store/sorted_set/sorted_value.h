@@ -74,6 +74,14 @@ void sorted_reader_open(struct sorted_reader *reader, const struct entry *entry,
 /* The next member, good until the next call; false at the end. */
 bool sorted_reader_next(struct sorted_reader *reader, struct sorted_member *member);
 
+/* Returns a reference to the current order of a large set, for sorted_value_free(). It does not
+ * keep the members themselves: see `before_member` in core/store/open_reads.h. */
+void *sorted_value_hold_order(struct store *store, const struct entry *entry);
+/* Returns the address that the member with this rank had. `run` caches a leaf between calls, and
+ * has a count of 0 at first. `step` is the direction of reading, 1 or -1. */
+const void *sorted_order_address(const void *held, struct sequence_run *run, uint64_t rank,
+                                 int step);
+
 /* ---- functions of struct type: the name is the member, the value its score ---- */
 
 uint64_t sorted_value_walk(const struct entry *entry, uint64_t position, element_visit *visit,

@@ -63,6 +63,12 @@ static struct stream_value *stream_new(struct store *store) {
     return stream;
 }
 
+struct stream_value *stream_hold_entries(struct store *store, const struct stream_value *stream) {
+    struct stream_value *held = stream_new(store);
+    held->entries = runs_hold(&stream->entries);
+    return held;
+}
+
 void stream_trim(struct store *store, struct stream_value *stream, uint64_t count) {
     struct sequence_context context = runs_context(&store->heap);
     struct runs removed = RUNS_EMPTY;

@@ -58,6 +58,10 @@ void stream_trim(struct store *store, struct stream_value *stream, uint64_t coun
  * what XTRIM with "~" removes. */
 uint64_t stream_whole_runs(const struct stream_value *stream, uint64_t count);
 
+/* Returns a stream that shares the current entries and has nothing else, for
+ * stream_value_free(). */
+struct stream_value *stream_hold_entries(struct store *store, const struct stream_value *stream);
+
 /* How many entries have a smaller id. */
 uint64_t stream_count_below(const struct stream_value *stream, struct stream_id id);
 

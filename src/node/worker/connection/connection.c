@@ -9,6 +9,7 @@
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/long_reads.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/session/transactions.h"
@@ -228,7 +229,8 @@ size_t connection_memory_bytes(const struct connection *connection) {
                  transaction_watched_bytes(connection->transaction);
     }
     if (connection->blocked != NULL) {
-        bytes += sizeof(struct blocked) + queued_command_bytes(&connection->blocked->command);
+        bytes += sizeof(struct blocked) + queued_command_bytes(&connection->blocked->command) +
+                 long_reads_bytes(connection);
     }
     return bytes;
 }

@@ -65,6 +65,7 @@ struct user;
 struct worker;
 struct subscriptions;
 struct blocked;
+struct long_read;
 struct long_restore;
 struct quorum_gate;
 struct tracker;
@@ -285,6 +286,7 @@ struct connection {
     size_t passed_bytes;     /* of the output: the gate let them pass, but the socket was full */
     struct reply deferred;   /* pushes that arrived while it was busy */
     struct blocked *blocked; /* its last request waits for others: blocking.h; or NULL */
+    struct long_read *long_read; /* what `blocked` waits for, or NULL: long_reads.h */
     int64_t soft_limit_since_ms; /* output above the soft limit since; 0: it is not */
 
     /* Session. */

@@ -303,7 +303,8 @@ void connection_write(struct connection *connection) {
  * client that tracks, that includes a request over shards: one shard's invalidation must not
  * overtake the reply that has that shard's old value. */
 static bool awaits_parts(const struct connection *connection) {
-    return connection->gather.store_count != 0 || connection_has_exec_answers(connection) ||
+    return connection->gather.store_count != 0 || connection->long_read != NULL ||
+           connection_has_exec_answers(connection) ||
            (connection->tracker != NULL && remote_is_in_transaction(&connection->remote));
 }
 

@@ -60,6 +60,8 @@ struct quorum_gate {
     struct held_reply *marks;    /* of what is behind it */
     uint32_t marks_count;
     uint32_t marks_capacity;
+    struct held_reply postponed; /* the mark of a long read, if is_postponing */
+    bool is_postponing;
     int32_t leased_slot; /* of the running request: quorum_gate_note_leased() */
     bool lacks_log;      /* at the last look, this node's log lacked the first held reply */
     int64_t logged_us;   /* when that last ended */
@@ -355,17 +357,48 @@ void quorum_gate_end_request(const struct worker *worker, struct connection *con
     gate->leased_slot = NOT_LEASED;
 }
 
+void quorum_gate_postpone(struct connection *connection) {
+    struct quorum_gate *gate = connection->quorum;
+    if ((connection->flags & CONNECTION_QUORUM) != 0) {
+        ASSERT(gate->marks_count != 0 && !gate->is_postponing);
+        gate->postponed = gate->marks[--gate->marks_count];
+        gate->is_postponing = true;
+    }
+}
+
+void quorum_gate_resume(struct connection *connection) {
+    struct quorum_gate *gate = connection->quorum;
+    if ((connection->flags & CONNECTION_QUORUM) == 0) {
+        return;
+    }
+    if (!gate->is_postponing) { /* The connection has entered the gate during the read. */
+        quorum_gate_mark(connection->home, connection, false);
+        return;
+    }
+    gate->is_postponing = false;
+    gate->postponed.end = reply_mark_here(&connection->reply);
+    if (gate->postponed.due_us != 0) { /* A void reply stays due. */
+        mark_due(connection, &gate->postponed);
+    }
+    marks_add(gate, &gate->postponed);
+}
+
+/* Gives a mark that waits for the tick's append its position. */
+static void settle_mark(const struct worker *worker, struct held_reply *mark) {
+    if (mark->is_open) {
+        mark->is_open = false;
+        if (mark->position < worker->appended) {
+            mark->position = worker->appended;
+        }
+    }
+}
+
 void quorum_gate_settle(const struct worker *worker, struct connection *connection) {
     struct quorum_gate *gate = connection->quorum;
     for (uint32_t i = 0; i < gate->marks_count; i++) {
-        struct held_reply *mark = &gate->marks[i];
-        if (mark->is_open) {
-            mark->is_open = false;
-            if (mark->position < worker->appended) {
-                mark->position = worker->appended;
-            }
-        }
+        settle_mark(worker, &gate->marks[i]);
     }
+    settle_mark(worker, &gate->postponed);
 }
 
 /* ---- holding ---- */
@@ -709,7 +742,7 @@ bool quorum_gate_holds(struct worker *worker, struct connection *connection) {
     }
     list_remove(&gate->link);
     gate->lacks_log = false;
-    if (!is_wanted(connection)) {
+    if (!is_wanted(connection) && !gate->is_postponing) {
         connection->flags &= ~(unsigned)CONNECTION_QUORUM;
         connection->passed_bytes = connection_output_bytes(connection);
     }
@@ -793,6 +826,7 @@ static void void_gate(struct quorum_gate *gate) {
     for (uint32_t i = 0; i < gate->marks_count; i++) {
         void_reply(&gate->marks[i]);
     }
+    void_reply(&gate->postponed);
 }
 
 void quorum_gate_void(struct worker *worker) {

@@ -74,6 +74,11 @@ void quorum_gate_free(struct connection *connection);
 void quorum_gate_note_leased(const struct connection *connection, uint16_t slot);
 /* What was written to the reply since the last mark is one reply, or pushes. */
 void quorum_gate_mark(const struct worker *worker, struct connection *connection, bool is_push);
+/* Sets the mark of the request that has just ended aside, because a long read will write its reply
+ * later. The reply then waits for what it would have waited for now. Any connection. */
+void quorum_gate_postpone(struct connection *connection);
+/* Gives that mark to the reply that has just been appended, and starts its timeout. At home. */
+void quorum_gate_resume(struct connection *connection);
 /* Marks the reply of the running request, which starts at `begin`, and forgets what was noted of
  * that request. */
 void quorum_gate_end_request(const struct worker *worker, struct connection *connection,

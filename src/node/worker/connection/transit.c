@@ -1,6 +1,7 @@
 #include "node/worker/connection/transit.h"
 
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/long_reads.h"
 #include "node/worker/pubsub/notices.h"
 
 /* A reply is collected, kept for merging and copied to the output, in buffers with spare room. */
@@ -13,7 +14,8 @@ static size_t buffered_bytes(const struct connection *connection) {
                    (connection->large == NULL ? 0 : connection->large_length) +
                    connection->remote.arriving_bytes + connection->remote.operation_bytes +
                    connection->reply.buffer.capacity + connection->reply.blocks_bytes +
-                   connection->pieces_bytes + quorum_gate_bytes(connection);
+                   connection->pieces_bytes + quorum_gate_bytes(connection) +
+                   long_reads_bytes(connection);
     if (transaction != NULL) {
         bytes += transaction->queued_bytes +
                  (transaction->answers == NULL ? 0 : reply_bytes(transaction->answers));

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
+#include "core/commands/long_read/long_read.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/image/digest.h"
 #include "core/store/value.h"
@@ -165,8 +166,7 @@ static const struct command *row_called(const struct call_harness *harness, cons
     return row == NULL || row->run == NULL ? NULL : row;
 }
 
-/* Brings what the reply holds into one run of bytes, as a socket would see it. */
-static void flatten(const struct reply *reply, struct buffer *bytes) {
+void call_harness_flatten(const struct reply *reply, struct buffer *bytes) {
     size_t at = 0;
     for (uint32_t i = 0; i < reply->blocks_count; i++) {
         const struct reply_block *part = &reply->blocks[i];
@@ -216,8 +216,13 @@ static void run_call(struct call_harness *harness, struct call *call) {
     } else {
         call->command->run(call);
     }
+    if (harness->environment.long_read != NULL) {
+        long_read_detach(harness->environment.long_read, &reply, (struct reply_mark){0},
+                         (struct read_waker){0});
+        reply_null(&reply);
+    }
     ASSERT(reply_bytes(&reply) != 0);
-    flatten(&reply, &harness->reply);
+    call_harness_flatten(&reply, &harness->reply);
     reply_free(&reply);
 }
 

@@ -78,6 +78,8 @@ const char *call_harness_run(struct call_harness *harness, const struct span *ar
 /* The same for a line of words between blanks. In "..." stand blanks, and \xHH, \r, \n, \", \\. */
 const char *call_harness_line(struct call_harness *harness, const char *line);
 
+/* Appends the reply as one run of bytes, as a socket would see it. */
+void call_harness_flatten(const struct reply *reply, struct buffer *bytes);
 /* Reads the bulk string at a place of a reply. Answers the place behind it. */
 const char *call_harness_bulk(const char *at, struct span *text);
 

@@ -19,6 +19,7 @@ static uint32_t expect_twice(struct span reply, size_t piece_bytes) {
             struct reply whole;
             const enum reply_reader_status status = reply_reader_take(&reader, &piece, &whole);
             ck_assert_int_ne(status, REPLY_READER_BROKEN);
+            reader.may_seal = status == REPLY_READER_INCOMPLETE;
             if (status == REPLY_READER_WHOLE) {
                 struct buffer got = BUFFER_EMPTY;
                 reply_flatten(&whole, &got);
@@ -83,6 +84,22 @@ START_TEST(a_large_string_that_is_cut_goes_into_a_block) {
 }
 END_TEST
 
+START_TEST(a_long_array_is_collected_in_blocks_unless_it_is_a_push) {
+    const int64_t count = 30000;
+    struct reply reply;
+    reply_init(&reply, 3);
+    reply_array(&reply, (size_t)count);
+    for (int64_t i = 0; i < count; i++) {
+        reply_bulk_integer(&reply, i);
+    }
+    ck_assert_uint_gt(expect_twice(buffer_span(&reply.buffer), 1), 4);
+    ck_assert_uint_gt(expect_twice(buffer_span(&reply.buffer), 4099), 4);
+    reply.buffer.bytes[0] = '>';
+    ck_assert_uint_eq(expect_twice(buffer_span(&reply.buffer), 4099), 0);
+    reply_free(&reply);
+}
+END_TEST
+
 START_TEST(an_unfinished_string_counts_in_full_and_a_whole_reply_is_not_copied) {
     struct reply_reader reader = {.collected = NULL};
     struct reply whole;
@@ -119,6 +136,7 @@ int main(void) {
     const TTest *tests[] = {
         each_kind_of_reply_ends_in_its_place_however_it_is_cut,
         a_large_string_that_is_cut_goes_into_a_block,
+        a_long_array_is_collected_in_blocks_unless_it_is_a_push,
         an_unfinished_string_counts_in_full_and_a_whole_reply_is_not_copied,
         bytes_that_are_no_reply_are_refused,
     };

@@ -1,0 +1,116 @@
+#include "core/store/open_reads.h"
+
+#include "core/store/image/cut.h"
+
+static struct open_read *read_at(struct list *link) {
+    return LIST_ENTRY(link, struct open_read, link);
+}
+
+void open_read_add(struct open_read *read) {
+    list_push_back(&read->store->reads, &read->link);
+    read->store->reads_count++;
+}
+
+void open_read_remove(struct open_read *read) {
+    ASSERT(list_is_linked(&read->link));
+    list_remove(&read->link);
+    read->store->reads_count--;
+    if (read->barrier != NULL) {
+        store_remove_barrier(read->barrier);
+        read->barrier = NULL;
+    }
+}
+
+void open_read_delay_burials(struct open_read *read) {
+    if (read->barrier == NULL) {
+        read->barrier = store_add_barrier(read->store, read);
+    }
+}
+
+void open_reads_step(struct store *store) {
+    struct list *link = list_pop_front(&store->reads);
+    ASSERT(link != NULL);
+    list_push_back(&store->reads, link);
+    read_at(link)->step(read_at(link), SIZE_MAX);
+}
+
+bool open_reads_use(const struct store *store, const struct table *fields) {
+    LIST_FOR_EACH(link, &store->reads) {
+        if (read_at(link)->fields == fields) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- what the store tells ---- */
+
+static void before_bucket(const struct store *store, const struct table *table, uint32_t index) {
+    LIST_FOR_EACH(link, &store->reads) {
+        struct open_read *read = read_at(link);
+        if (read->hooks->before_bucket != NULL) {
+            read->hooks->before_bucket(read, table, index);
+        }
+    }
+}
+
+void open_reads_before_change(const struct store *store, const struct table *table, uint64_t hash) {
+    if (table != NULL && table->bucket_count != 0) {
+        before_bucket(store, table, table_bucket_index(table, hash));
+    }
+}
+
+void open_reads_before_key(const struct store *store, uint32_t database, uint16_t slot,
+                           uint64_t hash) {
+    open_reads_before_change(store, store_table(store, database, slot), hash);
+}
+
+void open_reads_before_step(const struct store *store, const struct table *table) {
+    uint32_t indexes[2];
+    table_step_buckets(table, indexes);
+    before_bucket(store, table, indexes[0]);
+    before_bucket(store, table, indexes[1]);
+}
+
+void open_reads_before_member(const struct store *store, const struct table *members,
+                              const void *allocation) {
+    LIST_FOR_EACH(link, &store->reads) {
+        struct open_read *read = read_at(link);
+        if (read->fields == members && read->hooks->before_member != NULL) {
+            read->hooks->before_member(read, allocation);
+        }
+    }
+}
+
+void open_reads_before_slot(const struct store *store, const struct table *table, bool is_dropped) {
+    LIST_FOR_EACH(link, &store->reads) {
+        struct open_read *read = read_at(link);
+        if (read->hooks->before_slot != NULL) {
+            read->hooks->before_slot(read, table, is_dropped);
+        }
+    }
+}
+
+void open_reads_before_flush(const struct store *store, const struct database *database) {
+    LIST_FOR_EACH(link, &store->reads) {
+        if (read_at(link)->database == database) {
+            open_read_delay_burials(read_at(link));
+        }
+    }
+    /* A snapshot takes the table of its current slot out of the database, and buries it later. */
+    uint16_t slot;
+    if (store->open_cut != NULL && cut_is_inside(store->open_cut, &slot)) {
+        open_reads_before_slot(store, &database->slots[slot - store->slot_first], true);
+    }
+}
+
+bool open_reads_keep(const struct store *store, const struct table *fields) {
+    bool is_needed = false;
+    LIST_FOR_EACH(link, &store->reads) {
+        if (fields != NULL && read_at(link)->fields == fields) {
+            open_read_delay_burials(read_at(link));
+            is_needed = true;
+        }
+    }
+    return is_needed;
+}
