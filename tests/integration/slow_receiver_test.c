@@ -168,7 +168,7 @@ START_TEST(a_stalled_migration_delays_no_write) {
     injection_begin();
     struct server nodes[2];
     for (size_t i = 0; i < 2; i++) {
-        nodes[i] = server_start("--cluster-enabled yes --cluster-node-timeout 60000",
+        nodes[i] = server_start("--cluster-enabled yes --cluster-node-timeout 10000",
                                 "--appendonly no", OPTIONS, NULL);
     }
     nodes_meet(nodes, 2);
