@@ -6,8 +6,8 @@
 
 #define LITERALS_MAX ((size_t)32)
 #define DISTANCE_MAX ((size_t)8192)
-#define MATCH_MIN ((size_t)3)
-#define WORD_BYTES sizeof(uint32_t) /* loaded at each position, to compare MATCH_MIN of them */
+/* The format allows three bytes, but such a match saves at most one, and takes as long as any. */
+#define MATCH_MIN sizeof(uint32_t)
 #define MATCH_MAX ((size_t)264)
 #define MATCH_SHORT_MAX ((size_t)8) /* longer ones have a length byte */
 #define HASH_BITS 13
@@ -70,16 +70,15 @@ static bool put_match(struct compressor *state, size_t distance, size_t count) {
     return true;
 }
 
-/* Returns the hash table's entry for the first three bytes of a word. */
+/* Returns the hash table's entry for a word. */
 static uint16_t *place_of(const struct compressor *state, uint32_t word) {
-    return &state
-                ->places[(word << 8) * UINT32_C(2654435761) >> (32 - HASH_BITS) & state->hash_mask];
+    return &state->places[word * UINT32_C(2654435761) >> (32 - HASH_BITS) & state->hash_mask];
 }
 
 /* Advances *position to the next match and returns its distance, or 0 if there is none. */
 static size_t find_match(const struct compressor *state, size_t *position) {
     size_t at = *position;
-    const size_t end = state->source_length - WORD_BYTES + 1;
+    const size_t end = state->source_length - MATCH_MIN + 1;
     for (size_t stride = 1; at < end; stride += stride < STRIDE_MAX) {
         const size_t next = at + stride * STRIDE_POSITIONS;
         for (const size_t stop = next < end ? next : end; at < stop; at += stride) {
@@ -88,7 +87,7 @@ static size_t find_match(const struct compressor *state, size_t *position) {
             /* The table has only earlier positions, so the distance never exceeds `at`. */
             const size_t distance = (uint16_t)(at - *place);
             *place = (uint16_t)at;
-            if ((bytes_load_u32(state->source + at - distance) ^ word) << 8 == 0 &&
+            if (bytes_load_u32(state->source + at - distance) == word &&
                 distance - 1 < DISTANCE_MAX) {
                 *position = at;
                 return distance;
@@ -130,7 +129,7 @@ size_t lzf_compress(struct span source, char *target, size_t room) {
                                .hash_mask = entries - 1};
     size_t at = 1; /* nothing precedes the first byte */
     size_t distance;
-    while (at + WORD_BYTES <= source.length && (distance = find_match(&state, &at)) != 0) {
+    while (at + MATCH_MIN <= source.length && (distance = find_match(&state, &at)) != 0) {
         const size_t left = source.length - at;
         const size_t length =
             match_length(bytes + at - distance, bytes + at, left < MATCH_MAX ? left : MATCH_MAX);
@@ -138,7 +137,7 @@ size_t lzf_compress(struct span source, char *target, size_t room) {
             return 0;
         }
         at += length;
-        if (at + WORD_BYTES <= source.length) {
+        if (at + MATCH_MIN <= source.length) {
             *place_of(&state, bytes_load_u32(bytes + at - 2)) = (uint16_t)(at - 2);
             *place_of(&state, bytes_load_u32(bytes + at - 1)) = (uint16_t)(at - 1);
         }
