@@ -16,6 +16,7 @@ struct rdb_writer {
     struct buffer payload; /* of one value, or a piece of it */
     struct rdb_compression keys;
     struct rdb_compression values;
+    uint64_t written_bytes;
     uint64_t crc;
     int error;
 };
@@ -56,20 +57,30 @@ void rdb_writer_free(struct rdb_writer *writer) {
 
 /* ---- to the target ---- */
 
-static void flush(struct rdb_writer *writer) {
-    struct span bytes = buffer_span(&writer->piece);
+/* Passes the bytes to the target, unless it has failed. */
+static void write_out(struct rdb_writer *writer, struct span bytes) {
     if (writer->error == 0 && bytes.length != 0) {
         if (writer->plan.has_checksum) {
             writer->crc = crc64_add(writer->crc, bytes);
         }
         writer->error = writer->plan.target.write(writer->plan.target.context, bytes);
     }
+    writer->written_bytes += bytes.length;
+}
+
+/* Writes all buffered bytes. */
+static void flush(struct rdb_writer *writer) {
+    write_out(writer, buffer_span(&writer->piece));
     buffer_clear(&writer->piece);
 }
 
+/* Ends each write at a multiple of the piece size, which lets the kernel use large folios. */
 static void flush_if_full(struct rdb_writer *writer) {
-    if (writer->piece.length >= RDB_WRITER_PIECE_BYTES) {
-        flush(writer);
+    struct buffer *piece = &writer->piece;
+    if (piece->length >= RDB_WRITER_PIECE_BYTES) {
+        const size_t excess = (writer->written_bytes + piece->length) % RDB_WRITER_PIECE_BYTES;
+        write_out(writer, span_of(piece->bytes, piece->length - excess));
+        buffer_consume(piece, piece->length - excess);
     }
 }
 
@@ -82,10 +93,7 @@ static void put(struct rdb_writer *writer, struct span bytes) {
         return;
     }
     flush(writer);
-    struct buffer piece = writer->piece;
-    writer->piece = (struct buffer){.bytes = (char *)bytes.bytes, .length = bytes.length};
-    flush(writer);
-    writer->piece = piece;
+    write_out(writer, bytes);
 }
 
 static void put_opcode(struct rdb_writer *writer, enum rdb_opcode opcode) {

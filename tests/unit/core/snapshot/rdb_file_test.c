@@ -4,6 +4,7 @@
 #include "base/hash/crc64.h"
 #include "base/random.h"
 #include "core/snapshot/rdb_compression.h"
+#include "core/snapshot/rdb_format.h"
 
 #include "core/store/access.h"
 #include "tests/unit/core/snapshot/memory_disk.h"
@@ -173,6 +174,38 @@ START_TEST(rdb_file_that_is_not_there_is_reported) {
 }
 END_TEST
 
+static int append_to_buffer(void *buffer, struct span bytes) {
+    buffer_append_span(buffer, bytes);
+    return 0;
+}
+
+START_TEST(rdb_writer_aligns_its_writes_again_after_a_large_value) {
+    const size_t large = RDB_WRITER_PIECE_BYTES + 5;
+    const size_t small = 1001;
+    struct buffer source = BUFFER_EMPTY;
+    for (size_t i = 0; i < large + 1000 * small; i++) {
+        buffer_append_byte(&source, (char)(i % 251));
+    }
+    struct buffer file = BUFFER_EMPTY;
+    struct rdb_writer *writer = rdb_writer_new(&(struct rdb_writer_plan){
+        .target = {.context = &file, .write = append_to_buffer}, .has_checksum = true});
+    rdb_writer_bytes(writer, span_of(source.bytes, large));
+    for (size_t at = large; at < source.length; at += small) {
+        rdb_writer_bytes(writer, span_of(source.bytes + at, small));
+    }
+    ck_assert_uint_eq(file.length % RDB_WRITER_PIECE_BYTES, 0);
+    ck_assert_int_eq(rdb_writer_finish(writer), 0);
+    const size_t end = RDB_HEADER_BYTES + source.length + 1;
+    ck_assert_uint_eq(file.length, end + RDB_CHECKSUM_BYTES);
+    ck_assert_mem_eq(file.bytes + RDB_HEADER_BYTES, source.bytes, source.length);
+    ck_assert_uint_eq(bytes_load_u64(file.bytes + end),
+                      crc64_add(CRC64_EMPTY, span_of(file.bytes, end)));
+    rdb_writer_free(writer);
+    buffer_free(&file);
+    buffer_free(&source);
+}
+END_TEST
+
 /* Writes strings of which PERCENT are compressible. Returns their size in percent of the size that
  * they have if each one is tried. */
 static size_t relative_size(struct rdb_compression *compression, size_t length, unsigned percent,
@@ -223,6 +256,7 @@ int main(void) {
         rdb_file_with_more_behind_its_end_is_damaged_unless_that_is_asked_for,
         rdb_file_is_synced_on_the_way_so_that_no_sync_is_long,
         rdb_file_that_is_not_there_is_reported,
+        rdb_writer_aligns_its_writes_again_after_a_large_value,
         rdb_compression_pauses_only_for_lengths_that_do_not_shrink,
         rdb_compression_resumes_for_mixed_strings,
     };
