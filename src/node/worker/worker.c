@@ -123,7 +123,7 @@ static void schedule_stage(struct worker *worker) {
 
 /* Reads from the light connections and then from the heavy ones, up to the tick's limits. The
  * remaining connections keep their places. */
-static void read_stage(struct worker *worker) {
+__attribute__((always_inline)) static inline void read_stage(struct worker *worker) {
     const struct tick_work *work = &worker->work;
     for (const struct list *queue; work->reads < TICK_READS_MAX &&
                                    work->read_bytes < TICK_READ_BYTES_MAX &&
@@ -479,7 +479,8 @@ static bool may_run_more(const struct worker *worker, uint64_t most) {
 
 /* Whether the connection has parsed requests that may run now. If not, it is put into the list
  * where it waits for more input, or for its replies to leave. */
-static bool has_requests(struct worker *worker, struct connection *connection) {
+__attribute__((always_inline)) static inline bool has_requests(struct worker *worker,
+                                                               struct connection *connection) {
     if (UNLIKELY(connection->is_gated || connection->quorum != NULL) &&
         connection->home == worker && (connection->is_gated || quorum_gate_is_full(connection))) {
         connection_move(connection, CONNECTION_HELD, &worker->held);
@@ -663,7 +664,8 @@ static void release_stage(struct worker *worker) {
 
 /* Empties the queue, and writes the output that may leave, up to the tick's limits. The remaining
  * connections come first in the next tick. A short reply ends bulk mode, even if it has to wait. */
-static void write_queue(struct worker *worker, struct list *queue) {
+__attribute__((always_inline)) static inline void write_queue(struct worker *worker,
+                                                              struct list *queue) {
     struct list *last_skipped = &worker->writable;
     for (struct list *link; (link = list_pop_front(queue)) != NULL;) {
         struct connection *connection = LIST_ENTRY(link, struct connection, write_link);
@@ -702,7 +704,7 @@ static void write_queue(struct worker *worker, struct list *queue) {
 }
 
 /* Writes to the light connections and then to the heavy ones. Unsent output counts as used time. */
-static void write_by_class(struct worker *worker) {
+__attribute__((noinline)) static void write_by_class(struct worker *worker) {
     struct schedule *schedule = &worker->schedule;
     struct list light;
     struct list backlog;
@@ -740,7 +742,7 @@ static void write_stage(struct worker *worker) {
 
 /* Writes all that leaves in this tick. Forwarded requests go first, so that their owners work while
  * this worker writes to its clients. */
-static void send_stage(struct worker *worker) {
+__attribute__((always_inline)) static inline void send_stage(struct worker *worker) {
     worker_run_remote(worker, REMOTE_DEPART);
     write_stage(worker);
     worker_run_remote(worker, REMOTE_FLUSH);
@@ -878,20 +880,29 @@ static bool has_work(const struct worker *worker) {
            atomic_load_explicit(&worker->has_chores, memory_order_relaxed);
 }
 
+static inline void raise_maximum(uint64_t *maximum, uint64_t value) {
+    if (UNLIKELY(value > *maximum)) {
+        *maximum = value;
+    }
+}
+
+/* Adds the tick's work to the statistics, and resets it. */
 static void note_work(struct worker *worker) {
     const struct tick_work *work = &worker->work;
     struct tick_work *max = &worker->work_max;
-    max->accepts = work->accepts > max->accepts ? work->accepts : max->accepts;
-    max->requests = work->requests > max->requests ? work->requests : max->requests;
-    max->reads = work->reads > max->reads ? work->reads : max->reads;
-    max->read_bytes = work->read_bytes > max->read_bytes ? work->read_bytes : max->read_bytes;
-    max->writes = work->writes > max->writes ? work->writes : max->writes;
-    max->written_bytes =
-        work->written_bytes > max->written_bytes ? work->written_bytes : max->written_bytes;
-    max->buckets = work->buckets > max->buckets ? work->buckets : max->buckets;
-    max->buried = work->buried > max->buried ? work->buried : max->buried;
-    max->cut_bytes = work->cut_bytes > max->cut_bytes ? work->cut_bytes : max->cut_bytes;
-    max->evictions = work->evictions > max->evictions ? work->evictions : max->evictions;
+    raise_maximum(&max->requests, work->requests);
+    raise_maximum(&max->reads, work->reads);
+    raise_maximum(&max->read_bytes, work->read_bytes);
+    raise_maximum(&max->writes, work->writes);
+    raise_maximum(&max->written_bytes, work->written_bytes);
+    if (UNLIKELY((work->accepts | work->buckets | work->buried | work->cut_bytes |
+                  work->evictions) != 0)) {
+        raise_maximum(&max->accepts, work->accepts);
+        raise_maximum(&max->buckets, work->buckets);
+        raise_maximum(&max->buried, work->buried);
+        raise_maximum(&max->cut_bytes, work->cut_bytes);
+        raise_maximum(&max->evictions, work->evictions);
+    }
     worker->read_bytes += work->read_bytes;
     worker->written_bytes += work->written_bytes;
     worker->work = (struct tick_work){0};
