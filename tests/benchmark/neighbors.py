@@ -17,7 +17,7 @@ from aging import info_number, judged
 from neighbors_clients import KEYS, MODEST, Client, running
 from peers import Bench, in_turns
 from report import BAR_HEIGHT, MARGIN, ROW_GAP, svg_bar, svg_rule, svg_start, svg_text
-from server import Server, free_port, is_like_redis, tick_figures
+from server import Server, free_port, tick_figures
 
 ALL_CORES = os.sched_getaffinity(0)
 SERVER_CORES = {min(ALL_CORES)}
@@ -120,23 +120,27 @@ def time_ticks(server: Server) -> None:
 
 
 def longest_tick_ms(server: Server) -> float:
-    return max((worker["max"] / 1000 for worker in tick_figures(server).values()), default=float("nan"))
+    return max(worker["max"] for worker in tick_figures(server).values()) / 1000
 
 
-def measure(bench: Bench, service: Service, row: Row) -> Result:
+def measure(bench: Bench, service: Service, row: Row, seconds: float) -> Result:
     """One round. The throughput of a long read is the inverse of its median duration."""
-    seconds = bench.seconds * RUN_SECONDS
-    if not is_like_redis(service.primary.process.args[0]):
-        time_ticks(service.primary)
     clients.pipelines_file(bench, row.modest)
     with running(bench, row.greedy, service.port, seconds + WARMUP_SECONDS) as greedy:
         time.sleep(WARMUP_SECONDS)
         with running(bench, row.modest, service.port, seconds) as result:
             pass
     result["greedy"] = 1000 / greedy["p50_ms"] if row.greedy.rate else greedy["per_second"]
-    result["tick_ms"] = longest_tick_ms(service.primary)
     wait_until(lambda: not is_saving(service.primary), "a snapshot")
     return result
+
+
+def measure_tick(bench: Bench, service: Service, row: Row) -> float:
+    """The primary's longest tick. It gets a round of its own, because the latency monitor costs throughput."""
+    time_ticks(service.primary)
+    measure(bench, service, row, bench.seconds)
+    service.primary.ask("CONFIG", "SET", "latency-monitor-threshold", "0")
+    return longest_tick_ms(service.primary)
 
 
 def compare(bench: Bench, services: dict[str, Service], setup: str, row: Row) -> dict[str, float]:
@@ -144,13 +148,14 @@ def compare(bench: Bench, services: dict[str, Service], setup: str, row: Row) ->
     rounds: dict[str, list[Result]] = {name: [] for name in services}
     for number in range(bench.rounds):
         for name in in_turns(list(services), number):
-            rounds[name].append(measure(bench, services[name], row))
+            rounds[name].append(measure(bench, services[name], row, bench.seconds * RUN_SECONDS))
     medians = {name: {field: statistics.median(result[field] for result in results) for field in results[0]}
                for name, results in rounds.items()}
     for name, median in medians.items():
+        tick = f"{measure_tick(bench, services[name], row):.2f}" if name == TARN else ""
         spread = " ".join(f"{result['p99_ms']:.1f}" for result in rounds[name])
         print(f"{setup + row.name:<20}{name:<16}{median['p50_ms']:>8.2f}{median['p99_ms']:>8.2f}"
-              f"{median['max_ms']:>8.1f}{median['tick_ms']:>9.2f}{median['greedy']:>11.1f}   {spread}", flush=True)
+              f"{median['max_ms']:>8.1f}{tick:>9}{median['greedy']:>11.1f}   {spread}", flush=True)
     if not setup:
         peer_ms = medians[bench.peers[0].name.capitalize()]["p99_ms"]
         judged(bench, f"  {row.name}: p99 in ms", medians[TARN]["p99_ms"], max(NOISE_MS, row.target * peer_ms))
