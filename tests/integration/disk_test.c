@@ -277,7 +277,10 @@ START_TEST(replica_that_cannot_store_its_copy_does_not_fill_its_primarys_log) {
     follow(to_replica, primary.port);
     server_expect_log(&replica, "Background saving error");
     for (int i = 0; i < 40; i++) {
-        write_until_taken(to_primary, 1 << 18);
+        char length[16];
+        snprintf(length, sizeof(length), ":%d", (1 << 18) + i);
+        write_until_taken(to_primary, (size_t)(1 << 18) + (size_t)i);
+        expect_soon(to_replica, length, "STRLEN key"); /* A lag would cost a full sync. */
     }
     write_until_taken(to_primary, 1);
     expect_soon(to_replica, ":1", "STRLEN key");

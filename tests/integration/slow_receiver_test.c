@@ -131,6 +131,72 @@ START_TEST(without_a_spool_the_sync_fails_and_the_write_proceeds) {
 }
 END_TEST
 
+/* At up to 64 MiB/s, the write would wait for four seconds. */
+START_TEST(without_a_spool_a_fast_sync_fails_too_if_it_delays_a_write_for_long) {
+    struct sync sync = sync_new("--appendonly no --log-size-max 1mb");
+    EXPECT(sync.client, ":268435456", "SETRANGE {t}large 268435455 x");
+    sync_stall(&sync);
+    client_send(sync.client, WRITE);
+    static char discarded[MIB];
+    for (ssize_t got, total = 0; (got = recv(sync.replica->fd, discarded, MIB, 0)) != 0;) {
+        if (got < 0 && errno != EAGAIN) {
+            break;
+        }
+        total += got > 0 ? got : 0;
+        ck_assert_int_lt(total, 250 * MIB);
+        usleep(got > 0 ? (useconds_t)got / 64 : 1000);
+    }
+    EXPECT_NEXT(sync.client, ":268435456");
+    server_expect_log(&sync.source, "receiver: log-size-max is too low");
+    sync_free(&sync);
+}
+END_TEST
+
+START_TEST(a_sync_that_the_quorum_needs_continues_without_a_spool) {
+    struct sync sync = sync_new("--appendonly no --log-size-max 1mb --write-quorum-timeout 0");
+    redisContext *writer = server_connect(&sync.source);
+    EXPECT(sync.client, "+OK", "CLIENT QUORUM WRITE 1");
+    EXPECT(sync.client, "+OK", "CONFIG SET write-quorum 2");
+    server_sleep_ms(200); /* The next cron publishes the option. */
+    sync_stall(&sync);
+    client_send(writer, WRITE);
+    server_sleep_ms(500); /* The replica now counts as slow. */
+    replica_catch_up(sync.replica, sync.client);
+    redisFree(writer);
+    sync_free(&sync);
+}
+END_TEST
+
+/* Writes this much WAL, with a snapshot after every 4 MiB. */
+static void write_wal(redisContext *client, int mib) {
+    for (int i = 0; i < mib; i++) {
+        ck_assert_str_eq(client_ask_with(client, "SET key", MIB).bytes, "+OK");
+        if (i % 4 == 3) {
+            expect_soon(client, "+OK", "SAVE");
+        }
+    }
+}
+
+/* The replica reads nothing, but its socket takes the first few MiB. */
+START_TEST(a_lagging_replica_loses_its_wal_unless_the_quorum_needs_it) {
+    const bool is_needed = _i == 1;
+    struct sync sync = sync_new("--appendonly yes --log-size-max 64mb --log-segment-size 1mb");
+    EXPECT(sync.client, ":1", "DEL {t}large");
+    EXPECT(sync.client, "+OK", "CLIENT QUORUM WRITE 1");
+    if (is_needed) {
+        EXPECT(sync.client, "+OK", "CONFIG SET write-quorum 2");
+    }
+    replica_connect(sync.replica, &sync.source);
+    replica_catch_up(sync.replica, sync.client);
+    write_wal(sync.client, is_needed ? 44 : 64);
+    if (is_needed) {
+        sync_finish(&sync);
+    } else {
+        sync_retry(&sync, "fallen behind the retained WAL");
+    }
+}
+END_TEST
+
 START_TEST(an_unreadable_spool_fails_the_sync) {
     struct sync sync = sync_new("--appendonly no");
     sync_stall(&sync);
@@ -246,6 +312,9 @@ int main(void) {
     tcase_add_test(tcase, a_hung_replica_delays_no_write_snapshot_or_other_replica);
     tcase_add_test(tcase, a_sync_that_delays_nobody_survives_a_failed_write);
     tcase_add_loop_test(tcase, without_a_spool_the_sync_fails_and_the_write_proceeds, 0, DISKS);
+    tcase_add_test(tcase, without_a_spool_a_fast_sync_fails_too_if_it_delays_a_write_for_long);
+    tcase_add_test(tcase, a_sync_that_the_quorum_needs_continues_without_a_spool);
+    tcase_add_loop_test(tcase, a_lagging_replica_loses_its_wal_unless_the_quorum_needs_it, 0, 2);
     tcase_add_test(tcase, an_unreadable_spool_fails_the_sync);
     tcase_add_test(tcase, a_spool_gives_up_its_space_when_the_disk_fills);
     tcase_add_test(tcase, startup_removes_a_spool_that_was_not_unlinked);

@@ -38,8 +38,8 @@ static uint64_t sites_position(const struct retention *retention) {
 }
 
 uint64_t retention_position(const struct retention *retention) {
-    const uint64_t kept =
-        least(least(retention->snapshot, retention->connected), sites_position(retention));
+    const uint64_t connected = most(retention->connected, retention->connected_min);
+    const uint64_t kept = least(least(retention->snapshot, connected), sites_position(retention));
     if (retention->is_short) {
         return kept;
     }

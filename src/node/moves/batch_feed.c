@@ -202,12 +202,20 @@ void batch_feed_progress(struct batch_feed *feed, uint64_t held_position,
     if (feed->stage == STAGE_IMAGES && feed->images.error[0] != '\0') {
         fail(feed, "", span_of_string(feed->images.error));
     }
+    const uint64_t needed = batch_feed_needs_log(feed);
+    if (!feed->moves->log.is_memory &&
+        needed < replica_links_log_from(feed->moves->replicator->replica_links, needed)) {
+        fail(
+            feed,
+            "no longer has the WAL for this slow migration. Raise log-size-max, or free disk space",
+            span_of_string(""));
+    }
     if (feed->stage == STAGE_FAILED) {
         progress->failure.error = feed->error;
         return;
     }
     progress->has_sent_images = batch_feed_has_sent_images(feed);
-    progress->lag_bytes = oplog_end_position(feed->moves->log.log) - batch_feed_needs_log(feed);
+    progress->lag_bytes = oplog_end_position(feed->moves->log.log) - needed;
     progress->is_drained = feed->stage == STAGE_EFFECTS && feed->log.position >= held_position &&
                            feed->marks_sent == feed->marks_count;
     progress->has_digest = feed->marks != NULL;

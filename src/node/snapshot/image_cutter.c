@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/config/parts.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -35,6 +36,7 @@ static void round_begin(struct image_cutter *cutter, struct image_queue *queue) 
     list_remove(&queue->link);
     cutter->owner = queue;
     cutter->rounds++;
+    cutter->delay_us = 0;
     queue->timed_us = 0;
     cutter->cutting = cutting_start(&(struct cutting_plan){
         .node = cutter->node,
@@ -166,6 +168,23 @@ static void fail(struct image_queue *queue, int error) {
     queue->cutter->ready(queue->cutter->context);
 }
 
+/* Adds the time since the last step to the round's delay, if a write waits for the receiver. */
+static void count_delay(struct image_cutter *cutter) {
+    for (uint32_t i = 0; cutter->held_up_us != 0 && i < cutter->node->worker_count; i++) {
+        if (atomic_load(&cutter->node->workers[i]->awaits_chunk)) {
+            cutter->delay_us += clock_monotonic_us() - cutter->held_up_us;
+            return;
+        }
+    }
+}
+
+/* Whether writes fail until another replica has completed its sync. */
+static bool lacks_replicas(const struct node *node) {
+    return quorum_is_primary(&node->quorum) &&
+           (atomic_load(&node->server->lacks_min_replicas) ||
+            quorum_reachable(&node->quorum) + 1 < atomic_load(&node->server->write_quorum));
+}
+
 /* Starts a spool, or fails the queue, if the receiver holds up the current round. */
 static void relieve_round(struct image_cutter *cutter) {
     struct image_queue *queue = cutter->owner;
@@ -187,9 +206,9 @@ static void relieve_round(struct image_cutter *cutter) {
         queue->spool = image_spool_new(cutter->spooler);
         list_push_back(&cutter->spooling, &queue->spool_link);
         round_step(cutter);
-    } else if (is_slow && is_awaited) {
+    } else if (is_awaited && (is_slow || cutter->delay_us > (int64_t)IMAGE_DELAY_MS * US_PER_MS)) {
         const int error = image_spool_write_error(queue->spool);
-        if (error != 0) {
+        if (error != 0 && !lacks_replicas(cutter->node)) {
             fail(queue, error);
         }
     }
@@ -224,8 +243,11 @@ static struct image_queue *next_queue(const struct image_cutter *cutter) {
 
 void image_cutter_step(struct image_cutter *cutter) {
     if (cutter->cutting != NULL) {
+        count_delay(cutter);
         round_step(cutter);
         relieve_round(cutter);
+        const bool is_held_up = cutter->owner != NULL && image_queue_holds_up(cutter->owner);
+        cutter->held_up_us = is_held_up ? clock_monotonic_us() : 0;
     }
     check_spools(cutter);
     image_spooler_step(cutter->spooler);

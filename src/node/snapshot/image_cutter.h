@@ -9,7 +9,8 @@
  *
  * A large slot does not fit, so its cut would advance at the receiver's speed. The excess goes to a
  * spool (image_spool.h) if the receiver is slow, or if a write or a snapshot waits for the round.
- * If both are true and the spool cannot be written, the queue fails.
+ * If the spool cannot be written, the queue fails once both are true, or writes have waited for
+ * IMAGE_DELAY_MS in all. It continues while writes lack a quorum, which the receiver may restore.
  *
  * Thread: the replicator's.
  */
@@ -23,6 +24,7 @@
 #define IMAGE_QUEUE_BYTES_MAX ((size_t)8 * 1024 * 1024)
 /* A receiver is slow if it needs longer than this for IMAGE_QUEUE_BYTES_MAX. */
 #define IMAGE_SLOW_MS 250
+#define IMAGE_DELAY_MS 1000
 #define IMAGE_ERROR_BYTES 160
 
 struct image_cutter {
@@ -33,6 +35,8 @@ struct image_cutter {
     struct image_queue *owner; /* whose round it is; NULL: nobody wants it any more */
     struct list waiting;       /* queues that want a round, by link */
     uint64_t rounds;           /* so far */
+    int64_t held_up_us;        /* when the last step ended, if the owner held up the round; or 0 */
+    int64_t delay_us;          /* how long writes have waited for the owner in this round */
     struct image_spooler *spooler;
     struct list spooling; /* queues that have a spool, by spool_link */
 };

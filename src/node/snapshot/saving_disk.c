@@ -2,7 +2,8 @@
  *
  *   counted     segments and room set aside for them, a log that a snapshot needs, the old log, the
  *               divergence files, the snapshots that the undo window keeps
- *   a half      the undo window gives way; then a snapshot is taken, if it lets an eighth go
+ *   a half      the undo window gives way; then a snapshot is taken, if it lets an eighth go. No
+ *               more log than this is retained for a slow receiver
  *   3 quarters  what is kept for others gives way: the log for replicas that are away, then the old
  *               log, then the oldest divergence files
  *   7 eighths   writes are refused, a replica reads no more of its primary's log
@@ -187,6 +188,15 @@ static bool wants_look(struct saving *saving, int64_t now_ms) {
     return true;
 }
 
+/* Returns how many replicas a primary needs to accept and acknowledge writes. */
+static uint32_t min_replicas_of(const struct server *server) {
+    const struct worker_options *options = &server->options->worker;
+    const uint32_t members = atomic_load(&server->write_quorum);
+    const uint32_t replicas =
+        options->min_replicas_max_lag == 0 ? 0 : (uint32_t)options->min_replicas_to_write;
+    return members > replicas ? members - 1 : replicas;
+}
+
 void saving_disk_cron(struct saving *saving, int64_t now_ms) {
     ASSERT_HELD(&saving->mutex);
     struct node *node = &saving->server->node;
@@ -196,6 +206,7 @@ void saving_disk_cron(struct saving *saving, int64_t now_ms) {
     bool was_at_max = node_log_is_at_max(node);
     disk->max = max_of(options, disk->file_system_bytes);
     disk->divergence_max = (uint64_t)options->divergence_size_max;
+    disk->min_replicas = min_replicas_of(saving->server);
     bounds_set(saving, log);
     saving_undo_cron(saving, log, now_ms);
     if (was_at_max && !node_log_is_at_max(node)) {
@@ -265,6 +276,23 @@ uint64_t saving_disk_site_bytes(struct saving *saving, bool is_short) {
     const uint64_t bytes = part(room < disk->max ? room : disk->max, parts);
     mutex_unlock(&saving->mutex);
     return bytes;
+}
+
+uint64_t saving_disk_connected_min(struct saving *saving, uint64_t end) {
+    const struct saving_disk *disk = &saving->disk;
+    const struct quorum *quorum = &saving->server->node.quorum;
+    /* Even a full disk retains a segment, for the replica that is to take over. */
+    const uint64_t segment_bytes = saving_disk_segment_bytes(saving);
+    mutex_lock(&saving->mutex);
+    const bool is_disk_smaller = disk->file_system_bytes != 0 && disk->room_bytes < disk->max;
+    const uint64_t half = part(is_disk_smaller ? disk->room_bytes : disk->max, PARTS_SNAPSHOT);
+    const uint32_t replicas = quorum_is_primary(quorum) ? disk->min_replicas : 0;
+    mutex_unlock(&saving->mutex);
+    const uint64_t bytes = half > segment_bytes ? half : segment_bytes;
+    const uint64_t limit = end > bytes ? end - bytes : 0;
+    /* This is 0 without a quorum, so a full sync that would restore one keeps its WAL. */
+    const uint64_t acknowledged = quorum_position(quorum, replicas, false);
+    return acknowledged < limit ? acknowledged : limit;
 }
 
 /* Of a folder beside the log. What cannot be read counts as before. */

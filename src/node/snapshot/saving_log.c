@@ -275,6 +275,7 @@ void saving_log_trim(struct saving *saving) {
     };
     struct oplog_segment *segments = retention_fill(&retention, saving, saving->log);
     retention.is_short = saving_disk_is_short(saving);
+    retention.connected_min = saving_disk_connected_min(saving, retention.end);
     retention.sites.bytes_max = saving_disk_site_bytes(saving, retention.is_short);
     if (retention.is_short) {
         oplog_renew(saving->log);

@@ -35,6 +35,7 @@ struct saving_disk {
     uint64_t reserve_bytes; /* set aside on the log's disk; 0: none */
     bool is_full;           /* the log's disk: the reserve is not whole */
     bool is_used_up;        /* nor is there more for deletions in it */
+    uint32_t min_replicas;  /* that writes need, by write-quorum or min-replicas-to-write */
     bool is_short;          /* writes are refused, as of the last cron */
     bool is_told;           /* a line in the log says that there is no room */
     uint64_t short_end;     /* at log-size-max: up to where deletions go on in the log */
@@ -262,6 +263,10 @@ bool saving_disk_is_short(struct saving *saving);
 /* The most WAL that is retained for the sites. That much causes neither snapshots nor the deletion
  * of other files, and leaves free disk space for the next snapshot. */
 uint64_t saving_disk_site_bytes(struct saving *saving, bool is_short);
+/* Returns the oldest WAL offset that is retained for connected replicas and slot migrations, given
+ * the WAL's end. A slow receiver must not use up the space for writes, unless they need it
+ * anyway. */
+uint64_t saving_disk_connected_min(struct saving *saving, uint64_t end);
 /* Looks at what takes room, and removes what may go. */
 void saving_disk_fit(struct saving *saving);
 

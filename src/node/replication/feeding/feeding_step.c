@@ -73,9 +73,11 @@ const char *feeding_step_lacks_log(const struct feeding_link *link) {
     if (link->is_memory) {
         return "the replica has fallen behind the in-memory replication backlog";
     }
-    return link->is_remote_copy ? "the replica has fallen behind the WAL that is retained for its "
-                                  "site. Check the link between the sites, or raise log-size-max"
-                                : NULL;
+    return link->is_remote_copy
+               ? "the replica has fallen behind the WAL that is retained for its "
+                 "site. Check the link between the sites, or raise log-size-max"
+               : "the replica has fallen behind the retained WAL. Check the replica and the "
+                 "network, or raise log-size-max and free disk space";
 }
 
 bool feeding_step_keeps_log(const struct feeding_past *past) {

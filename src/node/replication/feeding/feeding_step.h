@@ -87,10 +87,10 @@ uint64_t feeding_step_release(struct feeding_hold *hold, struct feeding_offsets 
 /* A link that is fed. */
 struct feeding_link {
     enum feed_stage stage;
-    bool is_remote_copy; /* the WAL before log_from is not retained for it */
+    bool is_remote_copy; /* see struct map_link */
     bool is_of_log;      /* the log that it is fed from is still the node's */
-    bool is_memory;      /* that log is in memory alone, ... */
-    uint64_t log_from;   /* ... and may lose what is before this position */
+    bool is_memory;      /* that log is in memory alone */
+    uint64_t log_from;   /* it may lose what is before this position */
     uint64_t sent;       /* position up to which the replica got the log */
     bool is_awaited;     /* other receivers wait until the replica takes images */
     bool is_short;       /* the log comes near log-size-max */

@@ -404,7 +404,8 @@ static const char *reason_to_end(const struct link *link,
         .stage = FEED_LOG,
         .is_of_log = true, /* end_stream() */
         .is_memory = links->log.is_memory,
-        .log_from = replication_trimmed(links->server->replication),
+        .log_from =
+            replica_links_log_from(links->replicator->replica_links, figures->sent.position),
         .sent = figures->sent.position,
         .heard_ms = link->is_old ? now_ms : heard_ms,
         .now_ms = now_ms,

@@ -444,23 +444,26 @@ static void link_read(struct link *link) {
     }
 }
 
+uint64_t replica_links_log_from(const struct replica_links *links, uint64_t next) {
+    const uint64_t trimmed = replication_trimmed(links->server->replication);
+    if (next >= trimmed || links->log.log == NULL || links->log.is_memory) {
+        return trimmed;
+    }
+    /* A new link would resume within a partly released segment, so an existing one may, too. */
+    return replication_backlog_start(links->server->replication, links->log.log);
+}
+
 /* stage: of its feed, which may have ended since. */
 static struct feeding_link view_of(const struct link *link, enum feed_stage stage) {
     const struct replica_links *links = link->links;
     struct feed_figures figures;
     feed_figures_read(link->feed, &figures);
-    uint64_t log_from = replication_trimmed(links->server->replication);
-    if (link->site.is_remote_copy && figures.sent < log_from && link->fed_from == links->log.log &&
-        !links->log.is_memory) {
-        /* A new link would resume within a partly released segment, so this one may, too. */
-        log_from = replication_backlog_start(links->server->replication, links->log.log);
-    }
     return (struct feeding_link){
         .stage = stage,
         .is_remote_copy = link->site.is_remote_copy,
         .is_of_log = link->fed_from == links->log.log,
         .is_memory = links->log.is_memory,
-        .log_from = log_from,
+        .log_from = replica_links_log_from(links, figures.sent),
         .sent = figures.sent,
         .is_awaited = image_queue_holds_up(&link->images),
         .is_short = replication_is_short(links->server->replication),

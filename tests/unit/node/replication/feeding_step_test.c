@@ -102,7 +102,7 @@ START_TEST(a_link_ends_with_the_log_that_it_is_fed_from) {
 }
 END_TEST
 
-START_TEST(a_link_ends_when_the_log_in_memory_no_longer_has_what_is_next) {
+START_TEST(a_link_ends_when_the_log_no_longer_has_what_is_next) {
     struct feeding_link link = link_make();
     link.log_from++;
     ck_assert_ptr_nonnull(feeding_step_lacks_log(&link));
@@ -110,7 +110,7 @@ START_TEST(a_link_ends_when_the_log_in_memory_no_longer_has_what_is_next) {
     link.stage = FEED_IMAGES; /* The log follows them. */
     ck_assert_ptr_nonnull(feeding_step_end(&link));
     link.is_memory = false;
-    ck_assert_ptr_null(feeding_step_end(&link));
+    ck_assert_ptr_nonnull(feeding_step_end(&link));
 }
 END_TEST
 
@@ -234,7 +234,6 @@ END_TEST
 
 START_TEST(a_remote_copy_loses_its_link_earlier_than_a_local_replica) {
     struct feeding_link links[] = {
-        {.log_from = 1},
         {.now_ms = FEEDING_REMOTE_SILENCE_MS + 1},
         {.now_ms = FEEDING_REMOTE_STALL_MS + 1, .is_awaited = true},
     };
@@ -257,7 +256,7 @@ int main(void) {
         a_node_takes_over_only_from_a_primary_that_goes_on_with_the_link,
         a_primary_that_begins_a_hand_over_and_is_silent_is_given_up,
         a_link_ends_with_the_log_that_it_is_fed_from,
-        a_link_ends_when_the_log_in_memory_no_longer_has_what_is_next,
+        a_link_ends_when_the_log_no_longer_has_what_is_next,
         a_link_without_a_place_in_the_log_needs_none_of_it,
         a_link_to_a_silent_replica_ends,
         a_replica_that_takes_no_images_holds_up_clients_only_for_a_while,
