@@ -27,7 +27,6 @@
 #include "core/oplog/oplog.h"
 #include "node/worker/connection/connection.h"
 #include "node/worker/connection/connection_state.h"
-#include "node/worker/connection/departures.h"
 #include "node/worker/lease.h"
 #include "node/worker/locks.h"
 #include "node/worker/node.h"
@@ -138,7 +137,6 @@ struct worker {
 
     struct list connections; /* at home here */
     uint32_t connections_count;
-    struct departures departures;
     struct schedule schedule;
     struct list read_backlog; /* the heavy connections of `readable` */
     struct list run_backlog;  /* those of `runnable`, and pipelines that have had a turn */

@@ -100,9 +100,6 @@ void connection_close(struct connection *connection) {
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;
-    if (connection->has_departed) {
-        departures_remove(&home->departures);
-    }
     if (connection->face == FACE_SENTINEL) {
         atomic_fetch_sub(&home->node->counters.sentinel_clients, 1);
     } else if (connection->face != FACE_TUNNEL && connection->candidate == NULL) {

@@ -260,7 +260,7 @@ struct connection {
     /* Set if the connection was accepted beyond maxclients. It is then closed unless it turns out
      * to come from another node: link_candidate.h. Otherwise NULL. */
     struct link_candidate *candidate;
-    bool has_departed; /* counts in its home's `departures` */
+    bool has_departed; /* a reply could not be sent because the client has disconnected */
 
     /* Input. */
     char *input;

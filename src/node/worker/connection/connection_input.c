@@ -8,8 +8,12 @@
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/look_ahead.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/worker.h"
+
+/* Reads of a disconnected client that are skipped for one batch of requests. */
+#define SKIPPED_READS_MAX (8 * REQUESTS_MAX)
 
 /* ---- request lists ---- */
 
@@ -527,6 +531,65 @@ __attribute__((always_inline)) static inline bool parse_requests(struct connecti
     return true;
 }
 
+/* Whether the request is known to be a data command, which cannot change the session. */
+static bool is_data_request(const struct request *request) {
+    return request->command != NULL && request->command->first_key != 0;
+}
+
+/* Whether clients send this data command only for its reply. PFCOUNT also caches its result. */
+static bool only_replies(const struct command *command) {
+    return (command->flags & COMMAND_READONLY) != 0 && (command->keys[0].flags & KEY_RO) != 0 &&
+           strcmp(command->name, "touch") != 0;
+}
+
+/* Whether a read after the parsed requests would have no effect. A read can abort a transaction,
+ * use up ASKING, or track a key for another connection. */
+static bool may_skip_reads(const struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    for (uint32_t i = list->next; i < list->count; i++) {
+        if (!is_data_request(&list->items[i])) {
+            return false;
+        }
+    }
+    return !connection_in_multi(connection) && (connection->flags & CONNECTION_ASKING) == 0 &&
+           connection->tracker == NULL;
+}
+
+/* Like parse_requests(), but omits the reads of a disconnected client. Under overload, they would
+ * compete with the client's own retries. */
+__attribute__((noinline)) static bool parse_without_reads(struct connection *connection,
+                                                          uint32_t most) {
+    struct request_list *list = connection->requests;
+    bool may_skip = may_skip_reads(connection);
+    for (uint32_t skipped = 0; list->count < most;) {
+        const uint32_t count = list->count;
+        if (!parse_requests(connection, count + 1)) {
+            return false;
+        }
+        struct request *request = &list->items[count];
+        if (list->count == count || request->has_blocks || connection->parser.unquoted.length > 0) {
+            break;
+        }
+        look_ahead_know(connection->home, connection, request);
+        may_skip = may_skip && is_data_request(request);
+        if (may_skip && only_replies(request->command->command)) {
+            if (++skipped > SKIPPED_READS_MAX) {
+                break;
+            }
+            list->count = count;
+            list->spans_count = request->args_at;
+        }
+    }
+    return true;
+}
+
+/* Parses the next batch of requests. Returns false if the connection has been closed. */
+__attribute__((always_inline)) static inline bool parse_batch(struct connection *connection,
+                                                              uint32_t most) {
+    return UNLIKELY(connection->has_departed) ? parse_without_reads(connection, most)
+                                              : parse_requests(connection, most);
+}
+
 bool connection_parse(struct connection *connection) {
     struct request_list *list = connection->requests;
     if (list != NULL && list->next < list->count) {
@@ -543,7 +606,7 @@ bool connection_parse(struct connection *connection) {
     }
     /* Before authentication the next command's limits depend on this one. */
     const uint32_t most = (connection->flags & CONNECTION_AUTHENTICATED) != 0 ? REQUESTS_MAX : 1;
-    if (!parse_requests(connection, most)) {
+    if (!parse_batch(connection, most)) {
         return false;
     }
     connection->turn += list->count;
@@ -581,7 +644,7 @@ static void parse_extension(struct connection *connection, size_t *total_bytes) 
         list->capacity *= 2;
         list->items = memory_realloc(list->items, list->capacity * sizeof(struct request));
     }
-    parse_requests(connection, count + REQUESTS_MAX);
+    parse_batch(connection, count + REQUESTS_MAX);
     const size_t bytes = connection->parsed - parsed +
                          (list->count - count) * sizeof(struct request) +
                          (list->spans_count - spans_count) * sizeof(struct span);

@@ -196,24 +196,14 @@ static void output_finished(struct connection *connection) {
     }
 }
 
-/* Counts a client that has disconnected. Returns whether its remaining requests may run. */
-static bool keep_departed(struct connection *connection) {
-    struct worker *home = connection->home;
-    if (!connection->has_departed && !connection->closes) {
-        connection->has_departed = true;
-        departures_add(&home->departures, home->steady_ms);
-    }
-    return !departures_decide_drop(connection->created_ms, &home->departures, home->steady_ms);
-}
-
-/* Handles a failed write. If the client has disconnected, its received requests still run: only the
- * output is discarded, and the end of the input closes the connection. departures.h has the
- * exception. */
+/* Handles a failed write. If the client has disconnected, its received requests still run, except
+ * for reads. The output is discarded, and the end of the input closes the connection. */
 static void fail_output(struct connection *connection) {
     if (connection->face == FACE_TUNNEL || connection->detachment != NULL ||
-        !transport_peer_has_left(&connection->transport) || !keep_departed(connection)) {
+        !transport_peer_has_left(&connection->transport)) {
         connection_close(connection);
     } else {
+        connection->has_departed = true;
         output_finished(connection);
     }
 }

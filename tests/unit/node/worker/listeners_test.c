@@ -1,5 +1,9 @@
 #include "node/worker/connection/listeners.h"
 
+#include "core/commands/hyperloglog/hyperloglog.h"
+#include "core/commands/keyspace/generic.h"
+
+#define WORKERS_OWN_COMMANDS generic_commands, hyperloglog_commands
 #include "tests/unit/node/worker/workers.h"
 
 #include <stdlib.h>
@@ -187,43 +191,50 @@ START_TEST(the_unix_socket_stays_when_tcp_listeners_are_exchanged) {
 }
 END_TEST
 
-#define PIPELINE 2000
-#define INCREMENT "INCR a-name-that-makes-the-pipeline-need-several-reads\r\n"
+#define DEPARTING_CLIENTS 20
+#define PIPELINE 1000
+#define WRITE "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n"
+#define READ "*2\r\n$3\r\nGET\r\n$1\r\nn\r\n"
+#define TOUCH "*2\r\n$5\r\nTOUCH\r\n$1\r\nn\r\n"
+#define PFCOUNT "*2\r\n$7\r\nPFCOUNT\r\n$1\r\nh\r\n"
+#define MULTI "*1\r\n$5\r\nMULTI\r\n"
+#define INVALID_READ "*1\r\n$3\r\nGET\r\n"
 
-/* Lets clients send a pipeline each and disconnect. On a slow worker, each tick takes the grace
- * period. Returns whether all requests ran. */
-static bool departed_clients_finish(uint32_t clients, bool is_slow) {
+/* Sends `requests` repeatedly from clients that disconnect, to a worker whose ticks take a second.
+ * Checks that each repetition has incremented once. Returns how many requests ran, per repetition
+ * and rounded down. */
+static uint64_t run_departed(const char *requests) {
     struct workers *workers = workers_new(1);
     struct worker *worker = workers_at(workers, 0);
     struct buffer pipeline = BUFFER_EMPTY;
     for (int i = 0; i < PIPELINE; i++) {
-        buffer_append_string(&pipeline, INCREMENT);
+        buffer_append_string(&pipeline, requests);
     }
-    for (uint32_t i = 0; i < clients; i++) {
+    for (int i = 0; i < DEPARTING_CLIENTS; i++) {
         const struct peer peer = peer_new(workers, 0);
         ck_assert_uint_eq(peer_send(&peer, pipeline.bytes, pipeline.length), pipeline.length);
         close(peer.fd);
     }
     while (worker->connections_count > 0) {
         workers_tick(workers, 0);
-        worker->steady_ms += is_slow ? DEPARTURES_GRACE_MS : 0;
+        worker->steady_ms += MS_PER_SECOND;
     }
-    ck_assert_uint_eq(worker->departures.count, 0);
+    const uint64_t count = worker->executor.commands_processed;
     const struct peer reader = peer_new(workers, 0);
-    peer_say(&reader, INCREMENT);
+    peer_say(&reader, READ);
     workers_settle(workers);
-    char reply[32] = "";
-    ck_assert_int_gt(recv(reader.fd, reply, sizeof(reply) - 1, 0), 0);
+    peer_expect(&reader, "$5\r\n20000\r\n");
     close(reader.fd);
     buffer_free(&pipeline);
     workers_free(workers);
-    return strtoul(reply + 1, NULL, 10) == (unsigned long)clients * PIPELINE + 1;
+    return count / DEPARTING_CLIENTS / PIPELINE;
 }
 
-START_TEST(only_a_standing_backlog_of_disconnected_clients_is_dropped) {
-    ck_assert(departed_clients_finish(DEPARTURES_KEPT, true));
-    ck_assert(departed_clients_finish(4 * DEPARTURES_KEPT, false));
-    ck_assert(!departed_clients_finish(4 * DEPARTURES_KEPT, true));
+START_TEST(disconnected_clients_lose_only_their_reads) {
+    ck_assert_uint_lt(run_departed(READ READ READ WRITE), 4);
+    ck_assert_uint_eq(run_departed(TOUCH PFCOUNT "PUBLISH c m\r\n" WRITE), 4);
+    run_departed(READ MULTI READ WRITE "EXEC\r\n");
+    run_departed(WRITE MULTI INVALID_READ WRITE "EXEC\r\n");
 }
 END_TEST
 
@@ -232,7 +243,7 @@ int main(void) {
         a_tick_accepts_a_bounded_number_of_connections,
         several_listeners_share_what_a_tick_accepts,
         workers_get_connections_in_turn,
-        only_a_standing_backlog_of_disconnected_clients_is_dropped,
+        disconnected_clients_lose_only_their_reads,
         who_comes_beyond_maxclients_is_told_and_closed,
         budgets_fit_the_descriptor_limit_and_leave_some_for_links,
         without_descriptors_it_pauses_until_the_next_period,
