@@ -2,6 +2,10 @@
 
 #include "core/store/image/cut.h"
 
+/* Only the oldest reads take turns. A reply stays in memory until it is complete, so the replies of
+ * many clients must not grow together: they would evict keys. */
+#define ACTIVE_READS_MAX 4
+
 static struct open_read *read_at(struct list *link) {
     return LIST_ENTRY(link, struct open_read, link);
 }
@@ -30,7 +34,11 @@ void open_read_delay_burials(struct open_read *read) {
 void open_reads_step(struct store *store) {
     struct list *link = list_pop_front(&store->reads);
     ASSERT(link != NULL);
-    list_push_back(&store->reads, link);
+    struct list *waiting = store->reads.next;
+    for (int i = 1; i < ACTIVE_READS_MAX && waiting != &store->reads; i++) {
+        waiting = waiting->next;
+    }
+    list_insert_before(waiting, link);
     read_at(link)->step(read_at(link), SIZE_MAX);
 }
 

@@ -2,6 +2,7 @@
 
 #include "core/store/compaction/sweep.h"
 #include "core/store/compaction/waste_budget.h"
+#include "core/store/open_reads.h"
 
 /* A run ends when the waste has fallen to this fraction of the threshold. */
 #define END_SHARE 4
@@ -19,6 +20,7 @@
 #define CHOICE_WORK ((size_t)4 * HEAP_DRAIN_SAMPLES)
 #define CHOICES_MAX (COMPACTION_STEP_WORK / 2 / CHOICE_WORK)
 #define BURIED_ELEMENTS (COMPACTION_STEP_WORK / 4)
+#define READ_STEP_BYTES ((uint64_t)256 * 1024)
 /* A payment covers this fraction of the debt, and all debt beyond this fraction of a pass. */
 #define PAYMENT_SHARE 16
 /* The slack of all heaps together. Up to two workers never need short slabs. */
@@ -117,19 +119,26 @@ static bool sweep(struct compaction *compaction, size_t work) {
     return is_at_end;
 }
 
+/* Takes a step of a burial, and returns its progress in bytes. The step may only advance a long
+ * read of deleted data. That counts too, or one write would wait for the whole read. */
+static uint64_t bury_step(struct store *store) {
+    const uint64_t used_bytes = store->heap.used_bytes;
+    store_bury_step(store, BURIED_ELEMENTS);
+    const uint64_t freed_bytes = used_bytes - smaller(used_bytes, store->heap.used_bytes);
+    return freed_bytes == 0 && open_reads_exist(store) ? READ_STEP_BYTES : freed_bytes;
+}
+
 /* Takes a step. With may_defer, choosing slabs comes before the sweep: the passes of a small store
  * would otherwise end before all its slabs are chosen. */
 static void step(struct compaction *compaction, bool may_defer) {
     ASSERT(compaction->is_running);
     struct store *store = compaction->store;
-    const uint64_t used_bytes = store->heap.used_bytes;
     const uint64_t visited_bytes = compaction->relocation.visited_bytes;
     uint64_t done_bytes = 0;
     compaction->stepped_ms = compaction->now_ms;
     /* Deleted values cannot move, and keep their slabs in use, so they are freed first. */
     if (!list_is_empty(&store->graveyard)) {
-        store_bury_step(store, BURIED_ELEMENTS);
-        done_bytes = used_bytes - smaller(used_bytes, store->heap.used_bytes);
+        done_bytes = bury_step(store);
     } else {
         const size_t choices = heap_drain_slabs(&store->heap, CHOICES_MAX);
         if (may_defer && choices > 0) {
@@ -168,9 +177,8 @@ void compaction_pay(struct compaction *compaction, double passes) {
 }
 
 void compaction_bury(struct store *store, size_t bytes) {
-    const size_t used_bytes = store->heap.used_bytes;
-    while (store->heap.used_bytes + bytes > used_bytes &&
-           !store_bury_step(store, BURIED_ELEMENTS)) {
+    for (uint64_t done_bytes = 0; done_bytes < bytes && !list_is_empty(&store->graveyard);) {
+        done_bytes += bury_step(store);
     }
 }
 

@@ -3,6 +3,7 @@
  * is a replica. A failure names its seed; TARN_TEST_SEED repeats only that one. */
 #include "base/relocation.h"
 #include "core/commands/long_read/long_read.h"
+#include "core/store/compaction/compaction.h"
 #include "core/store/compaction/sweep.h"
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
@@ -482,7 +483,65 @@ START_TEST(a_read_in_steps_equals_an_immediate_one) {
 }
 END_TEST
 
+/* ---- pacing ---- */
+
+/* Opens a world with one large hash, and begins this many reads of it. Returns its store. */
+static struct store *begin_hash_reads(struct long_read **begun, size_t count) {
+    seed = 2;
+    open_world();
+    for (unsigned i = 0; i < 5 * MEMBERS; i++) {
+        run("HSET h f%u v", i);
+    }
+    harness->environment.read_limits = &limits;
+    for (size_t i = 0; i < count; i++) {
+        call_harness_line(harness, "HGETALL h");
+        begun[i] = harness->environment.long_read;
+        harness->environment.long_read = NULL;
+    }
+    harness->environment.read_limits = NULL;
+    return keyspace_store(harness->keyspace, slot_of_key(span_of_string("h")));
+}
+
+START_TEST(the_replies_of_many_reads_do_not_grow_together) {
+    struct long_read *begun[32];
+    struct store *store = begin_hash_reads(begun, UNIT_COUNT(begun));
+    for (size_t i = 0; i < UNIT_COUNT(begun); i++) {
+        while (!long_read_is_done(begun[i])) {
+            open_reads_step(store);
+        }
+        size_t bytes = 0;
+        for (size_t later = i; later < UNIT_COUNT(begun); later++) {
+            bytes += long_read_bytes(begun[later]);
+        }
+        ck_assert_uint_lt(bytes, 8 * long_read_bytes(begun[i]));
+        long_read_release(begun[i]);
+    }
+    close_world();
+}
+END_TEST
+
+START_TEST(a_write_does_not_wait_for_a_whole_read_of_deleted_data) {
+    struct long_read *read;
+    struct store *store = begin_hash_reads(&read, 1);
+    struct compaction compaction;
+    run("DEL h");
+    compaction_bury(store, 100000);
+    ck_assert(!long_read_is_done(read));
+    compaction_init(&compaction, store);
+    compaction_force(&compaction);
+    compaction_pay(&compaction, 1);
+    ck_assert(!long_read_is_done(read));
+    compaction_free(&compaction);
+    compaction_bury(store, SIZE_MAX);
+    ck_assert(long_read_is_done(read));
+    long_read_release(read);
+    close_world();
+}
+END_TEST
+
 int main(void) {
-    const TTest *tests[] = {a_read_in_steps_equals_an_immediate_one};
+    const TTest *tests[] = {a_read_in_steps_equals_an_immediate_one,
+                            the_replies_of_many_reads_do_not_grow_together,
+                            a_write_does_not_wait_for_a_whole_read_of_deleted_data};
     return unit_run(unit_suite("long_read", tests, UNIT_COUNT(tests)));
 }
