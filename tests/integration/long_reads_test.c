@@ -156,6 +156,8 @@ static void check_readers_that_leave(const struct server *server, redisContext *
     client_ask(client, "CLIENT KILL TYPE normal");
     expect_closed(reader);
     redisFree(reader);
+    EXPECT_PART(client, "[ZRANGE {a}z 0 -1]", "SLOWLOG GET 2");
+    EXPECT_PART(client, "cmdstat_zrange:calls=1,", "INFO commandstats");
     reader = server_connect(server);
     begin_read(reader, "HVALS {a}h", client);
     redisFree(reader);

@@ -695,14 +695,29 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
                : begin_long_read(worker, connection, command, mark);
 }
 
+/* Returns a timer that includes the time for which the connection's long read has run. */
+static struct execution_timer long_read_timer(const struct connection *connection) {
+    struct execution_timer timer =
+        executor_begin(&connection->home->executor, connection->blocked->command.command,
+                       &connection->reply, true);
+    timer.started_us -= long_read_add_time(connection->long_read, 0);
+    return timer;
+}
+
+void dispatch_abandon_read(struct connection *connection) {
+    if (connection->long_read != NULL) {
+        const struct execution_timer timer = long_read_timer(connection);
+        count_answer(connection->home, connection, &timer, reply_bytes(&connection->reply));
+    }
+}
+
 /* Appends the reply of a long read that is done, counts the command, and lets the pushes follow. */
 static void answer_long_read(struct worker *worker, struct connection *connection) {
     const struct blocked *blocked = connection->blocked;
     const struct queued_command *command = &blocked->command;
     struct reply *reply = &connection->reply;
     const size_t bytes_before = reply_bytes(reply);
-    struct execution_timer timer = executor_begin(&worker->executor, command->command, reply, true);
-    timer.started_us -= long_read_add_time(connection->long_read, 0);
+    const struct execution_timer timer = long_read_timer(connection);
     blocked->kind->answer(connection, blocked);
     const int64_t duration_us = count_answer(worker, connection, &timer, bytes_before);
     if (command->args_count != 0 && hot_keys_count_down(worker)) {

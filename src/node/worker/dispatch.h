@@ -32,6 +32,10 @@ enum dispatch_outcome dispatch_request(struct worker *worker, struct connection 
 void dispatch_answer(struct worker *worker, struct connection *connection,
                      void (*answer)(struct connection *connection));
 
+/* Counts the long read of a closing connection in statistics and SLOWLOG, with its time so far.
+ * Does nothing if there is no such read. At home. */
+void dispatch_abandon_read(struct connection *connection);
+
 /* Runs one command as part of EXEC: no checks but those at run time; the reply goes to the
  * connection. */
 void dispatch_queued(struct worker *worker, struct connection *connection,

@@ -9,6 +9,7 @@
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/dispatch.h"
 #include "node/worker/long_reads.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -59,6 +60,7 @@ void connection_free(struct connection *connection) {
     ASSERT(connection->remote.operation == NULL);
     quorum_gate_abandon(connection);
     waits_abandon(connection);
+    dispatch_abandon_read(connection);
     pubsub_forget(connection);
     monitor_leave(connection);
     tracker_close(connection);
