@@ -276,6 +276,9 @@ START_TEST(commandlog_keeps_large_requests_and_replies_but_no_secrets) {
     EXPECT_PART(client, ":67 [SET b 0123", "COMMANDLOG GET -1 large-request");
     client_ask(client, "AUTH nobody 0123456789012345678901234567890123456789");
     EXPECT_PART(client, "[AUTH (redacted) (redacted)]", "COMMANDLOG GET 1 large-request");
+    static const char large[1000000];
+    freeReplyObject(redisCommand(client, "SET b %b", large, sizeof(large)));
+    EXPECT_PART(client, ":1000032 [SET b ", "COMMANDLOG GET 1 large-request");
     EXPECT(client, "+OK", "MSET c 1 d 1 e 1 f 1");
     client_ask(client, "KEYS *");
     EXPECT_PART(client, "[KEYS *]", "COMMANDLOG GET 1 large-reply");

@@ -441,6 +441,10 @@ static struct request *request_add(struct connection *connection) {
         list->blocks = arguments->blocks;
         arguments->blocks = NULL;
         request->has_blocks = true;
+        /* Large arguments bypass the input buffer, so the parser has not counted them. */
+        for (uint32_t i = 0; i < arguments->count; i++) {
+            request->bytes += list->blocks[i] != NULL ? list->blocks[i]->length : 0;
+        }
     }
     return request;
 }
