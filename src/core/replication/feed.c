@@ -4,6 +4,7 @@
 #include "core/commands/effect_codec.h"
 #include "core/replication/lag.h"
 #include "core/replication/link_compression.h"
+#include "core/replication/path_meter.h"
 #include "core/store/features.h"
 #include "core/store/image/image.h"
 
@@ -46,6 +47,7 @@ struct feed {
     struct buffer report; /* the reader's */
     int64_t beat_ms;      /* when the last beat was sent */
     struct lag lag;
+    struct path_meter path;
     uint64_t question;          /* to be asked */
     uint64_t asked;             /* the last one that was */
     int64_t log_beat_ms;        /* of the first beat behind the images, 0: none yet */
@@ -243,10 +245,15 @@ static bool report_came(struct feed *feed, struct span body, int64_t now_ms) {
     figures->behind_ms = lag_since(&feed->lag, report.applied);
     if (report.beat_ms != 0) {
         figures->round_trip_ms = now_ms - report.beat_ms;
+        path_meter_note_round_trip(&feed->path, figures->round_trip_ms);
     }
     figures->follows = figures->follows || report.written > feed->base ||
                        report.partial_bytes != 0 ||
                        (feed->log_beat_ms != 0 && report.beat_ms >= feed->log_beat_ms);
+    if (figures->follows) {
+        path_meter_note_position(&feed->path, report.written, now_ms);
+        figures->transit_bytes = feed->path.transit_bytes;
+    }
     return true;
 }
 

@@ -32,6 +32,7 @@ struct columns {
     uint64_t written[QUORUM_MEMBERS_MAX];
     uint64_t synced[QUORUM_MEMBERS_MAX];
     uint64_t answered[QUORUM_MEMBERS_MAX];
+    uint64_t expected[QUORUM_MEMBERS_MAX]; /* written, plus the bytes in transit */
     int64_t heard_ms[QUORUM_MEMBERS_MAX];
     uint32_t count;
 };
@@ -76,6 +77,8 @@ static void columns_sort(const struct quorum *quorum, bool of_peers, struct colu
             insert_position(columns->written, columns->count, at_most(member->written, max));
             insert_position(columns->synced, columns->count, at_most(member->synced, max));
             insert_position(columns->answered, columns->count, member->answered);
+            insert_position(columns->expected, columns->count,
+                            member->written + member->transit_bytes);
             insert_time(columns->heard_ms, columns->count, member->heard_ms);
             columns->count++;
         }
@@ -110,6 +113,9 @@ static bool publish(struct quorum *quorum) {
     ASSERT_HELD(&quorum->mutex);
     struct columns columns;
     columns_sort(quorum, true, &columns);
+    for (uint32_t i = 0; i < columns.count; i++) {
+        publish_position(&quorum->transit_bytes[i], columns.expected[i] - columns.written[i]);
+    }
     bool has_changed = publish_columns(&quorum->of_peers, &columns);
     has_changed |= atomic_exchange(&quorum->reachable, columns.count) != columns.count;
     columns_sort(quorum, false, &columns);
@@ -257,6 +263,11 @@ static uint64_t position_in(const struct quorum_columns *columns, uint32_t repli
 
 uint64_t quorum_position(const struct quorum *quorum, uint32_t peers, bool is_synced) {
     return position_in(&quorum->of_peers, peers, is_synced);
+}
+
+uint64_t quorum_transit_bytes(const struct quorum *quorum, uint32_t peers) {
+    ASSERT(peers > 0);
+    return nth(quorum->transit_bytes, peers);
 }
 
 uint32_t quorum_reachable(const struct quorum *quorum) {

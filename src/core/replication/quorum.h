@@ -53,6 +53,7 @@ struct quorum_member {
     uint64_t answered;   /* the last question that it has answered; 0: none */
     int64_t heard_ms;    /* when it was last heard, by clock_monotonic_us() / 1000 */
     unsigned char node_id[QUORUM_NODE_ID_BYTES];
+    uint64_t transit_bytes; /* the bandwidth-delay product of its link; 0: unknown */
 };
 
 /* What n of some members hold: [n - 1]. */
@@ -81,6 +82,7 @@ struct quorum {
     atomic_bool is_known;
     struct quorum_columns all; /* for WAIT: no position is beyond its member's applied one */
     struct quorum_columns of_peers;
+    atomic_uint_least64_t transit_bytes[QUORUM_MEMBERS_MAX]; /* [n - 1]: for n peers */
     /* [n - 1]: from when on n replicas were heard. */
     atomic_int_least64_t heard_ms[QUORUM_MEMBERS_MAX];
     atomic_uint_least32_t reachable; /* peers that are connected ... */
@@ -130,6 +132,8 @@ bool quorum_is_primary(const struct quorum *quorum);
 
 /* What so many peers hold at least, written or synced; with 0 peers, everything. */
 uint64_t quorum_position(const struct quorum *quorum, uint32_t peers, bool is_synced);
+/* Estimates by how much distance alone holds back quorum_position(), for at least one peer. */
+uint64_t quorum_transit_bytes(const struct quorum *quorum, uint32_t peers);
 /* How many peers are connected. */
 uint32_t quorum_reachable(const struct quorum *quorum);
 /* Notes the time if peers came or went: to be called when progress() is, and before a reply begins

@@ -12,8 +12,10 @@
 #define DECAY_BYTES_PER_MS 1024
 /* Copying this much to the page cache delays a small write by a fraction of a millisecond. */
 #define UNWRITTEN_BYTES_MAX ((uint64_t)1024 * 1024)
-/* This is Linux's default limit for a TCP send buffer, so a distant replica loses no throughput. */
-#define UNACKNOWLEDGED_BYTES_MAX ((uint64_t)4 * 1024 * 1024)
+/* The window of unacknowledged records. The minimum keeps a nearby replica busy. A distant one gets
+ * a multiple of the bytes in transit, so that the window grows until the link is full. */
+#define WINDOW_BYTES_MIN ((uint64_t)4 * 1024 * 1024)
+#define WINDOW_GAIN 2
 
 /* ---- backlogs ---- */
 
@@ -42,9 +44,10 @@ static bool quorum_is_behind(const struct node *node, uint32_t members, uint64_t
     const uint64_t written = quorum_position(&node->quorum, members - 1, false);
     const uint64_t synced = quorum_position(&node->quorum, members - 1, true);
     const uint64_t end = oplog_open_position(node_state(node)->log);
-    return end >= written + UNACKNOWLEDGED_BYTES_MAX ||
-           (node->cluster != NULL && synced != 0 && synced < end &&
-            !backlog_fits(OPLOG_UNSYNCED_BYTES_MAX, end - synced, size_bytes));
+    const uint64_t transit = quorum_transit_bytes(&node->quorum, members - 1);
+    return (end >= written + WINDOW_BYTES_MIN && end >= written + WINDOW_GAIN * transit) ||
+           (node->cluster != NULL && synced != 0 && synced + transit < end &&
+            !backlog_fits(OPLOG_UNSYNCED_BYTES_MAX, end - synced - transit, size_bytes));
 }
 
 /* Whether the node has a WAL and accepts writes. Otherwise a wait would only delay an error. */
@@ -109,13 +112,8 @@ static void decay(struct client_pacing *client, int64_t now_ms) {
 /* Estimates what the connection will log if the request is admitted. Recent bytes may be the sum of
  * many writes, so they count only up to a limit. */
 static uint64_t estimate_bytes(const struct connection *connection, const struct request *request) {
-    uint64_t bytes = request->bytes;
-    if (is_exec(connection, request)) {
-        bytes = connection->transaction->queued_bytes;
-    } else if (request->has_blocks) {
-        const struct queued_command command = request_command(connection, request);
-        bytes = queued_command_bytes(&command);
-    }
+    const uint64_t bytes =
+        is_exec(connection, request) ? connection->transaction->queued_bytes : request->bytes;
     const uint64_t recent = connection->pacing.recent_bytes < OPLOG_SYNC_BYTES
                                 ? connection->pacing.recent_bytes
                                 : OPLOG_SYNC_BYTES;

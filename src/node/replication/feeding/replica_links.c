@@ -409,6 +409,7 @@ static void heard(struct link *link) {
         .synced = figures.synced,
         .applied = figures.applied,
         .answered = figures.answered,
+        .transit_bytes = figures.transit_bytes,
         .heard_ms = figures.heard_ms,
     };
     _Static_assert(sizeof(member.node_id) == sizeof(figures.node_id), "names of nodes are alike");

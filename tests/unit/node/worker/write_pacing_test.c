@@ -267,6 +267,19 @@ START_TEST(a_large_write_waits_for_a_lagging_quorum_but_not_for_a_failed_one) {
 }
 END_TEST
 
+START_TEST(the_window_for_a_distant_replica_is_twice_the_bytes_in_transit) {
+    struct fixture fixture;
+    begin(&fixture, 1);
+    fixture.logged.workers->options.write_quorum = 2;
+    quorum_report(&fixture.worker->node->quorum, 0,
+                  &(struct quorum_member){.is_connected = true, .transit_bytes = 3 * MIB});
+    ask(&fixture, &fixture.peers[0], "CLIENT QUORUM WRITE 2 TIMEOUT 0\r\n", OK);
+    outrun_replica(&fixture, &fixture.peers[0]);
+    ck_assert_uint_eq(oplog_end_position(fixture.logged.oplog) / MIB, 6);
+    end(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         a_small_write_needs_no_sync_while_large_ones_wait,
@@ -278,6 +291,7 @@ int main(void) {
         a_waiting_write_is_refused_when_the_disk_is_full,
         a_hung_sync_counts_as_blocking_while_a_write_waits,
         a_large_write_waits_for_a_lagging_quorum_but_not_for_a_failed_one,
+        the_window_for_a_distant_replica_is_twice_the_bytes_in_transit,
     };
     return unit_run(unit_suite("write_pacing", tests, UNIT_COUNT(tests)));
 }
