@@ -674,7 +674,7 @@ bool writer_step(struct oplog *oplog) {
         return false;
     }
     if (oplog->must_rebuild) {
-        if (oplog->is_syncing) {
+        if (oplog->is_syncing || oplog->next_owner == NEXT_OF_SYNCER) {
             return false;
         }
         rebuild(oplog);

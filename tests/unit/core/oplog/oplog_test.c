@@ -1,6 +1,7 @@
 #include "core/oplog/oplog.h"
 
 #include "base/logger.h"
+#include "core/oplog/engine.h"
 #include "tests/simulation/disk.h"
 #include "tests/unit/core/oplog/place.h"
 
@@ -512,6 +513,30 @@ START_TEST(a_busy_log_keeps_writing_while_its_next_segment_is_allocated) {
 }
 END_TEST
 
+/* Replaces disk.allocate, and requests a rebuild meanwhile, as oplog_gap_bypass() can. */
+static int allocate_during_bypass(struct disk_file *file, uint64_t size) {
+    (void)file;
+    (void)size;
+    allocating_log->must_rebuild = true;
+    ck_assert(!write_zeros(allocating_log, 1));
+    return 0;
+}
+
+START_TEST(a_rebuild_waits_until_the_next_segment_is_allocated) {
+    struct failing failing;
+    struct oplog *oplog = failing_open(&failing, OPLOG_SYNC_NO);
+    oplog_set_segment_bytes(oplog, 2 * OPLOG_SYNC_BYTES);
+    allocating_log = oplog;
+    failing.disk.allocate = allocate_during_bypass;
+    ck_assert(write_zeros(oplog, OPLOG_SYNC_BYTES));
+    ck_assert(oplog_step_sync(oplog));
+    ck_assert(oplog->must_rebuild);
+    ck_assert(write_zeros(oplog, 1));
+    ck_assert_int_eq(oplog_close(oplog), 0);
+    failing_close(&failing);
+}
+END_TEST
+
 struct sizes {
     const struct disk *disk;
     uint64_t bytes;
@@ -750,6 +775,7 @@ int main(void) {
         log_is_full_from_its_maximum_of_pending_bytes_on,
         no_more_is_written_than_may_be_unsynced,
         a_busy_log_keeps_writing_while_its_next_segment_is_allocated,
+        a_rebuild_waits_until_the_next_segment_is_allocated,
         bytes_on_disk_are_those_of_the_files_with_room_set_aside,
         pending_frames_take_room_set_aside_before_they_add_to_the_space,
         room_set_aside_goes_where_segments_become_smaller,
