@@ -196,10 +196,36 @@ static struct tunnel *open_outlet(struct mux *mux) {
     return &outlet->tunnel;
 }
 
+/* Appends the waiting input and these bytes to the large argument that the connection is receiving.
+ * A link is read faster than its connections, so the input would otherwise grow into a second copy.
+ * Returns false unless the block has space to spare: only a read grows or completes an argument. */
+static bool extend_argument(struct outlet *outlet, struct span bytes) {
+    struct connection *connection = outlet->connection;
+    struct block *block = connection->is_away ? NULL : connection->large;
+    const size_t waiting = outlet->input.length - outlet->input_at;
+    const size_t added = waiting + bytes.length;
+    if (block == NULL || block->length + added >= block->capacity ||
+        block->length + added >= connection->large_length) {
+        return false;
+    }
+    (void)read_input(&connection->transport, block->bytes + block->length, waiting);
+    memcpy(block->bytes + block->length + waiting, bytes.bytes, bytes.length);
+    block->length += added;
+    connection->last_active_ms = connection->home->steady_ms;
+    connection->read_bytes += added;
+    connection->home->read_bytes += added;
+    connection->home->executor.corrections.read_bytes -= (int64_t)bytes.length;
+    schedule_charge_bytes(&connection->account, added, false);
+    return true;
+}
+
 /* Keeps bytes for the connection's next read. A tunnel has one flight at a time, which bounds
  * them. */
 static void take(struct tunnel *tunnel, struct span bytes) {
     struct outlet *outlet = LIST_ENTRY(tunnel, struct outlet, tunnel);
+    if (UNLIKELY(bytes.length >= BLOCK_BYTES_MIN) && extend_argument(outlet, bytes)) {
+        return;
+    }
     const size_t length = outlet->input.length + bytes.length;
     if (UNLIKELY(length >= TRANSIT_BYTES_MIN) && !outlet->connection->is_away) {
         outlet->connection->remote.arriving_bytes = length;
