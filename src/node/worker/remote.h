@@ -7,7 +7,7 @@
  * Invariants
  *  1. The functions are called only for a connection of a cluster port other than the main one, or
  *     for a worker that has forwarding state. Without either, node.remote may be NULL.
- *  2. A simple command on a local key makes no call: see remote_is_needless() in worker.c.
+ *  2. A simple command on a local key makes no call: see remote_is_needless() in run_stage.c.
  *
  * Thread: the worker that has the connection, or the holder of the stop.
  */

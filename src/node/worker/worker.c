@@ -13,22 +13,16 @@
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
-#include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
 #include "node/worker/housekeeping.h"
-#include "node/worker/look_ahead.h"
 #include "node/worker/mail.h"
+#include "node/worker/queues.h"
+#include "node/worker/run_stage.h"
 #include "node/worker/serving.h"
-#include "node/worker/session/transactions.h"
 #include "node/worker/slots/applying.h"
-#include "node/worker/slots/cutting.h"
 #include "node/worker/slots/digesting.h"
 #include "node/worker/tracking/freshness.h"
 #include "node/worker/tracking/tracking.h"
-
-/* A turn ends at this much reply text. One write then sends all of it while it is still in the CPU
- * cache, and the buffer is reused instead of growing. */
-#define TURN_REPLY_BYTES (CONNECTION_WRITE_BYTES_MAX / 4 * 3)
 
 /* ---- connections come and go ---- */
 
@@ -71,27 +65,6 @@ void worker_close_connections(struct worker *worker) {
 
 /* ---- the order of connections ---- */
 
-/* Updates the connection's account, and returns whether light connections go before it. A visitor
- * keeps the class that its home worker gave it. */
-static inline bool classify(struct worker *worker, struct connection *connection) {
-    return UNLIKELY(worker->schedule.is_contended) &&
-           (connection->home == worker
-                ? schedule_classify(&worker->schedule, &connection->account, 0)
-                : connection->account.was_heavy);
-}
-
-/* Chooses the queue that the read or run stage serves next. Returns NULL if both are empty. */
-static inline struct list *choose_queue(struct worker *worker, enum schedule_stage stage) {
-    struct list *arrivals = stage == SCHEDULE_READ ? &worker->readable : &worker->runnable;
-    struct list *backlog = stage == SCHEDULE_READ ? &worker->read_backlog : &worker->run_backlog;
-    if (UNLIKELY(!list_is_empty(backlog)) &&
-        (list_is_empty(arrivals) || schedule_backlog_is_due(&worker->schedule, stage))) {
-        worker->schedule.was_served[stage] = true;
-        return backlog;
-    }
-    return list_is_empty(arrivals) ? NULL : arrivals;
-}
-
 /* Whether any connection waits for the read, run or write stage. */
 static inline bool has_ready_connections(const struct worker *worker) {
     return !list_is_empty(&worker->runnable) || !list_is_empty(&worker->writable) ||
@@ -119,7 +92,7 @@ static void schedule_stage(struct worker *worker) {
     schedule_end_tick(&worker->schedule, &tick);
 }
 
-/* ---- requests ---- */
+/* ---- stages ---- */
 
 /* Reads from the light connections and then from the heavy ones, up to the tick's limits. The
  * remaining connections keep their places. */
@@ -127,9 +100,9 @@ __attribute__((always_inline)) static inline void read_stage(struct worker *work
     const struct tick_work *work = &worker->work;
     for (const struct list *queue; work->reads < TICK_READS_MAX &&
                                    work->read_bytes < TICK_READ_BYTES_MAX &&
-                                   (queue = choose_queue(worker, SCHEDULE_READ)) != NULL;) {
+                                   (queue = queues_choose(worker, SCHEDULE_READ)) != NULL;) {
         struct connection *connection = connection_at(queue->next);
-        if (classify(worker, connection) && queue == &worker->readable) {
+        if (queues_classify(worker, connection) && queue == &worker->readable) {
             connection_transition(connection, CONNECTION_READABLE, CONNECTION_READABLE,
                                   &worker->read_backlog);
             continue;
@@ -150,462 +123,6 @@ __attribute__((always_inline)) static inline void read_stage(struct worker *work
     worker->bytes_wait = !list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX;
 }
 
-/* Moves a connection that has had its turn to the end of the backlog. */
-static void end_turn(struct worker *worker, struct connection *connection) {
-    connection->turn = 0;
-    connection_move(connection, CONNECTION_RUNNABLE, &worker->run_backlog);
-}
-
-/* Queues a connection that has more input than was parsed. Its requests come before those of the
- * connections that became ready later, until it has had its turn. A tunnel yields after each list
- * of requests, which costs no extra write because tunnels share a socket. */
-static void take_turn(struct worker *worker, struct connection *connection) {
-    if (connection->turn >= TURN_REQUESTS_MAX) {
-        end_turn(worker, connection);
-    } else if (connection->face != FACE_TUNNEL) {
-        connection_move(connection, CONNECTION_GROUPED, worker->group.next);
-    } else {
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
-    }
-}
-
-/* At home, and all parsed requests have run. Without a log no reply waits at a gate. */
-static void requests_finished(struct worker *worker, struct connection *connection) {
-    if (node_state(worker->node)->log != NULL) {
-        waits_keep_key(connection);
-    }
-    connection_requests_done(connection);
-    connection_mark_output(connection);
-    if (connection->closes) {
-        connection_move(connection, CONNECTION_IDLE, NULL);
-        return;
-    }
-    if ((connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0) {
-        if ((connection->flags & CONNECTION_INPUT_LEFT) != 0) {
-            take_turn(worker, connection);
-            return;
-        }
-        if ((connection->flags & CONNECTION_PARSE_FAILED) != 0) {
-            if ((connection->flags & (CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP)) == 0) {
-                reply_error(&connection->reply, connection->parser.error);
-            }
-            executor_count_error(&worker->executor, span_of_string(connection->parser.error));
-            connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
-            connection_move(connection, CONNECTION_IDLE, NULL);
-            return;
-        }
-    }
-    connection->turn = 0;
-    connection_move(connection, CONNECTION_IDLE, NULL);
-    connection_resume_reading(connection);
-}
-
-/* What is full will have room by itself; where it has failed, changes are refused. */
-static bool log_is_full(const struct node *node) {
-    const struct node_state *state = node_state(node);
-    return oplog_is_full(state->log) && !(state->log_gates && oplog_error(state->log) != 0);
-}
-
-static bool may_write(const struct worker *worker, const struct connection *connection,
-                      const struct request *request) {
-    const struct command_entry *entry = request->command;
-    const unsigned writes = COMMAND_WRITE | COMMAND_MAY_REPLICATE;
-    return entry != NULL && ((entry->command->flags & writes) != 0 ||
-                             (entry->command->session != NULL &&
-                              (transaction_flags(worker, connection) & writes) != 0));
-}
-
-/* Whether the request, which uses these stores, has to wait. Clients that wait for a ready key come
- * first, and may need a stop. A write waits for room in the log or in an image. If the answer is
- * true, worker.hold_cause says why. */
-static bool must_hold(struct worker *worker, struct connection *connection, struct request *request,
-                      uint64_t stores) {
-    if (!serving_step(worker)) {
-        worker->hold_cause = WAIT_FOR_STORE;
-        return true;
-    }
-    if (!may_write(worker, connection, request)) {
-        return false;
-    }
-    if (node_state(worker->node)->log != NULL && log_is_full(worker->node)) {
-        atomic_store(&worker->awaits_log, true);
-        worker->writes_held += !request->is_late;
-        request->is_late = true;
-        worker->hold_cause = WAIT_FOR_LOG;
-        return log_is_full(worker->node);
-    }
-    if (write_pacing_holds(worker, connection, request)) {
-        return true;
-    }
-    worker->hold_cause = WAIT_FOR_SNAPSHOT;
-    return cutting_holds_back(worker, request) ||
-           cutting_holds(worker, connection, request, stores & worker->locks.usable);
-}
-
-/* Serves the clients that wait for keys of the locked stores, and releases the stores. */
-static void release_stores(struct worker *worker) {
-    if (UNLIKELY(worker->may_hold)) {
-        serving_step(worker);
-    }
-    locks_release(worker);
-}
-
-/* With several workers: finds where the request runs, and locks its stores. Pushes that come
- * meanwhile are not deferred, since no command of the connection is under way. */
-static void find_route(struct worker *worker, struct connection *connection,
-                       struct request *request, struct route *route) {
-    worker->running = NULL;
-    if (UNLIKELY(worker->may_hold)) {
-        serving_step(worker);
-    }
-    if (locks_are_wanted(&worker->locks)) {
-        locks_release(worker);
-    }
-    route_find(worker, connection, request, route);
-    worker->running = connection;
-}
-
-/* Postpones the connection's next request, and times its wait. Earlier replies are still sent. A
- * wait for the shard takes place at home, where a disconnect is visible. */
-static void hold(struct worker *worker, struct connection *connection) {
-    waits_hold(worker, connection, worker->hold_cause);
-    if (connection->home != worker && delay_is_for_shard(connection)) {
-        mail_send(worker, connection, connection->home->index);
-        return;
-    }
-    if (connection->home == worker && !delay_continues(connection)) {
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
-        return;
-    }
-    connection_move(connection, CONNECTION_HELD, &worker->held);
-    if (connection->home == worker) {
-        connection_mark_output(connection); /* It may take long. */
-    }
-}
-
-/* Prepares another try of a held request. */
-static void retry_held(const struct worker *worker, struct connection *connection) {
-    waits_retry(worker, connection);
-    if (connection->home == worker) {
-        delay_before_retry(connection);
-    }
-}
-
-/* The common case at little cost: a data command with one key, which this node serves now. */
-static inline bool remote_is_needless(const struct worker *worker,
-                                      const struct connection *connection,
-                                      const struct request *request) {
-    return request->command != NULL && request->command->is_plain &&
-           cluster_serves(worker->node->cluster, connection, request) &&
-           connection->transaction == NULL && !connection->is_diverted &&
-           !admission_may_refuse(worker) && !cluster_holds_slots(worker->node->cluster);
-}
-
-/* Asks the layers above where the request of a connection that sees one server runs. */
-static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
-                                          struct request *request) {
-    const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
-    ASSERT_IN_TESTS((outcome == REMOTE_TAKEN) ==
-                    (connection_state(connection) != CONNECTION_RUNNING));
-    return outcome;
-}
-
-/* Whether the tick may begin another command. */
-static inline bool has_time(const struct worker *worker) {
-    return LIKELY(worker->work.command_us < TICK_COMMANDS_US);
-}
-
-/* Checks the output after a command. A connection whose replies will take the tick's writes is
- * charged the rest of the tick's time, which ends its turn. */
-static inline void check_output(struct worker *worker, struct connection *connection) {
-    if (LIKELY(reply_bytes(&connection->reply) < CONNECTION_OUTPUT_CHECK_BYTES)) {
-        return;
-    }
-    connection_check_reply(worker, connection);
-    if (connection->reply.buffer.length >= TURN_REPLY_BYTES && has_time(worker)) {
-        connection->account.used_us += TICK_COMMANDS_US - worker->work.command_us;
-        worker->work.command_us = TICK_COMMANDS_US;
-    }
-}
-
-/* Runs the parsed requests for as long as they may run here and the tick has time. The rest of an
- * extended list waits until other connections have had their turn. */
-static void run_requests(struct worker *worker, struct connection *connection) {
-    struct request_list *list = connection->requests;
-    if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
-        retry_held(worker, connection);
-    }
-    const uint32_t end = request_list_batch_end(list);
-    while (list->next < end && has_time(worker)) {
-        if (UNLIKELY((connection->home == worker && connection->closes) ||
-                     (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0)) {
-            waits_hold(worker, connection, WAIT_FOR_NOTHING);
-            list->next = list->count;
-            break;
-        }
-        struct request *request = &list->items[list->next];
-        if (UNLIKELY(!request->is_known)) {
-            look_ahead_know(worker, connection, request);
-        }
-        if (UNLIKELY(connection_sees_one_server(connection)) &&
-            !remote_is_needless(worker, connection, request)) {
-            const enum remote_outcome outcome = route_remotely(worker, connection, request);
-            if (outcome == REMOTE_TAKEN) {
-                return;
-            }
-            if (outcome == REMOTE_DONE) {
-                list->next++;
-                worker->work.requests++;
-                continue;
-            }
-        }
-        struct route route = {.kind = ROUTE_HERE, .stores = 1};
-        if (UNLIKELY(worker->node->worker_count > 1)) {
-            find_route(worker, connection, request, &route);
-        }
-        if (UNLIKELY(worker->may_hold) && must_hold(worker, connection, request, route.stores)) {
-            hold(worker, connection);
-            return;
-        }
-        enum dispatch_outcome outcome =
-            dispatch_request(worker, connection, request, false, &route);
-        switch (outcome) {
-        case DISPATCH_DONE:
-            list->next++;
-            worker->work.requests++;
-            check_output(worker, connection);
-            continue;
-        case DISPATCH_AGAIN:
-            continue;
-        case DISPATCH_TRAVEL:
-            mail_send(worker, connection, route.target);
-            return;
-        case DISPATCH_STOP:
-            if (connection->home == worker) {
-                connection_leave(connection);
-            }
-            connection_move(connection, CONNECTION_STOPPING, &worker->stopping);
-            return;
-        case DISPATCH_HOLD:
-            hold(worker, connection);
-            return;
-        case DISPATCH_FETCH:
-            return;
-        case DISPATCH_BLOCK:
-            list->next++;
-            worker->work.requests++;
-            if (connection->home != worker) {
-                mail_send(worker, connection, connection->home->index);
-            } else {
-                blocking_arrive(connection);
-            }
-            return;
-        case DISPATCH_SUSPEND:
-            waits_hold(worker, connection, WAIT_FOR_PAUSE);
-            if (connection->home != worker) {
-                mail_send(worker, connection, connection->home->index);
-            } else {
-                connection_suspend(connection);
-                connection_mark_output(connection);
-            }
-            return;
-        }
-    }
-    if (connection->home != worker) {
-        mail_send(worker, connection, connection->home->index);
-    } else if (UNLIKELY(list->next < list->count)) {
-        connection_mark_output(connection);
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
-    } else {
-        requests_finished(worker, connection);
-    }
-}
-
-/* Dispatches the connection's next request under the stop, unless the request has to wait again. */
-static enum dispatch_outcome dispatch_stopped(struct worker *worker,
-                                              struct connection *connection) {
-    struct request *request = &connection->requests->items[connection->requests->next];
-    admission_refresh(worker); /* An earlier call of this stop may have changed the node. */
-    const enum remote_outcome routed =
-        connection_sees_one_server(connection)
-            ? worker->node->remote->route_stopped(worker, connection, request)
-            : REMOTE_RUNS_HERE;
-    if (routed != REMOTE_RUNS_HERE) {
-        return routed == REMOTE_DONE ? DISPATCH_DONE : DISPATCH_HOLD;
-    }
-    struct route route = {0};
-    tracking_catch_up(connection);
-    worker->running = connection;
-    const bool must_wait =
-        may_write(worker, connection, request) &&
-        cutting_holds(connection->home, connection, request, worker->locks.usable);
-    const enum dispatch_outcome outcome =
-        must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);
-    worker->running = NULL;
-    return outcome;
-}
-
-void worker_run_stopped(struct worker *worker, struct connection *connection) {
-    ASSERT(node_is_stopped(worker->node));
-    ASSERT(connection_state(connection) == CONNECTION_RUNNING);
-    struct request_list *list = connection->requests;
-    const enum dispatch_outcome outcome = connection->home == worker && connection->closes
-                                              ? DISPATCH_DONE
-                                              : dispatch_stopped(worker, connection);
-    if (outcome == DISPATCH_FETCH) {
-        return;
-    }
-    /* A CLIENT PAUSE that was served by this same stop holds it, a key is held since, an image has
-     * no room for it, or it is to be forwarded now: it waits at home. */
-    if (outcome != DISPATCH_SUSPEND && outcome != DISPATCH_HOLD) {
-        ASSERT(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK);
-        list->next++;
-        worker->work.requests++;
-    }
-    mail_send(worker, connection, connection->home->index);
-}
-
-/* Bytes that were read took time, too: requests make up for it, by half at most. */
-static uint64_t requests_max(const struct worker *worker) {
-    uint64_t place = worker->work.read_bytes / SCHEDULE_BYTES_PER_US;
-    return TICK_REQUESTS_MAX - (place < TICK_REQUESTS_MAX / 2 ? place : TICK_REQUESTS_MAX / 2);
-}
-
-/* False: the rest waits for the next tick. */
-static bool may_run_more(const struct worker *worker, uint64_t most) {
-    return worker->work.requests < most && has_time(worker) && !worker->evicts_on &&
-           !worker->serving_needs_stop;
-}
-
-/* Whether the connection has parsed requests that may run now. If not, it is put into the list
- * where it waits for more input, or for its replies to leave. */
-__attribute__((always_inline)) static inline bool has_requests(struct worker *worker,
-                                                               struct connection *connection) {
-    if (UNLIKELY(connection->is_gated || connection->quorum != NULL) &&
-        connection->home == worker && (connection->is_gated || quorum_gate_is_full(connection))) {
-        connection_move(connection, CONNECTION_HELD, &worker->held);
-        return false;
-    }
-    if (connection->home == worker && !connection_parse(connection)) {
-        requests_finished(worker, connection);
-        return false;
-    }
-    return true;
-}
-
-/* Ends the group. Its remaining connections return to the front of the queue. */
-static void leave_group(struct worker *worker, struct list *queue) {
-    connection_move_all(&worker->group, CONNECTION_RUNNABLE, queue->next);
-}
-
-/* Whether an interrupted pipeline keeps its replies for its next turn. With `appendfsync always`,
- * sending them would stop the pipeline for one fsync after every few commands. */
-static bool keeps_replies(const struct worker *worker, const struct connection *connection) {
-    const struct node_state *state = node_state(worker->node);
-    return state->log != NULL && state->log_gates && oplog_syncs_always(state->log) &&
-           (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && !connection->is_gated &&
-           connection->quorum == NULL && connection->passed_bytes == 0 &&
-           connection->commands - connection->waits.answered < TICK_REQUESTS_MAX &&
-           connection_output_bytes(connection) < TURN_REPLY_BYTES;
-}
-
-/* Queues the connection that has used the last `used_us` of the tick's time, if it has further
- * requests. It loses its place unless other connections have used most of the tick. */
-static void preempt(struct worker *worker, struct connection *connection, uint64_t used_us) {
-    const enum connection_state state = connection_state(connection);
-    if (state != CONNECTION_RUNNABLE && state != CONNECTION_GROUPED) {
-        return;
-    }
-    if (keeps_replies(worker, connection)) {
-        list_remove(&connection->write_link);
-    }
-    if (used_us >= TICK_COMMANDS_US / 2) {
-        end_turn(worker, connection);
-    } else if (state == CONNECTION_RUNNABLE && connection->requests != NULL) {
-        connection_move(connection, CONNECTION_GROUPED, worker->group.next);
-    }
-}
-
-/* Runs the requests of the group, connection by connection. A connection that has more input goes
- * on before the next one. Returns false if the tick has to end, because its time is over or its
- * frame is large. */
-static bool run_group(struct worker *worker, uint64_t most) {
-    bool has_room = true;
-    while (has_room && !list_is_empty(&worker->group)) {
-        struct connection *connection =
-            connection_dequeue(&worker->group, CONNECTION_GROUPED, CONNECTION_RUNNING);
-        if (connection->requests == NULL) {
-            if (!may_run_more(worker, most)) {
-                connection_move(connection, CONNECTION_GROUPED, worker->group.next);
-                break;
-            }
-            if (!has_requests(worker, connection)) {
-                continue;
-            }
-            look_ahead(worker, &connection, 1);
-        }
-        const uint64_t began_us = worker->work.command_us;
-        worker->running = connection;
-        run_requests(worker, connection);
-        worker->running = NULL;
-        if (!has_time(worker)) {
-            preempt(worker, connection, worker->work.command_us - began_us);
-            return false;
-        }
-        has_room = oplog_batch_bytes(&worker->batch) < TICK_FRAME_BYTES;
-    }
-    return has_room;
-}
-
-/* Parses the input of the queue's first connections, and prefetches their keys. Heavy connections
- * that have just become runnable join the backlog instead. Those that were held join at the front,
- * because the store or the memory that they have waited for may soon be taken again. */
-static void form_group(struct worker *worker, struct list *queue) {
-    struct connection *group[GROUP_CONNECTIONS_MAX];
-    struct list *last_held = &worker->run_backlog;
-    uint32_t count = 0;
-    uint32_t requests = 0;
-    uint64_t args = 0;
-    while (count < GROUP_CONNECTIONS_MAX && requests < GROUP_REQUESTS_MAX &&
-           args < LOOK_AHEAD_ARGS_MAX && !list_is_empty(queue)) {
-        struct connection *connection =
-            connection_dequeue(queue, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
-        if (classify(worker, connection) && queue == &worker->runnable) {
-            const bool was_held = (connection->flags & CONNECTION_WAITED) != 0;
-            connection_transition(connection, CONNECTION_RUNNING, CONNECTION_RUNNABLE,
-                                  was_held ? last_held->next : &worker->run_backlog);
-            last_held = was_held ? last_held->next : last_held;
-        } else if (has_requests(worker, connection)) {
-            const struct request_list *list = connection->requests;
-            requests += request_list_batch_end(list) - list->next;
-            args += list->spans_count - list->items[list->next].args_at;
-            group[count++] = connection;
-            connection_transition(connection, CONNECTION_RUNNING, CONNECTION_GROUPED,
-                                  &worker->group);
-        }
-    }
-    if (count > 0) {
-        look_ahead(worker, group, count);
-    }
-}
-
-/* Runs requests group by group, up to the tick's limits: first those of light connections, and then
- * the backlog. */
-static void run_stage(struct worker *worker) {
-    const uint64_t most = requests_max(worker);
-    bool has_room = true;
-    worker->work.command_us = 0; /* Earlier stages must not use up the time of this one. */
-    for (struct list *queue; has_room && may_run_more(worker, most) &&
-                             (queue = choose_queue(worker, SCHEDULE_RUN)) != NULL;) {
-        form_group(worker, queue);
-        has_room = run_group(worker, most);
-        leave_group(worker, queue);
-        release_stores(worker);
-    }
-    atomic_store_explicit(&worker->locks.long_since_ms, 0, memory_order_relaxed);
-    locks_end_reservation(worker);
-}
-
 /* Runs the messages that other threads have queued for this worker's store, and on a replica
  * applies the writes received from the primary. */
 static void store_stage(struct worker *worker, bool is_urgent) {
@@ -618,7 +135,7 @@ static void store_stage(struct worker *worker, bool is_urgent) {
     }
     mail_run_store_posts(worker);
     applying_step(worker);
-    release_stores(worker);
+    run_stage_release_stores(worker);
 }
 
 void worker_end_pause(struct worker *worker) {
@@ -748,64 +265,6 @@ __attribute__((always_inline)) static inline void send_stage(struct worker *work
     worker_run_remote(worker, REMOTE_FLUSH);
 }
 
-/* Answers the connection's requests while a script is busy, mostly with an error. A gather that is
- * half done waits for the script's end. */
-static void run_busy(struct worker *worker, struct connection *connection) {
-    struct request_list *list = connection->requests;
-    if ((connection->flags & CONNECTION_WAITED) != 0) {
-        retry_held(worker, connection);
-    }
-    while (list->next < list->count && !connection->closes &&
-           (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0) {
-        struct request *request = &list->items[list->next];
-        if (!request->is_known) {
-            look_ahead_know(worker, connection, request);
-        }
-        const enum remote_outcome outcome = connection_sees_one_server(connection)
-                                                ? route_remotely(worker, connection, request)
-                                                : REMOTE_RUNS_HERE;
-        if (outcome == REMOTE_TAKEN) {
-            return;
-        }
-        struct route route = {0};
-        worker->hold_cause = WAIT_FOR_STORE;
-        if (outcome == REMOTE_RUNS_HERE &&
-            (connection->gather.store_count != 0 ||
-             dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE)) {
-            hold(worker, connection);
-            return;
-        }
-        list->next++;
-    }
-    list->next = list->count;
-    if (connection->home == worker) {
-        requests_finished(worker, connection);
-    } else {
-        mail_send(worker, connection, connection->home->index);
-    }
-}
-
-/* Lets held requests run that are answered while a script is busy: SHUTDOWN, and those that wait
- * for a store, which the script may have. Requests that can time out or be recalled are retried
- * too. */
-static void release_allowed(struct worker *worker) {
-    const unsigned wanted = COMMAND_ALLOW_BUSY | COMMAND_WAITS;
-    for (struct list *link = worker->held.next; link != &worker->held;) {
-        struct connection *connection = connection_at(link);
-        const struct request_list *list = connection->requests;
-        link = link->next;
-        if (list == NULL || list->next == list->count || connection->is_gated) {
-            continue;
-        }
-        const struct request *request = &list->items[list->next];
-        if (request->awaits_store || request->is_step || request->is_delayed ||
-            delay_is_for_shard(connection) ||
-            (request->command != NULL && (request->command->command->flags & wanted) == wanted)) {
-            connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
-        }
-    }
-}
-
 void worker_serve_busy(struct worker *worker) {
     ASSERT(node_is_stopped(worker->node));
     struct tick_work work = worker->work;
@@ -822,22 +281,7 @@ void worker_serve_busy(struct worker *worker) {
     mail_receive_travellers(worker);
     worker_run_remote(worker, REMOTE_RECEIVE);
     read_stage(worker);
-    release_allowed(worker);
-    struct list runnable;
-    list_init(&runnable);
-    connection_move_all(&worker->group, CONNECTION_RUNNABLE, &runnable);
-    connection_move_all(&worker->runnable, CONNECTION_RUNNABLE, &runnable);
-    connection_move_all(&worker->run_backlog, CONNECTION_RUNNABLE, &runnable);
-    while (!list_is_empty(&runnable)) {
-        struct connection *connection =
-            connection_dequeue(&runnable, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
-        if (connection->home == worker && !connection_parse(connection)) {
-            requests_finished(worker, connection);
-        } else {
-            run_busy(worker, connection);
-        }
-    }
-    leave_group(worker, &worker->runnable);
+    run_stage_busy(worker);
     send_stage(worker);
     if (has_appended) {
         mail_send_stage(worker);
