@@ -22,6 +22,8 @@
 /* Before each frame of a part: position and length. */
 #define FRAME_HEAD_BYTES 16
 #define LANE_PARTS (APPLYING_PARTS_MAX + APPLYING_RESERVE_PARTS)
+/* A store lags if this many parts wait in its lane. */
+#define LAGGING_PARTS 16
 /* A full sync discards outdated slots once memory exceeds maxmemory by this fraction and size, or
  * less than AVAILABLE_BYTES_MIN are available. */
 #define OVER_MEMORY_SHARE 32
@@ -958,12 +960,19 @@ static void run_joint(void *context) {
     drain(applying, &draining, TICK_APPLY_BYTES_MAX);
 }
 
+/* Returns the bytes after which a tick takes no further part. Short ticks favor the replica's
+ * clients. Long ticks let the replica catch up, however busy those clients keep it. */
+static size_t tick_bytes_max(const struct lane *lane) {
+    const size_t parts = atomic_load(&lane->put) - atomic_load(&lane->taken);
+    return parts < LAGGING_PARTS ? APPLYING_JOINED_BYTES : TICK_APPLY_BYTES_MAX;
+}
+
 /* Worker 0 has come to a joint part. It applies that with the locks of all stores, or has a stop do
  * it. */
 static void step_joint(struct applying *applying, struct worker *worker) {
     struct draining draining = {.worker = worker};
     if (locks_take(worker, node_all_workers(worker->node)) != 0 ||
-        (drain(applying, &draining, TICK_APPLY_BYTES_MAX) == 0 && !draining.waits)) {
+        (drain(applying, &draining, tick_bytes_max(applying->lanes)) == 0 && !draining.waits)) {
         atomic_store(&applying->is_visiting, true);
         stop_post(worker->node, &applying->visit);
     } else if (!draining.waits && has_work(worker)) {
@@ -980,7 +989,7 @@ void applying_step(struct worker *worker) {
     lane->taker = worker;
     for (size_t bytes = 0; has_work(worker);) {
         struct part *part = lane_next(lane);
-        if (bytes >= TICK_APPLY_BYTES_MAX) {
+        if (bytes >= tick_bytes_max(lane)) {
             atomic_store(&worker->has_chores, true);
             break;
         }

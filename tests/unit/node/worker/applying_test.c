@@ -354,6 +354,32 @@ START_TEST(no_more_is_under_way_than_there_is_room_for) {
 }
 END_TEST
 
+/* Returns how many of `count` waiting parts one tick applies. */
+static uint64_t parts_of_one_tick(int count) {
+    struct bench bench;
+    bench_new(&bench, 1);
+    static char value[APPLYING_JOINED_BYTES];
+    const struct effect put = {.kind = EFFECT_VALUE_PUT,
+                               .value = span_of(value, sizeof(value)),
+                               .expiry_ms = ENTRY_NO_EXPIRY};
+    for (int i = 0; i < count; i++) {
+        add(&bench, &put, "key", false);
+        hand_over(&bench);
+        applying_flush(bench.applying);
+    }
+    workers_tick(bench.workers, 0);
+    const uint64_t applied = workers_at(bench.workers, 0)->executor.changes;
+    settle(&bench);
+    bench_free(&bench);
+    return applied;
+}
+
+START_TEST(ticks_are_short_unless_the_replica_lags) {
+    ck_assert_uint_eq(parts_of_one_tick(10), 1);
+    ck_assert_uint_eq(parts_of_one_tick(30), TICK_APPLY_BYTES_MAX / APPLYING_JOINED_BYTES);
+}
+END_TEST
+
 static void drain(void *context) {
     struct bench *bench = context;
     ck_assert_uint_eq(applying_drain(&bench->workers->node), bench->end);
@@ -392,6 +418,7 @@ int main(void) {
         what_does_not_fit_makes_its_slots_suspect_once,
         a_frame_that_is_no_effects_is_refused_as_if_it_had_not_come,
         no_more_is_under_way_than_there_is_room_for,
+        ticks_are_short_unless_the_replica_lags,
         a_stop_finds_all_that_was_handed_over_in_the_data,
     };
     return unit_run(unit_suite("applying", tests, UNIT_COUNT(tests)));
