@@ -5,6 +5,10 @@
 #include "tests/integration/tls.h"
 #include "tests/integration/tunnels.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
 #define LARGE_BYTES ((size_t)2 * 1024 * 1024)
 
 /* The key "a" is on the owner's shard. */
@@ -344,12 +348,75 @@ START_TEST(a_front_repeats_only_what_cannot_have_changed_anything) {
 }
 END_TEST
 
+/* Opens a tunnel, and sends these commands. */
+static void tunnel_begin(const redisContext *link, uint32_t tunnel, const char *commands) {
+    frame_send(link, MUX_OPEN, tunnel, "");
+    frame_send(link, MUX_DATA, tunnel,
+               text_of("%s%s", client_word(CLIENT_WORDS, "").bytes, commands).bytes);
+}
+
+/* Sends both tunnels in one segment. Each script takes longer than a turn on any machine.
+ * The pipeline is in RESP, because a tunnel yields after each inline command anyway. */
+START_TEST(a_tunnel_overtakes_the_slow_pipeline_of_another) {
+    struct server nodes[NODES];
+    pair_start(nodes, server_worker_options[_i]);
+    redisContext *link = link_dial(&nodes[OWNER]);
+    struct reply_text text = {.length = 0};
+    for (int i = 0; i < 8; i++) {
+        text =
+            text_of("%s*4\r\n$4\r\nEVAL\r\n$21\r\nfor i = 1, 1e6 do end\r\n$1\r\n1\r\n$1\r\na\r\n",
+                    text.bytes);
+    }
+    setsockopt(link->fd, IPPROTO_TCP, TCP_CORK, &(int){1}, sizeof(int));
+    tunnel_begin(link, 0,
+                 text_of("%s*3\r\n$3\r\nSET\r\n$1\r\na\r\n$4\r\nlate\r\n", text.bytes).bytes);
+    tunnel_begin(link, 1, "GET a\nSET {a}b done\nGET {a}b\n");
+    setsockopt(link->fd, IPPROTO_TCP, TCP_CORK, &(int){0}, sizeof(int));
+    frames_read_until(link, "done", &text);
+    ck_assert_ptr_null(strstr(text.bytes, "late"));
+    redisFree(link);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+/* The test's own receive buffer is small, so the rest of the backlog is the owner's. */
+START_TEST(a_small_reply_waits_for_little_of_a_large_one) {
+    struct server nodes[NODES];
+    pair_start(nodes, server_worker_options[_i]);
+    redisContext *link = link_dial(&nodes[OWNER]);
+    setsockopt(link->fd, SOL_SOCKET, SO_RCVBUF, &(int){128 * 1024}, sizeof(int));
+    tunnel_begin(link, 0, "SETRANGE a 8000000 x\nGET a\n");
+    redisContext *admin = server_connect(&nodes[OWNER]);
+    expect_soon(admin, ":1", "EXISTS a");
+    for (int tick = 0; tick < 100; tick++) {
+        EXPECT(admin, "+PONG", "PING");
+    }
+    tunnel_begin(link, 1, "SET {a}small 1\n");
+    expect_soon(admin, ":1", "EXISTS {a}small");
+    size_t ahead_bytes = 0;
+    for (bool is_small = false; !is_small;) {
+        static char bytes[MUX_FRAME_BYTES_MAX];
+        client_receive(link, bytes, MUX_HEADER_BYTES);
+        const size_t length = bytes_load_u32(bytes + 4) & ((1U << FRAME_LENGTH_BITS) - 1);
+        is_small = bytes_load_u32(bytes) == 1 && length > 0;
+        client_receive(link, bytes, length);
+        ahead_bytes += length;
+    }
+    ck_assert_uint_lt(ahead_bytes, LARGE_BYTES);
+    redisFree(admin);
+    redisFree(link);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_link_needs_a_user_with_all_rights,
         with_a_secret_and_tls_only_nodes_open_links,
         an_owner_refuses_until_the_front_says_go_and_survives_nonsense,
         a_front_repeats_only_what_cannot_have_changed_anything,
+        a_tunnel_overtakes_the_slow_pipeline_of_another,
+        a_small_reply_waits_for_little_of_a_large_one,
     };
     return unit_run(server_suite("forwarding_links", tests, UNIT_COUNT(tests)));
 }

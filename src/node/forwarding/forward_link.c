@@ -1,6 +1,7 @@
 #include "node/forwarding/forward_link.h"
 
 #include "base/io/clock.h"
+#include "base/io/socket_queue.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/inlet.h"
@@ -180,6 +181,7 @@ static void come_up(struct forward_link *link) {
     link->was_up = true;
     link->trouble[0] = '\0';
     link->unanswered_ms = 0;
+    socket_queue_limit(link->stream.transport.fd);
     buffer_append_span(&link->stream.out, buffer_span(&link->unsent));
     buffer_free(&link->unsent);
     link->mux.out = &link->stream.out;
@@ -264,6 +266,7 @@ static void take_socket(struct detachment *detachment, struct transport *transpo
         link->user = offer->user;
         link->state = LINK_UP;
         link->mux.out = &link->stream.out;
+        socket_queue_limit(transport->fd);
         stream_begin(&link->stream,
                      &(struct stream_plan){.loop = offer->worker->loop, .transport = transport});
     }
