@@ -99,7 +99,7 @@ static bool may_be_written(const struct diverged_entry *key) {
 
 /* Whether the writes that may_be_written() counts could all precede the fork. The current owner got
  * the slot after the fork. So did the former owners, if each of them returned it to the new
- * primary. */
+ * primary, or if the chain of transfers since the fork includes them all. */
 static bool may_precede_fork(const struct diverged_changes *changes,
                              const struct diverged_entry *key) {
     if (key->seen.is_written || key->deletions > key->arrivals) {
@@ -108,7 +108,8 @@ static bool may_precede_fork(const struct diverged_changes *changes,
     if (lacked_slot(changes, key) && !slot_set_has(&changes->departed, key->slot)) {
         return true;
     }
-    return !key->is_written_by_owner && key->slot_exits > key->slot_returns;
+    return !key->is_written_by_owner && key->slot_exits > key->slot_returns &&
+           key->slot_exits > key->later_exits;
 }
 
 /* Returns why the key must be skipped whatever was written since, or DIVERGED_UNWRITTEN. */

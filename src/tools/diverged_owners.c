@@ -70,8 +70,10 @@ bool diverged_owners_is_importer(const struct diverged_owners *owners,
 }
 
 bool diverged_owners_are_known(const struct diverged_owners *owners,
-                               const struct diverged_source *source, uint16_t slot) {
+                               const struct diverged_source *source, uint16_t slot,
+                               uint32_t *exits) {
     struct walk walk = end_of(&owners->events[slot]);
+    *exits = 0;
     /* The limit ends a cycle of invalid notes. */
     for (size_t left = walk.at / sizeof(walk.event) + 1; source != NULL && left > 0; left--) {
         if (!find_previous(&walk, source, ARRIVALS)) {
@@ -88,6 +90,7 @@ bool diverged_owners_are_known(const struct diverged_owners *owners,
             return false;
         }
         source = walk.event.source;
+        *exits += source != NULL && !source->is_successor;
     }
     return source == NULL;
 }

@@ -25,9 +25,11 @@ void diverged_owners_add(struct diverged_owners *owners, const struct diverged_s
 /* Whether the WAL shows that its shard began to import the slot, and does not own it yet. */
 bool diverged_owners_is_importer(const struct diverged_owners *owners,
                                  const struct diverged_source *source, uint16_t slot);
-/* Whether the chain of owners from the divergence to this shard is complete. */
+/* Whether the chain of owners from the divergence to this shard is complete. If so, `exits` is how
+ * often the slot left a shard other than the diverged one along that chain. */
 bool diverged_owners_are_known(const struct diverged_owners *owners,
-                               const struct diverged_source *source, uint16_t slot);
+                               const struct diverged_source *source, uint16_t slot,
+                               uint32_t *exits);
 void diverged_owners_free(struct diverged_owners *owners);
 
 #endif

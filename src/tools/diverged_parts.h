@@ -62,6 +62,7 @@ struct diverged_entry {
     struct diverged_seen elsewhere; /* on other shards, possibly before the fork */
     uint32_t slot_returns;          /* how often its slot came back to the new primary */
     uint32_t slot_exits;            /* how often its slot left another shard */
+    uint32_t later_exits;           /* those that transfer notes place after the fork */
     uint32_t deletions;             /* seen at the primary that took over */
     uint32_t departures;            /* deletions, wherever they were seen */
     uint32_t arrivals;              /* by RESTORE, seen elsewhere */

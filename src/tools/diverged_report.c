@@ -174,13 +174,13 @@ int diverged_report(const struct diverged_replay_plan *plan) {
            plan->writes ? "restored" : "would be restored (use --write to apply)",
            plan->changes->keys_count - restored);
     if (report.code != EX_OK) {
-        buffer_format(
-            plan->client.report,
-            "the replay is incomplete: see the %" PRIu64 " lines marked" MARK ". %s",
-            report.problems,
-            report.code == EX_UNAVAILABLE
-                ? "Fix the cause, and run the command again"
-                : "Inspect these writes with `tarn-log diverged dump`, and apply them manually");
+        buffer_format(plan->client.report,
+                      "the replay is incomplete: see the %" PRIu64 " lines marked" MARK ". %s",
+                      report.problems,
+                      report.code == EX_UNAVAILABLE
+                          ? "Fix the cause, and run the command again"
+                          : "The current values may be newer. Compare them with the output of "
+                            "`tarn-log diverged dump` before you apply any write manually");
     }
     return report.code;
 }

@@ -286,15 +286,20 @@ static bool has_moved(const struct diverged_entry *key, const struct diverged_se
     return server != NULL && (!server->is_successor || key->has_migrated);
 }
 
-/* Whether the WALs have every write to the slot on its way to this server, which owns or imports
- * the slot. */
+/* Whether the WALs have every write to the key's slot on its way to this server, which owns or
+ * imports the slot. Sets the key's later_exits. */
 static bool covers_slot(struct diverged_servers *servers, const struct diverged_server *server,
-                        uint16_t slot) {
+                        struct diverged_entry *key) {
+    const uint16_t slot = key->slot;
     const struct diverged_owners *owners = &servers->changes->owners;
     if (diverged_owners_is_importer(owners, &server->source, slot)) {
         server = diverged_servers_owner(servers, slot);
     }
-    return server != NULL && diverged_owners_are_known(owners, &server->source, slot);
+    uint32_t exits = 0;
+    const bool is_known =
+        server != NULL && diverged_owners_are_known(owners, &server->source, slot, &exits);
+    key->later_exits = is_known ? exits : 0;
+    return is_known;
 }
 
 bool diverged_servers_check(struct diverged_servers *servers, const struct diverged_server *target,
@@ -319,7 +324,7 @@ bool diverged_servers_check(struct diverged_servers *servers, const struct diver
         if (server == NULL) {
             diverged_changes_hold(changes, index, DIVERGED_UNSERVED);
         } else if ((has_moved(key, server) && !knows_all) ||
-                   (key->may_have_left && !covers_slot(servers, server, key->slot))) {
+                   (key->may_have_left && !covers_slot(servers, server, key))) {
             diverged_changes_hold(changes, index, DIVERGED_UNKNOWN);
         }
     }

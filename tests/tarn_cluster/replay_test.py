@@ -249,6 +249,19 @@ class Migrations(advice.Scenarios):
         self.migrate(self.other, self.new)
         self.assertEqual(self.replay(INCOMPLETE), ["{b}deleted"])
 
+    def test_writes_on_an_intermediate_owner_are_newer(self) -> None:
+        self.lose_writes("MSET {b}both lost {b}deleted lost {b}only lost")
+        self.fail_over()
+        last = self.start()
+        eventually(lambda: self.new.ask("CLUSTER", "MEET", *last.address))
+        self.migrate(self.new, self.other)
+        self.send(self.other, "MSET {b}both newer {b}deleted newer")
+        self.send(self.other, "DEL {b}deleted")
+        self.migrate(self.other, last)
+        eventually(lambda: any(row[2][1] == last.address.port for row in self.new.ask("CLUSTER", "SLOTS")))
+        self.replay()
+        self.assertEqual(last.ask("MGET", "{b}both", "{b}deleted", "{b}only"), [b"newer", None, b"lost"])
+
     def test_a_fast_clock_makes_no_earlier_write_newer(self) -> None:
         self.other.faults.clock_offset_seconds = HOUR
         self.migrate(self.old, self.other)
