@@ -117,6 +117,19 @@ class Clocks(Tools):
         self.tool("undo", "--to", later, "--yes")
         self.assertEqual(node.data(), {b"key": b"later"})
 
+    def test_a_node_that_cannot_detect_clock_changes_is_named(self) -> None:
+        node = self.start()
+        node.ask("SET", "key", "good")
+        moment, warning = self.moment(), f"{node} cannot detect clock changes"
+        node.ask("FLUSHALL")
+        self.assertNotIn(warning, self.tool("diff", "--at", moment))
+        with mock.patch("tarn_cluster.undo_points.OFFSET", "absent"):    # Older versions lack this INFO field.
+            self.assertNotIn(warning, self.tool("diff", "--before", "FLUSHALL"))
+            self.assertIn(warning, self.tool("diff", "--at", moment, "--json"))
+            self.assertIn(warning, self.tool("backup", os.path.join(self.folder, "at"), "--at", moment))
+            self.assertIn(warning, self.tool("undo", "--to", moment, "--yes").partition("To take this undo back")[0])
+        self.assertEqual(node.data(), {b"key": b"good"})
+
     def test_shards_whose_clocks_differ(self) -> None:
         self.create(2)
         self.shift(self.nodes[1], HOUR)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import Dict, List, Sequence, Tuple
+from typing import Dict, Iterable, List, Sequence, Tuple
 
 from .link import Address, NodeError
 from .node import Node
@@ -55,6 +55,13 @@ def resolve(jobs: UndoJobs, nodes: Sequence[Node], clocks: Sequence[Clock], when
     if not point.offsets:
         check_past(point.time_ms, slowest.now_ms)
     return point
+
+
+def version_warnings(nodes: Iterable[Node]) -> List[str]:
+    """Names those of the nodes that resolve a time without checking the WAL for clock changes."""
+    older = sorted({str(node.address) for node in nodes if OFFSET not in node.info})
+    return [f"Warning: the older version on {', '.join(older)} cannot detect clock changes. If a clock was changed, this "
+            "time can select the wrong writes. Verify the data, or upgrade to 0.4.0 or later first."] if older else []
 
 
 def time_of(when: When, now_ms: int) -> int:

@@ -30,8 +30,8 @@ from .undo_functions import Functions
 from .undo_job import UndoJobs
 from .undo_logs import EARLIEST, FormerLog, has_past
 from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, join_parts, read_shard_history
-from .undo_plan import NO_MARKS, NO_SOURCE, Sources
-from .undo_points import are_skewed, check_past, find_offsets, is_ambiguous, present, resolve, time_of
+from .undo_plan import NO_MARKS, NO_SOURCE, Sources, Step
+from .undo_points import are_skewed, check_past, find_offsets, is_ambiguous, present, resolve, time_of, version_warnings
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
 from .undo_screen import (diff_json, history_json, history_lines, kept_lines, left_lines, name_lines, plan_lines, tally_lines,
                           transaction_lines)
@@ -105,8 +105,10 @@ class UndoRun:
         choice, goal = self._read_wish()
         functions = self._read_functions(goal)
         if self.args.only_functions:
+            self.say(*self._version_warnings(goal, _nodes_of(functions.steps)))
             return functions.diff_alone(self.args.json)
         compared = Pass("DIFF", self.jobs, self.shards, goal, choice)
+        self._warnings += self._version_warnings(goal, _nodes_of([*compared.steps, *functions.steps]))
         if not self.args.json:
             self.say(f"Comparing {self._choice_text(choice)} with the data as of {_goal_text(goal)}.",
                      *plan_lines(goal, compared.steps), *self._warnings)
@@ -130,6 +132,7 @@ class UndoRun:
             return self._undo_functions(functions, goal)
         asks = self.args.dry_run or not self.args.yes
         first = Pass("DIFF" if asks else "APPLY", self.jobs, self.shards, goal, choice)
+        self._warnings += self._version_warnings(goal, _nodes_of([*first.steps, *functions.steps]))
         self.say(f"This restores {self._choice_text(choice)} to {_goal_text(goal)}.",
                  *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: skipping"),
                  *functions.lines())
@@ -157,6 +160,7 @@ class UndoRun:
 
     def _undo_functions(self, functions: Functions, goal: Goal) -> int:
         """The same for the libraries of functions alone."""
+        self._warnings += self._version_warnings(goal, _nodes_of(functions.steps))
         self.say(f"This restores the function libraries to {_goal_text(goal)}. No keys are changed.",
                  *plan_lines(goal, functions.steps), *self._warnings, *functions.lines())
         if not functions.are_different or not agreed(self.args):
@@ -168,6 +172,7 @@ class UndoRun:
         """Fetches RDB files of one point in time, and the current users and overrides."""
         goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
         job = MomentBackup(self.jobs, self.shards, goal, self.args.folder)
+        self._warnings += self._version_warnings(goal, (node for source in job.sources for node in source.nodes))
         self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources),
                  *self._warnings)
         total = Amount(bytes=sum(source.nodes[0].data_bytes("used_memory_dataset") for source in job.sources))
@@ -281,6 +286,14 @@ class UndoRun:
         self._warnings = clock_warnings(self._clocks)
         return min(clock.now_ms for clock in self._clocks)
 
+    def _version_warnings(self, goal: Goal, nodes: Iterable[Node]) -> List[str]:
+        """Warns if one of these nodes must resolve a past time, and cannot detect clock changes."""
+        if goal.until_ms and not self.args.until.is_now:
+            return version_warnings(nodes)
+        if self.args.before:
+            return version_warnings(node for node in nodes if not goal.moment_at(node).note)
+        return [] if self.args.at.is_now else version_warnings(nodes)
+
     def _choice_text(self, choice: Choice) -> str:
         text = "all keys" if choice.keys is None else count_text(len(set().union(*choice.keys.values())), "named key")
         if choice.pattern:
@@ -387,6 +400,11 @@ class UndoRun:
         else:
             self.say(f"There was nothing to undo{' in the other slots' if work.left else ''}.")
         return NOT_FINISHED if is_half or work.left else 0
+
+
+def _nodes_of(steps: Iterable[Step]) -> List[Node]:
+    """The nodes that look up the recovery point for these steps."""
+    return [node for step in steps for node in (step.owner, step.source)]
 
 
 def _by_slot(keys: Iterable[bytes], slots: FrozenSet[int]) -> Dict[int, List[bytes]]:
