@@ -94,6 +94,12 @@ static void schedule_stage(struct worker *worker) {
 
 /* ---- stages ---- */
 
+/* Whether the rest of a large argument can use up a tick's input, whatever the account says. */
+static bool expects_long_read(const struct connection *connection) {
+    return UNLIKELY(connection->large != NULL) &&
+           connection->large_length - connection->large->length >= TICK_READ_BYTES_MAX / 2;
+}
+
 /* Reads from the light connections and then from the heavy ones, up to the tick's limits. The
  * remaining connections keep their places. */
 __attribute__((always_inline)) static inline void read_stage(struct worker *worker) {
@@ -102,7 +108,8 @@ __attribute__((always_inline)) static inline void read_stage(struct worker *work
                                    work->read_bytes < TICK_READ_BYTES_MAX &&
                                    (queue = queues_choose(worker, SCHEDULE_READ)) != NULL;) {
         struct connection *connection = connection_at(queue->next);
-        if (queues_classify(worker, connection) && queue == &worker->readable) {
+        if ((queues_classify(worker, connection) || expects_long_read(connection)) &&
+            queue == &worker->readable) {
             connection_transition(connection, CONNECTION_READABLE, CONNECTION_READABLE,
                                   &worker->read_backlog);
             continue;

@@ -69,6 +69,7 @@ static void load_tick(struct load *load) {
                 peer_send(peer, load->requests.bytes + at, load->requests.length - at);
         }
     }
+    workers_at(load->workers, 0)->schedule.now_ms = INT64_MAX; /* Only ticks advance the period. */
     workers_tick(load->workers, 0);
 }
 
@@ -131,6 +132,26 @@ START_TEST(a_modest_client_overtakes_large_requests) {
     struct load load = load_new("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n", 1);
     buffer_format(&load.requests, "$%d\r\n%*s\r\n", VALUE_BYTES, VALUE_BYTES, "");
     expect_sharing(&load);
+}
+END_TEST
+
+START_TEST(a_new_connection_with_a_large_argument_is_read_last) {
+    struct workers *workers = workers_new(1);
+    const struct peer peers[] = {peer_new(workers, 0), peer_new(workers, 0), peer_new(workers, 0)};
+    static const char value[VALUE_BYTES];
+    for (int i = 0; i <= 2; i += 2) {
+        peer_say(&peers[i], "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\nv");
+    }
+    workers_settle(workers);
+    ck_assert_uint_ge(peer_send(&peers[0], value, sizeof(value) / 2), TICK_READ_BYTES_MAX);
+    peer_say(&peers[1], "PING\r\n");
+    ck_assert_uint_ge(peer_send(&peers[2], value, sizeof(value) / 2), TICK_READ_BYTES_MAX);
+    workers_tick(workers, 0);
+    peer_expect(&peers[1], "+PONG\r\n");
+    workers_free(workers);
+    for (size_t i = 0; i < UNIT_COUNT(peers); i++) {
+        close(peers[i].fd);
+    }
 }
 END_TEST
 
@@ -223,6 +244,7 @@ int main(void) {
         a_modest_client_overtakes_slow_commands,
         a_modest_client_overtakes_large_replies,
         a_modest_client_overtakes_large_requests,
+        a_new_connection_with_a_large_argument_is_read_last,
         a_tick_interrupts_a_pipeline_when_its_time_is_over,
         a_turn_produces_no_more_text_than_one_write_sends,
         an_interrupted_visitor_goes_on_in_order,
