@@ -23,10 +23,13 @@ def delete(*paths: Path) -> None:
 
 
 def alter(path: Path, how: str, old: bytes) -> None:
-    """Truncates a file, or puts its old content back as cp or mv would."""
+    """Truncates a file, or puts its old content back as cp, mv or rsync --inplace would."""
     if how == "move":
         path.with_name("copy").write_bytes(old)
         path.with_name("copy").replace(path)
+    elif how == "inplace":
+        with path.open("r+b") as file:
+            file.write(old)
     elif how == "copy":
         path.write_bytes(old)
     else:
@@ -85,6 +88,29 @@ class Risks(advice.Scenarios):
                 wait_for_repair(node)
                 node.start()
                 self.assertEqual(node.ask("DBSIZE"), 82)
+
+    def test_a_segment_overwritten_in_place_is_detected(self) -> None:
+        node = self.start("cluster-enabled no", "log-segment-size 256kb", "log-direct no")
+        path = max(Path(node.directory).glob(SEGMENTS))
+        old = path.read_bytes()
+        node.ask("SET", "key", 1)
+        alter(path, "inplace", old.ljust(4096, b"\0"))
+        wait_for_repair(node)
+        node.start()
+        self.assertEqual(node.ask("DBSIZE"), 1)
+
+    def test_unrelated_content_is_moved_aside(self) -> None:
+        node = self.single()
+        home = Path(node.directory)
+        names = ("log/reserve", "log/next", "log/lock", "dump.snapshot")
+        for name in names:
+            alter(home / name, "move", b"mine")
+        wait_for_repair(node)
+        node.kill()
+        os.truncate(home / "dump.rdb", 0)
+        node.start()
+        self.assertEqual(node.ask("DBSIZE"), 80)
+        self.assertEqual([path.read_bytes()[:4] for path in home.glob("lost+found.*")], [b"mine"] * len(names))
 
     def test_an_emptied_tail_does_not_reach_the_segment(self) -> None:
         node = self.single("log-direct yes", "appendfsync always")

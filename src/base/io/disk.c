@@ -544,6 +544,23 @@ int disk_directory_fd(const struct disk *disk) {
     return disk->open == file_open ? ((const struct folder *)disk->context)->fd : -1;
 }
 
+size_t disk_peek(const struct disk *disk, const char *name, void *bytes, size_t length,
+                 uint64_t offset) {
+    const int directory = disk_directory_fd(disk);
+    const int fd =
+        directory < 0 ? -1 : open_watched(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0) {
+        return 0;
+    }
+    disk_watch_begin(0);
+    (void)fcntl(fd, F_SETFL, O_NOATIME);
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
+    const ssize_t count = pread(fd, bytes, length, (off_t)offset);
+    close(fd);
+    disk_watch_end();
+    return count < 0 ? 0 : (size_t)count;
+}
+
 /* fstatat() under the disk watch. Returns 0 or a negative errno. */
 static int look_up(int directory, const char *path, struct stat *status) {
     disk_watch_begin(0);

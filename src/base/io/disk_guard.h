@@ -17,6 +17,10 @@ int disk_directory_fd(const struct disk *disk);
 /* Whether the file certainly does not exist. An I/O error proves nothing. Always false for disks
  * that disk.c did not open, because no other process can reach their files. */
 bool disk_lacks(const struct disk *disk, const char *name);
+/* Reads a few bytes without read-ahead or a new access time. Returns their number, which is 0 after
+ * an error and for disks that disk.c did not open. */
+size_t disk_peek(const struct disk *disk, const char *name, void *bytes, size_t length,
+                 uint64_t offset);
 /* Whether PATH certainly does not lead to the disk's directory. */
 bool disk_has_left(const struct disk *disk, const char *path);
 

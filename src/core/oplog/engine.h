@@ -51,6 +51,13 @@ struct full_segment {
     struct tail_place tail;
 };
 
+/* A record batch header that a segment must contain. Direct segments have no samples, because
+ * reading them would compete with their writes. */
+struct segment_sample {
+    uint64_t offset; /* in the file; 0: no sample */
+    unsigned char header[OPLOG_FRAME_HEADER_BYTES];
+};
+
 /* A file of the folder. */
 struct segment_record {
     struct list link;
@@ -59,6 +66,8 @@ struct segment_record {
     bool is_uncached;
     bool is_altered; /* by another process: gap.c */
     struct file_stamp stamp;
+    struct segment_sample latest;  /* the last one written */
+    struct segment_sample sampled; /* `latest` at the previous check: gap.c */
 };
 
 /* A history that begins behind what is written. */

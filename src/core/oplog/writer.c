@@ -124,6 +124,10 @@ void writer_written(struct oplog *oplog, size_t count, int status) {
         atomic_fetch_sub_explicit(&oplog->pending_bytes, frame->held_bytes, memory_order_relaxed);
         oplog->unsynced_bytes += frame->held_bytes;
         list_push_back(&oplog->unsynced, link);
+        if (oplog->file_tail.id == 0) {
+            last->latest.offset = segment_offset(last->name.first, frame->position);
+            memcpy(last->latest.header, frame->header, sizeof(frame->header));
+        }
         atomic_store_explicit(&oplog->written, held_frame_end(frame), memory_order_release);
     }
     direct_written(oplog);

@@ -337,8 +337,9 @@ static int publish(struct snapshot_writer *writer, const char *name) {
     void *context = writer->disk.context;
     int status = own_file_check(&writer->disk, name, OWN_FILE_MAGIC);
     if (status == 0) {
-        buffer_format(writer->report, "refusing to overwrite \"%s\", which is not a snapshot file",
-                      name);
+        buffer_format(
+            writer->report,
+            "refusing to overwrite \"%s\", which is not a snapshot file (move it elsewhere)", name);
         writer->error = -EEXIST;
         return writer->error;
     }

@@ -29,6 +29,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -276,8 +277,8 @@ static bool has_own_data(const struct persistence *persistence) {
     return has_log || persistence->snapshot != NULL;
 }
 
-/* Who replaces the RDB file wants it to be loaded, though there is newer data: they are to say
- * which counts. A replica's comes from its primary. */
+/* Refuses to start if the RDB file was replaced although there is newer data: the operator must
+ * choose between them. An empty file is no alternative, and a replica follows its primary. */
 static int check_rdb(const struct server *server, struct persistence *persistence) {
     const struct server_options *options = &server->options->server;
     const char *name = options->dbfilename;
@@ -294,12 +295,18 @@ static int check_rdb(const struct server *server, struct persistence *persistenc
     if (persistence->rdb != RDB_KNOWN_REPLACED || options->replicaof.count > 0) {
         return 0;
     }
+    struct stat status;
+    if (stat(name, &status) == 0 && status.st_size == 0) {
+        log_warning("Ignoring %s, which is empty. Run BGSAVE to write it again.", name);
+        persistence->rdb = RDB_KNOWN_NONE;
+        return 0;
+    }
     char snapshot[DISK_NAME_BYTES_MAX];
     saving_file_name(name, snapshot);
     log_warning("%s in %s has been replaced since this server last wrote or loaded it, and the "
-                "directory contains newer Tarn data. To load %s, move " SAVING_LOG
-                " and %s elsewhere and restart. To keep the Tarn data, move %s elsewhere.",
-                name, options->dir, name, snapshot, name);
+                "directory contains newer Tarn data. To keep the Tarn data, move %s elsewhere. To "
+                "load %s, move " SAVING_LOG " and %s elsewhere and restart.",
+                name, options->dir, name, name, snapshot);
     return EX_SOFTWARE;
 }
 

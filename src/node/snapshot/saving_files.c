@@ -2,13 +2,18 @@
 
 #include "base/io/clock.h"
 #include "base/io/disk_guard.h"
+#include "base/io/disk_watch.h"
+#include "base/io/own_file.h"
 #include "base/logger.h"
 #include "base/units.h"
+#include "core/oplog/tail.h"
+#include "node/snapshot/absent_file.h"
 #include "node/snapshot/saving_parts.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #define CHECK_PERIOD_MS 1000
@@ -30,6 +35,52 @@ static int restore_directories(struct saving *saving, char path[PATH_MAX]) {
     }
     snprintf(path, PATH_MAX, "%s/" SAVING_LOG, saving->start_dir);
     return has_wal(saving) ? disk_restore(saving->log_folder, path, true) : 0;
+}
+
+/* Whether startup would reject the file's content: see own_file.h. A lock file must be empty. */
+static bool is_foreign(const struct disk *disk, const char *name) {
+    char bytes[sizeof(OWN_FILE_MAGIC) - 1];
+    const size_t count = disk_peek(disk, name, bytes, sizeof(bytes), 0);
+    for (size_t i = 0; i < count; i++) {
+        if (bytes[i] != OWN_FILE_MAGIC[i] && bytes[i] != 0) {
+            return true;
+        }
+    }
+    return count > 0 && strcmp(name, DISK_LOCK_NAME) == 0;
+}
+
+/* Moves a file with foreign content to the data directory, under a name that startup ignores. On a
+ * separate file system, only renames it. Returns whether the file was moved. */
+static bool move_if_foreign(const struct saving *saving, const struct disk *disk,
+                            const char *name) {
+    if (!is_foreign(disk, name)) {
+        return false;
+    }
+    char target[DISK_NAME_BYTES_MAX];
+    snprintf(target, sizeof(target), "lost+found.%.100s.%lld", name, (long long)clock_wall_ms());
+    disk_watch_begin(0);
+    const int result =
+        renameat(disk_directory_fd(disk), name, disk_directory_fd(&saving->home), target);
+    disk_watch_end();
+    if (result != 0 && disk->rename(disk->context, name, target) != 0) {
+        return false;
+    }
+    (void)disk->sync_names(disk->context);
+    log_warning("The data file \"%s\" was overwritten with unrelated content, and has been renamed "
+                "to %s. Delete it if you do not need that content.",
+                name, target);
+    return true;
+}
+
+/* Moves overwritten auxiliary WAL files aside. They are then replaced like deleted ones. */
+static void check_auxiliary_files(struct saving *saving) {
+    static const char *const names[] = {NEXT_SEGMENT_NAME, ABSENT_FILE_NAME, SAVING_RESERVE,
+                                        TAIL_NAME, DISK_LOCK_NAME};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (move_if_foreign(saving, saving->log_folder, names[i])) {
+            saving->absent_is_recorded = false;
+        }
+    }
 }
 
 static bool is_missing(const struct saving_files *files) {
@@ -100,6 +151,9 @@ void saving_files_check(struct saving *saving) {
     const bool is_persistent =
         has_wal(saving) || (files->has_save_rules && !files->saves_elsewhere);
     mutex_unlock(&saving->mutex);
+    if (has_wal(saving)) {
+        check_auxiliary_files(saving);
+    }
     char path[PATH_MAX] = "";
     const bool uses_directory = is_persistent || saving->server->options->cluster.enabled;
     const int error = uses_directory ? restore_directories(saving, path) : 0;
@@ -110,6 +164,9 @@ void saving_files_check(struct saving *saving) {
     const bool is_lost = files->needs_snapshot || files->gap.has_segments ||
                          files->gap.is_growing || (files->has_snapshot && check_snapshot(saving));
     publish(saving, is_persistent && is_lost, error);
+    if (files->needs_snapshot && files->has_snapshot && !files->is_saving) {
+        move_if_foreign(saving, &saving->home, saving->start_name);
+    }
     if (error == 0 && files->gap.is_growing) {
         oplog_gap_bypass(saving->log);
         files->gap = oplog_gap_find(saving->log);
