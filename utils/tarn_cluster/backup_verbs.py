@@ -64,7 +64,7 @@ class BackupRun:
     def restore(self) -> int:
         """Checks the backup, restores and verifies its data, and then restores its users and overrides if requested."""
         when, shards = read_backup(self.args.folder)
-        cluster = read_servers(self.args.node, self.access, follows_replication=False)
+        cluster = read_servers(self.args.node, self.access, counts_slots=False, follows_replication=False)
         check_target(cluster)
         config, config_lines = self._plan_config()
         wishes = Wishes(self.args.replace, None if self.args.list_kept else LISTED_KEYS_MAX,
@@ -74,8 +74,9 @@ class BackupRun:
         with closing(cluster.link(cluster.nodes[cluster.owners[0]])) as link:
             estimate = plan_text(total, measure_echo(link), is_atomic=isinstance(job, BatchRestore))
         target = "server" if cluster.is_single else "cluster"
+        keys = sum(node.keys for node in cluster.nodes.values() if node.slots)
         self.say(f"{count_text(len(shards), 'file')} from {when}: {estimate}",
-                 f"The {target} has {count_text(sum(cluster.keys), 'key')}. Keys that are also in the backup "
+                 f"The {target} has {count_text(keys, 'key')}. Keys that are also in the backup "
                  + ("are overwritten." if self.args.replace else "keep their current values; use --replace to "
                     "overwrite them."), *config_lines)
         if wishes.slots != ALL_SLOTS:

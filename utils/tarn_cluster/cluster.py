@@ -360,7 +360,8 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         node.dialect, node.jobs = find_dialect(link)
         if not counts_slots:
             return {}
-        stats = link.ask_each([("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, SLOTS - 1)])[0]
+        # A replica would repeat its primary's statistics. One slot shows whether it rejects requests while loading.
+        stats = link.ask_each([("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, SLOTS - 1 if node.slots else 0)])[0]
         if isinstance(stats, list):
             mine = set(node.slots)
             by_slot = {slot: {name.decode(): count for name, count in zip(facts[::2], facts[1::2])}
