@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from typing import Iterator
 
@@ -45,10 +46,14 @@ def rescue_notes(cluster: Cluster) -> Iterator[str]:
             yield f"Note: the home site may have lost data, so {node.address} is saving a rescue snapshot. Keep it running"
         if count := node.number("tarn_rescue_snapshots"):
             path = node.info["tarn_rescue_oldest"]
+            rdb = os.path.basename(path) + ".rdb"
             yield (f"Note: the home site may have lost data. {node.address} saved its copy in "
                    f"{count_text(count, 'rescue snapshot')}{', the oldest being' if count > 1 else ':'} {path}\n"
-                   f"    to restore the missing keys, run on that machine: tarn-snapshot export {shlex.quote(path)} rescue.rdb && "
-                   + cluster.suggest("restore", "rescue.rdb") + "\n    delete both files when you no longer need them")
+                   f"    to restore the missing keys, run on that machine: tarn-snapshot export {shlex.quote(path)} "
+                   f"{shlex.quote(rdb)} && {cluster.suggest('restore', rdb)}\n"
+                   + ("    each file holds a different loss: restore all of them, and the newest first, because existing keys "
+                      "are kept\n" if count > 1 else "")
+                   + "    delete the snapshot and its export when you no longer need them")
             if deleted := node.number("tarn_rescue_deleted"):
                 yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to free disk space, and kept "
                        "the oldest and the largest. See its server log")

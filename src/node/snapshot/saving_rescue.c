@@ -101,10 +101,10 @@ void saving_rescue_announce(struct saving *saving) {
     saving_rescue_list(saving);
     log_warning("The home site may have lost data. This node saved its copy (%llu "
                 "keys) in %s/%s before following the primary. To restore it, run "
-                "`tarn-snapshot export %s/%s rescue.rdb` and `tarn-cluster restore rescue.rdb "
-                "--node HOST:PORT`. Delete the file when you no longer need it.",
+                "`tarn-snapshot export %s/%s %s.rdb` and `tarn-cluster restore %s.rdb "
+                "--node HOST:PORT`. Delete both files when you no longer need them.",
                 (unsigned long long)saving->keys_total, saving->dir, saving->name, saving->dir,
-                saving->name);
+                saving->name, saving->name, saving->name);
 }
 
 /* ---- the files ---- */
