@@ -50,8 +50,9 @@ class Rescue(SiteScenarios):
             self.assertEqual([(node.ask("DBSIZE"), len(snapshots(node))) for node in west], [(0, count)] * 2)
         west[0].start()
         eventually(lambda: str(snapshots(west[0])[0]) in self.check(east)[0])
+        self.assertRegex(self.check(east)[0], rf"restore {snapshots(west[0])[0].name}\.rdb .*\n.*restore all of them")
         for snapshot in snapshots(west[0]):
-            self.assertIn(str(snapshot), west[0].log())
+            self.assertIn(f"{snapshot} {snapshot.name}.rdb", west[0].log())
             self.restore(snapshot)
         eventually(self._has_all_data)
         self.assertEqual(east.ask("FCALL", "kept", 0), 1)
@@ -131,6 +132,22 @@ class Rescue(SiteScenarios):
         self.assertIn(f"rescue snapshots on {head}", said)
         eventually(lambda: head.ask("CLUSTER", "SITE", "PROMOTE"))
         self.finish_rescue(head, follower)
+
+    def test_a_promotion_prefers_the_later_history_to_the_longer_one(self) -> None:
+        (east,), west = self.create_sites(1, 2, "appendonly no")
+        follower, head = sorted(west, key=lambda node: node.info("connected_slaves"))
+        eventually(lambda: follower.ask("DBSIZE") == 40 and follower.info("tarn_site_lag_ms") != "-1")
+        follower.ask("CONFIG", "SET", "cluster-secret", "wrong")     # It cannot sync again.
+        east.start()
+        await_following(east, [head])
+        self.write("later", 2)
+        eventually(lambda: head.ask("DBSIZE") == 2)
+        eventually(lambda: int(follower.info("tarn_site_lag_ms")) > int(head.info("tarn_site_lag_ms")) + 1000)
+        east.kill()
+        follower.ask("CONFIG", "SET", "cluster-secret", "right")
+        self.assertIn(f"2 keys on {head}", eventually(lambda: self.site(head, "promote", "--dry-run")))
+        eventually(lambda: head.ask("CLUSTER", "SITE", "PROMOTE"))
+        self.assertEqual((head.info("role"), head.ask("DBSIZE")), ("master", 2))
 
     def test_a_change_of_shards_saves_nothing(self) -> None:
         east, west = self.create_sites(2, 4, shards=2)

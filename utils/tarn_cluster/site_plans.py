@@ -11,6 +11,8 @@ from .node import Node, count_text, named
 from .sites import LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
 from .writability import disk_problem, memory_shortage, shortages
 
+LAG_TOLERANCE_SECONDS = 0.5     # The nodes are not read at the same instant.
+
 
 def switch_errors(cluster: Cluster) -> Iterator[str]:
     """Returns the reasons why the standby site could not accept writes."""
@@ -80,11 +82,23 @@ def _position(node: Node) -> Tuple[int, int]:
     return int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset")
 
 
+def _is_superseded(shard: SiteShard, node: Node) -> bool:
+    """Whether a candidate has a later history. Positions start over when the home site loses its data, so the lag decides."""
+    lags = [(other, lag.seconds) for other in running(shard) if is_candidate(other) and (lag := lag_of(other))]
+    own = [seconds for other, seconds in lags if _share_history(node, other)]
+    return bool(own) and min(own) > min(seconds for _, seconds in lags) + LAG_TOLERANCE_SECONDS
+
+
+def _recency(shard: SiteShard, node: Node) -> Tuple[int, ...]:
+    """Returns a key that sorts the newest copy last."""
+    return (not _is_superseded(shard, node), not _awaits_rescue(node), *_position(node))
+
+
 def _best_copy(shard: SiteShard) -> Optional[Node]:
     """Predicts the choice of the nodes."""
     def rank(node: Node) -> Tuple[int, ...]:
-        return (is_candidate(node), not disk_problem(node), node is shard.primary, not _awaits_rescue(node),
-                *_position(node), not memory_shortage(node))
+        return (is_candidate(node), not disk_problem(node), node is shard.primary, *_recency(shard, node),
+                not memory_shortage(node))
     return max(running(shard), key=rank) if running(shard) else None
 
 
@@ -114,7 +128,7 @@ def _passed_over(shard: SiteShard) -> Iterator[str]:
     """Describes the writes that are lost because a newer copy cannot become the primary."""
     best = _best_copy(shard)
     for node in running(shard):
-        if best and is_candidate(node) and disk_problem(node) and _position(node) > _position(best):
+        if best and is_candidate(node) and disk_problem(node) and _recency(shard, node) > _recency(shard, best):
             amount = f" ({size_text(_position(node)[1] - _position(best)[1])} of WAL)" if _share_history(node, best) else ""
             yield (f"{node.address} has newer writes to {shard.title} than {best.address}{amount}. They are lost, even if "
                    "WAITSTANDBY acknowledged them, unless you fix its disk first.")

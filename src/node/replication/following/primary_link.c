@@ -54,7 +54,8 @@ void primary_link_fail(struct primary_link *link, const char *format, ...) {
     replica->state = REPLICA_WAITING;
     node_set_flag(&link->replicator->server->node, NODE_IS_CUT_OFF, true);
     drop(link);
-    if (crosses_sites(link)) {
+    /* A head serves its replicas only while it has its own link, which may be briefly. */
+    if (crosses_sites(link) || atomic_load(&replica->is_remote)) {
         following_step_hurry(&link->step);
     }
     following_step_failed(&link->step, link->replicator->now_ms);

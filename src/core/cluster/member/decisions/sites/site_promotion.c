@@ -183,8 +183,12 @@ static bool is_newer(struct member *member, uint16_t one, uint16_t other) {
     if (fitness_of(member, one) != fitness_of(member, other)) {
         return fitness_of(member, one) > fitness_of(member, other);
     }
-    /* Epochs and offsets start over when the home site loses its data. A node that awaits its
-     * rescue has the earlier history, and will still save it. */
+    /* Epochs and offsets start over when the home site loses its data. Shard epochs do not. */
+    if (a->shard_epoch != 0 && b->shard_epoch != 0 && a->shard_epoch != b->shard_epoch &&
+        !history_equal(&a->history, &b->history)) {
+        return a->shard_epoch > b->shard_epoch;
+    }
+    /* A node that awaits its rescue has the earlier history, and will still save it. */
     if (((a->flags ^ b->flags) & SITE_AWAITS_RESCUE) != 0 &&
         !history_equal(&a->history, &b->history)) {
         return (b->flags & SITE_AWAITS_RESCUE) != 0;
