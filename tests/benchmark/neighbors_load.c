@@ -25,6 +25,9 @@
 #include <unistd.h>
 
 enum { CONNECTIONS_MAX = 64, INPUT_BYTES = 256 * 1024, SECOND_NS = 1000000000 };
+/* Pipelines this long keep the server busy while their client rests. Waking for every few replies
+ * would fill a second core, and a host with a CPU quota would then pause the server too. */
+enum { LONG_PIPELINE_REQUESTS = 1000, REST_US = 1000 };
 
 struct client {
     struct replies replies;
@@ -129,6 +132,9 @@ static void run(struct load *load) {
         }
         if (!has_waiting && next_ns == UINT64_MAX) {
             return;
+        }
+        if (load->requests >= LONG_PIPELINE_REQUESTS) {
+            usleep(REST_US);
         }
         const uint64_t now_ns = elapsed_ns(load);
         const uint64_t wait_ns = next_ns > now_ns ? next_ns - now_ns : 0;
