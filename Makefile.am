@@ -253,7 +253,7 @@ nobase_dist_doc_DATA = \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
-	src/core/store/compaction/README.md \
+	src/core/commands/long_read/README.md src/core/store/compaction/README.md \
 	src/core/store/adaptive/README.md src/core/store/cold/README.md src/core/store/json/README.md \
 	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \
 	src/node/moves/migrate/README.md src/node/replication/README.md src/node/scripts/README.md \

@@ -144,7 +144,7 @@ START_TEST(without_a_spool_a_fast_sync_fails_too_if_it_delays_a_write_for_long) 
         }
         total += got > 0 ? got : 0;
         ck_assert_int_lt(total, 250 * MIB);
-        usleep(got > 0 ? (useconds_t)got / 64 : 1000);
+        usleep(got > 0 ? (useconds_t)got / 64 : 1000); /* pacing */
     }
     EXPECT_NEXT(sync.client, ":268435456");
     server_expect_log(&sync.source, "receiver: log-size-max is too low");
