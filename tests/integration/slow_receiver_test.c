@@ -305,6 +305,17 @@ START_TEST(a_hung_snapshot_delays_only_possible_writers_of_its_slot) {
 }
 END_TEST
 
+START_TEST(a_hung_backup_does_not_delay_a_shutdown) {
+    struct sync sync = sync_new("--shutdown-timeout 600");
+    redisContext *backup = server_connect(&sync.source);
+    EXPECT(backup, "+OK", "REPLCONF rdb-only 1");
+    client_send(backup, "SYNC");
+    eventually_int(info(sync.client, "connected_slaves"), ==, 1);
+    sync_free(&sync);
+    redisFree(backup);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("slow_receiver");
     TCase *tcase = tcase_create("slow_receiver");
@@ -320,6 +331,7 @@ int main(void) {
     tcase_add_test(tcase, startup_removes_a_spool_that_was_not_unlinked);
     tcase_add_loop_test(tcase, a_stalled_migration_delays_no_write, 0, 2);
     tcase_add_test(tcase, a_hung_snapshot_delays_only_possible_writers_of_its_slot);
+    tcase_add_test(tcase, a_hung_backup_does_not_delay_a_shutdown);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }

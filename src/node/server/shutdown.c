@@ -101,8 +101,8 @@ static void count_replicas(void *context) {
     census->replicas = replication_links_read(census->server->replication, links);
     for (uint32_t i = 0; i < census->replicas; i++) {
         const struct feed_figures *figures = &links[i].figures;
-        bool is_behind =
-            !links[i].is_remote_copy && (links[i].stage != FEED_LOG || figures->applied < end);
+        bool is_behind = !links[i].is_remote_copy && !links[i].is_backup &&
+                         (links[i].stage != FEED_LOG || figures->applied < end);
         census->behind += is_behind;
         if (is_behind && census->is_told) {
             log_warning("Lagging replica %s:%u reported offset %" PRIu64

@@ -36,6 +36,7 @@ struct replication_link {
     uint16_t port;
     bool waits;          /* for a log to begin */
     bool is_redis;       /* the replica is a redis-server */
+    bool is_backup;      /* it takes only an RDB file, and never catches up */
     bool is_remote_copy; /* see struct map_link */
     uint64_t needs;      /* feed_needs() of a remote copy */
     enum feed_stage stage;

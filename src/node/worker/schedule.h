@@ -15,6 +15,8 @@
  *  2. A backlog that has been skipped for SCHEDULE_SKIPS_MAX ticks comes first in the next tick.
  *  3. A new connection is light. An idle connection becomes light within a few periods.
  *
+ * The read stage also puts a connection into its backlog while a large argument is arriving.
+ *
  * This is a pure step: times and costs are arguments. Thread: the worker's.
  */
 #ifndef TARN_WORKER_SCHEDULE_H

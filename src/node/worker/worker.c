@@ -94,7 +94,8 @@ static void schedule_stage(struct worker *worker) {
 
 /* ---- stages ---- */
 
-/* Whether the rest of a large argument can use up a tick's input, whatever the account says. */
+/* Whether the rest of a large argument would take half of a tick's input. The connection then
+ * counts as heavy for this read, whatever its account says. */
 static bool expects_long_read(const struct connection *connection) {
     return UNLIKELY(connection->large != NULL) &&
            connection->large_length - connection->large->length >= TICK_READ_BYTES_MAX / 2;

@@ -591,6 +591,7 @@ static struct replication_link published_of(const struct link *link) {
     struct replication_link published = link_socket_published(&link->socket);
     published.waits = link->feed == NULL;
     published.is_redis = true;
+    published.is_backup = link->wants_file;
     published.stage = FEED_IMAGES;
     if (link->feed != NULL) {
         struct redis_feed_figures figures;
