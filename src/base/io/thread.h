@@ -109,6 +109,9 @@ enum thread_trait {
     ROW(SYNC_SPOOL, "sync-spool", THREAD_APART,                                                    \
         "the temporary file of a slow replica or migration target, during one transfer",           \
         "the disk")                                                                                \
+    ROW(FILE_SYNCER, "file-syncer", THREAD_PLAIN,                                                  \
+        "one sync of a new snapshot or RDB file. The thread that writes the file waits for it",    \
+        "the disk")                                                                                \
     ROW(DISK_PROBE, "disk-probe", THREAD_PLAIN,                                                    \
         "one measurement of the free disk space",                                                  \
         "the disk")                                                                                \

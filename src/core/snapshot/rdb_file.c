@@ -107,7 +107,8 @@ struct rdb_target rdb_file_target(struct rdb_file *file) {
 }
 
 int rdb_file_finish(struct rdb_file *file, const char *name) {
-    int error = file->disk.sync(file->file);
+    int error = write_behind_finish(&file->write_behind);
+    error = error != 0 ? error : file->disk.sync(file->file);
     if (error == 0) {
         error = file->disk.rename(file->disk.context, file->temporary, name);
     }
@@ -121,6 +122,7 @@ int rdb_file_finish(struct rdb_file *file, const char *name) {
 }
 
 void rdb_file_abandon(struct rdb_file *file) {
+    (void)write_behind_finish(&file->write_behind);
     file->disk.close(file->file);
     file->file = NULL;
     file->disk.remove(file->disk.context, file->temporary);

@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <sys/uio.h>
 
-/* What does not shrink by one part in so many is stored raw: that is faster to write and to
- * read. Key names alone often save a sixteenth. */
+/* A chunk that shrinks by less than 1/SHRINK_PARTS is stored uncompressed, which is faster to write
+ * and to read. Key names alone often save a sixteenth. */
 #define SHRINK_PARTS 10
 /* Of lz4: a twentieth larger than at 1, where values compress; three times as fast where they
  * hardly do. */
@@ -152,6 +152,7 @@ struct snapshot_writer *snapshot_writer_new(const struct snapshot_writer_plan *p
 }
 
 void snapshot_writer_abandon(struct snapshot_writer *writer) {
+    (void)write_behind_finish(&writer->write_behind);
     if (writer->file != NULL) {
         writer->disk.close(writer->file);
     }
@@ -328,7 +329,8 @@ static int complete(struct snapshot_writer *writer, const struct snapshot_finish
     if (status != 0) {
         return fail(writer, status, "cannot write");
     }
-    status = writer->disk.sync(writer->file);
+    status = write_behind_finish(&writer->write_behind);
+    status = status != 0 ? status : writer->disk.sync(writer->file);
     return status == 0 ? 0 : fail(writer, status, "cannot sync");
 }
 

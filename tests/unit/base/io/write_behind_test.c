@@ -1,34 +1,24 @@
-#define _GNU_SOURCE 1
-
 #include "base/io/write_behind.h"
 
 #include "tests/unit/unit.h"
 
 #include <errno.h>
-#include <fcntl.h>
+#include <pthread.h>
 
 #define MIB ((uint64_t)1024 * 1024)
+#define SYNCS 8 /* of 70 MiB: at 1, 2, 4, 8, 16, 32, 48 and 64 MiB */
 
-static struct kernel {
-    unsigned failing_flags;
-    uint64_t started_bytes;
-    uint64_t awaited_bytes;
-    unsigned syncs;
-} kernel;
-
-/* Replaces the C library's function. */
-int sync_file_range(int fd, off_t offset, off_t count, unsigned flags) {
-    (void)fd;
-    *(flags == SYNC_FILE_RANGE_WRITE ? &kernel.started_bytes : &kernel.awaited_bytes) =
-        (uint64_t)(offset + count);
-    errno = EIO;
-    return flags == kernel.failing_flags ? -1 : 0;
-}
+static struct syncs {
+    pthread_t writer;
+    unsigned failing; /* counted from 1 */
+    unsigned count;
+    unsigned by_helper;
+} syncs;
 
 static int count_sync(struct disk_file *file) {
     (void)file;
-    kernel.syncs++;
-    return 0;
+    syncs.by_helper += pthread_equal(pthread_self(), syncs.writer) == 0;
+    return ++syncs.count == syncs.failing ? -EIO : 0;
 }
 
 static int no_descriptor(const struct disk_file *file) {
@@ -36,44 +26,38 @@ static int no_descriptor(const struct disk_file *file) {
     return -1;
 }
 
-/* Writes 20 MiB, after a sync that has found the disk fast or slow. Returns the first error. */
-static int write_file(bool is_fast, unsigned failing_flags) {
-    const struct disk disk = {.sync = count_sync, .descriptor = no_descriptor};
-    struct write_behind state = {.is_fast = is_fast, .interval_bytes = WRITE_BEHIND_SYNC_BYTES};
-    kernel = (struct kernel){.failing_flags = failing_flags};
-    int error = 0;
-    for (uint64_t i = 1; error == 0 && i <= 20; i++) {
-        error = write_behind_advance(&state, &disk, NULL, i * MIB + 100);
+/* Writes 70 MiB, ignoring errors until the end. */
+static int write_file(bool is_real, unsigned failing) {
+    const struct disk disk = {.sync = count_sync, .descriptor = is_real ? no_descriptor : NULL};
+    struct write_behind state = {0};
+    syncs = (struct syncs){.writer = pthread_self(), .failing = failing};
+    for (uint64_t i = 1; i <= 70; i++) {
+        (void)write_behind_advance(&state, &disk, NULL, i * MIB);
     }
-    return error;
+    return write_behind_finish(&state);
 }
 
-START_TEST(only_a_fast_disk_gets_early_write_back_with_a_bounded_queue) {
+START_TEST(only_full_syncs_of_a_real_disk_run_on_a_helper_thread) {
     ck_assert_int_eq(write_file(true, 0), 0);
-    ck_assert_uint_eq(kernel.started_bytes, 20 * MIB);
-    ck_assert_uint_eq(kernel.awaited_bytes, 4 * MIB);
+    ck_assert_uint_eq(syncs.count, SYNCS);
+    ck_assert_uint_eq(syncs.by_helper, 3);
     ck_assert_int_eq(write_file(false, 0), 0);
-    ck_assert_uint_eq(kernel.started_bytes, 0);
+    ck_assert_uint_eq(syncs.count, SYNCS);
+    ck_assert_uint_eq(syncs.by_helper, 0);
 }
 END_TEST
 
-START_TEST(an_error_that_a_wait_consumes_fails_the_file) {
-    ck_assert_int_eq(write_file(true, SYNC_FILE_RANGE_WAIT_BEFORE), -EIO);
-}
-END_TEST
-
-START_TEST(syncs_take_over_if_write_back_cannot_start) {
-    ck_assert_int_eq(write_file(true, SYNC_FILE_RANGE_WRITE), 0);
-    ck_assert_uint_eq(kernel.started_bytes, MIB);
-    ck_assert_uint_gt(kernel.syncs, 0);
+START_TEST(any_failed_sync_fails_the_file) {
+    for (unsigned failing = 1; failing <= SYNCS; failing++) {
+        ck_assert_int_eq(write_file(true, failing), -EIO);
+    }
 }
 END_TEST
 
 int main(void) {
     const TTest *tests[] = {
-        only_a_fast_disk_gets_early_write_back_with_a_bounded_queue,
-        an_error_that_a_wait_consumes_fails_the_file,
-        syncs_take_over_if_write_back_cannot_start,
+        only_full_syncs_of_a_real_disk_run_on_a_helper_thread,
+        any_failed_sync_fails_the_file,
     };
     return unit_run(unit_suite("write_behind", tests, UNIT_COUNT(tests)));
 }
