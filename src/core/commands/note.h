@@ -65,7 +65,8 @@ enum note_kind {
     NOTE_CLOCK = 8,
 };
 
-/* What a new topology means for some slots of the writer's shard. Permanent. */
+/* A change in the ownership of slots, as seen by the shard that logs it. The WAL stores these
+ * numbers, so they must not change. */
 enum transfer_step {
     TRANSFER_DEPARTED = 0,
     TRANSFER_ARRIVED = 1,

@@ -55,6 +55,17 @@ static inline bool bucket_walk_next(struct bucket_walk *walk, uint32_t *index) {
     return false;
 }
 
+/* Call before visiting a bucket. Prefetches `bytes` of each element of the next bucket. */
+static inline void bucket_walk_prefetch(const struct bucket_walk *walk, uint32_t index,
+                                        uint32_t bytes) {
+    if (index == 0) {
+        table_prefetch_bucket(walk->table, index, bytes);
+    }
+    if (index + 1 < walk->table->bucket_count) {
+        table_prefetch_bucket(walk->table, index + 1, bytes);
+    }
+}
+
 static inline void bucket_walk_end(struct bucket_walk *walk) {
     memory_free(walk->early);
     walk->early = NULL;

@@ -64,7 +64,8 @@ void image_cutter_init(struct image_cutter *cutter, struct node *node, void (*re
 void image_cutter_step(struct image_cutter *cutter);
 /* Whether periodic steps are needed, even without a queue. */
 bool image_cutter_is_busy(const struct image_cutter *cutter);
-/* Ends the round under way, and waits for the workers and the spooler. No queue is on. */
+/* Ends the current round, and waits for the workers and the spool thread. All queues must have
+ * been removed. */
 void image_cutter_stop(struct image_cutter *cutter);
 
 void image_queue_init(struct image_queue *queue, struct image_cutter *cutter);

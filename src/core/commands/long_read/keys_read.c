@@ -73,12 +73,7 @@ static void write_slot(struct keys_part *read, uint32_t slot, struct read_budget
             end_slot(read, slot);
             return;
         }
-        if (index == 0) {
-            table_prefetch_bucket(walk->table, 0, FETCH_BYTES);
-        }
-        if (index + 1 < walk->table->bucket_count) {
-            table_prefetch_bucket(walk->table, index + 1, FETCH_BYTES);
-        }
+        bucket_walk_prefetch(walk, index, FETCH_BYTES);
         table_visit_bucket(walk->table, index, write_key, read);
     }
 }

@@ -54,7 +54,7 @@ struct read_part_kind {
     struct read_hooks hooks;
 };
 
-/* Who writes the header of the array that has a part's elements. */
+/* The source of the RESP array header that precedes a part's elements. */
 enum part_header {
     PART_HEADER_WRITTEN, /* the command has written it */
     PART_HEADER_COUNTED, /* it is made from `count` at the end */

@@ -65,7 +65,8 @@ void replica_links_kill(struct replica_links *links, uint64_t client_id);
 /* Ends all links: this node is to be no primary for them any more. */
 void replica_links_close_all(struct replica_links *links, const char *reason);
 
-/* Returns a WAL offset beyond `next` if a receiver can no longer read on from there. */
+/* Returns the start of the retained WAL. A receiver that reads from `next` can continue only if
+ * the result is at most `next`. */
 uint64_t replica_links_log_from(const struct replica_links *links, uint64_t next);
 /* The node as a source for its replicas, of every kind. */
 struct feeding_source replica_links_source(const struct replica_links *links);
