@@ -199,7 +199,9 @@ def measure(stack: ExitStack, bench: Bench, name: str, binary: str) -> None:
     capacity = load.capacity(max(seconds / 12, 1.5))
     show("capacity, requests per second", f"{capacity:.0f}")
     load.set_rate(NORMAL_LOAD * capacity)
-    normal_us = statistics.median(each["p99_us"] for each in load.observe(max(seconds / 12, 2)))
+    # The first intervals still contain the queues of the closed loop.
+    before_us = [each["p99_us"] for each in load.observe(max(seconds / 12, 2))[NORMAL_INTERVALS:]]
+    normal_us = statistics.median(before_us)
     show(f"p99 at {NORMAL_LOAD} of capacity, ms", f"{normal_us / 1000:.1f}")
     epoch = nodes[0].epoch()
 
@@ -213,7 +215,7 @@ def measure(stack: ExitStack, bench: Bench, name: str, binary: str) -> None:
     stop.set()
     load.set_rate(NORMAL_LOAD * capacity)
     resets = [pool.submit(node.ask, f"CONFIG SET maxclients {MAXCLIENTS}") for node in nodes if ROWS[name].is_limited]
-    recovery = load.recovery_seconds(max(2 * normal_us, NORMAL_P99_US_MIN), max(seconds / 2, QUICK_SECONDS))
+    recovery = load.recovery_seconds(max(*before_us, 2 * normal_us, NORMAL_P99_US_MIN), max(seconds / 2, QUICK_SECONDS))
     load.process.terminate()
     for reset in resets:
         reset.result()

@@ -8,6 +8,7 @@
 #include "node/forwarding/replica_reads.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/overload.h"
 #include "node/worker/pubsub/returned_messages.h"
 
 /* Room for putting flights together that a worker keeps. */
@@ -192,6 +193,7 @@ void inlet_send(struct inlet *inlet) {
     const bool is_timed = inlet->to->figures.flights++ % INLET_TIMED_FLIGHTS == 0;
     inlet->result = (struct window_result){.sent = inlet->flight.requests};
     inlet->sent_us = is_timed ? clock_monotonic_us() : 0;
+    inlet->sent_ms = inlet->connection->home->now_ms;
     const size_t bytes = reply_bytes(requests_of(inlet));
     if (UNLIKELY(bytes >= TRANSIT_BYTES_MIN)) {
         transit_declare(inlet->connection, bytes);
@@ -233,6 +235,7 @@ static bool take_wait(struct inlet *inlet, const struct reply *push, struct span
                                  ? block_span(push->blocks[0].block)
                                  : span_of(header_end + 2, (size_t)(end - header_end) - 4);
     inlet->sent_us = 0;
+    inlet->sent_ms = 0;
     if (inlet->listener->waits != NULL) {
         inlet->listener->waits(inlet, timeout_ms, note);
     }
@@ -253,7 +256,11 @@ static bool take_push(struct inlet *inlet, const struct reply *push) {
 /* Ends a flight whose last reply has come. */
 static void land(struct inlet *inlet) {
     struct forward_link_figures *figures = &inlet->to->figures;
-    inlet->used_ms = inlet->connection->home->steady_ms;
+    const struct worker *worker = inlet->connection->home;
+    if (LIKELY(inlet->sent_ms != 0)) {
+        overload_note_delay(worker, worker->now_ms - inlet->sent_ms);
+    }
+    inlet->used_ms = worker->steady_ms;
     inlet->needs_go |= inlet->flight.refusal != FLIGHT_NOT_REFUSED;
     if (UNLIKELY(inlet->sent_us != 0)) {
         figures->timed++;

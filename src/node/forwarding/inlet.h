@@ -66,6 +66,7 @@ struct inlet {
     int64_t used_ms;          /* steady_ms of the last landing */
     uint64_t written_version; /* of the map under which a write was noted: written_shards.h */
     int64_t quiet_since_ms;   /* for replica_reads_check_stall(); arriving bytes reset it to 0 */
+    int64_t sent_ms;          /* worker.now_ms at the departure of the flight; 0: it has blocked */
     int64_t sent_us;          /* of a flight that is timed, else 0 */
 
     /* What the owner has been told. */

@@ -210,6 +210,7 @@ struct node_counters {
     atomic_int disk_error; /* node_disk_error() for other threads, which must not look at the log */
     /* Monotonic: the latest time at which this replica knows that it was up to date. */
     atomic_int_least64_t replica_current_ms;
+    atomic_int_least64_t overload_ms; /* wall clock: the last overload_note_delay() that counted */
 };
 
 /* The fields that each request reads come first, far from those that are written often. */

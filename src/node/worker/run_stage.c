@@ -68,7 +68,7 @@ static void requests_finished(struct worker *worker, struct connection *connecti
     connection_resume_reading(connection);
 }
 
-/* What is full will have room by itself; where it has failed, changes are refused. */
+/* Whether writes must wait for space in the WAL buffer. After a WAL error, they fail instead. */
 static bool log_is_full(const struct node *node) {
     const struct node_state *state = node_state(node);
     return oplog_is_full(state->log) && !(state->log_gates && oplog_error(state->log) != 0);
@@ -188,8 +188,8 @@ static inline void check_output(struct worker *worker, struct connection *connec
     }
 }
 
-/* Runs the parsed requests for as long as they may run here and the tick has time. The rest of an
- * extended list waits until other connections have had their turn. */
+/* Runs the connection's parsed requests until one must wait or run on another worker, or the tick's
+ * time is over. A list that forwarding has extended runs one batch per turn. */
 static void run_requests(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
     if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {

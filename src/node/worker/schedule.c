@@ -43,6 +43,8 @@ void schedule_end_tick(struct schedule *schedule, const struct schedule_tick *ti
     } else if (tick->now_ms > schedule->now_ms) {
         pass_ticks(schedule, (uint64_t)(tick->now_ms - schedule->now_ms) * SCHEDULE_TICKS_PER_MS);
     }
+    schedule->contended_ms =
+        schedule->is_contended ? schedule->contended_ms + tick->now_ms - schedule->now_ms : 0;
     schedule->now_ms = tick->now_ms;
     schedule->is_contended = tick->has_work_left;
     if (tick->has_work_left) {

@@ -60,6 +60,7 @@ struct schedule {
     uint64_t recent_us;    /* a moving sum of the costs of contended ticks */
     uint64_t limit_us;     /* the account of a heavy connection exceeds this */
     int64_t now_ms;
+    int64_t contended_ms;             /* the duration of the current contention */
     bool was_served[SCHEDULE_STAGES]; /* the backlog, in this tick */
     uint32_t skips[SCHEDULE_STAGES];  /* consecutive ticks in which the backlog waited in vain */
 };

@@ -16,6 +16,7 @@
 #include "node/worker/gate.h"
 #include "node/worker/housekeeping.h"
 #include "node/worker/mail.h"
+#include "node/worker/overload.h"
 #include "node/worker/queues.h"
 #include "node/worker/run_stage.h"
 #include "node/worker/serving.h"
@@ -90,6 +91,7 @@ static void schedule_stage(struct worker *worker) {
     };
     worker->has_write_backlog = false;
     schedule_end_tick(&worker->schedule, &tick);
+    overload_note_delay(worker, worker->schedule.contended_ms);
 }
 
 /* ---- stages ---- */
@@ -228,6 +230,15 @@ __attribute__((always_inline)) static inline void write_queue(struct worker *wor
     }
 }
 
+/* Whether a heavy connection sends its few replies with those of its next turn, which saves a
+ * system call. The wait ends with the input that has already been read, or after slow commands. */
+static bool awaits_next_turn(const struct connection *connection) {
+    return connection_state(connection) == CONNECTION_RUNNABLE && connection->face != FACE_TUNNEL &&
+           (connection->flags & CONNECTION_QUORUM) == 0 && connection->passed_bytes == 0 &&
+           connection_output_bytes(connection) < SCHEDULE_BYTES_PER_US &&
+           connection->home->work.command_us < TICK_COMMANDS_US;
+}
+
 /* Writes to the light connections and then to the heavy ones. Unsent output counts as used time. */
 __attribute__((noinline)) static void write_by_class(struct worker *worker) {
     struct schedule *schedule = &worker->schedule;
@@ -241,7 +252,9 @@ __attribute__((noinline)) static void write_by_class(struct worker *worker) {
             !connection->is_away &&
             schedule_classify(schedule, &connection->account,
                               connection_output_bytes(connection) / SCHEDULE_BYTES_PER_US);
-        list_push_back(is_heavy ? &backlog : &light, link);
+        if (!is_heavy || !awaits_next_turn(connection)) {
+            list_push_back(is_heavy ? &backlog : &light, link);
+        }
     }
     worker->has_write_backlog = !list_is_empty(&backlog);
     if (!schedule_backlog_is_due(schedule, SCHEDULE_WRITE)) {

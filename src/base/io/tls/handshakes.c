@@ -14,7 +14,8 @@
 #include <sched.h>
 #include <sys/resource.h>
 
-#define STORM_NICENESS 10
+#define HELPER_NICENESS 10
+#define OVERLOAD_CHECK_MS 10
 #define PLAIN_REFUSAL                                                                              \
     "-ERR This port requires TLS, but the client connected without it. With redis-cli, add "       \
     "--tls\r\n"
@@ -36,7 +37,6 @@ struct handshake {
 struct handshake_thread {
     struct inbox arrivals;
     struct handshakes *owner;
-    const struct handshake_pool *pool;
     struct thread thread;
     struct loop *loop;
     struct list pending; /* wait for their clients */
@@ -44,23 +44,23 @@ struct handshake_thread {
     uint32_t turns;
     int64_t log_second; /* monotonic clock */
     uint32_t log_lines; /* failures in that second */
+    atomic_bool is_ending;
+
+    /* An unprivileged thread cannot raise its priority again, so a helper has the low priority. */
+    struct handshake_thread *helper;  /* started when first needed */
+    struct loop *parent_loop;         /* in a helper: the loop of the thread that it helps */
+    _Atomic(struct handshake *) next; /* in a helper: its next handshake, or NULL */
 };
 
-struct handshake_pool {
+struct handshakes {
     struct handshake_thread threads[HANDSHAKES_THREADS_MAX];
     uint32_t thread_count;
     uint32_t next_thread;
-};
-
-/* There are two pools, because an unprivileged thread cannot raise its priority again. */
-struct handshakes {
-    struct handshake_pool normal;
-    struct handshake_pool storm; /* has a low priority, and is started when first needed */
-    atomic_uint queued;          /* in the queues of all threads */
     struct tls *tls;
     uint64_t timeout_ms;
+    handshakes_overload_check is_overloaded; /* or NULL */
+    const void *overload_context;
     atomic_uint count;
-    atomic_bool is_ending;
 };
 
 /* ---- one handshake ---- */
@@ -149,7 +149,6 @@ static void enqueue(void *context, unsigned events) {
     loop_timer_stop(thread->loop, &handshake->timeout);
     list_remove(&handshake->link);
     list_push_back(&thread->queue, &handshake->link);
-    atomic_fetch_add(&thread->owner->queued, 1);
 }
 
 /* Makes a handshake wait for its client, until the timeout. */
@@ -186,30 +185,10 @@ static void start(struct handshake *handshake) {
     network_set_no_delay(handshake->transport.fd);
     tls_begin(thread->owner->tls, &handshake->transport, TLS_ACCEPTS_CLIENT);
     transport_watch(&handshake->transport, thread->loop, LOOP_WRITE, has_ended, handshake);
-    list_remove(&handshake->link);
     await_client(handshake);
 }
 
 /* ---- the threads ---- */
-
-/* Starts at most one queued handshake, in the order that the header describes. */
-static void start_next(struct handshake_thread *thread) {
-    if (list_is_empty(&thread->queue)) {
-        return;
-    }
-    struct handshake *next = LIST_ENTRY(thread->queue.next, struct handshake, link);
-    if (age_ms(next) >= HANDSHAKES_BACKLOG_MS && thread->turns % HANDSHAKES_OLDEST_EVERY != 0 &&
-        !has_left(next)) {
-        next = LIST_ENTRY(thread->queue.previous, struct handshake, link);
-    }
-    atomic_fetch_sub(&thread->owner->queued, 1);
-    if (has_left(next)) {
-        abandon(next);
-    } else {
-        thread->turns++;
-        start(next);
-    }
-}
 
 /* Ends all handshakes of a list as failed. */
 static void end_all(struct list *handshakes) {
@@ -218,40 +197,110 @@ static void end_all(struct list *handshakes) {
     }
 }
 
-/* Alternates between continuing all handshakes in progress and starting one more. */
-static void thread_main(void *context) {
-    struct handshake_thread *thread = context;
-    if (thread->pool == &thread->owner->storm) {
-        (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + STORM_NICENESS);
-    }
-    for (bool is_ending = false; !is_ending;) {
-        loop_run(thread->loop, list_is_empty(&thread->queue) ? LOOP_WAIT_FOREVER : 0);
-        is_ending = atomic_load(&thread->owner->is_ending);
-        inbox_run(&thread->arrivals);
-        start_next(thread);
-    }
-    end_all(&thread->pending);
-    end_all(&thread->queue);
-}
-
-/* Starts one more thread. False with errno. */
-static bool add_thread(struct handshakes *handshakes, struct handshake_pool *pool) {
-    struct handshake_thread *thread = &pool->threads[pool->thread_count];
-    *thread = (struct handshake_thread){.owner = handshakes, .pool = pool, .loop = loop_new()};
+/* Starts a thread whose `owner` is set. False with errno. */
+static bool open_thread(struct handshake_thread *thread, void (*run)(void *context)) {
+    thread->loop = loop_new();
     if (thread->loop == NULL) {
         return false;
     }
     inbox_init(&thread->arrivals, thread->loop, thread);
     list_init(&thread->pending);
     list_init(&thread->queue);
-    int error = thread_start(&thread->thread, THREAD_HANDSHAKES, thread_main, thread);
+    const int error = thread_start(&thread->thread, THREAD_HANDSHAKES, run, thread);
     if (error != 0) {
         loop_free(thread->loop);
         errno = error;
+    }
+    return error == 0;
+}
+
+/* Ends a thread and its handshakes. */
+static void close_thread(struct handshake_thread *thread) {
+    atomic_store(&thread->is_ending, true);
+    loop_wake(thread->loop);
+    thread_join(&thread->thread);
+    loop_free(thread->loop);
+}
+
+/* Alternates between continuing the helper's handshakes and taking one more. */
+static void helper_main(void *context) {
+    struct handshake_thread *helper = context;
+    (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + HELPER_NICENESS);
+    for (bool is_ending = false; !is_ending;) {
+        loop_run(helper->loop, LOOP_WAIT_FOREVER);
+        is_ending = atomic_load(&helper->is_ending);
+        struct handshake *handshake = atomic_exchange(&helper->next, NULL);
+        if (handshake != NULL) {
+            start(handshake);
+            loop_wake(helper->parent_loop);
+        }
+    }
+    end_all(&helper->pending);
+}
+
+/* Returns the thread for the next turn: the helper under rule 4, if the system can start it. */
+static struct handshake_thread *choose_thread(struct handshake_thread *thread) {
+    struct handshakes *owner = thread->owner;
+    if (handshakes_count(owner) == 1 || owner->is_overloaded == NULL ||
+        !owner->is_overloaded(owner->overload_context)) {
+        return thread;
+    }
+    if (thread->helper == NULL) {
+        struct handshake_thread *helper = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*helper));
+        *helper = (struct handshake_thread){.owner = owner, .parent_loop = thread->loop};
+        if (!open_thread(helper, helper_main)) {
+            memory_free(helper);
+            return thread;
+        }
+        thread->helper = helper;
+    }
+    return thread->helper;
+}
+
+/* Starts or drops one queued handshake, in the order that the header describes. Returns false if
+ * the handshake must wait for the helper. */
+static bool start_next(struct handshake_thread *thread) {
+    struct handshake *next = LIST_ENTRY(thread->queue.next, struct handshake, link);
+    if (age_ms(next) >= HANDSHAKES_BACKLOG_MS && thread->turns % HANDSHAKES_OLDEST_EVERY != 0 &&
+        !has_left(next)) {
+        next = LIST_ENTRY(thread->queue.previous, struct handshake, link);
+    }
+    if (has_left(next)) {
+        abandon(next);
+        return true;
+    }
+    struct handshake_thread *chosen = choose_thread(thread);
+    if (atomic_load(&chosen->next) != NULL) {
         return false;
     }
-    pool->thread_count++;
+    thread->turns++;
+    list_remove(&next->link);
+    next->thread = chosen;
+    if (chosen == thread) {
+        start(next);
+    } else {
+        atomic_store(&chosen->next, next);
+        loop_wake(chosen->loop);
+    }
     return true;
+}
+
+/* Alternates between continuing all handshakes in progress and starting one more. */
+static void thread_main(void *context) {
+    struct handshake_thread *thread = context;
+    uint64_t pause_ms = 0;
+    for (bool is_ending = false; !is_ending;) {
+        loop_run(thread->loop, list_is_empty(&thread->queue) ? LOOP_WAIT_FOREVER : pause_ms);
+        is_ending = atomic_load(&thread->is_ending);
+        inbox_run(&thread->arrivals);
+        pause_ms = list_is_empty(&thread->queue) || start_next(thread) ? 0 : OVERLOAD_CHECK_MS;
+    }
+    if (thread->helper != NULL) {
+        close_thread(thread->helper);
+        memory_free(thread->helper);
+    }
+    end_all(&thread->pending);
+    end_all(&thread->queue);
 }
 
 struct handshakes *handshakes_new(struct tls *tls, uint64_t timeout_ms) {
@@ -259,31 +308,24 @@ struct handshakes *handshakes_new(struct tls *tls, uint64_t timeout_ms) {
     *handshakes = (struct handshakes){.tls = tls, .timeout_ms = timeout_ms};
     cpu_set_t allowed;
     int processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? CPU_COUNT(&allowed) : 1;
-    for (int i = 0; i < processors && i < HANDSHAKES_THREADS_MAX &&
-                    add_thread(handshakes, &handshakes->normal);
-         i++) {
+    for (int i = 0; i < processors && i < HANDSHAKES_THREADS_MAX; i++) {
+        handshakes->threads[i].owner = handshakes;
+        if (!open_thread(&handshakes->threads[i], thread_main)) {
+            break;
+        }
+        handshakes->thread_count++;
     }
-    if (handshakes->normal.thread_count == 0) {
+    if (handshakes->thread_count == 0) {
         memory_free(handshakes);
         return NULL;
     }
     return handshakes;
 }
 
-/* Waits for the threads of a pool to end. */
-static void join_pool(struct handshake_pool *pool) {
-    for (uint32_t i = 0; i < pool->thread_count; i++) {
-        struct handshake_thread *thread = &pool->threads[i];
-        loop_wake(thread->loop);
-        thread_join(&thread->thread);
-        loop_free(thread->loop);
-    }
-}
-
 void handshakes_free(struct handshakes *handshakes) {
-    atomic_store(&handshakes->is_ending, true);
-    join_pool(&handshakes->normal);
-    join_pool(&handshakes->storm);
+    for (uint32_t i = 0; i < handshakes->thread_count; i++) {
+        close_thread(&handshakes->threads[i]);
+    }
     memory_free(handshakes);
 }
 
@@ -291,21 +333,16 @@ void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms) 
     handshakes->timeout_ms = timeout_ms;
 }
 
-/* Returns the thread for a new handshake. Starts a thread for storms if one is missing. */
-static struct handshake_thread *choose_thread(struct handshakes *handshakes) {
-    struct handshake_pool *pool = &handshakes->normal;
-    if (atomic_load(&handshakes->queued) >= HANDSHAKES_STORM_MIN) {
-        if (handshakes->storm.thread_count < pool->thread_count) {
-            (void)add_thread(handshakes, &handshakes->storm);
-        }
-        pool = handshakes->storm.thread_count > 0 ? &handshakes->storm : pool;
-    }
-    ASSERT(pool->thread_count > 0);
-    return &pool->threads[pool->next_thread++ % pool->thread_count];
+void handshakes_set_overload_check(struct handshakes *handshakes, handshakes_overload_check check,
+                                   const void *context) {
+    ASSERT(handshakes->next_thread == 0);
+    handshakes->is_overloaded = check;
+    handshakes->overload_context = context;
 }
 
 void handshakes_add(struct handshakes *handshakes, int fd, handshake_done done, void *context) {
-    struct handshake_thread *thread = choose_thread(handshakes);
+    struct handshake_thread *thread =
+        &handshakes->threads[handshakes->next_thread++ % handshakes->thread_count];
     struct handshake handshake = {.thread = thread,
                                   .timeout_ms = handshakes->timeout_ms,
                                   .added_us = clock_monotonic_us(),

@@ -10,8 +10,8 @@
  *  3. Once a client has waited HANDSHAKES_BACKLOG_MS, the newest clients go first ("adaptive LIFO":
  *     Maurer, Fail at Scale, 2015). Every HANDSHAKES_OLDEST_EVERY-th turn still goes to the oldest,
  *     so no client starves.
- *  4. While HANDSHAKES_STORM_MIN clients wait, new ones go to threads with a low priority. If CPU
- *     time is short, established clients then keep most of it, and do not time out too.
+ *  4. While the server is overloaded and several clients are connecting, their turns run with a
+ *     low priority. Established clients then keep most of the CPU time, and do not time out too.
  *  5. The timeout applies to the wait for the first input, and again from the client's turn.
  *
  * A client that does not speak TLS gets an error in plain text. Each failure is logged with the
@@ -29,13 +29,15 @@
 #define HANDSHAKES_LOG_LINES_MAX 10
 #define HANDSHAKES_BACKLOG_MS 100
 #define HANDSHAKES_OLDEST_EVERY 8
-#define HANDSHAKES_STORM_MIN 16
 
 struct handshakes;
 
 /* Called once for each socket, on a thread of the handshakes. It takes the transport, which no loop
  * watches. NULL: the handshake has failed, and the socket is closed. */
 typedef void (*handshake_done)(void *context, struct transport *transport);
+
+/* Whether established clients are being served late. Called on the threads of the handshakes. */
+typedef bool (*handshakes_overload_check)(const void *context);
 
 /* Starts a thread for each processor, up to the maximum. A handshake fails after timeout_ms. NULL
  * with errno: the system gives no thread or descriptor. */
@@ -44,6 +46,9 @@ void handshakes_free(struct handshakes *handshakes);
 
 /* Sets the timeout of the handshakes that are added from now on. */
 void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms);
+/* Enables rule 4. Call it before the first handshakes_add(). */
+void handshakes_set_overload_check(struct handshakes *handshakes, handshakes_overload_check check,
+                                   const void *context);
 /* Takes the socket. */
 void handshakes_add(struct handshakes *handshakes, int fd, handshake_done done, void *context);
 /* The handshakes that have not ended yet. */

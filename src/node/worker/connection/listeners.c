@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/link_candidate.h"
+#include "node/worker/overload.h"
 
 #include <errno.h>
 
@@ -305,6 +306,9 @@ bool listeners_add_tls(struct worker *worker, struct listener_face face, const i
     struct listeners *listeners = worker->listeners;
     if (listeners->handshakes == NULL) {
         listeners->handshakes = handshakes_new(worker->node->tls, LISTENERS_HANDSHAKE_MS);
+        if (listeners->handshakes != NULL) {
+            handshakes_set_overload_check(listeners->handshakes, overload_is_recent, worker->node);
+        }
     }
     for (size_t i = 0; i < count; i++) {
         if (listeners->handshakes != NULL) {

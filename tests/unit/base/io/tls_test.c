@@ -350,13 +350,45 @@ static void keep_priority(void *context, struct transport *transport) {
     atomic_store((atomic_int *)context, getpriority(PRIO_PROCESS, 0));
 }
 
-/* Adds a client that disconnects at once. Its thread stores its nice value in `priority`. */
-static void probe_priority(struct handshakes *handshakes, atomic_int *priority) {
+static bool read_flag(const void *context) {
+    return atomic_load((const atomic_bool *)context);
+}
+
+/* Returns the nice value of the thread that serves a plaintext client. */
+static int probe_priority(struct handshakes *handshakes) {
+    atomic_int priority = PRIO_MAX;
     int fds[2];
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    ck_assert_int_eq(write(fds[1], "PING\r\n", 6), 6);
+    handshakes_add(handshakes, fds[0], keep_priority, &priority);
+    while (atomic_load(&priority) == PRIO_MAX) {
+        sched_yield();
+    }
     close(fds[1]);
-    handshakes_add(handshakes, fds[0], keep_priority, priority);
+    return priority;
 }
+
+START_TEST(concurrent_handshakes_have_a_low_priority_only_under_overload) {
+    const int normal = getpriority(PRIO_PROCESS, 0);
+    atomic_bool is_overloaded = true;
+    atomic_int unused;
+    int silent[2];
+    begin();
+    struct tls *tls = configured();
+    struct handshakes *handshakes = handshakes_new(tls, PATIENCE_MS);
+    handshakes_set_overload_check(handshakes, read_flag, &is_overloaded);
+    ck_assert_int_eq(probe_priority(handshakes), normal);
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, silent), 0);
+    handshakes_add(handshakes, silent[0], keep_priority, &unused);
+    ck_assert(probe_priority(handshakes) > normal || normal == PRIO_MAX - 1);
+    is_overloaded = false;
+    ck_assert_int_eq(probe_priority(handshakes), normal);
+    handshakes_free(handshakes);
+    close(silent[1]);
+    tls_free(tls);
+    end();
+}
+END_TEST
 
 /* The clients send plain text, so each handshake ends in its first turn. */
 START_TEST(a_backlog_is_served_newest_first_without_starving_the_oldest) {
@@ -385,21 +417,16 @@ START_TEST(a_backlog_is_served_newest_first_without_starving_the_oldest) {
             pthread_barrier_wait(&barrier);
         }
     }
-    atomic_int priority = PRIO_MIN;
     usleep(2 * HANDSHAKES_BACKLOG_MS * 1000);
     for (size_t i = 0; i < UNIT_COUNT(order); i++) {
         if (i > 0) {
             pthread_barrier_wait(&barrier);
         }
         ck_assert_int_eq(served - clients, order[i]);
-        if (i == 1) {
-            probe_priority(handshakes, &priority);
-        }
         close(served->fds[1]);
         pthread_barrier_wait(&barrier);
     }
     handshakes_free(handshakes);
-    ck_assert(priority > getpriority(PRIO_PROCESS, 0) || priority == PRIO_MAX - 1);
     pthread_barrier_destroy(&barrier);
     tls_free(tls);
     end();
@@ -620,6 +647,7 @@ int main(void) {
         a_client_that_says_nothing_is_closed_when_its_time_is_over,
         a_client_that_has_left_gets_no_handshake,
         a_backlog_is_served_newest_first_without_starving_the_oldest,
+        concurrent_handshakes_have_a_low_priority_only_under_overload,
         a_wrong_option_is_refused_with_its_value_and_the_reason,
         files_that_were_saved_on_windows_load,
         changed_files_are_loaded_once_they_stand_still_and_fit_together,

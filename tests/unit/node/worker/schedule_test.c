@@ -83,6 +83,17 @@ START_TEST(a_skipped_backlog_comes_first_until_it_is_served) {
 }
 END_TEST
 
+START_TEST(contention_is_timed_without_the_idle_time_before_it) {
+    struct schedule schedule = {0};
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 1000, .has_work_left = true});
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 1020, .has_work_left = true});
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 1050});
+    ck_assert_int_eq(schedule.contended_ms, 50);
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 1060});
+    ck_assert_int_eq(schedule.contended_ms, 0);
+}
+END_TEST
+
 START_TEST(a_sample_counts_only_if_it_is_slow) {
     const struct schedule schedule = {0};
     ck_assert_uint_eq(schedule_command_us(&schedule, 3, 1), 3);
@@ -98,6 +109,7 @@ int main(void) {
         any_debt_is_forgotten_within_a_few_periods,
         idle_time_clears_accounts_even_after_the_clock_was_set_back,
         a_skipped_backlog_comes_first_until_it_is_served,
+        contention_is_timed_without_the_idle_time_before_it,
         a_sample_counts_only_if_it_is_slow,
     };
     return unit_run(unit_suite("schedule", tests, UNIT_COUNT(tests)));

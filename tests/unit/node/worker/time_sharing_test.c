@@ -105,6 +105,19 @@ static void expect_sharing(struct load *load) {
     buffer_free(&load->requests);
 }
 
+START_TEST(a_heavy_pipeline_sends_its_short_replies_together_and_completely) {
+    struct load load = load_new("SET k v\r\n", 300);
+    const uint64_t reply_bytes = 300 * strlen("+OK\r\n");
+    for (int tick = 0; tick < 4 * WARMUP_TICKS; tick++) {
+        load.peers[0].connection->account.used_us = UINT32_MAX;
+        load_tick(&load);
+        const uint64_t written_bytes = load.peers[0].connection->written_bytes;
+        ck_assert(tick < WARMUP_TICKS || (written_bytes != 0 && written_bytes % reply_bytes == 0));
+    }
+    expect_sharing(&load);
+}
+END_TEST
+
 START_TEST(a_modest_client_overtakes_long_pipelines) {
     struct load load = load_new("SET k v\r\n", 2000);
     expect_sharing(&load);
@@ -240,6 +253,7 @@ END_TEST
 
 int main(void) {
     const TTest *tests[] = {
+        a_heavy_pipeline_sends_its_short_replies_together_and_completely,
         a_modest_client_overtakes_long_pipelines,
         a_modest_client_overtakes_slow_commands,
         a_modest_client_overtakes_large_replies,
