@@ -172,6 +172,8 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/forwarding.py utils/tarn_cluster/suggestion.py \
 	utils/tarn_cluster/findings_membership.py utils/tarn_cluster/trouble.py \
 	utils/tarn_cluster/relocation.py \
+	utils/tarn_cluster/report.py utils/tarn_cluster/report_node.py \
+	utils/tarn_cluster/report_redaction.py utils/tarn_cluster/report_web.py \
 	utils/tarn_cluster/recovery.py utils/tarn_cluster/recovery_plan.py utils/tarn_cluster/survivors.py \
 	utils/tarn_cluster/joiner.py utils/tarn_cluster/quorums.py utils/tarn_cluster/unsafe_scripts.py \
 	utils/tarn_cluster/settings.py utils/tarn_cluster/settings_change.py utils/tarn_cluster/settings_options.py \

@@ -81,24 +81,25 @@ def load_tls(args: argparse.Namespace) -> tls.Tls:
 
 
 def find_access(address: Address, user: str, encryption: Optional[tls.Tls], *variables: str,
-                keeps_password: bool = False) -> Access:
+                keeps_password: bool = False, is_optional: bool = False) -> Access:
     """Logs in with the password in the first of `variables` that is set; by default these are PASSWORD_VARIABLES.
     On a terminal, the user is asked if that fails and the first variable is not set. With `keeps_password`, a
-    password that this server does not need is kept for other servers."""
+    password that this server does not need is kept for other servers. With `is_optional`, only a rejected login is
+    an error: the server may hang, or reject PING."""
     variables = variables or PASSWORD_VARIABLES
     variable = next((name for name in variables if os.environ.get(name)), "")
     try:
         given = Access(user, os.environ.get(variable, ""), encryption, variable)
-        accepted = _log_in(address, given)
+        accepted = _log_in(address, given, is_optional)
         return given if keeps_password else accepted
     except PasswordError as error:
         if variable == variables[0] or not sys.stdin.isatty():
             advice = f"The password was read from {variable}" if variable else f"Set {variables[0]} to the password"
             raise PasswordError(f"{str(error).rstrip('.')}. {advice}") from None
-    return _log_in(address, Access(user, getpass.getpass(f"Password for {address}: "), encryption))
+    return _log_in(address, Access(user, getpass.getpass(f"Password for {address}: "), encryption), is_optional)
 
 
-def _log_in(address: Address, access: Access) -> Access:
+def _log_in(address: Address, access: Access, is_optional: bool = False) -> Access:
     """Returns the access that has worked. A server without a password takes none."""
     link = Link(address, access)
     try:
@@ -107,7 +108,10 @@ def _log_in(address: Address, access: Access) -> Access:
         pass    # A replica whose full sync was interrupted answers this way until it is recovered.
     except RefusedError as error:
         # A server without a working disk or primary rejects PING, but can still be inspected and configured.
-        if "MISCONF" not in str(error) and "MASTERDOWN" not in str(error):
+        if not is_optional and "MISCONF" not in str(error) and "MASTERDOWN" not in str(error):
+            raise
+    except NodeError as error:
+        if not is_optional or isinstance(error, PasswordError):
             raise
     finally:
         link.close()

@@ -6,7 +6,7 @@ import os
 import sys
 from typing import Optional, Sequence, Tuple
 
-from . import database_verbs, settings_options, sizing, tls, undo_options
+from . import database_verbs, report, settings_options, sizing, tls, undo_options
 from .backup_verbs import BackupRun
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .database_set import parse_databases
@@ -120,6 +120,7 @@ def new_parser() -> Parser:
     action = scripts.add_mutually_exclusive_group()
     action.add_argument("--json", action="store_true", help="print the output as JSON")
     action.add_argument("--reset", action="store_true", help="forget these scripts until they run again")
+    report.add_options(verb("report", "save diagnostics of all nodes to one archive, without passwords or values", common))
     for name, noun in (("config", "options"), ("users", "users")):
         settings_options.describe(verb(name, f"show which {noun} differ between nodes, or change them on all nodes"), name)
 
@@ -227,7 +228,9 @@ def main(words: Optional[Sequence[str]] = None) -> int:
 
     def work() -> int:
         access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None,
-                             keeps_password=args.verb == "recover")
+                             keeps_password=args.verb in ("recover", "report"), is_optional=args.verb == "report")
+        if args.verb == "report":
+            return report.ReportRun(args, new_console(), access).report()
         if args.verb == "recover":
             return RecoveryRun(args, new_console(), access).recover()
         if args.verb == "databases":

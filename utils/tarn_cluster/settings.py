@@ -29,7 +29,7 @@ _OWN_OPTION = re.compile(r"""
   | cluster-(shared-config | ignore-overrides | (remote-)?peers | copies | bootstrap | site)          # set at startup
   | .*slave.* | .*ziplist.* | lua-time-limit | primaryauth | primaryuser | commandlog-.*execution-.*  # second names
 """, re.VERBOSE)
-_SECRET_OPTION = re.compile(r".*(pass|password|auth|secret)", re.IGNORECASE)
+_SECRET_OPTION = re.compile(r".*(pass|password|auth|secret)|hash-seed", re.IGNORECASE)
 HIDDEN = "(hidden)"
 
 

@@ -109,7 +109,10 @@ class Run:
 
     def check(self) -> int:
         """Lists the problems that need attention. Notes do not affect the exit code."""
-        cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
+        return self.check_cluster(read_settings(read_servers(self.args.node, self.access, counts_slots=False)))
+
+    def check_cluster(self, cluster: Cluster) -> int:
+        """Runs `check` on a cluster whose settings have been read."""
         script_notes = unsafe_scripts.check_notes(cluster)
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
                      *incident_notes(cluster), *intended_quorum_notes(cluster),
