@@ -34,6 +34,7 @@ nav:
       - Cluster: cluster.md
       - Slot migration: moves.md
       - Memory: memory.md
+      - What is in the cache?: memory-usage.md
       - Eviction: eviction.md
       - Buffers and tables: buffers.md
       - Tiered storage: cold.md

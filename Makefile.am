@@ -203,6 +203,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/revocation.py utils/tarn_cluster/sentinel_move.py \
 	utils/tarn_cluster/screen.py utils/tarn_cluster/server_move.py utils/tarn_cluster/tls.py \
 	utils/tarn_cluster/footprint.py utils/tarn_cluster/sizing.py utils/tarn_cluster/verbs.py \
+	utils/tarn_cluster/memory.py \
 	utils/tarn_cluster/key_history.py utils/tarn_cluster/undo_functions.py \
 	utils/tarn_cluster/backup_moment.py utils/tarn_cluster/key_file.py utils/tarn_cluster/times.py \
 	utils/tarn_cluster/undo_logs.py utils/tarn_cluster/undo_marks.py \
@@ -240,6 +241,7 @@ nobase_dist_doc_DATA = \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
 	docs/architecture.md docs/guarantees.md \
 	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
+	docs/memory-usage.md \
 	docs/memory.md docs/images/aging.svg docs/images/misses.svg docs/images/neighbors.svg \
 	docs/images/performance-cpu.svg docs/images/performance-memory.svg docs/images/performance-throughput.svg \
 	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md tests/soak/README.md \
@@ -255,6 +257,7 @@ nobase_dist_doc_DATA = \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
+	src/core/store/usage/README.md \
 	src/core/commands/long_read/README.md src/core/store/compaction/README.md \
 	src/core/store/adaptive/README.md src/core/store/cold/README.md src/core/store/json/README.md \
 	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \

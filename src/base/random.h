@@ -20,6 +20,10 @@ void random_seed(struct random *random, uint64_t seed);
 uint64_t random_next(struct random *random);
 /* Uniform in [0, bound), without bias; bound is not 0. */
 uint64_t random_below(struct random *random, uint64_t bound);
+/* Uniform in [0, 1). */
+static inline double random_fraction(struct random *random) {
+    return (double)(random_next(random) >> 11) * 0x1p-53;
+}
 
 /* Fills the bytes with the system's entropy, good enough for secrets. Any thread. Ends the process
  * when the system gives none. */

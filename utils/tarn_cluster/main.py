@@ -11,6 +11,7 @@ from .backup_verbs import BackupRun
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .database_set import parse_databases
 from .link import Address
+from .memory import show_memory
 from .node import parse_slots
 from .recovery import RecoveryRun
 from .screen import new_console
@@ -116,6 +117,10 @@ def new_parser() -> Parser:
     status.add_argument("--watch", action="store_true", help="refresh every two seconds")
     status.add_argument("--json", action="store_true", help="print the output as JSON")
     verb("check", "list problems and how to fix them; exit with code 0 if there are none", common)
+    memory = verb("memory", "show the memory and hit ratio of each key pattern, and the largest keys", common)
+    memory.add_argument("--top", type=checked(_count), default=20, metavar="N",
+                        help="show the N largest patterns, in addition to the busiest ones (default: 20)")
+    memory.add_argument("--json", action="store_true", help="print all patterns as JSON")
     scripts = verb("scripts", "list the scripts and functions that are unsafe to shard, and the remedy")
     action = scripts.add_mutually_exclusive_group()
     action.add_argument("--json", action="store_true", help="print the output as JSON")
@@ -231,6 +236,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
                              keeps_password=args.verb in ("recover", "report"), is_optional=args.verb == "report")
         if args.verb == "report":
             return report.ReportRun(args, new_console(), access).report()
+        if args.verb == "memory":
+            return show_memory(args, new_console(), access)
         if args.verb == "recover":
             return RecoveryRun(args, new_console(), access).recover()
         if args.verb == "databases":

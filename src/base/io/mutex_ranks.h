@@ -56,6 +56,7 @@
     ROW(SCRIPT_EVIDENCE, "the table of the scripts that are unsafe to shard")                      \
     ROW(WATCHDOG,        "the timers and the exit code of the shutdown watchdog")                  \
     ROW(SCRIPT_WATCH,    "whether the thread that watches scripts has to end")                     \
+    ROW(MEMORY_REPORTS,  "the requests for a memory report, and the last one")                     \
     ROW(HOT_KEYS,        "the table of the most used keys")                                        \
     ROW(DENIAL_LOG,      "the entries of ACL LOG")                                                 \
     ROW(SLOW_LOG,        "the entries of SLOWLOG and COMMANDLOG")                                  \

@@ -14,6 +14,7 @@ static const struct mighty_command {
     /* UNDO replaces all data, and reads data that was deleted. It is meant for administrators. */
     {"undo", "flushall replicaof", false, CATEGORY_WRITE | CATEGORY_SLOW},
     {"clusterscan", "scan keys", false, 0},
+    {"memory|patterns", "scan keys", true, 0},
     {"commandlog|get", "slowlog|get monitor", false, 0},
     {"commandlog|reset", "slowlog|reset", false, 0},
     {"acl|override", "acl|setuser", true, 0},

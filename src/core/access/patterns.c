@@ -121,6 +121,21 @@ bool patterns_match(const struct patterns *patterns, struct span name, unsigned 
     return patterns->is_all;
 }
 
+/* A glob that ends with a star also matches every extension of a name that it matches. A glob with
+ * a backslash or a bracket is left out, because its last star may be a plain byte. */
+bool patterns_cover(const struct patterns *patterns, struct span prefix, unsigned rights) {
+    for (size_t i = 0; i < patterns->count; i++) {
+        const struct span glob = patterns_text(patterns, i);
+        if ((patterns->items[i].rights & rights) == rights && glob.length > 0 &&
+            glob.bytes[glob.length - 1] == '*' && memchr(glob.bytes, '\\', glob.length) == NULL &&
+            memchr(glob.bytes, '[', glob.length) == NULL &&
+            (glob.length == 1 || glob_match(glob, prefix))) {
+            return true;
+        }
+    }
+    return patterns->is_all;
+}
+
 bool patterns_have(const struct patterns *patterns, struct span glob, unsigned rights) {
     for (size_t i = 0; i < patterns->count; i++) {
         if ((patterns->items[i].rights & rights) == rights &&

@@ -48,6 +48,8 @@ static inline struct span patterns_text(const struct patterns *patterns, size_t 
 
 /* Whether a single pattern matches NAME and has all of RIGHTS. */
 bool patterns_match(const struct patterns *patterns, struct span name, unsigned rights);
+/* Whether a single pattern has all of RIGHTS, and matches every name that begins with PREFIX. */
+bool patterns_cover(const struct patterns *patterns, struct span prefix, unsigned rights);
 /* Whether the list allows everything, or has exactly this glob with all of RIGHTS. */
 bool patterns_have(const struct patterns *patterns, struct span glob, unsigned rights);
 

@@ -196,6 +196,16 @@ bool permit_key_name(const struct user *user, uint32_t database, struct span nam
     return is_allowed;
 }
 
+bool permit_key_prefix(const struct user *user, uint32_t database, struct span prefix) {
+    bool is_allowed = user->is_unrestricted;
+    for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {
+        const struct selector *selector = &user->selectors[i];
+        is_allowed = selector_has_database(selector, database) &&
+                     patterns_cover(&selector->keys, prefix, PATTERN_READ);
+    }
+    return is_allowed;
+}
+
 bool permit_subscription(const struct user *user, struct span name, bool is_pattern) {
     bool is_allowed = user->is_unrestricted;
     for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {

@@ -43,6 +43,8 @@ bool permit_all_keys(const struct user *user, const struct command_attempt *atte
  * pattern that matches a shortened name need not match the key, so with is_cut the selector must
  * allow all keys. */
 bool permit_key_name(const struct user *user, uint32_t database, struct span name, bool is_cut);
+/* Whether any selector lets the user read all keys of this database that begin with the prefix. */
+bool permit_key_prefix(const struct user *user, uint32_t database, struct span prefix);
 /* Whether the user may stay subscribed to a channel, or to a pattern of PSUBSCRIBE. */
 bool permit_subscription(const struct user *user, struct span name, bool is_pattern);
 

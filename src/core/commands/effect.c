@@ -18,6 +18,7 @@
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
 #include "core/store/sorted_set/sorted_value.h"
+#include "core/store/usage/large_values.h"
 #include "core/store/value.h"
 
 static int64_t value_put(struct place *place, const struct effect *effect) {
@@ -55,6 +56,8 @@ static int64_t key_expire_at(struct place *place, const struct effect *effect) {
     return 1;
 }
 
+/* Overwrites a part of a string, and returns its new length. The command has already reserved the
+ * memory, so the heap does not show that the string becomes large. */
 static int64_t string_patch(struct place *place, const struct effect *effect) {
     if (place->cell == NULL) {
         struct string_put empty = {
@@ -62,10 +65,15 @@ static int64_t string_patch(struct place *place, const struct effect *effect) {
         place->cell = value_string_put(place->store, place->database, place->slot, place->hash,
                                        place->key, NULL, &empty);
     }
+    const size_t old_length = value_string_length(table_cell_element(*place->cell));
     bool is_done =
         value_string_patch(place->store, place->cell, (size_t)effect->number, effect->value);
     ASSERT(is_done);
-    return (int64_t)value_string_length(table_cell_element(*place->cell));
+    const size_t length = value_string_length(table_cell_element(*place->cell));
+    if (length / LARGE_VALUE_BYTES_MIN != old_length / LARGE_VALUE_BYTES_MIN) {
+        large_values_offer(place->store, place->slot, place->hash, length);
+    }
+    return (int64_t)length;
 }
 
 static int64_t integer_put(struct place *place, const struct effect *effect) {
@@ -83,6 +91,7 @@ static int64_t integer_put(struct place *place, const struct effect *effect) {
     return 1;
 }
 
+/* Replaces the key with a complete value. Returns whether the key is new. */
 static int64_t value_restore(struct place *place, const struct effect *effect) {
     int64_t is_new = place->cell == NULL;
     struct value_content own = VALUE_CONTENT_EMPTY;
@@ -103,6 +112,7 @@ static int64_t value_restore(struct place *place, const struct effect *effect) {
     if (effect->is_table) {
         type_of(table_cell_element(*place->cell))->unpack(place->store, place->cell);
     }
+    large_values_measure(place, 0);
     return is_new;
 }
 
@@ -136,7 +146,8 @@ static int64_t key_move(struct place *place, const struct effect *effect) {
         entry_free(&store->heap, entry);
         entry = renamed;
     }
-    store_add(store, target.database, target.slot, target.hash, entry);
+    target.cell = store_add(store, target.database, target.slot, target.hash, entry);
+    large_values_measure(&target, 0);
     watch_touch(&store->watches, target.database, target.key, WATCH_ALL);
     if (store->journal != NULL) {
         change_journal_add(store->journal, change_journal_key(target.database, target.hash));
@@ -556,18 +567,26 @@ const struct effect_kind_row *effect_kind_find(unsigned kind) {
 
 /* ---- applying ---- */
 
-/* The kinds that clients cause most are called directly. */
+/* Applies an effect that may enlarge a collection. Inlined, it would make SET save more
+ * registers. */
+static __attribute__((noinline)) int64_t apply_growing(struct place *place,
+                                                       const struct effect *effect) {
+    const size_t heap_bytes = place->store->heap.used_bytes;
+    ASSERT(kind_rows[effect->kind].apply != NULL);
+    const int64_t outcome = kind_rows[effect->kind].apply(place, effect);
+    large_values_note_growth(place, heap_bytes);
+    return outcome;
+}
+
+/* Changes the data. Frequent kinds that enlarge no collection are called directly. */
 static int64_t apply(struct place *place, const struct effect *effect) {
     switch (effect->kind) {
     case EFFECT_VALUE_PUT:
         return value_put(place, effect);
-    case EFFECT_HASH_PUT:
-        return hash_effect_put(place, effect);
     case EFFECT_HASH_DELETE:
         return hash_effect_delete(place, effect);
     default:
-        ASSERT(kind_rows[effect->kind].apply != NULL);
-        return kind_rows[effect->kind].apply(place, effect);
+        return apply_growing(place, effect);
     }
 }
 

@@ -163,6 +163,7 @@ void store_free(struct store *store) {
     shadow_cache_free(store);
     memory_free(store->eviction_pool);
     memory_free(store->journal);
+    memory_free(store->large_values);
     memory_free(store->slot_bytes);
     memory_free(store->hidden);
     memory_free(store->databases);

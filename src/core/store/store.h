@@ -178,6 +178,10 @@ struct store {
     struct cold_store *cold; /* NULL: all values stay in memory. cold/cold.h */
     struct records records;
     struct records incoming_records; /* of images, until these take the place of their slots */
+    /* For usage/large_values.h. */
+    struct large_values *large_values; /* NULL until the first one */
+    int64_t large_countdown;           /* bytes of growth until a key is measured */
+    uint64_t large_draws;              /* the state of a random number generator */
 };
 
 /* The options stay the caller's and must outlive the store. */

@@ -5,6 +5,7 @@
 #include "core/store/cold/cold.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/cut.h"
+#include "core/store/usage/large_values.h"
 
 const char *value_type_name(enum value_type type) {
     return type == VALUE_STRING ? "string" : value_types[type]->name;
@@ -227,6 +228,7 @@ struct table_cell *value_string_put(struct store *store, uint32_t database, uint
     if (plan.kind == ENTRY_BLOCK) {
         heap_account(&store->heap,
                      block_occupied_bytes((struct block *)(uintptr_t)plan.fixed)); // NOLINT
+        large_values_offer(store, slot, hash, put->bytes.length);
     }
     if (cell == NULL) {
         return store_add(store, database, slot, hash, entry_new_direct(&store->heap, &plan));

@@ -72,6 +72,7 @@ struct server {
     struct replicator *replicator;
     struct migrate *migrate;
     struct undo *undo;
+    struct memory_reports *memory_reports;
     struct web *web;
     atomic_uint web_changes_queued;  /* flushes and option changes in the HTTP thread's inbox */
     atomic_bool web_users_are_stale; /* users may have changed since the web UI compared them */

@@ -24,6 +24,7 @@
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
 #include "node/server/info/latency.h"
+#include "node/server/info/memory_reports.h"
 #include "node/server/memory_limit.h"
 #include "node/server/option_changes.h"
 #include "node/server/overrides/server_overrides.h"
@@ -210,6 +211,7 @@ struct server *server_new(struct config *config, struct options *options,
     node_init(server);
     server->migrate = migrate_new(&server->node);
     server->undo = undo_new();
+    server->memory_reports = memory_reports_new(&server->node);
     mutex_init(&server->users_mutex, MUTEX_USERS);
     server->web = web_new(server);
     config_observe(config, page_take_option, server);
@@ -244,6 +246,7 @@ void server_free(struct server *server) {
     mutex_destroy(&server->users_mutex);
     latency_free(server->latency);
     undo_free(server->undo);
+    memory_reports_free(server->memory_reports);
     migrate_free(server->migrate);
     failover_destroy(server->failover);
     replica_destroy(server->replica);
@@ -653,6 +656,7 @@ static void close_all(struct server *server) {
 static void end_threads(struct server *server) {
     web_end(server->web);
     undo_end(server->undo);
+    memory_reports_end(server->memory_reports);
     migrate_end(server->migrate);
     cluster_end(server);
     persistence_end_saving(server);

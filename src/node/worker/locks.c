@@ -262,14 +262,22 @@ bool locks_try_at_once(struct worker *worker, uint64_t stores) {
     return lock_each(worker, stores, lock) == 0 && !serving_is_due_in(worker, stores);
 }
 
+bool locks_begin_visit(struct worker *worker, struct worker *owner) {
+    return lock(worker, owner);
+}
+
+void locks_end_visit(struct worker *worker, struct worker *owner) {
+    leave(worker, owner);
+    worker->locks.taken &= ~worker_bit(owner);
+    worker->locks.usable &= ~worker_bit(owner);
+}
+
 void locks_visit(struct worker *worker, struct worker *owner, void (*visit)(struct worker *owner)) {
     if ((worker->locks.usable & worker_bit(owner)) != 0) {
         visit(owner);
-    } else if (lock(worker, owner)) {
+    } else if (locks_begin_visit(worker, owner)) {
         visit(owner);
-        leave(worker, owner);
-        worker->locks.taken &= ~worker_bit(owner);
-        worker->locks.usable &= ~worker_bit(owner);
+        locks_end_visit(worker, owner);
     }
 }
 

@@ -88,6 +88,10 @@ bool locks_try_at_once(struct worker *worker, uint64_t stores);
 /* Calls `visit` for the owner, unless its store is busy, and keeps no new lock. The function must
  * not emit log records or key events. */
 void locks_visit(struct worker *worker, struct worker *owner, void (*visit)(struct worker *owner));
+/* The two halves of locks_visit(), for a store that is not usable. The first returns false if the
+ * store is busy. */
+bool locks_begin_visit(struct worker *worker, struct worker *owner);
+void locks_end_visit(struct worker *worker, struct worker *owner);
 /* Locks the worker's own store for its housekeeping. If that is urgent and the store is busy, the
  * store is reserved. */
 bool locks_take_own(struct worker *worker, bool is_urgent);

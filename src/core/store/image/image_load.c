@@ -5,6 +5,7 @@
 #include "core/store/image/image.h"
 #include "core/store/slot_memory.h"
 #include "core/store/stream/stream_value.h"
+#include "core/store/usage/large_values.h"
 #include "core/store/value.h"
 
 struct load {
@@ -204,7 +205,7 @@ static enum image_status load_new(struct load *load) {
     return IMAGE_DAMAGED;
 }
 
-/* Into that database, incoming or not. */
+/* Loads a record into its database, which may be an incoming one, and notes a large value. */
 static enum image_status load_record(struct store *store, const struct image_record *record) {
     store_charge(store, record->slot);
     struct load load = {
@@ -221,7 +222,15 @@ static enum image_status load_record(struct store *store, const struct image_rec
                                                .database = record->database,
                                                .slot = record->slot});
     }
-    return load_new(&load);
+    const size_t heap_bytes = store->heap.used_bytes;
+    const enum image_status status = load_new(&load);
+    if (status == IMAGE_DONE) {
+        large_values_note_growth(
+            &(struct place){
+                .store = store, .hash = load.hash, .cell = load.cell, .slot = record->slot},
+            heap_bytes);
+    }
+    return status;
 }
 
 static bool has_place(const struct store *store, const struct image_record *record) {

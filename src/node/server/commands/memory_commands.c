@@ -2,10 +2,12 @@
 #include "base/memory.h"
 #include "node/server/info/info.h"
 #include "node/server/info/memory_figures.h"
+#include "node/server/info/memory_reports.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cold/cold_status.h"
 #include "node/worker/slots/compacting.h"
 
+#include <math.h>
 #include <stdio.h>
 
 #define SAMPLES_DEFAULT 5
@@ -225,6 +227,93 @@ static void purge_command(struct session *session) {
     }
 }
 
+/* ---- PATTERNS ---- */
+
+static void reply_amount(struct reply *reply, const char *name, double amount) {
+    reply_number(reply, name, (uint64_t)llround(amount));
+}
+
+static void reply_group(struct reply *reply, const struct key_group *group, bool has_name) {
+    reply_map(reply, has_name ? 10 : 8);
+    if (has_name) {
+        reply_number(reply, "db", group->database);
+        reply_bulk_string(reply, "pattern");
+        reply_bulk(reply, key_pattern_text(&group->pattern));
+    }
+    reply_bulk_string(reply, "types");
+    reply_array(reply, (size_t)__builtin_popcount(group->types));
+    for (uint32_t left = group->types; left != 0; left &= left - 1) {
+        reply_bulk_string(reply, value_type_name((enum value_type)__builtin_ctz(left)));
+    }
+    reply_amount(reply, "keys", group->keys);
+    reply_amount(reply, "bytes", group->bytes);
+    reply_amount(reply, "disk-bytes", group->disk_bytes);
+    reply_amount(reply, "keys-without-ttl", group->keys_without_ttl);
+    reply_amount(reply, "requests", group->requests);
+    reply_amount(reply, "hits", group->hits);
+    reply_amount(reply, "misses", group->misses);
+}
+
+static void reply_largest(struct reply *reply, const struct largest_key *key, bool has_name) {
+    reply_map(reply, 7);
+    reply_number(reply, "db", key->database);
+    reply_bulk_string(reply, "key");
+    if (has_name) {
+        reply_bulk(reply, span_of(key->name, key->length));
+    } else {
+        reply_null(reply);
+    }
+    reply_number(reply, "truncated", key->is_cut);
+    reply_bulk_string(reply, "type");
+    reply_bulk_string(reply, value_type_name(key->type));
+    reply_number(reply, "bytes", key->bytes);
+    reply_number(reply, "disk-bytes", key->disk_bytes);
+    reply_number(reply, "has-ttl", key->has_ttl);
+}
+
+static bool patterns_is_there(const struct connection *connection, const struct blocked *blocked) {
+    return memory_reports_has_finished(connection->home->node->server->memory_reports,
+                                       blocked->number);
+}
+
+static void patterns_answer(struct connection *connection, const struct blocked *blocked) {
+    (void)blocked;
+    struct memory_report *report =
+        memory_reports_copy(connection->home->node->server->memory_reports, connection->user);
+    ASSERT(report != NULL);
+    const struct census_result *census = &report->census;
+    struct reply *reply = &connection->reply;
+    reply_map(reply, 5);
+    reply_number(reply, "exact", census->is_exact);
+    reply_amount(reply, "seconds", census->seconds);
+    reply_bulk_string(reply, "patterns");
+    reply_array(reply, census->groups_count);
+    for (size_t i = 0; i < census->groups_count; i++) {
+        reply_group(reply, &census->groups[i], true);
+    }
+    reply_bulk_string(reply, "other");
+    reply_group(reply, &census->other, false);
+    reply_bulk_string(reply, "largest");
+    reply_array(reply, census->largest_count);
+    for (size_t i = 0; i < census->largest_count; i++) {
+        reply_largest(reply, &census->largest[i], report->shows_name[i]);
+    }
+    memory_free(report);
+}
+
+static const struct blocking_kind patterns_kind = {
+    .is_there = patterns_is_there, .answer = patterns_answer, .release = blocking_free};
+
+/* MEMORY PATTERNS waits for a new report, during which other clients are served. */
+static void patterns_command(struct session *session) {
+    if (blocking_is_possible(session)) {
+        session->blocked = blocking_new(
+            &patterns_kind, memory_reports_request(session_server(session)->memory_reports));
+    } else {
+        reply_error(session->reply, "ERR MEMORY PATTERNS cannot run in a transaction or script");
+    }
+}
+
 static const char *const figure_tips[] = {
     "nondeterministic_output",
     "request_policy:all_shards",
@@ -259,6 +348,19 @@ static const struct command memory_subcommands[] = {
         .since = "4.0.0",
         .complexity = "Depends on how much memory is in use; may be slow.",
         .summary = "Returns the memory allocator's internal statistics.",
+        .syntax = "",
+        .tips = figure_tips,
+    },
+    {
+        .name = "patterns",
+        .arity = 2,
+        .flags = COMMAND_WAITS | COMMAND_NO_SCRIPT | COMMAND_STALE,
+        .session = patterns_command,
+        .group = "server",
+        .since = "7.2.4",
+        .complexity = "O(N) where N is the number of keys, up to about a million",
+        .summary = "Estimates the memory, hits and misses of each key pattern, and lists the "
+                   "largest keys.",
         .syntax = "",
         .tips = figure_tips,
     },

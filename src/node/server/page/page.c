@@ -17,6 +17,7 @@ struct gathering {
     struct list link;
     struct page *page;
     struct web_request *request;
+    enum page_message_kind kind; /* of its question */
     uint64_t ticket;
     struct loop_timer timer;
     struct buffer reports;
@@ -109,9 +110,11 @@ static void gathering_end(struct gathering *gathering) {
     memory_free(gathering);
 }
 
+/* Answers without the missing reports. A node of an earlier version skips a memory question but
+ * answers the others, so it does not count as silent for that. */
 static void gathering_is_due(void *context) {
     struct gathering *gathering = context;
-    for (size_t i = 0; i < MAP_NODES_MAX; i++) {
+    for (size_t i = 0; gathering->kind == PAGE_QUESTION && i < MAP_NODES_MAX; i++) {
         gathering->page->is_silent[i] |= gathering->is_awaited[i];
     }
     gathering_end(gathering);
@@ -129,7 +132,7 @@ static void gathering_ask(struct gathering *gathering, const struct user *user, 
         gathering->awaited_count += gathering->is_awaited[i];
     }
     struct page_message message = {
-        .kind = PAGE_QUESTION,
+        .kind = gathering->kind,
         .ticket = gathering->ticket,
         .question = {.user = span_of_string(user->name), .samples = (uint16_t)samples},
     };
@@ -151,14 +154,47 @@ static bool read_query(struct span query, const struct map *map, uint32_t *sampl
     return true;
 }
 
+/* Answers the request and returns true if the node has no survey yet. */
+static bool refuse_without_survey(const struct page *page, struct web_request *request) {
+    if (page->survey == NULL) {
+        web_answer_sentence(request, HTTP_UNAVAILABLE,
+                            "The node has not collected metrics yet. Try again shortly.");
+    }
+    return page->survey == NULL;
+}
+
+static struct gathering *gathering_new(struct page *page, struct web_request *request,
+                                       enum page_message_kind kind) {
+    struct gathering *gathering = memory_alloc_zeroed(sizeof(*gathering));
+    gathering->page = page;
+    gathering->request = request;
+    gathering->kind = kind;
+    gathering->ticket = ++page->tickets;
+    list_init(&gathering->link);
+    list_push_back(&page->gatherings, &gathering->link);
+    return gathering;
+}
+
+/* Asks the other nodes if the viewer may see them, and answers once their reports have arrived. */
+static void gathering_start(struct gathering *gathering, const struct page_viewer *viewer,
+                            uint32_t samples) {
+    if (viewer->survey->map != NULL && page_viewer_may(viewer, "cluster|nodes")) {
+        gathering_ask(gathering, viewer->user, samples);
+    }
+    if (gathering->awaited_count == 0) {
+        gathering_end(gathering);
+    } else {
+        loop_timer_start(gathering->page->loop, &gathering->timer, PAGE_PATIENCE_MS, 0,
+                         gathering_is_due, gathering);
+    }
+}
+
 void page_serve_data(struct web_request *request) {
     struct page *page = web_page(request->server->web);
     const struct page_viewer viewer = {page->server, page->survey, request->user, &page->events,
                                        &page->changes};
     uint32_t samples = 0;
-    if (page->survey == NULL) {
-        web_answer_sentence(request, HTTP_UNAVAILABLE,
-                            "The node has not collected metrics yet. Try again shortly.");
+    if (refuse_without_survey(page, request)) {
         return;
     }
     if (!read_query(request->query, page->survey->map, &samples)) {
@@ -166,24 +202,22 @@ void page_serve_data(struct web_request *request) {
                             "The only parameter is " SAMPLES_QUERY "NUMBER.");
         return;
     }
-    struct gathering *gathering = memory_alloc_zeroed(sizeof(*gathering));
-    gathering->page = page;
-    gathering->request = request;
-    gathering->ticket = ++page->tickets;
-    list_init(&gathering->link);
-    list_push_back(&page->gatherings, &gathering->link);
+    struct gathering *gathering = gathering_new(page, request, PAGE_QUESTION);
     page_report_node(&viewer, page->history, samples, &gathering->reports);
     if (page->survey->map != NULL) {
         page_report_cluster(&viewer, renew_letters(page), &gathering->reports);
-        if (page_viewer_may(&viewer, "cluster|nodes")) {
-            gathering_ask(gathering, request->user, samples);
-        }
     }
-    if (gathering->awaited_count == 0) {
-        gathering_end(gathering);
-    } else {
-        loop_timer_start(page->loop, &gathering->timer, PAGE_PATIENCE_MS, 0, gathering_is_due,
-                         gathering);
+    gathering_start(gathering, &viewer, samples);
+}
+
+void page_serve_memory(struct web_request *request) {
+    struct page *page = web_page(request->server->web);
+    const struct page_viewer viewer = {
+        .server = page->server, .survey = page->survey, .user = request->user};
+    if (!refuse_without_survey(page, request)) {
+        struct gathering *gathering = gathering_new(page, request, PAGE_MEMORY_QUESTION);
+        page_report_memory(&viewer, &gathering->reports);
+        gathering_start(gathering, &viewer, 0);
     }
 }
 
@@ -206,7 +240,11 @@ static void answer_question(const struct page *page, const struct raft_id *sourc
                                        page->survey->myself < PAGE_WITNESSES ? &page->events : NULL,
                                        &page->changes};
     struct buffer report = BUFFER_EMPTY;
-    page_report_node(&viewer, page->history, question->samples, &report);
+    if (message->kind == PAGE_MEMORY_QUESTION) {
+        page_report_memory(&viewer, &report);
+    } else {
+        page_report_node(&viewer, page->history, question->samples, &report);
+    }
     send_message(page, source,
                  &(struct page_message){.kind = PAGE_ANSWER,
                                         .ticket = message->ticket,
@@ -256,7 +294,7 @@ static void arrival_run(void *owner, void *argument) {
         !page_message_read(span_of(arrival->body, arrival->length), &message)) {
         return;
     }
-    if (message.kind == PAGE_QUESTION) {
+    if (message.kind == PAGE_QUESTION || message.kind == PAGE_MEMORY_QUESTION) {
         answer_question(page, &arrival->source, &message);
     } else if (message.kind == PAGE_LETTERS) {
         take_letters(page, &arrival->source, &message);

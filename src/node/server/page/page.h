@@ -45,6 +45,8 @@ void page_take_survey(struct page *page, const struct survey *survey);
 /* Routes. The first answers a file of the page, or 404. */
 void page_serve_file(struct web_request *request);
 void page_serve_data(struct web_request *request);
+/* Answers the last memory report of each node, and has old ones renewed. */
+void page_serve_memory(struct web_request *request);
 
 /* For cluster_seat.receive_page, on the cluster's thread. */
 void page_receive(struct server *server, const struct raft_id *source, struct span body);

@@ -5,7 +5,7 @@
 void page_message_write(const struct page_message *message, struct buffer *out) {
     fields_put_u8(out, message->kind);
     fields_put_u64(out, message->ticket);
-    if (message->kind == PAGE_QUESTION) {
+    if (message->kind == PAGE_QUESTION || message->kind == PAGE_MEMORY_QUESTION) {
         fields_put_u16(out, message->question.samples);
         buffer_append(out, message->question.password_hash, SHA256_BYTES);
         fields_put_span(out, message->question.user);
@@ -40,10 +40,11 @@ bool page_message_read(struct span bytes, struct page_message *message) {
     struct fields fields = {.rest = bytes};
     const unsigned kind = fields_take_u8(&fields);
     *message = (struct page_message){
-        .kind = kind == PAGE_QUESTION ? PAGE_QUESTION : PAGE_ANSWER,
+        .kind = PAGE_ANSWER,
         .ticket = fields_take_u64(&fields),
     };
-    if (kind == PAGE_QUESTION) {
+    if (kind == PAGE_QUESTION || kind == PAGE_MEMORY_QUESTION) {
+        message->kind = (enum page_message_kind)kind;
         return read_question(&fields, &message->question);
     }
     if (kind == PAGE_LETTERS) {

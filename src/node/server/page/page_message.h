@@ -18,7 +18,12 @@
 #include "node/server/page/page_letters.h"
 
 /* Permanent. */
-enum page_message_kind { PAGE_QUESTION = 1, PAGE_ANSWER = 2, PAGE_LETTERS = 3 };
+enum page_message_kind {
+    PAGE_QUESTION = 1,
+    PAGE_ANSWER = 2,
+    PAGE_LETTERS = 3,
+    PAGE_MEMORY_QUESTION = 4, /* has the fields of a question; versions before 0.4.0 skip it */
+};
 
 /* A request for a report, with the login that each node checks against its own users. */
 struct page_question {

@@ -8,6 +8,7 @@
  *   flushes, configuration changes  INFO
  *   values of changed options       CONFIG GET
  *   names of changed users          ACL USERS
+ *   key patterns, largest keys      MEMORY PATTERNS; names as for that command
  *   slow commands                   SLOWLOG GET
  *   nodes, owners of slots, events  CLUSTER NODES
  *   load of slots                   CLUSTER SLOT-STATS
@@ -26,6 +27,7 @@
 #define PAGE_SLOW_COMMANDS_MAX 10
 #define PAGE_SLOW_ARGUMENTS_MAX 8
 #define PAGE_NAME_BYTES_MAX 128 /* of a client */
+#define PAGE_MEMORY_AGE_MS_MAX 10000
 
 struct page_viewer {
     struct server *server;
@@ -46,5 +48,8 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
  * must have the right to run INFO. */
 void page_report_cluster(const struct page_viewer *viewer, const struct page_letters *letters,
                          struct buffer *out);
+/* Appends the node's last memory report. Begins a new one if that is missing or older than
+ * PAGE_MEMORY_AGE_MS_MAX. */
+void page_report_memory(const struct page_viewer *viewer, struct buffer *out);
 
 #endif

@@ -30,6 +30,7 @@ static void serve_metrics(struct web_request *request) {
 static const struct web_route routes[] = {
     {.path = "/metrics", .needs_survey = true, .serve = serve_metrics},
     {.path = "/data", .serve = page_serve_data},
+    {.path = "/memory", .serve = page_serve_memory},
     {.path = "/health/alive", .is_public = true, .serve = health_serve_alive},
     {.path = "/health/ready", .is_public = true, .serve = health_serve_ready},
     {.path = "/health/primary", .is_public = true, .serve = health_serve_primary},

@@ -11,6 +11,9 @@
 #define CRONS_PER_SECOND (1000 / HOUSEKEEPING_PERIOD_MS)
 /* OBJECT FREQ grows by so much when the count doubles. */
 #define FREQUENCY_PER_DOUBLING 10
+/* The traffic table is mapped, so only its used pages take memory. */
+#define TRAFFIC_MAPPED_BYTES ((size_t)512 * 1024)
+_Static_assert(sizeof(struct pattern_traffic) <= TRAFFIC_MAPPED_BYTES, "the table fits");
 
 /* One worker's. */
 struct sampler {
@@ -20,7 +23,8 @@ struct sampler {
 };
 
 struct hot_keys {
-    struct mutex mutex; /* of the next two */
+    struct mutex mutex; /* of the next three */
+    struct pattern_traffic *traffic;
     struct top_keys *top;
     double total;
     struct sampler samplers[];
@@ -31,11 +35,13 @@ struct hot_keys *hot_keys_new(uint32_t worker_count) {
         memory_alloc_zeroed(sizeof(*hot) + worker_count * sizeof(hot->samplers[0]));
     mutex_init(&hot->mutex, MUTEX_HOT_KEYS);
     hot->top = top_keys_new(HOT_KEYS_ROWS, HOT_KEYS_NAME_BYTES_MAX);
+    hot->traffic = memory_map(TRAFFIC_MAPPED_BYTES);
     return hot;
 }
 
 void hot_keys_free(struct hot_keys *hot) {
     top_keys_free(hot->top);
+    memory_unmap(hot->traffic, TRAFFIC_MAPPED_BYTES);
     mutex_destroy(&hot->mutex);
     memory_free(hot);
 }
@@ -98,6 +104,58 @@ static void add_sample(struct hot_keys *hot, uint32_t gap, const struct top_key 
     mutex_unlock(&hot->mutex);
 }
 
+/* Returns whether a read-only command has found the key. The key is looked up again, so commands
+ * that are not sampled record nothing. MGET may have released the store. If that store is busy now,
+ * the outcome is unknown. */
+static enum traffic_outcome outcome_of_read(struct worker *worker, const struct top_key *key) {
+    const struct node *node = worker->node;
+    struct worker *owner = node->workers[node->keyspace->owners[key->slot]];
+    const bool is_usable = (worker->locks.usable & worker_bit(owner)) != 0;
+    if (!is_usable && !locks_begin_visit(worker, owner)) {
+        return TRAFFIC_OTHER;
+    }
+    const bool exists = store_has(worker_store(owner), key->database, key->name, worker->now_ms);
+    if (!is_usable) {
+        locks_end_visit(worker, owner);
+    }
+    return exists ? TRAFFIC_HIT : TRAFFIC_MISS;
+}
+
+/* Returns whether the command was a hit or a miss for this key. GETEX, GETDEL and GETSET may have
+ * changed the key, so their reply decides. */
+static enum traffic_outcome outcome_of(struct worker *worker, const struct hot_run *run,
+                                       const struct top_key *key) {
+    const struct command *row = run->command->command->command;
+    if ((row->flags & COMMAND_READONLY) != 0) {
+        return outcome_of_read(worker, key);
+    }
+    const struct buffer *replies = &run->connection->reply.buffer;
+    if (!span_starts_with(span_of_string(row->name), span_of_string("get")) ||
+        run->reply_at + 1 >= replies->length) {
+        return TRAFFIC_OTHER;
+    }
+    const char *reply = replies->bytes + run->reply_at;
+    return reply[0] == '_' || reply[1] == '-' ? TRAFFIC_MISS : TRAFFIC_HIT;
+}
+
+/* Counts the sampled keys of a command for their patterns. */
+static void add_traffic(struct worker *worker, const struct hot_run *run,
+                        const struct top_key *keys, size_t count) {
+    struct hot_keys *hot = worker->node->hot_keys;
+    for (size_t i = 0; i < count; i++) {
+        struct traffic_sample sample = {
+            .key_hash = keys[i].hash,
+            .requests = (uint64_t)keys[i].count * hot->samplers[worker->index].gap,
+            .database = keys[i].database,
+            .outcome = outcome_of(worker, run, &keys[i]),
+        };
+        key_pattern_of(keys[i].name, &sample.pattern);
+        mutex_lock(&hot->mutex);
+        pattern_traffic_add(hot->traffic, &sample, &worker->random);
+        mutex_unlock(&hot->mutex);
+    }
+}
+
 /* Returns the number of commands until the next sample. */
 static uint32_t next_gap(struct sampler *sampler, struct random *random) {
     if (++sampler->samples >= HOT_KEYS_SAMPLES_PER_GAP && sampler->gap < HOT_KEYS_GAP_MAX) {
@@ -119,6 +177,7 @@ void hot_keys_note(struct worker *worker, const struct hot_run *run) {
     if (!is_tracking || --sampler->left == 0) {
         if (count > 0 && is_access(run)) {
             add_sample(hot, sampler->gap, keys, count);
+            add_traffic(worker, run, keys, count);
         }
         sampler->left = next_gap(sampler, &worker->random);
     }
@@ -167,6 +226,12 @@ bool hot_key_is_readable(const struct hot_key *key, const struct user *user) {
     return permit_key_name(user, key->database, span_of(key->name, key->length), key->is_cut);
 }
 
+void hot_keys_copy_traffic(struct hot_keys *hot, struct pattern_traffic *copy) {
+    mutex_lock(&hot->mutex);
+    *copy = *hot->traffic;
+    mutex_unlock(&hot->mutex);
+}
+
 /* ---- time ---- */
 
 static void scale(struct hot_keys *hot, double factor) {
@@ -178,6 +243,9 @@ static void scale(struct hot_keys *hot, double factor) {
 
 void hot_keys_forget(struct hot_keys *hot) {
     scale(hot, 0);
+    mutex_lock(&hot->mutex);
+    pattern_traffic_clear(hot->traffic);
+    mutex_unlock(&hot->mutex);
 }
 
 void hot_keys_configure(struct worker *worker) {
@@ -203,5 +271,8 @@ void hot_keys_cron(struct worker *worker) {
     hot_keys_configure(worker);
     if (worker->index == 0) {
         scale(hot, 1 - 1.0 / HOT_KEYS_FADE_SECONDS);
+        mutex_lock(&hot->mutex);
+        pattern_traffic_age(hot->traffic);
+        mutex_unlock(&hot->mutex);
     }
 }

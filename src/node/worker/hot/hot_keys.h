@@ -1,6 +1,7 @@
 /* Hot keys: the keys that commands have named most often lately. They are always sampled.
  *
  *   command ends -> countdown -> sample -> the node's table -> INFO hotkeys, OBJECT FREQ
+ *                            |         \-> hits and misses by pattern -> MEMORY PATTERNS
  *                            \-> while HOTKEYS tracks, every command: hot_tracking.h
  *
  *  1. A command that is not sampled pays one decrement.
@@ -16,6 +17,7 @@
 #define TARN_WORKER_HOT_KEYS_H
 
 #include "base/structures/top_keys.h"
+#include "core/store/usage/pattern_traffic.h"
 #include "node/worker/worker.h"
 
 #define HOT_KEYS_SAMPLES_PER_GAP 32
@@ -66,6 +68,8 @@ struct hot_key {
 size_t hot_keys_list(struct hot_keys *hot, struct hot_key keys[HOT_KEYS_LISTED_MAX]);
 /* Whether the user may be told the key's name. */
 bool hot_key_is_readable(const struct hot_key *key, const struct user *user);
+/* Copies the requests, hits and misses by key pattern. Any thread. */
+void hot_keys_copy_traffic(struct hot_keys *hot, struct pattern_traffic *copy);
 /* Forgets all samples. Under a stop. */
 void hot_keys_forget(struct hot_keys *hot);
 

@@ -1,0 +1,222 @@
+#include "core/store/usage/key_pattern.h"
+
+#include "base/assertion.h"
+
+#define KEY_BYTES_READ_MAX 512
+#define UUID_BYTES 36
+/* The lengths from which a word counts as an identifier, by what it consists of. */
+#define HEX_BYTES_MIN 6
+#define MIXED_CASE_BYTES_MIN 16
+#define WITH_DIGIT_BYTES_MIN 20
+#define ONE_CASE_BYTES_MIN 32
+
+enum { ENDS_WORD = 1, ENDS_SEGMENT = 2 };
+
+static const uint8_t separators[UINT8_MAX + 1] = {
+    ['.'] = ENDS_WORD,    ['_'] = ENDS_WORD,    ['-'] = ENDS_WORD,    ['+'] = ENDS_WORD,
+    ['@'] = ENDS_WORD,    [':'] = ENDS_SEGMENT, ['/'] = ENDS_SEGMENT, ['\\'] = ENDS_SEGMENT,
+    ['|'] = ENDS_SEGMENT, ['{'] = ENDS_SEGMENT, ['}'] = ENDS_SEGMENT, ['['] = ENDS_SEGMENT,
+    [']'] = ENDS_SEGMENT, ['('] = ENDS_SEGMENT, [')'] = ENDS_SEGMENT, ['='] = ENDS_SEGMENT,
+    ['?'] = ENDS_SEGMENT, ['&'] = ENDS_SEGMENT, ['#'] = ENDS_SEGMENT, [','] = ENDS_SEGMENT,
+    [';'] = ENDS_SEGMENT, ['"'] = ENDS_SEGMENT, [' '] = ENDS_WORD,
+};
+
+bool key_pattern_ends_segment(char byte) {
+    return separators[(unsigned char)byte] == ENDS_SEGMENT;
+}
+
+bool key_pattern_ends_word(char byte) {
+    return separators[(unsigned char)byte] != 0;
+}
+
+static unsigned is_between(char byte, char first, char last) {
+    return (unsigned char)(byte - first) <= last - first;
+}
+
+static unsigned is_hex(char byte) {
+    return is_between(byte, '0', '9') | is_between((char)(byte | ' '), 'a', 'f');
+}
+
+struct word {
+    size_t length;
+    size_t digits;
+    size_t numbers;  /* runs of digits */
+    size_t capitals; /* runs of capital letters */
+    size_t hex_digits;
+    size_t controls;
+};
+
+/* Describes the first word. The loop does not branch on the bytes, which are often random. */
+static struct word read_word(struct span text) {
+    struct word word = {0};
+    unsigned was_digit = 0;
+    unsigned was_capital = 0;
+    for (; word.length < text.length && !key_pattern_ends_word(text.bytes[word.length]);
+         word.length++) {
+        const char byte = text.bytes[word.length];
+        const unsigned is_digit = is_between(byte, '0', '9');
+        const unsigned is_capital = is_between(byte, 'A', 'Z');
+        word.digits += is_digit;
+        word.numbers += is_digit & ~was_digit;
+        word.capitals += is_capital & ~was_capital;
+        word.hex_digits += is_hex(byte);
+        word.controls += (unsigned char)byte < ' ';
+        was_digit = is_digit;
+        was_capital = is_capital;
+    }
+    return word;
+}
+
+/* Returns how many leading bytes of a word stay in the pattern. One digit stays, as in `v2`. */
+static size_t literal_bytes(const struct word *word, const char *bytes) {
+    const size_t length = word->length;
+    if (word->digits == length || word->numbers > 1 ||
+        (word->hex_digits == length && word->digits > 0 && length >= HEX_BYTES_MIN) ||
+        (length >= MIXED_CASE_BYTES_MIN && 4 * word->capitals > length) ||
+        (length >= ONE_CASE_BYTES_MIN && (word->capitals <= 1 || 5 * word->capitals >= length))) {
+        return 0;
+    }
+    if (word->digits > 1 && is_between(bytes[length - 1], '0', '9')) {
+        return length - word->digits;
+    }
+    return word->digits > 2 || (word->digits > 0 && length >= WITH_DIGIT_BYTES_MIN) ? 0 : length;
+}
+
+static bool begins_with_uuid(struct span text) {
+    static const char form[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+    bool fits = text.length >= UUID_BYTES;
+    for (size_t i = 0; fits && i < UUID_BYTES; i++) {
+        fits = form[i] == '-' ? text.bytes[i] == '-' : is_hex(text.bytes[i]) != 0;
+    }
+    return fits;
+}
+
+/* Returns the length of an e-mail address that begins the text, or 0. A dot can also follow a
+ * prefix, so the local part has dots only if `allows_dots`. */
+static size_t address_bytes(struct span text, bool allows_dots) {
+    size_t at = 0;
+    while (at < text.length && (!key_pattern_ends_word(text.bytes[at]) || text.bytes[at] == '+' ||
+                                (allows_dots && text.bytes[at] == '.'))) {
+        at++;
+    }
+    if (at == 0 || at == text.length || text.bytes[at] != '@') {
+        return 0;
+    }
+    bool has_dot = false;
+    for (; at < text.length && !key_pattern_ends_segment(text.bytes[at]) && text.bytes[at] != '_';
+         at++) {
+        has_dot |= text.bytes[at] == '.';
+    }
+    return has_dot ? at : 0;
+}
+
+/* Appends a byte. A star joins the star before it, and a full pattern ends with a star. */
+static void append(struct key_pattern *pattern, char byte) {
+    if (byte == '*') {
+        uint8_t end = pattern->length;
+        while (end > 0 && separators[(unsigned char)pattern->bytes[end - 1]] == ENDS_WORD) {
+            end--;
+        }
+        if (end > 0 && pattern->bytes[end - 1] == '*') {
+            pattern->length = end;
+            return;
+        }
+    }
+    if (pattern->length == KEY_PATTERN_BYTES_MAX) {
+        pattern->bytes[KEY_PATTERN_BYTES_MAX - 1] = '*';
+    } else {
+        pattern->bytes[pattern->length++] = byte;
+    }
+}
+
+/* Appends the pattern of the word or identifier at this offset, and returns its length. */
+static size_t append_word(struct key_pattern *pattern, struct span key, size_t at,
+                          bool may_have_address) {
+    const struct span rest = span_of(key.bytes + at, key.length - at);
+    const struct word word = read_word(rest);
+    size_t skipped = 0;
+    if (word.controls > 0) {
+        skipped = rest.length; /* Separators mean nothing in binary data. */
+    } else if (begins_with_uuid(rest)) {
+        skipped = UUID_BYTES;
+    } else if (may_have_address) {
+        skipped = address_bytes(rest, at > 0 && (key.bytes[at - 1] == '.' ||
+                                                 key_pattern_ends_segment(key.bytes[at - 1])));
+    }
+    if (skipped > 0) {
+        append(pattern, '*');
+        return skipped;
+    }
+    /* Django begins each key with the cache's version, as in ":1:". */
+    const bool is_version = at == 1 && key.bytes[0] == ':' && word.length == 1;
+    const size_t literal = is_version ? 1 : literal_bytes(&word, rest.bytes);
+    for (size_t i = 0; i < literal; i++) {
+        append(pattern, rest.bytes[i]);
+    }
+    if (literal < word.length) {
+        append(pattern, '*');
+    }
+    return word.length;
+}
+
+void key_pattern_of(struct span key, struct key_pattern *pattern) {
+    const bool is_cut = key.length > KEY_BYTES_READ_MAX;
+    key.length = is_cut ? KEY_BYTES_READ_MAX : key.length;
+    const bool may_have_address = key.length > 0 && memchr(key.bytes, '@', key.length) != NULL;
+    pattern->length = 0;
+    for (size_t at = 0; at < key.length;) {
+        if (key_pattern_ends_word(key.bytes[at])) {
+            append(pattern, key.bytes[at++]);
+        } else {
+            at += append_word(pattern, key, at, may_have_address);
+        }
+    }
+    if (is_cut) {
+        append(pattern, '*');
+    }
+}
+
+void key_pattern_replace(struct key_pattern *pattern, size_t begin, size_t end) {
+    ASSERT(begin < end && end <= pattern->length);
+    pattern->bytes[begin] = '*';
+    memmove(pattern->bytes + begin + 1, pattern->bytes + end, pattern->length - end);
+    pattern->length = (uint8_t)(pattern->length - (end - begin - 1));
+}
+
+void key_pattern_join_stars(struct key_pattern *pattern) {
+    const struct key_pattern old = *pattern;
+    pattern->length = 0;
+    for (size_t i = 0; i < old.length; i++) {
+        append(pattern, old.bytes[i]);
+    }
+}
+
+/* ---- groups ---- */
+
+int key_group_compare(const struct key_group *a, const struct key_group *b) {
+    if (a->database != b->database) {
+        return a->database < b->database ? -1 : 1;
+    }
+    return span_compare(key_pattern_text(&a->pattern), key_pattern_text(&b->pattern));
+}
+
+void key_group_add(struct key_group *target, const struct key_group *source) {
+    target->keys += source->keys;
+    target->keys_without_ttl += source->keys_without_ttl;
+    target->bytes += source->bytes;
+    target->disk_bytes += source->disk_bytes;
+    target->requests += source->requests;
+    target->hits += source->hits;
+    target->misses += source->misses;
+    target->types |= source->types;
+    target->samples += source->samples;
+    target->shards = source->shards > target->shards ? source->shards : target->shards;
+    target->weight = 1; /* The group was seen again, so it is no chance find. */
+}
+
+void key_group_scale_keys(struct key_group *group, double factor) {
+    group->keys *= factor;
+    group->keys_without_ttl *= factor;
+    group->bytes *= factor;
+    group->disk_bytes *= factor;
+}
