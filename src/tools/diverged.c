@@ -8,6 +8,7 @@
 #include "tools/diverged_folder.h"
 #include "tools/diverged_reach.h"
 #include "tools/diverged_replay.h"
+#include "tools/file_place.h"
 #include "tools/primaries.h"
 #include "tools/time_text.h"
 #include "tools/tool_input.h"
@@ -241,8 +242,12 @@ static int write_frames(struct diverged_folder *folder, const struct diverged_ch
     return code;
 }
 
+/* Writes the diverged writes to a new local file as commands. Returns the exit code. */
 static int export_commands(struct diverged_folder *folder, const struct diverged_chain *chain,
                            const char *target) {
+    if (!file_place_check_local("tarn-log", target)) {
+        return EX_CANTCREAT;
+    }
     FILE *output = fopen(target, "wxe");
     if (output == NULL) {
         fprintf(stderr, "tarn-log: cannot create \"%s\": %s\n", target, strerror(errno));

@@ -8,7 +8,19 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+bool file_place_check_local(const char *program, const char *path) {
+    const size_t length = strcspn(path, "/");
+    const bool is_url = length > 1 && strncmp(path + length - 1, "://", 3) == 0;
+    if (is_url) {
+        fprintf(stderr, "%s: \"%s\" is a URL: specify a local path\n", program, path);
+    }
+    return !is_url;
+}
+
 int file_place_open(struct file_place *place, const char *program, const char *path, int code) {
+    if (!file_place_check_local(program, path)) {
+        return code;
+    }
     const char *slash = strrchr(path, '/');
     place->name = slash == NULL ? path : slash + 1;
     if (*place->name == '\0' || strlen(place->name) >= DISK_NAME_BYTES_MAX) {

@@ -9,6 +9,7 @@
 #include "core/store/libraries.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/slot.h"
+#include "tools/file_place.h"
 #include "tools/rdb_check.h"
 
 #include <errno.h>
@@ -314,6 +315,9 @@ int rdb_batches_run(int argc, char **argv) {
     const bool only_counts = checks || has_flag(argc, argv, "--count");
     if (argc != 3 + replaces + sets_strings + only_counts) {
         return EX_USAGE;
+    }
+    if (!file_place_check_local("tarn-snapshot", argv[2])) {
+        return EX_NOINPUT;
     }
     struct batches *batches = memory_alloc_zeroed(sizeof(*batches));
     batches->replaces = replaces;

@@ -11,6 +11,7 @@
 #include "core/oplog/segments.h"
 #include "core/oplog/tail_check.h"
 #include "tools/diverged.h"
+#include "tools/file_place.h"
 #include "tools/home_cut.h"
 #include "tools/log_base.h"
 #include "tools/log_past.h"
@@ -348,7 +349,11 @@ static int export_base(const struct walk *walk, const struct segments *segments,
                : log_base_write(segments, arguments->snapshot, arguments->file, from);
 }
 
+/* Writes the WAL to a new local file in the AOF format. Returns the exit code. */
 static int export_aof(struct walk *walk, const struct segments *segments) {
+    if (!file_place_check_local("tarn-log", walk->arguments->file)) {
+        return EX_CANTCREAT;
+    }
     uint64_t from;
     int base_code = export_base(walk, segments, &from);
     if (base_code != EX_OK) {

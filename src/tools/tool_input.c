@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/oplog/divergence.h"
 #include "core/oplog/segments.h"
+#include "tools/file_place.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -216,6 +217,10 @@ static bool is_wanted(enum input_kind kind, enum input_kind wanted) {
 }
 
 char *tool_input_find(const char *program, const char *path, enum input_kind wanted, int *code) {
+    if (!file_place_check_local(program, path)) {
+        *code = EX_NOINPUT;
+        return NULL;
+    }
     enum input_kind kind;
     int error = kind_of(path, &kind);
     *code = EX_OK;
