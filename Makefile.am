@@ -139,13 +139,14 @@ clean-local:
 .PHONY: unit-tests integration-tests test-servers print-unit-tests print-integration-tests fuzzers commit-check
 
 # The systemd unit, its user, and what belongs to that one; with the folders of this installation.
-systemd_files = utils/systemd/tarn-server.service utils/systemd/tmpfiles.d/tarn.conf
+systemd_files = utils/systemd/tarn-server.service utils/systemd/tmpfiles.d/tarn.conf utils/systemd/tarn-backup.service
 EXTRA_DIST += utils/systemd/tarn-server.service.in utils/systemd/tmpfiles.d/tarn.conf.in
-EXTRA_DIST += utils/systemd/sysusers.d/tarn.conf
+EXTRA_DIST += utils/systemd/sysusers.d/tarn.conf utils/systemd/tarn-backup.service.in utils/systemd/tarn-backup.timer
 if INSTALL_UNIT
 sysusersdir = $(prefix)/lib/sysusers.d
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
-systemdsystemunit_DATA = utils/systemd/tarn-server.service utils/systemd/tarn-server@.service
+systemdsystemunit_DATA = utils/systemd/tarn-server.service utils/systemd/tarn-server@.service \
+	utils/systemd/tarn-backup.service utils/systemd/tarn-backup.timer
 sysusers_DATA = utils/systemd/sysusers.d/tarn.conf
 tmpfiles_DATA = utils/systemd/tmpfiles.d/tarn.conf
 CLEANFILES += $(systemd_files) utils/systemd/tarn-server@.service
@@ -197,6 +198,10 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/server_side.py utils/tarn_cluster/shard_move.py utils/tarn_cluster/shard_side.py \
 	utils/tarn_cluster/side.py utils/tarn_cluster/wire.py \
 	utils/tarn_cluster/backup_config.py utils/tarn_cluster/backup_verbs.py \
+	utils/tarn_cluster/backup_draft.py utils/tarn_cluster/backup_series.py \
+	utils/tarn_cluster/backup_session.py utils/tarn_cluster/backup_status.py \
+	utils/tarn_cluster/backup_survivors.py utils/tarn_cluster/cancellation.py \
+	utils/tarn_cluster/rclone.py utils/tarn_cluster/restore_download.py utils/tarn_cluster/storage.py \
 	utils/tarn_cluster/restore_config.py utils/tarn_cluster/restore_probe.py \
 	utils/tarn_cluster/rdb_batches.py utils/tarn_cluster/restore_by_batches.py \
 	utils/tarn_cluster/restore_by_server.py utils/tarn_cluster/source_types.py \

@@ -108,6 +108,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnColdReadsFailing": ("tarn_cold_read_errors_total", "5+1"),
     "TarnColdWritesFailing": ("tarn_cold_write_errors_total", "5+1"),
     "TarnSnapshotFailed": ("redis_aof_last_bgrewrite_status", "0+0"),
+    "TarnBackupOverdue": ("tarn_backup_due_timestamp_seconds", "600+0"),
     "TarnLogFailing": ("tarn_log_failures_total", "5+1"),
     "TarnWritesRefused": ("tarn_log_is_at_max", "1+0"),
     "TarnDiskLow": ("tarn_disk_free_bytes", "50+0"),
@@ -179,6 +180,8 @@ class Documents(unittest.TestCase):
                                ("removed", {'up{job="removed"}': "1+0", 'redis_cluster_known_nodes{job="removed"}': "1+0"})):
             series += series_of("old", {f'{name}{{job="{job}"}}': "1+0x30 _" for name in ("up", "tarn_workers")})
             series += series_of("new", successor)
+        for node, due in ("missed a backup", "600+0"), ("backed up", "90000+0"):
+            series += series_of(node, {'tarn_backup_due_timestamp_seconds{job="scheduled"}': due})
         for alert, (name, values) in TROUBLES.items():
             series += series_of(alert, {**(COLD if "Cold" in alert else CUT_OFF if "HomeSite" in alert else HEALTHY), name: values})
         firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",

@@ -23,7 +23,7 @@ PACKAGES = {
     "build": "release cluster",
     "integration": "servers tls",
     "scenarios": "servers tls",
-    "cluster": "servers cluster tls",
+    "cluster": "servers cluster storage tls",
     "sites": "servers cluster tls",
     "soak": "servers cluster kubernetes tls",
     "monitoring": "servers cluster monitoring tls",

@@ -147,6 +147,14 @@ groups:
         annotations:
           summary: "The last snapshot has failed."
           description: "On {{ $labels.instance }}. See TarnSnapshotFailed in docs/operations.md."
+      - alert: TarnBackupOverdue
+        expr: "tarn_backup_due_timestamp_seconds < time() unless on (job) tarn_backup_due_timestamp_seconds >= time()"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No scheduled backup has succeeded in time."
+          description: "On {{ $labels.instance }}. See TarnBackupOverdue in docs/operations.md."
       - alert: TarnLogFailing
         expr: "increase(tarn_log_failures_total[5m]) > 0 or redis_aof_last_write_status == 0"
         for: 0m

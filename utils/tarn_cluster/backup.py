@@ -1,12 +1,10 @@
-"""A backup is a folder with an RDB file for each shard, and a description of the cluster.
+"""A backup is a local or remote directory with an RDB file for each shard, and a description of the cluster.
 
-The files arrive in FOLDER.partial, which gets its own name once all of them are on the disk. So a folder
-without that ending is whole. Each file shows its shard at one moment; the moments differ.
+Each file shows its shard at one point in time; these times differ. backup_draft.py makes the backup atomic.
 """
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import json
 import os
@@ -18,16 +16,19 @@ from dataclasses import asdict
 from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple
 
 from .backup_config import SavedConfig, read_config
+from .backup_draft import CONFIG, DESCRIPTION, Draft, drafting
+from .backup_survivors import Survivor, best_survivor, lacks_primary
+from .cancellation import Stopped
 from .cluster import Cluster, read_again
 from .database_set import DatabaseSet, databases_text, from_threshold, parse_databases, threshold_of
 from .effort import Amount
 from .link import NodeError
 from .node import Node, parse_info, parse_slots, slot_ranges
+from .rclone import MissingError
 from .rdb import CHUNK_BYTES, Fetched, FileError, fetch
+from .storage import is_url, storage_of
 from .versions import version_of
 
-DESCRIPTION = "cluster.json"
-CONFIG = "config.json"          # users and overrides
 FORMAT = 1
 FORMAT_WITH_SET = 2             # earlier tools would skip keys, because "spread_databases" cannot express the set
 LANES = 4                       # shards that are fetched at once
@@ -37,8 +38,8 @@ POLL_SECONDS = 0.02
 NOTE = "Each file is a consistent snapshot of one shard. The snapshots were taken at different times."
 
 
-class Stopped(NodeError):
-    """The user ended it, or another shard's failure did."""
+class UnknownFormat(NodeError):
+    """A cluster.json is damaged, or was written by a newer version or by another program."""
 
 
 class Source(NamedTuple):
@@ -46,10 +47,12 @@ class Source(NamedTuple):
 
     slots: Tuple[int, ...]
     nodes: Tuple[Node, ...]
+    survivor: Optional[Survivor] = None     # the only one of `nodes`, if the primary is down
 
 
-def sources(cluster: Cluster) -> List[Source]:
-    """Whom to ask for which slots: a replica that has all data, and otherwise the primary."""
+def sources(cluster: Cluster, allows_stale: bool = False) -> List[Source]:
+    """Chooses the nodes for each shard: a replica that has all data, and otherwise the primary. With `allows_stale`,
+    a shard without a primary gets its best surviving copy."""
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
     opened = {slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)}
     if free or opened:
@@ -60,8 +63,13 @@ def sources(cluster: Cluster) -> List[Source]:
     for primary, *copies in cluster.shards:
         if not primary.slots:
             continue
+        if allows_stale and lacks_primary(primary):
+            survivor = best_survivor(cluster, [primary, *copies])
+            found.append(Source(primary.slots, (survivor.node,), survivor))
+            continue
         if primary.failed:
-            raise NodeError(f"{primary.address} has failed, so the backup would be missing its {len(primary.slots)} slots")
+            raise NodeError(f"{primary.address} has failed, so the backup would be missing its {len(primary.slots)} slots"
+                            + (". To back up from a surviving replica, add --allow-stale" if copies else ""))
         written = primary.number("master_repl_offset")
         whole = [node for node in copies if not node.failed and node.info.get("master_link_status") == "up"
                  and written - node.number("slave_repl_offset") <= LAG_BYTES_MAX
@@ -76,15 +84,12 @@ class Backup:
 
     def __init__(self, cluster: Cluster, folder: str, found: Optional[List[Source]] = None) -> None:
         self.cluster = cluster
-        self.folder = os.path.abspath(folder)
+        self.folder = folder
         self.sources = found or sources(cluster)
         self.done = Amount()
         self.stop = threading.Event()
         self.notes: List[str] = []
         self._config: Optional[SavedConfig] = None
-        self._partial = self.folder + ".partial"
-        if os.path.lexists(self.folder) and not (os.path.isdir(self.folder) and not os.listdir(self.folder)):
-            raise NodeError(f"{folder} already exists: specify a new or empty directory")
 
     def include_config(self) -> None:
         """Reads the users and overrides. The notes say what is included and what is not."""
@@ -96,40 +101,14 @@ class Backup:
 
     def run(self) -> None:
         """Leaves a whole backup, or none."""
-        lock = -1
-        try:
-            os.makedirs(self._partial, 0o700, exist_ok=True)
-            lock = os.open(self._partial, os.O_RDONLY)
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            self._clear()
-            try:
-                self._write()
-                os.fsync(lock)
-                os.rename(self._partial, self.folder)
-            except BaseException:
-                self._clear()
-                os.rmdir(self._partial)
-                raise
-            _sync(os.path.dirname(self.folder))
-        except BlockingIOError:
-            raise NodeError(f"another backup to {self.folder} is in progress") from None
-        except OSError as error:
-            raise NodeError(f"cannot write {error.filename or self.folder}: {error.strerror}") from None
-        finally:
-            if lock >= 0:
-                os.close(lock)
+        with drafting(self.folder, self.stop) as draft:
+            self._write(draft)
 
-    def _clear(self) -> None:
-        """Removes what a backup writes, and nothing else."""
-        for name in os.listdir(self._partial):
-            if name in (DESCRIPTION, CONFIG) or name.startswith("shard-") and name.endswith(".rdb"):
-                os.remove(os.path.join(self._partial, name))
-
-    def _write(self) -> None:
-        """Writes the RDB files, the description, and the private file with users and overrides."""
+    def _write(self, draft: Draft) -> None:
+        """Writes the RDB files, the private file with users and overrides, and finally the description."""
         started = _now()
         with ThreadPoolExecutor(LANES) as lanes:
-            jobs = [lanes.submit(self._fetch, number) for number in range(len(self.sources))]
+            jobs = [lanes.submit(self._fetch, draft, number) for number in range(len(self.sources))]
         # The failure that stopped the others tells more.
         failures = sorted(filter(None, (job.exception() for job in jobs)),
                           key=lambda failure: isinstance(failure, Stopped))
@@ -143,38 +122,36 @@ class Backup:
                            "sharded_databases": None if sharded is None else databases_text(sharded),
                            "used_databases": self.cluster.used_databases,
                            "nodes": len(self.cluster.nodes), "shards": shards}, indent=2)
-        self._write_file(DESCRIPTION, text, 0o666)
         if self._config:
-            self._write_file(CONFIG, json.dumps(asdict(self._config), indent=2), 0o600)
-
-    def _write_file(self, name: str, text: str, mode: int) -> None:
-        """Creates a file of the backup, and syncs it to disk."""
-        with open(os.path.join(self._partial, name), "x", encoding="utf-8",
-                  opener=lambda path, flags: os.open(path, flags, mode)) as file:
-            file.write(text + "\n")
-            file.flush()
-            os.fsync(file.fileno())
+            draft.write(CONFIG, json.dumps(asdict(self._config), indent=2), 0o600)
+        draft.check_sizes({shard["file"]: shard["bytes"] for shard in shards})
+        self._count(0)
+        draft.write(DESCRIPTION, text)
 
     def _conclude(self) -> Dict[str, Any]:
         """Checks that the files fit together. Answers what the description says about their moments."""
-        if not self.cluster.is_single and _parts(sources(read_again(self.cluster))) != _parts(self.sources):
+        is_stale = any(source.survivor for source in self.sources)
+        if not self.cluster.is_single and _parts(sources(read_again(self.cluster), is_stale)) != _parts(self.sources):
             raise NodeError("slots were migrated during the backup, so keys may be missing: run the backup again")
         return {"note": NOTE}
 
-    def _fetch(self, number: int) -> Dict[str, Any]:
+    def _fetch(self, draft: Draft, number: int) -> Dict[str, Any]:
+        """Fetches one shard. A failure stops the others."""
         try:
-            return self._fetch_from_any(number)
+            return self._fetch_from_any(draft, number)
         except BaseException:
             self.stop.set()
             raise
 
-    def _fetch_from_any(self, number: int) -> Dict[str, Any]:
+    def _fetch_from_any(self, draft: Draft, number: int) -> Dict[str, Any]:
         """The description of one shard, whose file is written then."""
         source, name = self.sources[number], f"shard-{number + 1}.rdb"
         for node in source.nodes:
             started = _now()
             try:
-                fetched = self._fetch_from(source, node, name)
+                self._count(0)
+                with draft.create(name, node.data_bytes()) as file:
+                    fetched = self._receive(source, node, file)
             except NodeError as error:
                 if node is source.nodes[-1] or isinstance(error, (FileError, Stopped)):
                     raise
@@ -183,20 +160,15 @@ class Backup:
             return {"file": name, "bytes": fetched.size_bytes, "sha256": fetched.sha256,
                     "slots": slot_ranges(source.slots),
                     "keys_about": self._keys_about(source),
-                    "asked": started, "node": str(node.address), "version": version_of(node)}
+                    "asked": started, "node": str(node.address), "version": version_of(node),
+                    **({"stale": True, "in_sync": source.survivor.copy.is_in_sync} if source.survivor else {})}
         raise AssertionError("a shard has a primary")
-
-    def _fetch_from(self, source: Source, node: Node, name: str) -> Fetched:
-        with open(os.path.join(self._partial, name), "wb") as file:
-            fetched = self._receive(source, node, file)
-            file.flush()
-            os.fsync(file.fileno())
-            return fetched
 
     def _receive(self, source: Source, node: Node, file: IO[bytes]) -> Fetched:
         """Writes the node's data to the file."""
-        self._await_offset(node, source.nodes[-1].number("master_repl_offset"))
-        return fetch(node.address, self.cluster.access, file, self._count)
+        if not source.survivor:
+            self._await_offset(node, source.nodes[-1].number("master_repl_offset"))
+        return fetch(node.address, self.cluster.access, file, self._count, stop=self.stop, allows_stale=bool(source.survivor))
 
     def _await_offset(self, node: Node, offset: int) -> None:
         """Waits until a replica has the writes that its primary had when the backup began."""
@@ -209,7 +181,8 @@ class Backup:
                 applied = int(parse_info(link.text("INFO", "replication")).get("slave_repl_offset", 0))
 
     def _keys_about(self, source: Source) -> int:
-        return sum(self.cluster.keys[slot] for slot in source.slots)
+        """Returns the shard's number of keys when the backup began."""
+        return source.survivor.keys if source.survivor else sum(self.cluster.keys[slot] for slot in source.slots)
 
     def _count(self, size_bytes: int) -> None:
         if self.stop.is_set():
@@ -226,18 +199,10 @@ def _now() -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
 
 
-def _sync(folder: str) -> None:
-    handle = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)
-
-
 class Shard(NamedTuple):
     """A file of a backup."""
 
-    path: str
+    path: str                   # or URL
     size_bytes: int
     sha256: str                 # empty: not known
     keys: int                   # about
@@ -245,52 +210,64 @@ class Shard(NamedTuple):
     slots: Tuple[int, ...] = () # that the shard owned; none: not known
     sharded_databases: Optional[DatabaseSet] = None     # the others were on the anchor's shard; None: all were sharded
     used_databases: int = 1
+    is_stale: bool = False      # the shard had no primary
+    is_in_sync: bool = True     # False: a stale copy may lack more than the latest writes
 
 
 def read_backup(folder: str) -> Tuple[str, List[Shard]]:
-    """When it was made or which moment it shows, and its files. A single RDB file will do, too."""
+    """Returns the time of a backup, and its files. Also accepts a single RDB file. Raises MissingError if it is neither."""
+    storage, path = storage_of(folder), os.path.join(folder, DESCRIPTION)
+    missing = MissingError(f"{folder} is not a complete backup: {path} is missing")
+    if is_url(folder):
+        listing = storage.list(folder)
+        if len(listing) == 1 and (size_bytes := listing.get(os.path.basename(folder))):
+            return folder, [Shard(folder, size_bytes, "", 0, "")]
+        if DESCRIPTION not in listing:
+            raise missing
+    elif os.path.isfile(folder):
+        when = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(os.path.getmtime(folder)))
+        return when, [Shard(os.path.abspath(folder), os.path.getsize(folder), "", 0, "")]
     try:
-        if os.path.isfile(folder):
-            when = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(os.path.getmtime(folder)))
-            return when, [Shard(os.path.abspath(folder), os.path.getsize(folder), "", 0, "")]
-        with open(os.path.join(folder, DESCRIPTION), encoding="utf-8") as file:
-            facts = json.load(file)
+        return parse_description(folder, storage.read(path))
+    except MissingError:
+        raise missing from None
+
+
+def parse_description(folder: str, content: bytes) -> Tuple[str, List[Shard]]:
+    """Returns the time and the files in a cluster.json, or raises UnknownFormat."""
+    base = folder if is_url(folder) else os.path.abspath(folder)
+    try:
+        facts = json.loads(content)
         if facts["format"] not in (FORMAT, FORMAT_WITH_SET):
-            raise NodeError(f"the backup in {folder} was created by a newer tarn-cluster: upgrade tarn-cluster to "
-                            "restore it")
+            raise UnknownFormat(f"the backup in {folder} was created by a newer tarn-cluster: upgrade tarn-cluster to "
+                                "restore it")
         sharded = parse_databases(str(facts["sharded_databases"])) if facts["format"] == FORMAT_WITH_SET else \
             from_threshold(int(facts.get("spread_databases") or 0))
-        shards = [Shard(os.path.join(os.path.abspath(folder), os.path.basename(row["file"])), int(row["bytes"]),
+        shards = [Shard(os.path.join(base, os.path.basename(row["file"])), int(row["bytes"]),
                         str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
-                        parse_slots(row["slots"]), sharded, int(facts.get("used_databases", 1)))
+                        parse_slots(row["slots"]), sharded, int(facts.get("used_databases", 1)),
+                        bool(row.get("stale")), bool(row.get("in_sync", True)))
                   for row in facts["shards"]]
         return f"{facts['moment']} (point-in-time backup)" if "moment" in facts else str(facts["started"]), shards
-    except FileNotFoundError as error:
-        raise NodeError(f"{folder} is not a complete backup: {error.filename} is missing") from None
-    except OSError as error:
-        raise NodeError(f"cannot read {error.filename}: {error.strerror}") from None
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise NodeError(f"{os.path.join(folder, DESCRIPTION)} is damaged") from None
+        raise UnknownFormat(f"{os.path.join(folder, DESCRIPTION)} is damaged") from None
 
 
 def read_saved_config(folder: str) -> SavedConfig:
     """Returns the users and overrides of a backup. An RDB file and a backup of an earlier version have none."""
-    if os.path.isfile(folder):
+    if not is_url(folder) and os.path.isfile(folder):
         return SavedConfig()
     path = os.path.join(folder, CONFIG)
     try:
-        with open(path, encoding="utf-8") as file:
-            return SavedConfig.parse(json.load(file))
-    except FileNotFoundError:
+        return SavedConfig.parse(json.loads(storage_of(folder).read(path)))
+    except MissingError:
         return SavedConfig()
-    except OSError as error:
-        raise NodeError(f"cannot read {path}: {error.strerror}") from None
     except (ValueError, KeyError, TypeError, AttributeError):
         raise NodeError(f"{path} is damaged") from None
 
 
 def verify(shard: Shard) -> None:
-    """Compares a file with its description."""
+    """Compares a local file with its description."""
     if not shard.sha256:
         return
     digest = hashlib.sha256()
@@ -300,5 +277,10 @@ def verify(shard: Shard) -> None:
                 digest.update(part)
     except OSError as error:
         raise NodeError(f"cannot read {shard.path}: {error.strerror}") from None
-    if digest.hexdigest() != shard.sha256:
+    check_digest(shard, digest.hexdigest())
+
+
+def check_digest(shard: Shard, sha256: str) -> None:
+    """Raises NodeError if the description has another checksum for the file."""
+    if shard.sha256 and sha256 != shard.sha256:
         raise NodeError(f"{shard.path} is damaged: its checksum does not match the one in {DESCRIPTION}")

@@ -3,29 +3,37 @@
 from __future__ import annotations
 
 import argparse
+import tempfile
+import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from functools import partial
-from typing import List, Optional, Tuple
+from typing import Callable, List, Optional, Sequence, Tuple, TypeVar
 
 from rich.console import Console
 
-from .backup import Backup, Shard, Stopped, read_backup, read_saved_config, verify
+from .backup import Backup, Shard, read_backup, read_saved_config, sources, verify
+from .backup_series import Series
+from .backup_session import BackupSession
 from .cluster import Cluster
-from .command_line import NOT_FINISHED, Declined, agreed
+from .command_line import NOT_FINISHED, agreed
 from .effort import Amount, measure_echo, plan_text, size_text
 from .link import Access, NodeError
 from .local_server import find_program, find_snapshot_tool
 from .node import brief_ranges, count_text, printable
-from .rdb_batches import check_file
+from .rclone import MissingError
+from .rdb_batches import Content, DecodeError, check_file
 from .restore import ALL_SLOTS, Restore, Wishes, check_target, target_now_ms
 from .restore_by_batches import FILES_MAX, BatchRestore
 from .restore_by_server import ServerRestore
 from .restore_config import ConfigRestore
+from .restore_download import local_copy, streamed
 from .screen import watch
 from .single_server import read_servers
+from .storage import is_url
 
 LISTED_KEYS_MAX = 20
+Result = TypeVar("Result")
 
 
 class BackupRun:
@@ -44,32 +52,42 @@ class BackupRun:
     def backup(self) -> int:
         """Fetches an RDB file of each shard, or of the single server that --node names."""
         cluster = read_servers(self.args.node, self.access, follows_replication=False)
-        job = Backup(cluster, self.args.folder)
+        is_single_tarn = cluster.is_single and cluster.shards[0][0].is_tarn
+        session = BackupSession(self.args, self.console, read_servers(self.args.node, self.access) if is_single_tarn else cluster)
+        job = Backup(cluster, session.location, sources(cluster, self.args.allow_stale))
         if not cluster.is_single:
             self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources))
         total = Amount(bytes=sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources))
         self.say(f"About {size_text(total.bytes)} in memory; the files may be smaller.")
-        if not self.args.data_only:
-            job.include_config()
-        try:
-            seconds = watch(self.console, job, total, "Canceling the backup.")
-        except Stopped as stopped:
-            raise Declined(f"{stopped}") from None
+        self.say(*(_stale_warning(source.slots, source.survivor.copy.is_in_sync) for source in job.sources if source.survivor))
+        seconds = session.run(job, total)
         origin = self.args.node if cluster.is_single else count_text(len(job.sources), "shard")
-        self.say(*job.notes, f"Saved {size_text(job.done.bytes)} from {origin} to {self.args.folder} in {seconds:.1f} s."
+        self.say(*job.notes, f"Saved {size_text(job.done.bytes)} from {origin} to {session.location} in {seconds:.1f} s."
                  + ("" if cluster.is_single else
                     " Each file is a consistent snapshot of one shard, taken at a different time."))
-        return 0
+        return session.finish(job)
 
     def restore(self) -> int:
         """Checks the backup, restores and verifies its data, and then restores its users and overrides if requested."""
-        when, shards = read_backup(self.args.folder)
+        try:
+            when, shards = read_backup(self.args.folder)
+        except MissingError:
+            if lines := Series(self.args.folder).describe():
+                raise NodeError("\n    ".join([f"specify one of the backups in {self.args.folder}. The latest are:",
+                                               *lines])) from None
+            raise
+        self.say(*(_stale_warning(shard.slots, shard.is_in_sync) for shard in shards if shard.is_stale))
+        with ExitStack() as cleanups:
+            return self._restore(when, shards, cleanups)
+
+    def _restore(self, when: str, shards: List[Shard], cleanups: ExitStack) -> int:
+        """Restores these files. `cleanups` deletes any local copies of them."""
         cluster = read_servers(self.args.node, self.access, counts_slots=False, follows_replication=False)
         check_target(cluster)
         config, config_lines = self._plan_config()
         wishes = Wishes(self.args.replace, None if self.args.list_kept else LISTED_KEYS_MAX,
                         frozenset(self.args.slots or ALL_SLOTS))
-        job, shards = self._choose_method(cluster, shards, wishes)
+        job, shards = self._choose_method(cluster, shards, wishes, cleanups)
         total = Amount(0, sum(shard.keys for shard in shards), sum(shard.size_bytes for shard in shards))
         with closing(cluster.link(cluster.nodes[cluster.owners[0]])) as link:
             estimate = plan_text(total, measure_echo(link), is_atomic=isinstance(job, BatchRestore))
@@ -114,23 +132,31 @@ class BackupRun:
         config = ConfigRestore(read_servers(self.args.node, self.access, counts_slots=False), saved)
         return config, config.plan_lines()
 
-    def _choose_method(self, cluster: Cluster, shards: List[Shard], wishes: Wishes) -> Tuple[Restore, List[Shard]]:
+    def _choose_method(self, cluster: Cluster, shards: List[Shard], wishes: Wishes,
+                       cleanups: ExitStack) -> Tuple[Restore, List[Shard]]:
         """Verifies the checksums. Chooses tarn-snapshot if it can decode all files, and otherwise a local server.
         Also returns the files, with exact key counts where these are known."""
-        tool = find_snapshot_tool()
-        with ThreadPoolExecutor(FILES_MAX) as pool:
-            list(pool.map(verify, shards))
-            if not self.args.server and all(node.is_tarn for node in cluster.nodes.values() if node.slots):
-                try:
-                    if not tool:
-                        raise NodeError("tarn-snapshot is not installed on this machine")
-                    contents = list(pool.map(partial(check_file, tool, target_now_ms(cluster)),
-                                             [shard.path for shard in shards]))
-                    shards = [shard._replace(keys=content.keys) for shard, content in zip(shards, contents)]
-                    return BatchRestore(cluster, dict(zip(shards, contents)), tool, wishes), shards
-                except NodeError as error:
-                    self.say(f"{error}. A local server will try to load the files, which is slower.")
-        return ServerRestore(cluster, shards, self.args.server or find_program(shards[0].version), wishes), shards
+        tool, is_remote = find_snapshot_tool(), is_url(self.args.folder)
+        if not is_remote:
+            _for_each_file(lambda shard, _: verify(shard), shards)
+        if not self.args.server and all(node.is_tarn for node in cluster.nodes.values() if node.slots):
+            try:
+                if not tool:
+                    raise DecodeError("tarn-snapshot is not installed on this machine")
+                contents = _for_each_file(partial(_check_shard, tool, target_now_ms(cluster)), shards)
+                shards = [shard._replace(keys=content.keys) for shard, content in zip(shards, contents)]
+                return BatchRestore(cluster, dict(zip(shards, contents)), tool, wishes), shards
+            except DecodeError as error:
+                if is_remote:
+                    raise NodeError(f"{error}. To download the files and load them with a local server, use --server") from None
+                self.say(f"{error}. A local server will try to load the files, which is slower.")
+        program = self.args.server or find_program(shards[0].version)
+        if is_remote:
+            directory = cleanups.enter_context(tempfile.TemporaryDirectory(prefix="tarn-download-"))
+            self.say(f"Downloading {size_text(sum(shard.size_bytes for shard in shards))} to {directory}. "
+                     "Set TMPDIR to use another disk.")
+            shards = _for_each_file(partial(local_copy, directory), shards)
+        return ServerRestore(cluster, shards, program, wishes), shards
 
     def _list_kept(self, job: Restore, target: str, wishes: Wishes) -> None:
         """Lists the keys that were not overwritten."""
@@ -141,3 +167,25 @@ class BackupRun:
                  *("    " + printable(key) + (f" (db {database})" if database else "") for database, key in shown))
         if len(shown) < job.kept_count:
             self.say(f"    and {job.kept_count - len(shown):,} more; use --list-kept to list all")
+
+
+def _stale_warning(slots: Sequence[int], is_in_sync: bool) -> str:
+    """Describes a file that comes from a shard without a primary."""
+    return (f"Warning: slots {brief_ranges(slots)} had no reachable primary, so the backup may lack their latest writes."
+            + ("" if is_in_sync else " The replica was out of sync, so older data may be missing too."))
+
+
+def _check_shard(tool: str, now_ms: int, shard: Shard, stop: threading.Event) -> Content:
+    """Decodes every value of a local or remote file."""
+    with streamed(shard, stop) as file:
+        return check_file(tool, now_ms, file)
+
+
+def _for_each_file(work: Callable[[Shard, threading.Event], Result], shards: Sequence[Shard]) -> List[Result]:
+    """Works on several files at once. After a failure or Ctrl-C, the event cancels the remaining downloads."""
+    stop = threading.Event()
+    with ThreadPoolExecutor(FILES_MAX) as pool:
+        try:
+            return list(pool.map(lambda shard: work(shard, stop), shards))
+        finally:
+            stop.set()

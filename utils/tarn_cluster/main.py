@@ -6,8 +6,9 @@ import os
 import sys
 from typing import Optional, Sequence, Tuple
 
-from . import database_verbs, report, settings_options, sizing, tls, undo_options
+from . import backup_session, database_verbs, report, settings_options, sizing, tls, undo_options
 from .backup_verbs import BackupRun
+from .cancellation import graceful_termination
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .database_set import parse_databases
 from .link import Address
@@ -18,6 +19,7 @@ from .screen import new_console
 from .settings_verbs import SettingsRun
 from .site_promotion import PromotionRun
 from .site_verbs import SiteRun
+from .storage import path_or_url
 from .undo_verbs import UndoRun
 from .verbs import Run
 
@@ -175,14 +177,13 @@ def new_parser() -> Parser:
                            metavar="NODE=W", help="set a node's relative share; may be repeated (default weight: 1)")
     rebalance.add_argument("--threshold", type=checked(_percent), default=2.0, metavar="PERCENT",
                            help="allowed deviation from a node's target share, in percent (default: 2)")
-    backup = verb("backup", "save the data, users and overrides of a cluster or single server to a new directory", common)
-    backup.add_argument("folder", metavar="DIR")
-    backup.add_argument("--data-only", action="store_true",
-                        help="leave out ACL users, with their password hashes, and overrides")
+    backup = verb("backup", "save the data, users and overrides of a cluster or single server to a directory or URL", common)
+    backup_session.add_options(backup)
     undo_options.add_backup_options(backup)
 
     restore = verb("restore", "restore a backup into a single server or a cluster with any number of shards")
-    restore.add_argument("folder", metavar="DIR", help="a directory created by `backup`, or a single RDB file")
+    restore.add_argument("folder", type=checked(path_or_url), metavar="DIR",
+                         help="the path or URL of a backup, or of a single RDB file")
     restore.add_argument("--replace", action="store_true",
                          help="overwrite existing keys (default: keep them)")
     restore.add_argument("--slots", type=checked(parse_slots), metavar="RANGES",
@@ -251,4 +252,7 @@ def main(words: Optional[Sequence[str]] = None) -> int:
             return int(getattr(BackupRun(args, new_console(), access), args.verb)())
         kind = UndoRun if args.verb in ("history", "diff", "undo") or args.at else Run
         return int(getattr(kind(args, new_console(), access), args.verb)())
+    if args.verb in ("backup", "restore"):
+        with graceful_termination():
+            return run("tarn-cluster", work)
     return run("tarn-cluster", work)

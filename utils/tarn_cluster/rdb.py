@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import socket
-from typing import IO, Callable, NamedTuple
+import threading
+from contextlib import suppress
+from typing import IO, Callable, NamedTuple, Optional
 
+from .cancellation import Stopped, on_stop
 from .link import CONNECT_SECONDS_MAX, Access, Address, NodeError, Word
 from .wire import encode
 
@@ -19,7 +22,7 @@ END_MARK_BYTES = 40
 
 
 class FileError(NodeError):
-    """The file cannot be written: another node would not help."""
+    """A file cannot be read or written: another node would not help."""
 
 
 class Fetched(NamedTuple):
@@ -58,17 +61,19 @@ class Output:
         return Fetched(self._size_bytes, self._hash.hexdigest())
 
 
-def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[int], None]) -> Fetched:
-    """Writes the node's data to a file. `count` is told of each part's size, and may raise a NodeError."""
+def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[int], None], *,
+          stop: Optional[threading.Event] = None, allows_stale: bool = False) -> Fetched:
+    """Writes the node's data to a file. `count` is told of each part's size, and may raise a NodeError.
+    `stop` ends a wait for the node. With `allows_stale`, a replica sends its data even without a primary."""
     output = Output(file, count)
     try:
         with socket.create_connection(address, CONNECT_SECONDS_MAX) as plain, \
                 access.tls.wrap(plain, address.host) if access.tls else plain as connection, \
-                connection.makefile("rb") as stream:
+                connection.makefile("rb") as stream, on_stop(stop, lambda: _unblock(connection)):
             connection.settimeout(SILENCE_SECONDS_MAX)
             if access.password:
                 _order(connection, stream, "AUTH", access.user or "default", access.password)
-            _order(connection, stream, "REPLCONF", "capa", "eof")
+            _order(connection, stream, "REPLCONF", "capa", "eof", *("capa", "tarn-stale") * allows_stale)
             _order(connection, stream, "REPLCONF", "rdb-only", 1)
             connection.sendall(encode("SYNC"))
             head = b""
@@ -83,7 +88,18 @@ def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[in
                 _copy(stream, output, int(head[1:]))
         return output.result()
     except (OSError, ValueError) as error:
-        raise NodeError(f"cannot fetch an RDB file from {address}: {error}") from None
+        if stop and stop.is_set():
+            raise Stopped("interrupted") from None
+        hint = "" if "NOMASTERLINK" not in str(error) else (
+            ". --allow-stale needs a complete copy on Tarn 0.4.0 or later" if allows_stale else
+            ". To back up a replica whose primary is down, add --allow-stale")
+        raise NodeError(f"cannot fetch an RDB file from {address}: {error}{hint}") from None
+
+
+def _unblock(connection: socket.socket) -> None:
+    """Makes a read in another thread fail. Leaves the TLS state to that thread."""
+    with suppress(OSError):
+        socket.socket.shutdown(connection, socket.SHUT_RDWR)
 
 
 def _order(connection: socket.socket, stream: IO[bytes], *words: Word) -> None:

@@ -15,6 +15,27 @@ from .wire import encode
 PIPE_BYTES = 1 << 20
 
 
+class DecodeError(NodeError):
+    """tarn-snapshot could not read a file to its end."""
+
+
+class Input(NamedTuple):
+    """An RDB file, or a pipe that delivers it."""
+
+    name: str
+    pipe: Optional[int] = None
+
+    @property
+    def path(self) -> str:
+        """The path that tarn-snapshot opens."""
+        return self.name if self.pipe is None else f"/dev/fd/{self.pipe}"
+
+    @property
+    def descriptors(self) -> List[int]:
+        """The descriptors that tarn-snapshot must inherit."""
+        return [] if self.pipe is None else [self.pipe]
+
+
 class Batch(NamedTuple):
     """Commands for keys of one database and one group of slots, or the payload of the file's functions."""
 
@@ -62,12 +83,12 @@ class Content(NamedTuple):
     samples: List[Sample]       # the smallest value of each format
 
 
-def check_file(program: str, now_ms: int, path: str) -> Content:
+def check_file(program: str, now_ms: int, file: Input) -> Content:
     """Decodes every value in the file. Raises NodeError if Tarn cannot decode one."""
-    done = subprocess.run([program, "batches", path, "--check", "--now", str(now_ms)], stdin=subprocess.DEVNULL,
-                          capture_output=True, check=False)
+    done = subprocess.run([program, "batches", file.path, "--check", "--now", str(now_ms)], stdin=subprocess.DEVNULL,
+                          capture_output=True, check=False, pass_fds=file.descriptors)
     if done.returncode:
-        raise _failure(program, done.returncode, done.stderr)
+        raise _failure(program, file, done.returncode, done.stderr)
     stream = io.BytesIO(done.stdout)
     content = Content(int(stream.readline()), int(stream.readline()), [])
     while line := stream.readline():
@@ -76,24 +97,26 @@ def check_file(program: str, now_ms: int, path: str) -> Content:
     return content
 
 
-def _failure(program: str, exit_code: int, said: bytes) -> NodeError:
+def _failure(program: str, file: Input, exit_code: int, said: bytes) -> DecodeError:
     """The error for a run of tarn-snapshot that has failed."""
     if said.startswith(b"usage:"):
-        return NodeError(f"{program} is older than tarn-cluster: upgrade it, or specify a server binary with --server")
-    return NodeError(said.decode(errors="replace").strip() or f"{program} exited with code {exit_code}")
+        return DecodeError(f"{program} is older than tarn-cluster: upgrade it, or specify a server binary with --server")
+    return DecodeError(said.decode(errors="replace").strip().replace(file.path, file.name)
+                       or f"{program} exited with code {exit_code}")
 
 
 class BatchReader:
     """One run of tarn-snapshot. Several threads may take batches."""
 
-    def __init__(self, program: str, path: str, group_of_slot: Sequence[int], flags: Sequence[str]) -> None:
+    def __init__(self, program: str, file: Input, group_of_slot: Sequence[int], flags: Sequence[str]) -> None:
         self._program = program
+        self._file = file
         self._lock = threading.Lock()
         self._has_ended = False
         # Ctrl-C is for us. If we are killed, the program ends at its next write.
         self._process = subprocess.Popen(  # pylint: disable=consider-using-with
-            [program, "batches", path, *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE, start_new_session=True)
+            [program, "batches", file.path, *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE, start_new_session=True, pass_fds=file.descriptors)
         assert self._process.stdin and self._process.stdout and self._process.stderr
         self._output, self._errors = self._process.stdout, self._process.stderr
         with contextlib.suppress(OSError, AttributeError):
@@ -115,7 +138,7 @@ class BatchReader:
             self._has_ended = True
             said = self._errors.read()
             if self._process.wait():
-                raise _failure(self._program, self._process.returncode, said)
+                raise _failure(self._program, self._file, self._process.returncode, said)
             return None
 
     def close(self) -> None:

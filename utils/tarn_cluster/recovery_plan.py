@@ -130,12 +130,17 @@ def _choose_seed(found: Survivors, shards: Sequence[ShardPlan]) -> Node:
 
 
 def _copy_of(found: Survivors, node: Node) -> Copy:
+    """Rates a survivor's copy by the newest topology."""
+    return rate_copy(node, node.id in found.newest.in_sync or not node.primary_id, found.shard_keys[node.id])
+
+
+def rate_copy(node: Node, is_listed_in_sync: bool, keys: int) -> Copy:
     """An incomplete copy reports the offset 0. Without a WAL, a node may be empty only because it has restarted.
     A restored disk is not in sync, whatever the topology says."""
     offset = node.number("slave_repl_offset" if "slave_repl_offset" in node.info else "master_repl_offset")
-    is_in_sync = (node.id in found.newest.in_sync or not node.primary_id) and not node.number("tarn_cluster_is_rolled_back")
+    is_in_sync = is_listed_in_sync and not node.number("tarn_cluster_is_rolled_back")
     is_reliable = is_in_sync and offset > 0 and node.info.get("aof_enabled") != "0"
-    return Copy(found.shard_keys[node.id] > 0 or is_reliable, offset > 0, is_in_sync,
+    return Copy(keys > 0 or is_reliable, offset > 0, is_in_sync,
                 int(_history(node).partition(":")[0] or 0), offset)
 
 

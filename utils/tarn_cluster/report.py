@@ -30,6 +30,7 @@ from .report_web import collect_web, events_text, web_files
 from .screen import PLAIN_WIDTH, as_json, show_status
 from .settings import read_settings
 from .single_server import read_servers
+from .storage import local_path
 from .verbs import GLANCE_SECONDS, Run
 from .versions import own_commit
 
@@ -48,7 +49,7 @@ def _port(text: str) -> int:
 
 def add_options(parser: Parser) -> None:
     """Adds the arguments of `report`."""
-    parser.add_argument("file", nargs="?", metavar="FILE",
+    parser.add_argument("file", nargs="?", type=checked(local_path), metavar="FILE",
                         help="the archive to create, or - for standard output (default: tarn-report-TIME.tar.gz)")
     parser.add_argument("--key-names", action="store_true",
                         help="include the key names of slow commands, hot keys and unsafe scripts")

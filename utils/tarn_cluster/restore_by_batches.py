@@ -6,11 +6,12 @@ from __future__ import annotations
 import time
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
 from .backup import Shard
+from .cancellation import Stopped
 from .cluster import Cluster
 from .database_set import is_sharded
 from .link import Address, NodeError, Refusal
@@ -18,6 +19,7 @@ from .node import count_text, printable
 from .plan import ANCHOR, SLOTS
 from .rdb_batches import Batch, BatchReader, Command, Content, commands_of
 from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, Wishes, slot_of, target_now_ms
+from .restore_download import streamed
 from .restore_probe import Probe
 from .wire import READ_BYTES, Wire
 
@@ -118,9 +120,9 @@ class BatchRestore(Restore):
         groups = [Group(owner, slot in owned, slot in self._wishes.slots) for slot, owner in enumerate(self._owners)]
         examples = dict(zip(groups, range(SLOTS)))
         numbers = {group: number for number, group in enumerate(examples)}
-        reader = BatchReader(self._program, shard.path, [numbers[group] for group in groups], flags)
-        source = Source(shard, reader, list(examples.items()), {}, Counter())
-        with closing(reader):
+        with suppress(Stopped), streamed(shard, self.stop) as file, \
+                closing(BatchReader(self._program, file, [numbers[group] for group in groups], flags)) as reader:
+            source = Source(shard, reader, list(examples.items()), {}, Counter())
             self._run_all([partial(self._run_lane, source)] * LANES, LANES)
         for database, count in sorted(source.left_out.items()):
             self._note_left_out(shard, database, count, source.refusals[database])

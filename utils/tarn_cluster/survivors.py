@@ -125,7 +125,7 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
                       skipped=skipped)
     for shard in cluster.shards:
         if shard[0].slots and not is_serving(shard[0]):
-            found.shard_keys.update({node.id: _keys_in(cluster, node, shard[0].slots) for node in shard if not node.problem})
+            found.shard_keys.update({node.id: keys_in(cluster, node, shard[0].slots) for node in shard if not node.problem})
     return found
 
 
@@ -217,7 +217,7 @@ def _member(row: Node, view: Optional[View], occupant: Union[View, NodeError, No
     return replace(row, problem=str(occupant))
 
 
-def _keys_in(cluster: Cluster, node: Node, slots: Sequence[int]) -> int:
+def keys_in(cluster: Cluster, node: Node, slots: Sequence[int]) -> int:
     """Counts a node's keys in these slots. A replica that changed shards may still hold only its old shard's keys."""
     if not node.keys:
         return 0

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from typing import Any, Callable, Dict, Iterator, List, Sequence, Set, TypeVar, Union
 
-from .backup import Stopped
+from .cancellation import Stopped
 from .link import Access, Address, Link, NodeError, Refusal, RefusedError, Word
 from .node import parse_slots, printable
 

@@ -93,6 +93,8 @@ def check_options(parser: Parser, args: argparse.Namespace) -> None:
     """Refuses options that do not fit together, and sets the options that others imply."""
     if args.verb == "history":
         _take_private_key(args)
+    if args.verb == "backup" and args.at and args.allow_stale:
+        parser.error("--allow-stale cannot be combined with --at, which needs all primaries")
     if args.verb not in ("diff", "undo"):
         return
     has_keys = args.match or args.keys or args.db is not None

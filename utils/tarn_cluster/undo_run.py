@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import Dict, FrozenSet, Iterator, List, Mapping, NamedTuple, Optional, Sequence, Set, Tuple
 
-from .backup import Stopped
+from .cancellation import Stopped
 from .effort import Amount
 from .link import Address, NodeError, RefusedError, Word
 from .node import named, slot_ranges

@@ -13,9 +13,9 @@ from typing import Dict, FrozenSet, Iterable, List, Sequence, Tuple
 from rich.console import Console
 
 from . import key_history
-from .backup import Stopped
 from .backup_moment import MomentBackup
-from .command_line import NOT_FINISHED, Declined, agreed
+from .backup_session import BackupSession
+from .command_line import NOT_FINISHED, agreed
 from .effort import Amount, size_text
 from .key_file import key_text, read_keys
 from .link import Access, NodeError
@@ -23,6 +23,7 @@ from .node import Node, count_text
 from .plan import ANCHOR, SLOTS
 from .restore import slot_of
 from .screen import watch
+from .single_server import read_servers
 from .suggestion import suggest
 from .times import Point, When, moment_text
 from .undo_cut import consistent_present
@@ -170,24 +171,21 @@ class UndoRun:
 
     def backup(self) -> int:
         """Fetches RDB files of one point in time, and the current users and overrides."""
+        session = BackupSession(self.args, self.console, read_servers(self.args.node, self.jobs.access)
+                                if self.shards.is_single else self.shards.cluster)
         goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
-        job = MomentBackup(self.jobs, self.shards, goal, self.args.folder)
+        job = MomentBackup(self.jobs, self.shards, goal, session.location)
         self._warnings += self._version_warnings(goal, (node for source in job.sources for node in source.nodes))
         self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources),
                  *self._warnings)
         total = Amount(bytes=sum(source.nodes[0].data_bytes("used_memory_dataset") for source in job.sources))
-        if not self.args.data_only:
-            job.include_config()
-        try:
-            seconds = watch(self.console, job, total, "Canceling the backup.")
-        except Stopped:
-            raise Declined("interrupted: no backup was created") from None
+        seconds = session.run(job, total)
         self.say(*job.notes,
                  f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
-                 f"{self.args.folder} in {seconds:.1f} s. The backup contains the data as of "
+                 f"{session.location} in {seconds:.1f} s. The backup contains the data as of "
                  f"{moment_text(goal.time_ms)}.",
                  *transaction_lines(job.transactions))
-        return 0
+        return session.finish(job)
 
     # ---- what the user asks for ----
 

@@ -423,18 +423,20 @@ static uint64_t cold_changes(const struct node *node) {
     return node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.changes);
 }
 
-/* Carries out the actions of the step until the end. */
+/* Carries out the actions of the step until the end. Saves the backup status between them. */
 static void thread_main(void *context) {
     struct saving *saving = context;
     mutex_lock(&saving->mutex);
     for (;;) {
+        saving_backup_flush(saving);
         struct saving_facts facts = facts_read(saving);
         struct saving_action action = saving_step_next(&saving->step, &facts);
         if (action.kind == SAVING_END) {
+            saving_backup_flush(saving);
             break;
         }
         if (action.kind == SAVING_REST) {
-            if (!saving_files_step(saving)) {
+            if (!saving_files_step(saving) && !saving->backup.is_unsaved) {
                 mutex_wait(&saving->changed, &saving->mutex);
             }
             continue;
@@ -715,6 +717,7 @@ struct saving *saving_new(const struct saving_plan *plan) {
     clock_condition_init(&saving->changed);
     saving_files_follow(saving);
     saving_disk_begin(saving);
+    saving_backup_load(saving);
     if (plan->server->node.cluster != NULL) {
         saving_rescue_list(saving);
     }

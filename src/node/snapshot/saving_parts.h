@@ -18,6 +18,7 @@
 #include "core/snapshot/snapshot_store.h"
 #include "core/undo/bases.h"
 #include "node/snapshot/saving.h"
+#include "node/snapshot/saving_backup.h"
 #include "node/worker/slots/cutting.h"
 
 /* saving_disk.c: bytes on disk. Numbers with the mutex, or read by the saving thread where it alone
@@ -146,6 +147,7 @@ struct saving {
     uint64_t keys_total;
     bool has_advised; /* the server's log has named cheaper save rules */
     struct saving_disk disk;
+    struct saving_backup backup;
     struct saving_change *change; /* of the log, to be carried out; or NULL */
 
     /* The thread's. */

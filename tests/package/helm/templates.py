@@ -139,6 +139,19 @@ class Templates(unittest.TestCase):
                        "backup.schedule=*/5 1-3 ? * MON-fri,resources.limits.memory=1.5Gi,jobResources.limits.memory=500M"):
             self.assertIn("CronJob/tarn-backup", self.render("--set", f"backup.enabled=true,{values}"))
 
+    def test_backups_to_a_url_need_no_volume(self) -> None:
+        found = self.render("--set", "backup.enabled=true,backup.url=s3://bucket/a b/,backup.existingSecret=keys,backup.keep=0",
+                            "--set", "backup.extraEnvVars[0].name=AWS_REGION,backup.activeDeadlineSeconds=7200")
+        self.assertNotIn("PersistentVolumeClaim/tarn-backup", found)
+        job = found["CronJob/tarn-backup"]["spec"]["jobTemplate"]["spec"]
+        container = job["template"]["spec"]["containers"][0]
+        self.assertEqual(container["args"], ["tarn-cluster", "backup", "s3://bucket/a b/tarn", "--keep", "all",
+                                             "--node", "tarn-cluster:6379", "--alert-after", "26"])
+        self.assertEqual((job["activeDeadlineSeconds"], container["envFrom"], container["env"][-1]),
+                         (7200, [{"secretRef": {"name": "keys"}}], {"name": "AWS_REGION"}))
+        self.assertNotIn("persistentVolumeClaim", str(job))
+        self.assertRaisesRegex(Refused, "url", self.render, "--set", "backup.url=bucket/path")
+
     def test_unusual_release_names_give_valid_and_distinct_names(self) -> None:
         names = [name for release in ("a" * 53, "a" * 52 + "b", "1.5")
                  for name in self.render("-f", EVERYTHING, "--set", "shards=2", release=release)]

@@ -163,8 +163,18 @@ backup:
   # Run tarn-cluster backup in a CronJob.
   enabled: false
   schedule: "0 3 * * *"
-  # Number of complete backups to keep.
+  # Number of complete backups to keep. 0 keeps all.
   keep: 7
+  # Upload to this location, such as s3://bucket/path, instead of a volume.
+  url: ""
+  # A Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  existingSecret: ""
+  # More variables, such as [{name: AWS_REGION, value: eu-west-1}].
+  extraEnvVars: []
+  # Cancel a Job after this time, so that it cannot block later backups. 0 sets no deadline.
+  activeDeadlineSeconds: 0
+  # Raise TarnBackupOverdue if no backup succeeds for this long. Adapt it to the schedule. 0 turns the alert off.
+  alertAfterHours: 26
   # Additional arguments of tarn-cluster backup, such as [--at, now].
   extraFlags: []
   resources:

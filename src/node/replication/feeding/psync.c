@@ -20,7 +20,8 @@ bool psync_check_all_keys(struct session *session) {
     return false;
 }
 
-/* False: the reply says why there is no link. */
+/* Whether this node can send its data. If not, replies with the reason. A replica needs its
+ * primary, unless the client wants only a file and accepts stale data. */
 static bool may_begin(struct session *session) {
     struct node *node = session_node(session);
     if (!psync_check_all_keys(session)) {
@@ -30,8 +31,10 @@ static bool may_begin(struct session *session) {
         reply_error(session->reply, "LOADING Redis is loading the dataset in memory");
         return false;
     }
+    const struct replica_words *words = session->connection->replica_words;
+    const bool accepts_stale = words != NULL && words->wants_file && words->accepts_stale;
     if (!replica_is_whole(session_server(session)->replica) ||
-        node_has_flag(node, NODE_IS_CUT_OFF)) {
+        (node_has_flag(node, NODE_IS_CUT_OFF) && !accepts_stale)) {
         reply_error(session->reply, "NOMASTERLINK Can't SYNC while not connected with my master");
         return false;
     }

@@ -27,6 +27,7 @@ struct link {
     /* What was asked for. */
     bool is_old;
     bool wants_file;
+    bool accepts_stale; /* a file from a replica whose primary is down */
     enum redis_file_kind file_kind;
     bool has_offset;
     char id[REDIS_ID_BYTES + 1];
@@ -271,6 +272,7 @@ struct detachment *redis_links_offer(struct replicator *replicator,
     }
     if (words != NULL) {
         link->wants_file = words->wants_file;
+        link->accepts_stale = words->wants_file && words->accepts_stale;
         link->file_kind = words->without_keys ? REDIS_FILE_WITHOUT_KEYS
                           : words->is_valkey  ? REDIS_FILE_OF_VALKEY
                                               : REDIS_FILE_OF_REDIS;
@@ -367,13 +369,14 @@ static bool is_stalled(const struct link *link, const struct redis_feed_figures 
            links->replicator->now_ms - alive_ms > links->replicator->settings.timeout_ms;
 }
 
-/* Bytes of the log that are kept for what has not been sent. */
+/* Bytes of the log that are kept for what has not been sent. A backup receives no log, so it
+ * does not lag, however long its upload takes. */
 static uint64_t behind_bytes(const struct link *link, const struct redis_feed_figures *figures) {
     uint64_t end = log_end(link);
     uint64_t from = end;
     if (redis_feed_stage(link->feed) == REDIS_FEED_STREAM) {
         from = figures->sent.position;
-    } else if (link->file != 0) {
+    } else if (link->file != 0 && !is_backup(link)) {
         from = link->reserved;
     }
     return end - from;
@@ -440,7 +443,8 @@ static void link_check(struct link *link) {
     link->socket.reason = is_in_stream ? reason_to_end(link, &figures) : NULL;
 }
 
-/* A replica that has left is noticed when its socket is read. */
+/* Starts the feed once this node can serve it. A replica that has left is noticed when its socket
+ * is read. */
 static void begin_if_ready(struct link *link) {
     const struct replicator *replicator = link->links->replicator;
     const struct feeding_wait wait = {
@@ -448,7 +452,8 @@ static void begin_if_ready(struct link *link) {
         .now_ms = replicator->now_ms,
         .timeout_ms = link->links->replicator->settings.timeout_ms,
     };
-    const struct feeding_source source = replica_links_source(replicator->replica_links);
+    struct feeding_source source = replica_links_source(replicator->replica_links);
+    source.is_cut_off &= !link->accepts_stale;
     struct feeding_move move = feeding_step_begin(&wait, &source);
     link->socket.reason = move.reason;
     if (move.action == FEEDING_GOES_ON) {
@@ -618,6 +623,10 @@ uint32_t redis_links_publish(const struct redis_links *links, struct replication
     LIST_FOR_EACH(at, &links->links) {
         const struct link *link = LIST_ENTRY(at, struct link, socket.list);
         published[count++] = published_of(link);
+        if (is_backup(link) && link->feed != NULL &&
+            redis_feed_stage(link->feed) == REDIS_FEED_SEND) {
+            continue; /* Its file is complete, so a slow upload retains no log. */
+        }
         uint64_t needed = link->feed == NULL ? RETENTION_NOBODY : redis_feed_needs(link->feed);
         if (link->file != 0 && link->reserved < needed) {
             needed = link->reserved;

@@ -12,6 +12,7 @@
 #include "node/replication/feeding/replica_links.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_backup.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/access/startup_logins.h"
@@ -261,7 +262,7 @@ static bool rdb_filter(struct session *session, uint32_t i) {
     return true;
 }
 
-/* Records a capability of a Tarn replica, and ignores all others. */
+/* Records a capability of a Tarn replica or backup, and ignores all others. */
 static void capability(struct session *session, struct span word) {
     static const char head[] = HANDSHAKE_FEATURES;
     uint64_t level;
@@ -271,6 +272,8 @@ static void capability(struct session *session, struct span word) {
         words_of(session)->features = level < FEATURES_KNOWN ? (unsigned)level : FEATURES_KNOWN;
     } else if (span_is(word, HANDSHAKE_MEMBER)) {
         words_of(session)->is_of_cluster = true;
+    } else if (span_is(word, "tarn-stale")) {
+        words_of(session)->accepts_stale = true;
     }
 }
 
@@ -284,7 +287,26 @@ static void valkey_version(struct session *session, struct span version) {
         major >= VALKEY_WITH_TIMED_FIELDS;
 }
 
-/* False: the reply says why. */
+/* REPLCONF tarn-backup-success and tarn-backup-due: records the Unix time in argument I. */
+static bool report_backup(struct session *session, uint32_t i, enum backup_time which) {
+    int64_t time_s = 0;
+    if (!session_integer(session, i, &time_s, NULL)) {
+        return false;
+    }
+    if (time_s < 0) {
+        reply_error(session->reply, "ERR the time of a backup cannot be negative");
+        return false;
+    }
+    struct saving *saving = atomic_load(&session_server(session)->saving);
+    if (saving == NULL) {
+        reply_error(session->reply, "LOADING Redis is loading the dataset in memory");
+        return false;
+    }
+    saving_backup_set(saving, which, time_s);
+    return true;
+}
+
+/* Applies the option in argument I. Returns false after replying with an error. */
 static bool take_word(struct session *session, uint32_t i) {
     struct span word = session->args[i];
     if (span_is(word, "listening-port")) {
@@ -298,6 +320,12 @@ static bool take_word(struct session *session, uint32_t i) {
     }
     if (span_is(word, "rdb-filter-only")) {
         return rdb_filter(session, i + 1);
+    }
+    if (span_is(word, "tarn-backup-success")) {
+        return report_backup(session, i + 1, BACKUP_SUCCESS);
+    }
+    if (span_is(word, "tarn-backup-due")) {
+        return report_backup(session, i + 1, BACKUP_DUE);
     }
     if (span_is(word, "capa")) {
         capability(session, session->args[i + 1]);

@@ -5,6 +5,7 @@
 #include "node/cluster/cluster_role.h"
 #include "node/server/info/info.h"
 #include "node/server/persistence.h"
+#include "node/snapshot/saving_backup.h"
 #include "node/snapshot/saving_files.h"
 #include "node/snapshot/saving_rescue.h"
 #include "node/worker/worker.h"
@@ -167,6 +168,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_unsigned(info, "tarn_disk_max_bytes",
                   status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
     append_losses(info, server);
+    saving_backup_append_info(saving, info);
     if (server->seat != NULL) {
         info_signed(info, "tarn_disk_free_bytes", cluster_role_free_disk_bytes(server->seat));
         saving_rescue_append_info(atomic_load(&server->saving), info);

@@ -199,6 +199,7 @@ struct replica_words {
     bool wants_file;                  /* rdb-only: an RDB file, and nothing else */
     bool without_keys;                /* rdb-filter-only: of all that is in it, no data */
     bool is_valkey;                   /* version: 9 or later */
+    bool accepts_stale;               /* capa tarn-stale: a file from a replica without a link */
     bool is_of_cluster;               /* capa tarn-member */
     unsigned features;                /* that it knows: core/store/features.h */
     char nonce[33]; /* of a node of the cluster, and this node's: node_proof.h; "": none */

@@ -62,7 +62,7 @@ storageClassName: {{ eq . "-" | ternary "" . | quote }}
 {{- end }}
 {{- end }}
 
-{{/* The pod template of a Job. Takes a dict: root, name and args, and optionally env, resources, claim and isHook.
+{{/* The pod template of a Job. Takes a dict: root, name and args, and optionally env, envSecret, resources, claim and isHook.
      A hook runs before the release's Secrets are created, so it must be able to start without them. */}}
 {{- define "tarn.jobPod" -}}
 {{- $values := .root.Values }}
@@ -90,6 +90,9 @@ spec:
         - {name: TARN_PASSWORD_FILE, value: /secret/password}
         {{- end }}
         {{- with .env }}{{ nindent 8 . }}{{ end }}
+      {{- with .envSecret }}
+      envFrom: [{secretRef: {name: {{ quote . }}}}]
+      {{- end }}
       resources: {{ .resources | default $values.jobResources | default dict | toJson }}
       volumeMounts:
         - {name: tmp, mountPath: /tmp}
@@ -100,7 +103,6 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
         {{- end }}
         {{- if .claim }}
-        - {name: config, mountPath: /config, readOnly: true}
         - {name: backup, mountPath: /backup}
         {{- end }}
   volumes:
@@ -119,7 +121,6 @@ spec:
         optional: {{ .isHook | default false }}
     {{- end }}
     {{- if .claim }}
-    - {name: config, configMap: {name: {{ include "tarn.fullname" .root | quote }}}}
     - {name: backup, persistentVolumeClaim: {claimName: {{ quote .claim }}}}
     {{- end }}
 {{- end }}

@@ -2,9 +2,15 @@
 {{- $backup := .Values.backup }}
 {{- $name := include "tarn.fullname" . }}
 {{- $claim := tpl $backup.persistence.existingClaim . | default (print $name "-backup") }}
+{{- if $backup.url }}{{ $claim = "" }}{{ end }}
 {{- $service := include "tarn.isCluster" . | empty | ternary "headless" "cluster" }}
-{{- $command := printf "sh /config/backup.sh /backup/%s %d --node %s-%s:6379%s" $name (int $backup.keep) $name $service (include "tarn.tlsFlags" .) }}
-{{- $args := concat (splitList " " $command) $backup.extraFlags }}
+{{- $location := printf "%s/%s" (tpl ($backup.url | default "/backup") . | trimSuffix "/") $name }}
+{{- $flags := printf "--keep %v --node %s-%s:6379%s" (int $backup.keep | default "all") $name $service (include "tarn.tlsFlags" .) }}
+{{- if hasKey $backup "alertAfterHours" }}{{ $flags = printf "%s --alert-after %v" $flags $backup.alertAfterHours }}{{ end }}
+{{- $args := concat (list "tarn-cluster" "backup" $location) (splitList " " $flags) $backup.extraFlags }}
+{{- $pod := dict "root" . "name" "backup" "args" $args "claim" $claim "resources" $backup.resources }}
+{{- with $backup.extraEnvVars }}{{ $_ := set $pod "env" (toYaml .) }}{{ end }}
+{{- with $backup.existingSecret }}{{ $_ := set $pod "envSecret" (tpl . $) }}{{ end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -14,9 +20,12 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      {{- with $backup.activeDeadlineSeconds }}
+      activeDeadlineSeconds: {{ int . }}
+      {{- end }}
       template:
-        {{- include "tarn.jobPod" (dict "root" . "name" "backup" "args" $args "claim" $claim "resources" $backup.resources) | nindent 8 }}
-{{- if not $backup.persistence.existingClaim }}
+        {{- include "tarn.jobPod" $pod | nindent 8 }}
+{{- if and $claim (not $backup.persistence.existingClaim) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

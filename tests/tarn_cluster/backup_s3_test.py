@@ -1,0 +1,88 @@
+"""Backups to a real S3 server. One test has all steps, because that server takes seconds to start."""
+
+import os
+import re
+import signal
+import subprocess
+from pathlib import Path
+from typing import List
+from unittest import mock
+
+from advice import PATIENCE_SECONDS
+from compat.server import REDIS_SERVER
+from restore_test import REFUSED
+from s3_server import Proxy, rclone, start_s3
+from tarn_cluster.restore_by_batches import BatchRestore
+from undo_test import TOP, Tools
+
+SERIES = "s3://bucket/tarn"
+# The tool has no room for a local copy.
+TOOL = ["prlimit", "--fsize=65536", f"{TOP}/utils/tarn-cluster"]
+
+
+def files() -> List[str]:
+    return rclone("lsf", "-R", "--files-only", "direct:bucket/tarn")
+
+
+class S3(Tools):
+    """The large value needs a multipart upload."""
+
+    def test_a_lost_cluster_is_restored_despite_interrupted_transfers(self) -> None:
+        proxy = start_s3(self, Path(self.folder, "s3"))
+        self.create(2)
+        self.write({b"large": os.urandom(6 << 20)})
+        for node in self.nodes:
+            node.ask("ACL", "SETUSER", "app", "on", ">secret")
+        data = self.data()
+        with mock.patch.dict(os.environ, AWS_SECRET_ACCESS_KEY="wrong"):
+            self.assertIn("SignatureDoesNotMatch", self.tool("backup", SERIES, status=REFUSED))
+        subprocess.run([*TOOL, "backup", SERIES, "--keep=1", f"--node={self.nodes[0]}"], check=True, stdout=subprocess.DEVNULL)
+        self.interrupt_uploads(proxy)
+        with mock.patch("tarn_cluster.backup_series.ABANDONED_SECONDS", 0):
+            self.assertIn("Deleted 1 old backup.", self.tool("backup", SERIES, "--keep", 1, "--at", "now"))
+        self.assertEqual(list(map(os.path.basename, files())), ["cluster.json", "config.json", "shard-1.rdb", "shard-2.rdb"])
+        while self.nodes:
+            self.nodes.pop().server.kill()
+
+        self.create(1)
+        self.flush()
+        (url,) = re.findall(r"(\S+)  about 201 keys", self.tool("restore", SERIES, status=REFUSED))
+        self.assertIn("already exists", self.tool("backup", url, status=REFUSED))
+        self.interrupt_downloads(proxy, url)
+        subprocess.run([*TOOL, "restore", url, "--with-config", "--yes", f"--node={self.nodes[0]}"], check=True,
+                       stdout=subprocess.DEVNULL)
+        self.assertTrue(self.data() == data)
+        self.assertIn(b"app", self.nodes[0].ask("ACL", "USERS"))
+        redis = self.start(program=REDIS_SERVER)
+        said = self.tool("restore", url.replace("s3:", "direct:"), "--yes", "--node", redis)
+        self.assertTrue(redis.data() == data)
+        self.assertFalse(os.path.exists(re.findall(r"Downloading .* to (\S+)\. ", said)[0]))
+
+    def interrupt_uploads(self, proxy: Proxy) -> None:
+        """No failed upload looks complete, or costs the previous backup."""
+        before = files()
+        proxy.fault = "cut"
+        self.assertRegex(self.tool("backup", SERIES, "--keep", 1, status=REFUSED), r"cannot write s3://\S+rdb: rclone")
+        proxy.fault = "hang"
+        for number, status in (signal.SIGTERM, 1), (signal.SIGKILL, -signal.SIGKILL):
+            self.assertEqual(files(), before)
+            proxy.has_struck.clear()
+            with subprocess.Popen([*TOOL, "backup", SERIES, "--keep=1", f"--node={self.nodes[0]}"],
+                                  stdout=subprocess.DEVNULL) as tool:
+                self.assertTrue(proxy.has_struck.wait(PATIENCE_SECONDS))
+                tool.send_signal(number)
+            self.assertEqual(tool.returncode, status)
+        proxy.fault = ""
+        killed = f"{SERIES}/{os.path.dirname(files()[-1])}"
+        self.assertIn("not a complete backup", self.tool("restore", killed, status=REFUSED))
+        self.assertIn("in progress or was killed", self.tool("backup", killed, status=REFUSED))
+
+    def interrupt_downloads(self, proxy: Proxy, url: str) -> None:
+        """A failure is reported both during the check and after it."""
+        proxy.fault = "cut"
+        self.assertRegex(self.tool("restore", url, "--yes", status=REFUSED), r"cannot read s3://\S+rdb: rclone")
+        self.assertEqual(self.data(), {})
+        proxy.fault = ""
+        with mock.patch.object(BatchRestore, "check", lambda *_, **__: setattr(proxy, "fault", "cut")):
+            self.assertRegex(self.tool("restore", url, "--yes", status=REFUSED), r"cannot read s3://\S+rdb: rclone")
+        proxy.fault = ""
