@@ -371,6 +371,14 @@ static bool keeps_replies(const struct worker *worker, const struct connection *
            connection_output_bytes(connection) < TURN_REPLY_BYTES;
 }
 
+/* Checks the lease for replies that skip this tick's write stage. Returns false if it has ended. */
+static bool check_lease(struct worker *worker, struct connection *connection) {
+    if (worker->node->cluster != NULL) {
+        cluster_check_lease(worker);
+    }
+    return cluster_may_leave(worker, connection);
+}
+
 /* Queues the connection that has used the last `used_us` of the tick's time, if it has further
  * requests. It loses its place unless other connections have used most of the tick. */
 static void preempt(struct worker *worker, struct connection *connection, uint64_t used_us) {
@@ -378,7 +386,7 @@ static void preempt(struct worker *worker, struct connection *connection, uint64
     if (state != CONNECTION_RUNNABLE && state != CONNECTION_GROUPED) {
         return;
     }
-    if (keeps_replies(worker, connection)) {
+    if (keeps_replies(worker, connection) && check_lease(worker, connection)) {
         list_remove(&connection->write_link);
     }
     if (used_us >= TICK_COMMANDS_US / 2) {

@@ -252,7 +252,8 @@ __attribute__((noinline)) static void write_by_class(struct worker *worker) {
             !connection->is_away &&
             schedule_classify(schedule, &connection->account,
                               connection_output_bytes(connection) / SCHEDULE_BYTES_PER_US);
-        if (!is_heavy || !awaits_next_turn(connection)) {
+        /* Replies that wait still need the lease of this tick, not that of a later one. */
+        if (!is_heavy || !awaits_next_turn(connection) || !cluster_may_leave(worker, connection)) {
             list_push_back(is_heavy ? &backlog : &light, link);
         }
     }

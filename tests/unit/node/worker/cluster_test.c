@@ -189,6 +189,30 @@ START_TEST(a_lease_without_end_may_end_while_a_tick_runs) {
 }
 END_TEST
 
+START_TEST(replies_that_await_the_next_turn_need_only_the_lease_of_their_own_tick) {
+    begin(1, 'a');
+    struct peer peer = peer_new(workers, 0);
+    struct buffer requests = BUFFER_EMPTY;
+    for (int i = 0; i < 2 * TICK_REQUESTS_MAX; i++) {
+        buffer_append_string(&requests, "GET {a}\r\n");
+    }
+    ck_assert_uint_eq(peer_send(&peer, requests.bytes, requests.length), requests.length);
+    workers_at(workers, 0)->schedule.is_contended = true;
+    peer.connection->account.used_us = UINT32_MAX / 2;
+    workers_tick(workers, 0);
+    ck_assert_uint_gt(peer.connection->commands, 0);
+    ck_assert_uint_eq(peer.connection->written_bytes, 0);
+    atomic_store(&cluster.lease_until_ms, 0);
+    workers_settle(workers);
+    char reply[sizeof("$-1\r\n")] = "";
+    ck_assert_int_gt(recv(peer.fd, reply, sizeof(reply) - 1, 0), 0);
+    ck_assert_str_eq(reply, "$-1\r\n");
+    buffer_free(&requests);
+    end();
+    close(peer.fd);
+}
+END_TEST
+
 START_TEST(a_command_that_waits_for_a_key_is_served_under_a_lease) {
     begin(1, 'a');
     struct peer peer = peer_new(workers, 0);
@@ -458,6 +482,7 @@ int main(void) {
         what_outlasts_its_lease_does_not_leave,
         a_lease_that_was_given_up_and_regained_proves_nothing_for_what_ran_before,
         a_lease_without_end_may_end_while_a_tick_runs,
+        replies_that_await_the_next_turn_need_only_the_lease_of_their_own_tick,
         a_command_that_waits_for_a_key_is_served_under_a_lease,
         blocked_commands_of_a_former_primary_are_sent_to_its_successor,
         a_blocked_command_that_is_due_during_a_hand_over_is_sent_on_too,
