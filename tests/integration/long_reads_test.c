@@ -149,6 +149,28 @@ static void check_reads_that_do_not_wait(redisContext *client) {
     EXPECT(client, "+OK", "DEBUG PAUSE-LONG-READS 0");
 }
 
+/* Most readers see a later write, so their KEYS had not begun and took no memory. */
+static void check_many_keys_commands(const struct server *server, redisContext *client) {
+    redisContext *readers[24];
+    EXPECT(client, "+OK", "DEBUG PAUSE-LONG-READS 1");
+    for (size_t i = 0; i < UNIT_COUNT(readers); i++) {
+        static const char requests[] = "PING\r\nKEYS late\r\n";
+        readers[i] = server_connect(server);
+        ck_assert_uint_eq((size_t)write(readers[i]->fd, requests, strlen(requests)),
+                          strlen(requests));
+        EXPECT_NEXT(readers[i], "+PONG");
+    }
+    EXPECT(client, "+OK", "SET late 1");
+    EXPECT(client, "+OK", "DEBUG PAUSE-LONG-READS 0");
+    size_t late_count = 0;
+    for (size_t i = 0; i < UNIT_COUNT(readers); i++) {
+        late_count += strcmp(client_read(readers[i]).bytes, "[late]") == 0;
+        redisFree(readers[i]);
+    }
+    ck_assert_uint_ge(late_count, UNIT_COUNT(readers) / 2);
+    EXPECT(client, ":1", "DEL late");
+}
+
 static void check_readers_that_leave(const struct server *server, redisContext *client) {
     redisContext *reader = server_connect(server);
     EXPECT(client, "+OK", "DEBUG PAUSE-LONG-READS 1");
@@ -182,6 +204,7 @@ START_TEST(others_run_during_a_long_read_and_do_not_change_its_reply) {
     check_tracking_and_statistics(&server, client);
     check_reads_that_do_not_wait(client);
     check_readers_that_leave(&server, client);
+    check_many_keys_commands(&server, client);
     check_writes_overtake_reads(&server, client);
     redisFree(client);
     server_stop(&server);

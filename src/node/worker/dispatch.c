@@ -673,7 +673,7 @@ begin_long_read(struct worker *worker, struct connection *connection,
     return DISPATCH_BLOCK;
 }
 
-/* Runs a request with RULE_READS_LONG. */
+/* Runs a request with RULE_READS_LONG. KEYS may have to wait for earlier ones. */
 __attribute__((noinline)) static enum dispatch_outcome
 run_read(struct worker *worker, struct connection *connection, const struct queued_command *command,
          const struct request *request) {
@@ -681,6 +681,10 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     const unsigned flags = command->command->command->flags;
     enum dispatch_outcome outcome = DISPATCH_DONE;
+    if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && long_reads_hold(worker, connection)) {
+        connection->commands--;
+        return DISPATCH_HOLD;
+    }
     environment->read_limits = &long_reads_limits;
     if ((flags & COMMAND_BLOCKING) != 0) {
         outcome = run_waiting(worker, connection, command);

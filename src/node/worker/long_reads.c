@@ -5,10 +5,15 @@
 #include "core/store/open_reads.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/deadlines.h"
 #include "node/worker/slots/slot_load.h"
 
 /* No step begins once the reads of a store have run this long in one tick. */
 #define TICK_US 250
+/* An open KEYS slows every write, and keeps state for each changed slot. That can exceed 1 MB even
+ * if no key matches. */
+#define KEYS_READS_MAX 2
+#define RETRY_MS 10
 
 const struct read_limits long_reads_limits = {
     .at_once = {.elements = 4096, .bytes = (size_t)512 * 1024},
@@ -23,6 +28,23 @@ struct waiting_read {
     struct post post;    /* counts `run` in the store of the first key */
     struct slot_run run; /* its command is NULL until the read has been answered */
 };
+
+/* Whether the command is KEYS, the only long read of a whole database. */
+static bool is_keys(const struct command_entry *entry) {
+    return entry != NULL && (entry->command->rules & RULE_READS_LONG) != 0 &&
+           (entry->command->flags & COMMAND_GATHERS) != 0;
+}
+
+bool long_reads_hold(struct worker *worker, struct connection *connection) {
+    struct request *request = &connection->requests->items[connection->requests->next];
+    if (!is_keys(request->command) || atomic_load(&connection->home->keys_reads) < KEYS_READS_MAX) {
+        return false;
+    }
+    request->awaits_store = true;
+    worker->hold_cause = WAIT_FOR_STORE;
+    deadlines_add(worker, deadline_us_in(RETRY_MS));
+    return true;
+}
 
 /* Whether the reply is complete. Meanwhile, a tunnel declares the reply as memory in transit. */
 static bool is_there(const struct connection *connection, const struct blocked *blocked) {
@@ -66,6 +88,10 @@ static void release(struct blocked *blocked) {
     uint32_t key;
     waiting->connection->long_read = NULL;
     long_read_release(waiting->read);
+    if (is_keys(blocked->command.command)) {
+        const unsigned count = atomic_fetch_sub(&waiting->connection->home->keys_reads, 1);
+        ASSERT(count > 0);
+    }
     if (node->slot_loads == NULL || command == NULL || command->args_count == 0 ||
         command_keys(command->command->command, command->args, command->args_count, &key, 1) < 1) {
         blocking_free(blocked);
@@ -92,6 +118,9 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
     if (!queued_command_copy(&waiting->blocked.command, command)) {
         /* Only statistics miss the arguments. */
         waiting->blocked.command = (struct queued_command){.command = command->command};
+    }
+    if (is_keys(command->command)) {
+        atomic_fetch_add(&connection->home->keys_reads, 1);
     }
     long_read_detach(waiting->read, &connection->reply, mark,
                      (struct read_waker){.wake = wake,

@@ -6,6 +6,7 @@
  *     pushes are deferred, so an invalidation follows the reply that it outdates.
  *  3. Each worker advances the reads in its own store in turn, for a fixed time in each tick.
  *  4. Statistics and SLOWLOG count the command at its end, with the time of all its steps.
+ *  5. Only a few KEYS commands of each worker's connections are open at once. Others wait to begin.
  */
 #ifndef TARN_WORKER_LONG_READS_H
 #define TARN_WORKER_LONG_READS_H
@@ -15,6 +16,8 @@
 
 extern const struct read_limits long_reads_limits;
 
+/* Whether the connection's next request must be held under rule 5. If so, schedules its retry. */
+bool long_reads_hold(struct worker *worker, struct connection *connection);
 /* Blocks the connection until connection.long_read is done. The command's reply began at the mark,
  * and is taken out of the output. The worker still has the command's stores. */
 void long_reads_begin(struct worker *worker, struct connection *connection,

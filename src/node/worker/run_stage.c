@@ -5,6 +5,7 @@
 #include "node/worker/cluster.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/dispatch.h"
+#include "node/worker/long_reads.h"
 #include "node/worker/look_ahead.h"
 #include "node/worker/mail.h"
 #include "node/worker/queues.h"
@@ -151,6 +152,17 @@ static void retry_held(const struct worker *worker, struct connection *connectio
     }
 }
 
+/* Holds a KEYS again if it still cannot begin, before its routing would lock all stores. */
+static bool hold_again(struct worker *worker, struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    if ((connection->home == worker && connection->closes) || list->next == list->count ||
+        !list->items[list->next].awaits_store || !long_reads_hold(worker, connection)) {
+        return false;
+    }
+    hold(worker, connection);
+    return true;
+}
+
 /* The common case at little cost: a data command with one key, which this node serves now. */
 static inline bool remote_is_needless(const struct worker *worker,
                                       const struct connection *connection,
@@ -194,6 +206,9 @@ static void run_requests(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
     if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
         retry_held(worker, connection);
+        if (hold_again(worker, connection)) {
+            return;
+        }
     }
     const uint32_t end = request_list_batch_end(list);
     while (list->next < end && has_time(worker)) {

@@ -159,6 +159,7 @@ struct worker {
     bool gated_may_go;             /* some of them: the tick had no writes left for them */
     struct list held;              /* requests that wait for a gate, for room in log or image */
     enum wait_cause hold_cause;    /* of the request that was last told to wait */
+    atomic_uint keys_reads;        /* unfinished KEYS of its own connections: long_reads.h */
     struct list quorum_gates;      /* whose replies wait for others: quorum_gate.h */
     bool is_late;                  /* a command took long since the clock was read */
     bool evicts_on;                /* memory is short, and the next tick shall evict more */
