@@ -15,8 +15,9 @@
 #define KEYS_READS_MAX 2
 #define RETRY_MS 10
 
+/* The sizes are just below size classes of the allocator, because the last element exceeds them. */
 const struct read_limits long_reads_limits = {
-    .at_once = {.elements = 4096, .bytes = (size_t)512 * 1024},
+    .at_once = {.elements = 4096, .bytes = (size_t)496 * 1024},
     .step = {.elements = 1024, .bytes = (size_t)60 * 1024},
     .clock_us = clock_monotonic_us,
 };

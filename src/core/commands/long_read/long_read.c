@@ -181,6 +181,10 @@ void long_read_detach(struct long_read *read, struct reply *reply, struct reply_
         atomic_store(&read->is_cut, true);
     }
     reply_rewind(reply, mark);
+    /* The buffer grew for the first elements, which are now in the parts. */
+    if (reply->buffer.length < reply->buffer.capacity / 4) {
+        buffer_shrink(&reply->buffer);
+    }
 }
 
 bool long_read_is_done(const struct long_read *read) {

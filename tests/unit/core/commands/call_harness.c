@@ -219,6 +219,7 @@ static void run_call(struct call_harness *harness, struct call *call) {
     if (harness->environment.long_read != NULL) {
         long_read_detach(harness->environment.long_read, &reply, (struct reply_mark){0},
                          (struct read_waker){0});
+        ASSERT(reply.buffer.capacity / 4 <= reply.buffer.length); /* No memory lies idle. */
         reply_null(&reply);
     }
     ASSERT(reply_bytes(&reply) != 0);
