@@ -1,6 +1,7 @@
 #include "tests/simulation/cluster_server.h"
 
 #include "base/memory.h"
+#include "core/oplog/epoch_floor.h"
 #include "tests/simulation/cluster_world.h"
 
 #define COPY_WRITES 8 /* that a replica takes in a turn */
@@ -222,7 +223,8 @@ static bool promote(struct node *node) {
     }
     server->is_replica = false;
     server->follows = RAFT_ID_NONE;
-    server->copy.history.epoch++; /* as history_fork() does */
+    server->copy.history.epoch =
+        epoch_floor_apply(server->copy.history.epoch + 1, server->epoch_floor);
     memcpy(server->copy.history.id, &node->world->failovers, sizeof(node->world->failovers));
     server->copy.unsynced = 0;
     server->is_new = true;
@@ -392,6 +394,7 @@ void server_take(struct node *node, const struct member_role *role, bool is_new)
     server->heir_count = role->heir_count;
     memcpy(server->heirs, role->heirs, role->heir_count * sizeof(role->heirs[0]));
     server->is_known = role->is_known;
+    server->epoch_floor = role->epoch_floor;
     memset(server->withholds, 0, sizeof(server->withholds));
     for (size_t i = 0; i < role->withheld_count; i++) {
         const struct node *replica = world_find_from(node, &role->withheld[i]);

@@ -90,6 +90,7 @@ struct server {
     size_t peer_count;
     struct raft_id heirs[NETWORK_NODES_MAX]; /* for whom a move waits */
     size_t heir_count;
+    uint64_t epoch_floor;
     bool is_known;
     bool withholds[NETWORK_NODES_MAX]; /* its WAL from that node */
     struct standby_progress standby;

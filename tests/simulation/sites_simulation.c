@@ -388,6 +388,67 @@ static void large_write(struct sites *sites) {
     primary->large.breaks = 0;
 }
 
+/* Runs without the clients and the checks of their data. */
+static void run_unchecked(struct sites *sites, uint64_t duration_ms) {
+    for (uint64_t ms = 0; ms < duration_ms; ms += WORLD_TURN_MS) {
+        sites_faults_turn(sites);
+        world_turn(sites->world);
+    }
+}
+
+/* Ends the processes of a site until that time. Their WALs stay complete. */
+static void stop_site(struct sites *sites, unsigned site, uint64_t until_ms) {
+    FOR_NODES(sites, node) {
+        if (site_of(node) == site) {
+            world_stop(node, false);
+            node->down_until = until_ms;
+        }
+    }
+}
+
+/* Whether the node's WAL begins after that write. */
+static bool begins_after(const struct node *node, uint64_t write) {
+    return node->server.copy.count > 0 && node->server.copy.writes[0] > write;
+}
+
+/* The home site restarts empty, and is lost when only the head has followed it. The standby site
+ * restarts before its promotion. Acknowledged writes are gone, so no episode can follow. */
+static void emptied_home(struct sites *sites) {
+    struct world *world = sites->world;
+    const unsigned home = sites_home(sites);
+    const uint64_t last_write = world->writes;
+    struct node *head = NULL;
+    world->observer = (struct bus_observer){.context = NULL};
+    stop_site(sites, home, world->now_ms);
+    MAP_FOR_SHARD(sites->slots.newest, 0, i) {
+        struct node *node = sites_node_at(sites, i);
+        if (site_of(node) == home) {
+            node->was_wiped = true;
+            node->server.copy.count = node->server.copy.unsynced = 0;
+            node->server.copy.history = (struct history){.epoch = 0};
+        } else if (sites->slots.newest->nodes[i].is_head) {
+            head = node;
+        } else {
+            FOR_NODES(sites, source) {
+                sites_cut(sites, source, node, CUT_DATA, SITES_FOREVER);
+            }
+        }
+    }
+    ASSERT(head != NULL);
+    const uint64_t until_ms = world->now_ms + 30000;
+    while (world->broken == NULL && !begins_after(head, last_write)) {
+        run_unchecked(sites, WORLD_TURN_MS);
+        world_that(world, world->now_ms < until_ms, "the head follows an emptied home site");
+    }
+    stop_site(sites, home, SITES_FOREVER);
+    stop_site(sites, !home, world->now_ms);
+    run_unchecked(sites, 500);
+    sites_promote(sites_newest_node(sites, !home), true);
+    run_unchecked(sites, RECOVERY_MS_MAX);
+    world_that(world, head->role == MEMBER_PRIMARY && begins_after(head, last_write),
+               "a promotion chooses the latest history");
+}
+
 /* Any fault and any command, in any order. */
 static void chaos(struct sites *sites) {
     for (int i = 0; i < 14; i++) {
@@ -459,6 +520,10 @@ static bool run_seed(uint64_t seed, void *totals) {
         name = "large_write";
         large_write(sites);
         sites_recover(sites);
+    }
+    if (world->broken == NULL && copies_in(sites, !sites_home(sites)) > 1) {
+        name = "emptied_home";
+        emptied_home(sites);
     }
     const bool has_passed = world->broken == NULL;
     if (!has_passed) {

@@ -134,17 +134,27 @@ class Rescue(SiteScenarios):
         self.finish_rescue(head, follower)
 
     def test_a_promotion_prefers_the_later_history_to_the_longer_one(self) -> None:
-        (east,), west = self.create_sites(1, 2, "appendonly no")
+        self.check_later_history("appendonly no")
+
+    def test_the_order_of_histories_is_in_the_wal(self) -> None:
+        self.check_later_history("appendonly yes")
+
+    def check_later_history(self, config: str) -> None:
+        """Only the head follows an emptied home site. All standby nodes restart before the promotion."""
+        (east,), west = self.create_sites(1, 2, config)
         follower, head = sorted(west, key=lambda node: node.info("connected_slaves"))
-        eventually(lambda: follower.ask("DBSIZE") == 40 and follower.info("tarn_site_lag_ms") != "-1")
+        eventually(lambda: follower.ask("DBSIZE") == 40)
         follower.ask("CONFIG", "SET", "cluster-secret", "wrong")     # It cannot sync again.
+        east.kill()
+        shutil.rmtree(Path(east.directory, "log"), ignore_errors=True)
         east.start()
         await_following(east, [head])
         self.write("later", 2)
         eventually(lambda: head.ask("DBSIZE") == 2)
-        eventually(lambda: int(follower.info("tarn_site_lag_ms")) > int(head.info("tarn_site_lag_ms")) + 1000)
         east.kill()
-        follower.ask("CONFIG", "SET", "cluster-secret", "right")
+        for node in west:
+            eventually(lambda node=node: node.ask("SAVE"))
+        self.restart(west)
         self.assertIn(f"2 keys on {head}", eventually(lambda: self.site(head, "promote", "--dry-run")))
         eventually(lambda: head.ask("CLUSTER", "SITE", "PROMOTE"))
         self.assertEqual((head.info("role"), head.ask("DBSIZE")), ("master", 2))

@@ -11,7 +11,7 @@ from .node import Node, count_text, named
 from .sites import LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
 from .writability import disk_problem, memory_shortage, shortages
 
-LAG_TOLERANCE_SECONDS = 0.5     # The nodes are not read at the same instant.
+EPOCH_FLOOR_STEP = 1_000_000    # src/core/oplog/epoch_floor.h
 
 
 def switch_errors(cluster: Cluster) -> Iterator[str]:
@@ -77,26 +77,32 @@ def writable(shard: SiteShard) -> List[Node]:
     return [node for node in running(shard) if not disk_problem(node)]
 
 
-def _position(node: Node) -> Tuple[int, int]:
-    """Returns the epoch and the offset of the node's latest write. With `appendonly no`, the epoch is unknown, and 0."""
-    return int(node.info.get("tarn_log_history", "").partition(":")[0] or 0), node.number("slave_repl_offset")
+def _epoch(shard: SiteShard, node: Node) -> int:
+    """Returns the epoch of the node's history, or 0 if unknown. Before 0.4.0, only nodes with `appendonly yes` show it."""
+    return max(other.number("tarn_site_history_epoch") or int(other.info.get("tarn_log_history", "").partition(":")[0] or 0)
+               for other in running(shard) if _share_history(node, other))
 
 
-def _is_superseded(shard: SiteShard, node: Node) -> bool:
-    """Whether a candidate has a later history. Positions start over when the home site loses its data, so the lag decides."""
-    lags = [(other, lag.seconds) for other in running(shard) if is_candidate(other) and (lag := lag_of(other))]
-    own = [seconds for other, seconds in lags if _share_history(node, other)]
-    return bool(own) and min(own) > min(seconds for _, seconds in lags) + LAG_TOLERANCE_SECONDS
+def _is_predictable(shard: SiteShard) -> bool:
+    """Whether the tool knows the order of the candidates' histories."""
+    nodes = list(filter(is_candidate, running(shard)))
+    return all(_epoch(shard, node) for node in nodes) or all(_share_history(node, nodes[0]) for node in nodes)
 
 
-def _recency(shard: SiteShard, node: Node) -> Tuple[int, ...]:
-    """Returns a key that sorts the newest copy last."""
-    return (not _is_superseded(shard, node), not _awaits_rescue(node), *_position(node))
+def _recency(shard: SiteShard, node: Node) -> Tuple[float, ...]:
+    """Returns a key that sorts the newest copy last, like is_newer() in site_promotion.c. Without epochs, the lag is the
+    best guess, because it keeps growing in an abandoned history."""
+    epoch, offset = _epoch(shard, node), node.number("slave_repl_offset")
+    if _is_predictable(shard):
+        is_saving = all(_awaits_rescue(other) for other in running(shard) if _share_history(node, other))
+        return epoch >= EPOCH_FLOOR_STEP or not is_saving, epoch, offset
+    lags = [lag.seconds for other in running(shard) if _share_history(node, other) and (lag := lag_of(other))]
+    return -min(lags, default=float("inf")), offset
 
 
 def _best_copy(shard: SiteShard) -> Optional[Node]:
     """Predicts the choice of the nodes."""
-    def rank(node: Node) -> Tuple[int, ...]:
+    def rank(node: Node) -> Tuple[float, ...]:
         return (is_candidate(node), not disk_problem(node), node is shard.primary, *_recency(shard, node),
                 not memory_shortage(node))
     return max(running(shard), key=rank) if running(shard) else None
@@ -129,7 +135,8 @@ def _passed_over(shard: SiteShard) -> Iterator[str]:
     best = _best_copy(shard)
     for node in running(shard):
         if best and is_candidate(node) and disk_problem(node) and _recency(shard, node) > _recency(shard, best):
-            amount = f" ({size_text(_position(node)[1] - _position(best)[1])} of WAL)" if _share_history(node, best) else ""
+            lead = node.number("slave_repl_offset") - best.number("slave_repl_offset")
+            amount = f" ({size_text(lead)} of WAL)" if _share_history(node, best) else ""
             yield (f"{node.address} has newer writes to {shard.title} than {best.address}{amount}. They are lost, even if "
                    "WAITSTANDBY acknowledged them, unless you fix its disk first.")
 
@@ -148,6 +155,9 @@ def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
     for shard in shards:
         yield from (f"{text}." for node in running(shard) for text in (disk_problem(node), memory_shortage(node)) if text)
         yield from _passed_over(shard)
+        if not _is_predictable(shard):
+            yield (f"The copies of {shard.title} have different histories, and older nodes do not show which is the latest. "
+                   "The nodes may choose another primary than this plan.")
         if 0 < len(writable(shard)) < shard.quorum:
             yield (f"Writes to {shard.title} need {shard.quorum} nodes, but {site} has {len(writable(shard))}. They fail "
                    "until you add nodes, or lower write-quorum and min-replicas-to-write.")

@@ -123,6 +123,7 @@ struct oplog {
     struct history_origin origin;  /* of what is appended */
     struct history_origin writing; /* of what is written. Changed by who is_writing */
     struct list turns;             /* from `writing` to `origin` */
+    uint64_t epoch_floor;          /* for the next fork: epoch_floor.h */
 
     struct oplog_batch open;          /* content of the next frame: oplog_add() */
     atomic_uint_least64_t added;      /* the position behind that content, when it last grew */

@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/oplog/engine.h"
+#include "core/oplog/epoch_floor.h"
 #include "core/oplog/reader.h"
 #include "core/oplog/segments.h"
 #include "core/oplog/settling.h"
@@ -249,6 +250,13 @@ enum oplog_received oplog_turn(struct oplog *oplog, const struct history_origin 
     return answer;
 }
 
+void oplog_set_epoch_floor(struct oplog *oplog, uint64_t epoch_floor) {
+    mutex_lock(&oplog->mutex);
+    oplog->epoch_floor = epoch_floor;
+    mutex_unlock(&oplog->mutex);
+}
+
+/* Begins a new history at the end of the WAL. */
 static struct history_origin turn_to_child(struct oplog *oplog, bool is_unrelated) {
     mutex_lock(&oplog->mutex);
     struct history_origin origin = {
@@ -257,6 +265,7 @@ static struct history_origin turn_to_child(struct oplog *oplog, bool is_unrelate
         .begin = atomic_load_explicit(&oplog->end, memory_order_relaxed),
         .is_unrelated = is_unrelated,
     };
+    origin.history.epoch = epoch_floor_apply(origin.history.epoch, oplog->epoch_floor);
     turn_push(oplog, &origin);
     origin.begin = oplog->origin.begin;
     mutex_unlock(&oplog->mutex);

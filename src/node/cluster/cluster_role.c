@@ -234,6 +234,9 @@ static void heirs_set(struct cluster_role *role, const struct member_role *told)
 }
 
 void cluster_role_take(struct cluster_seat *seat, const struct member_role *told) {
+    if (told->kind == MEMBER_PRIMARY) {
+        atomic_store(&seat->server->replication->epoch_floor, told->epoch_floor);
+    }
     struct cluster_role *role = seat->role;
     peers_set(role, told);
     heirs_set(role, told);

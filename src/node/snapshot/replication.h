@@ -108,6 +108,8 @@ struct replication {
     /* Output to the other site, before and after compression. Used without the mutex. */
     atomic_uint_least64_t site_plain_bytes;
     atomic_uint_least64_t site_sent_bytes;
+    /* Of this node's last term as a primary (core/oplog/epoch_floor.h). Used without the mutex. */
+    atomic_uint_least64_t epoch_floor;
     const struct oplog *log; /* node_state.log, for threads that do not stand still; or NULL */
 };
 

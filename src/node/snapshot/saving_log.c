@@ -3,6 +3,7 @@
 #include "base/io/memory_disk.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/oplog/epoch_floor.h"
 #include "core/oplog/retention.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/log_place.h"
@@ -71,6 +72,8 @@ uint64_t saving_log_segment_bytes(struct saving *saving, enum saving_log_kind ki
     return bytes < SAVING_MEMORY_SEGMENT_MAX ? bytes : SAVING_MEMORY_SEGMENT_MAX;
 }
 
+/* Returns where the next WAL begins. A node that was promoted without a WAL begins its history
+ * here. */
 static struct log_place place_of_next(const struct log_switch *change) {
     const struct saving *saving = change->saving;
     struct log_before before = {.origin = {.history = saving->history}, .end = saving->end};
@@ -79,7 +82,13 @@ static struct log_place place_of_next(const struct log_switch *change) {
                                      .origin = oplog_origin(change->old),
                                      .end = oplog_end_position(change->old)};
     }
-    return log_place_next(&before, node_state(&saving->server->node)->is_replica);
+    const bool is_replica = node_state(&saving->server->node)->is_replica;
+    struct log_place place = log_place_next(&before, is_replica);
+    if (!is_replica) {
+        place.origin.history.epoch = epoch_floor_apply(
+            place.origin.history.epoch, atomic_load(&saving->server->replication->epoch_floor));
+    }
+    return place;
 }
 
 static struct oplog *open_next(const struct log_switch *change, const struct log_place *place,

@@ -88,6 +88,7 @@ struct member_role {
     size_t withheld_count;
     /* Every node that has not failed has this one in its map, or its shard has slots already. */
     bool is_known;
+    uint64_t epoch_floor; /* of a primary's histories (core/oplog/epoch_floor.h), or 0 */
 };
 
 /* Whom this node is to be linked with. */

@@ -5,6 +5,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/protocol/resp_command.h"
+#include "core/oplog/epoch_floor.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
@@ -356,7 +357,7 @@ static enum replica_copy_promotion next_of_promotion(const struct replica *repli
     return replica_copy_promotion(&replica->copy, &progress, applying_is_idle(applying));
 }
 
-/* With the mutex. */
+/* Makes the node a primary in a new history, unless it must wait. The caller holds the mutex. */
 static void promote(struct replica *replica) {
     ASSERT_HELD(&replica->mutex);
     struct server *server = replica->server;
@@ -370,6 +371,9 @@ static void promote(struct replica *replica) {
     replica->promotes = next == REPLICA_COPY_WAITS;
     if (replica->promotes) {
         return;
+    }
+    if (state->log != NULL) {
+        oplog_set_epoch_floor(state->log, atomic_load(&server->replication->epoch_floor));
     }
     if (state->log != NULL && next == REPLICA_COPY_PARTS) {
         part_from_primary(replica);

@@ -370,7 +370,9 @@ static void info_moves(struct buffer *info, const struct server *server) {
 
 /* Writes the sites as this node sees them. A lag of -1 is unknown. */
 static void info_sites(struct buffer *info, const struct member_site_status *sites,
-                       const struct replication *replication) {
+                       const struct server *server) {
+    const struct replication *replication = server->replication;
+    struct oplog *log = node_state(&server->node)->log;
     info_text(info, "tarn_site", sites->site);
     info_text(info, "tarn_site_home", sites->home);
     info_text(info, "tarn_site_standby", sites->standby);
@@ -381,6 +383,8 @@ static void info_sites(struct buffer *info, const struct member_site_status *sit
         info_bool(info, "tarn_site_candidate", sites->is_candidate);
         info_bool(info, "tarn_site_promotable", sites->is_promotable);
         info_bool(info, "tarn_site_awaits_contact", sites->awaits_other_site);
+        info_unsigned(info, "tarn_site_history_epoch",
+                      log == NULL ? 0 : oplog_origin(log).history.epoch);
         info_signed(info, "tarn_site_lag_ms", sites->lag_ms);
         info_signed(info, "tarn_site_lag_bytes", sites->lag_bytes);
         info_unsigned(info, "tarn_site_link_wal_bytes",
@@ -454,7 +458,7 @@ void info_cluster(struct buffer *info, struct server *server) {
         info_text(info, "cluster_peers_waiting_for", cluster.waiting_for);
     }
     info_moves(info, server);
-    info_sites(info, &cluster.sites, server->replication);
+    info_sites(info, &cluster.sites, server);
     struct read_leases *leases = read_leases_of(&server->node);
     if (leases != NULL) {
         info_unsigned(info, "tarn_read_leases_granted", read_leases_granted(leases));

@@ -5,6 +5,7 @@
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/moves/member_moves.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
+#include "core/oplog/epoch_floor.h"
 
 /* ---- another epoch, another primary: what was promised and granted in the last one is over
  * ---- */
@@ -77,6 +78,14 @@ static size_t list_withheld(struct member *member, struct raft_id *withheld) {
     return count;
 }
 
+/* Returns the lowest epoch of a history that this node begins. Only a promotion of a site has to
+ * order unrelated histories. */
+static uint64_t own_epoch_floor(const struct member *member) {
+    return member->role == MEMBER_PRIMARY && map_has_standby(member->state.map)
+               ? epoch_floor_of(member_shard(member)->config_epoch)
+               : 0;
+}
+
 /* Describes the role, except for its lists of nodes. */
 static void role_fill(const struct member *member, struct member_role *role) {
     const struct map *map = member_located_map(member);
@@ -108,6 +117,7 @@ static bool role_tell(struct member *member) {
     bool is_new = hash != member->told->role_hash;
     if (is_new) {
         member->told->role_hash = hash;
+        role->epoch_floor = own_epoch_floor(member);
         role->peers = peers;
         role->peer_count = count;
         role->heirs = peers + count;

@@ -56,36 +56,6 @@ static bool hears_other_site(const struct member *member) {
            (map->sites.is_switching && hears_across(member, &primary));
 }
 
-/* Returns the shard epoch of this node's history, or 0 if it is unknown. */
-static uint64_t own_shard_epoch(const struct member *member) {
-    const struct member_sites *sites = member->sites;
-    return history_equal(&sites->dated_history, &member->replication.history) ? sites->dated_epoch
-                                                                              : 0;
-}
-
-/* Finds the shard epoch of a new history, and announces it at once. A primary knows it after taking
- * its role. Other nodes learn it from any node with the same history. */
-static void date_history(struct member *member) {
-    const struct history *history = &member->replication.history;
-    if (own_shard_epoch(member) != 0 || history_is_none(history)) {
-        return;
-    }
-    const bool is_author =
-        member->role == MEMBER_PRIMARY && member->replication.role_epoch == member->epoch;
-    uint64_t epoch = is_author ? member->epoch : 0;
-    MEMBER_FOR_MATES(member, i) {
-        const struct site_message *offset = &member_node_at(member, i)->site->offset;
-        if (offset->shard_epoch != 0 && history_equal(&offset->history, history)) {
-            epoch = offset->shard_epoch;
-        }
-    }
-    if (epoch != 0) {
-        member->sites->dated_history = *history;
-        member->sites->dated_epoch = epoch;
-        member->sites->offset_due_ms = 0;
-    }
-}
-
 struct site_message member_sites_describe(const struct member *member,
                                           enum site_message_kind kind) {
     const struct member_replication *replication = &member->replication;
@@ -101,7 +71,6 @@ struct site_message member_sites_describe(const struct member *member,
         .position = replication->position,
         .written = replication->written,
         .synced = replication->synced,
-        .shard_epoch = own_shard_epoch(member),
     };
 }
 
@@ -118,7 +87,6 @@ void member_sites_send(struct member *member, const struct raft_id *target,
     fields_put_u64(&bytes, message->position);
     fields_put_u64(&bytes, message->written);
     fields_put_u64(&bytes, message->synced);
-    fields_put_u64(&bytes, message->shard_epoch);
     member_send(member, target,
                 &(struct member_message){.kind = MEMBER_SITE, .bytes = buffer_span(&bytes)});
     buffer_free(&bytes);
@@ -139,7 +107,6 @@ bool site_message_read(struct span bytes, struct site_message *message) {
     message->position = fields_take_u64(&fields);
     message->written = fields_take_u64(&fields);
     message->synced = fields_take_u64(&fields);
-    message->shard_epoch = fields.rest.length >= sizeof(uint64_t) ? fields_take_u64(&fields) : 0;
     return !fields.is_bad;
 }
 
@@ -151,7 +118,6 @@ void member_sites_received(struct member *member, struct member_node *node, stru
     if (message.kind == SITE_REPORT) {
         site_copies_take_report(member, node, &message);
     } else if (message.kind == SITE_OFFSET) {
-        node->site->offset = message;
         site_retention_take_offset(member, node, &message);
     } else {
         site_promotion_received(member, node, &message);
@@ -171,16 +137,6 @@ static void report(struct member *member, const struct member_node *primary) {
     }
 }
 
-/* Whether the primary's pulse has an offset in this node's history. The pulse has only the
- * history's epoch, which repeats after a loss of data. */
-static bool shares_history(const struct member *member, const struct member_node *primary) {
-    const struct history *history = &member->replication.history;
-    const struct site_message *offset = &primary->site->offset;
-    return primary->pulse.history_epoch == history->epoch &&
-           (offset->kind != SITE_OFFSET || (raft_id_equal(&offset->start, &primary->pulse.start) &&
-                                            history_equal(&offset->history, history)));
-}
-
 /* Measures this node's lag against the primary's pulses, so that it is known without the
  * primary. */
 static void measure_lag(struct member *member, const struct member_node *primary) {
@@ -188,7 +144,7 @@ static void measure_lag(struct member *member, const struct member_node *primary
     const struct member_pulse *pulse = &primary->pulse;
     struct member_sites *sites = member->sites;
     if (pulse->epoch != member->epoch || (pulse->flags & MEMBER_PULSE_WAITS) != 0 ||
-        !shares_history(member, primary) || !replication->is_whole) {
+        pulse->history_epoch != replication->history.epoch || !replication->is_whole) {
         return;
     }
     const bool is_behind = replication->position < pulse->position;
@@ -291,7 +247,6 @@ static void tell_progress(struct member *member) {
     } else if (map_has_standby(member->state.map)) {
         progress = member->role == MEMBER_PRIMARY ? site_copies_measure(member)
                                                   : (struct standby_progress){.synced = 0};
-        date_history(member);
         progress.retained_from = site_retention_settle(member);
     }
     const struct member_outlet *outlet = &member->plan.outlet;

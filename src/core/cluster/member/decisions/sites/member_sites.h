@@ -26,7 +26,6 @@
  *   8     index of its topology
  *   28    history of its WAL: epoch, ID
  *   24    WAL offsets: end, written, synced
- *   8     shard epoch of that history; older versions omit it
  */
 #ifndef TARN_MEMBER_SITES_MEMBER_SITES_H
 #define TARN_MEMBER_SITES_MEMBER_SITES_H
@@ -65,9 +64,6 @@ struct site_message {
     uint64_t position;
     uint64_t written;
     uint64_t synced;
-    /* The shard's epoch in which a primary began the history; 0: unknown. Unlike the history's own
-     * epoch, it does not start over when the home site loses its data. */
-    uint64_t shard_epoch;
 };
 
 /* A remote node's progress, as tracked by its primary. Reset with each epoch. */
@@ -87,7 +83,6 @@ struct site_copy {
 /* The state of another node that outlasts an epoch. */
 struct site_peer {
     struct site_message site_answer; /* to this node's promotion */
-    struct site_message offset;      /* its last SITE_OFFSET; all zero: none */
     uint64_t retained_from; /* the WAL offset from which it would resume: site_retention.c */
     struct raft_id witness; /* the start of its process: site_rescue.c */
 };
@@ -113,9 +108,6 @@ struct member_sites {
     uint64_t name_due_ms;    /* cluster-site may be proposed then */
     uint64_t end_due_ms;     /* the end of the switchover may be proposed then */
     uint64_t offset_due_ms;  /* SITE_OFFSET is sent then */
-
-    struct history dated_history; /* the last history of this node with a known shard epoch */
-    uint64_t dated_epoch;         /* that epoch: see struct site_message */
 
     struct raft_id data_shard;      /* the shard that this node's data belongs to */
     struct lineage_part seen_end;   /* of this node's WAL at the last event */

@@ -12,6 +12,7 @@
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/oplog/epoch_floor.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -183,13 +184,11 @@ static bool is_newer(struct member *member, uint16_t one, uint16_t other) {
     if (fitness_of(member, one) != fitness_of(member, other)) {
         return fitness_of(member, one) > fitness_of(member, other);
     }
-    /* Epochs and offsets start over when the home site loses its data. Shard epochs do not. */
-    if (a->shard_epoch != 0 && b->shard_epoch != 0 && a->shard_epoch != b->shard_epoch &&
-        !history_equal(&a->history, &b->history)) {
-        return a->shard_epoch > b->shard_epoch;
-    }
-    /* A node that awaits its rescue has the earlier history, and will still save it. */
-    if (((a->flags ^ b->flags) & SITE_AWAITS_RESCUE) != 0 &&
+    /* The epochs of primaries before 0.4.0 start over when the home site loses its data. A node
+     * that awaits its rescue then has the earlier history, and will still save it. */
+    const bool are_ordered =
+        a->history.epoch >= EPOCH_FLOOR_STEP || b->history.epoch >= EPOCH_FLOOR_STEP;
+    if (!are_ordered && ((a->flags ^ b->flags) & SITE_AWAITS_RESCUE) != 0 &&
         !history_equal(&a->history, &b->history)) {
         return (b->flags & SITE_AWAITS_RESCUE) != 0;
     }
