@@ -99,6 +99,25 @@ class Risks(advice.Scenarios):
         node.start()
         self.assertEqual(node.ask("DBSIZE"), 1)
 
+    def test_a_direct_segment_overwritten_in_place_is_detected(self) -> None:
+        for is_idle in (True, False):
+            with self.subTest(is_idle=is_idle):
+                node = self.single("log-direct yes", "appendfsync always")
+                if not Path(node.directory, "log/tail").exists():
+                    self.skipTest("the file system has no direct IO")
+                while int(node.info("tarn_log_direct_segments")) < 1:
+                    node.ask("SET", "lost", "x" * 5000)
+                path = max(Path(node.directory).glob(SEGMENTS))
+                old, value = path.read_bytes(), b"y" * (1 if is_idle else 5000)
+                node.ask("SET", "lost", value)
+                node.ask("SET", "last", 1)
+                alter(path, "inplace", old)
+                if not is_idle:
+                    node.ask("SET", "last", 2)      # writes the final block again
+                wait_for_repair(node)
+                node.start()
+                self.assertEqual(node.ask("GET", "lost"), value)
+
     def test_unrelated_content_is_moved_aside(self) -> None:
         node = self.single()
         home = Path(node.directory)

@@ -544,21 +544,41 @@ int disk_directory_fd(const struct disk *disk) {
     return disk->open == file_open ? ((const struct folder *)disk->context)->fd : -1;
 }
 
-size_t disk_peek(const struct disk *disk, const char *name, void *bytes, size_t length,
-                 uint64_t offset) {
+/* Reads from a file that is opened with these additional flags. Returns 0 after an error. */
+static size_t peek(const struct disk *disk, const char *name, int flags, struct iovec target,
+                   uint64_t offset) {
     const int directory = disk_directory_fd(disk);
-    const int fd =
-        directory < 0 ? -1 : open_watched(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const int fd = directory < 0
+                       ? -1
+                       : open_watched(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC | flags);
     if (fd < 0) {
         return 0;
     }
     disk_watch_begin(0);
-    (void)fcntl(fd, F_SETFL, O_NOATIME);
+    (void)fcntl(fd, F_SETFL, O_NOATIME | flags);
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
-    const ssize_t count = pread(fd, bytes, length, (off_t)offset);
+    const ssize_t count = pread(fd, target.iov_base, target.iov_len, (off_t)offset);
     close(fd);
     disk_watch_end();
     return count < 0 ? 0 : (size_t)count;
+}
+
+size_t disk_peek(const struct disk *disk, const char *name, void *bytes, size_t length,
+                 uint64_t offset) {
+    return peek(disk, name, 0, (struct iovec){bytes, length}, offset);
+}
+
+size_t disk_peek_direct(const struct disk *disk, const char *name, void *bytes, size_t length,
+                        uint64_t offset) {
+    ASSERT(length <= BLOCK_BYTES);
+    _Alignas(BLOCK_BYTES) unsigned char blocks[2 * BLOCK_BYTES];
+    const size_t skipped = offset % BLOCK_BYTES;
+    if (peek(disk, name, O_DIRECT, (struct iovec){blocks, sizeof(blocks)}, offset - skipped) <
+        skipped + length) {
+        return 0;
+    }
+    memcpy(bytes, blocks + skipped, length);
+    return length;
 }
 
 /* fstatat() under the disk watch. Returns 0 or a negative errno. */

@@ -21,6 +21,10 @@ bool disk_lacks(const struct disk *disk, const char *name);
  * an error and for disks that disk.c did not open. */
 size_t disk_peek(const struct disk *disk, const char *name, void *bytes, size_t length,
                  uint64_t offset);
+/* The same for at most a block of a file that gets direct writes. Bypasses the page cache, where a
+ * read that races with such a write could leave a stale page. */
+size_t disk_peek_direct(const struct disk *disk, const char *name, void *bytes, size_t length,
+                        uint64_t offset);
 /* Whether PATH certainly does not lead to the disk's directory. */
 bool disk_has_left(const struct disk *disk, const char *path);
 

@@ -51,11 +51,19 @@ struct full_segment {
     struct tail_place tail;
 };
 
-/* A record batch header that a segment must contain. Direct segments have no samples, because
- * reading them would compete with their writes. */
+/* A record batch header that a segment must contain. */
 struct segment_sample {
     uint64_t offset; /* in the file; 0: no sample */
     unsigned char header[OPLOG_FRAME_HEADER_BYTES];
+};
+
+/* The newest samples of a segment. A direct segment has a record batch only once it is synced. */
+struct segment_samples {
+    bool is_direct;
+    struct segment_sample last;
+    /* Of a direct segment: the last one that begins before the final block. Each sync writes that
+     * block again, and would hide an overwrite from `last`. */
+    struct segment_sample settled;
 };
 
 /* A file of the folder. */
@@ -66,8 +74,8 @@ struct segment_record {
     bool is_uncached;
     bool is_altered; /* by another process: gap.c */
     struct file_stamp stamp;
-    struct segment_sample latest;  /* the last one written */
-    struct segment_sample sampled; /* `latest` at the previous check: gap.c */
+    struct segment_samples latest;
+    struct segment_samples sampled; /* `latest` at the previous check: gap.c */
 };
 
 /* A history that begins behind what is written. */

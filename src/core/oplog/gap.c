@@ -66,29 +66,33 @@ static bool is_outdated(const struct oplog *oplog, const struct segment_record *
            record->stamp.inode != copy->inode || size_min(oplog, record) < copy->size_bytes;
 }
 
-/* Returns the sample to verify now, and takes the next one. The sample is one check old, because
- * writes that follow an overwrite are intact. It is void if a rebuild has moved its record
- * batch. */
-static struct segment_sample rotate_sample(const struct oplog *oplog,
-                                           struct segment_record *record) {
+/* Returns the samples to verify now, and takes the next ones. They are one check old, because
+ * writes that follow an overwrite are intact. They are void if a rebuild has moved their record
+ * batches. */
+static struct segment_samples rotate_samples(const struct oplog *oplog,
+                                             struct segment_record *record) {
     ASSERT_HELD(&oplog->mutex);
-    struct segment_sample sample = record->sampled.offset != 0 ? record->sampled : record->latest;
+    const struct segment_samples samples =
+        record->sampled.last.offset != 0 ? record->sampled : record->latest;
     record->sampled = record->latest;
-    if (record->stamp.kind != FILE_STAMP_ACTIVE ||
-        (record->link.next != &oplog->segments &&
-         sample.offset >= segment_offset(record->name.first, name_at(record->link.next).first))) {
-        sample.offset = 0;
-    }
-    return sample;
+    const bool are_void = record->stamp.kind != FILE_STAMP_ACTIVE ||
+                          (record->link.next != &oplog->segments &&
+                           samples.last.offset >= segment_offset(record->name.first,
+                                                                 name_at(record->link.next).first));
+    return are_void ? (struct segment_samples){.is_direct = false} : samples;
 }
 
 /* Whether the file certainly has other bytes in place of the sample. */
 static bool lacks_sample(const struct disk *disk, const char *name,
-                         const struct segment_sample *sample) {
+                         const struct segment_sample *sample, bool is_direct) {
+    if (sample->offset == 0) {
+        return false;
+    }
     unsigned char found[sizeof(sample->header)];
-    return sample->offset != 0 &&
-           disk_peek(disk, name, found, sizeof(found), sample->offset) == sizeof(found) &&
-           memcmp(found, sample->header, sizeof(found)) != 0;
+    const size_t count = is_direct
+                             ? disk_peek_direct(disk, name, found, sizeof(found), sample->offset)
+                             : disk_peek(disk, name, found, sizeof(found), sample->offset);
+    return count == sizeof(found) && memcmp(found, sample->header, sizeof(found)) != 0;
 }
 
 enum verdict { SEGMENT_INTACT, SEGMENT_LOST, SEGMENT_UNKNOWN };
@@ -102,7 +106,7 @@ static enum verdict check_segment(struct oplog *oplog, struct segment_record *re
         record->name.first < oplog->durable_first || record->name.first < oplog->plan.begin;
     struct file_stamp before = record->stamp;
     before.size_bytes = size_min(oplog, record);
-    const struct segment_sample sample = rotate_sample(oplog, record);
+    const struct segment_samples samples = rotate_samples(oplog, record);
     char name[SEGMENT_NAME_BYTES];
     segment_name_write(name, record->name);
     mutex_unlock(&oplog->mutex);
@@ -110,8 +114,9 @@ static enum verdict check_segment(struct oplog *oplog, struct segment_record *re
     const bool needs_stamp = is_finished && before.kind != FILE_STAMP_FINISHED;
     const struct file_stamp fresh = needs_stamp ? file_stamp_finished(disk, name) : before;
     struct file_stamp after = before;
-    const bool is_altered =
-        file_stamp_detect_change(&after, disk, name) || lacks_sample(disk, name, &sample);
+    const bool is_altered = file_stamp_detect_change(&after, disk, name) ||
+                            lacks_sample(disk, name, &samples.last, samples.is_direct) ||
+                            lacks_sample(disk, name, &samples.settled, samples.is_direct);
     const bool is_deleted = disk_lacks(disk, name);
     mutex_lock(&oplog->mutex);
     if (oplog->failures != failures) {

@@ -94,6 +94,39 @@ static int sync_files(struct oplog *oplog, struct sync_work *work) {
     return status;
 }
 
+/* Samples the current segment for gap.c, if it is direct. Looks only at the final block of the
+ * record batches that have just been synced. */
+static void sample_direct(struct oplog *oplog, const struct sync_work *work,
+                          const struct list *frames) {
+    ASSERT_HELD(&oplog->mutex);
+    if (work->file == NULL || work->file_tail.id == 0) {
+        return;
+    }
+    struct segment_record *record =
+        LIST_ENTRY(oplog->segments.previous, struct segment_record, link);
+    if (record->name.first != work->file_first) {
+        return;
+    }
+    const uint64_t end = segment_offset(work->file_first, work->target);
+    for (const struct list *link = frames->previous; link != frames; link = link->previous) {
+        const struct held_frame *frame = LIST_ENTRY(link, const struct held_frame, link);
+        if (frame->position < work->file_first) {
+            return;
+        }
+        struct segment_sample sample = {.offset =
+                                            segment_offset(work->file_first, frame->position)};
+        memcpy(sample.header, frame->header, sizeof(sample.header));
+        if (link == frames->previous) {
+            record->latest.is_direct = true;
+            record->latest.last = sample;
+        }
+        if (sample.offset < end - end % oplog->plan.disk->block_bytes) {
+            record->latest.settled = sample;
+            return;
+        }
+    }
+}
+
 /* With the mutex, which is let go while buffers are freed. These count as the log's memory until
  * then: it would seem to be data otherwise, and maxmemory would evict keys at each sync. */
 static void sync_succeeded(struct oplog *oplog, const struct sync_work *work) {
@@ -111,6 +144,7 @@ static void sync_succeeded(struct oplog *oplog, const struct sync_work *work) {
         list_push_back(&frames, &frame->link);
         bytes += frame->held_bytes;
     }
+    sample_direct(oplog, work, &frames);
     oplog->unsynced_bytes -= bytes;
     oplog->synced_bytes = bytes;
     oplog->syncs++;

@@ -125,8 +125,8 @@ void writer_written(struct oplog *oplog, size_t count, int status) {
         oplog->unsynced_bytes += frame->held_bytes;
         list_push_back(&oplog->unsynced, link);
         if (oplog->file_tail.id == 0) {
-            last->latest.offset = segment_offset(last->name.first, frame->position);
-            memcpy(last->latest.header, frame->header, sizeof(frame->header));
+            last->latest.last.offset = segment_offset(last->name.first, frame->position);
+            memcpy(last->latest.last.header, frame->header, sizeof(frame->header));
         }
         atomic_store_explicit(&oplog->written, held_frame_end(frame), memory_order_release);
     }
