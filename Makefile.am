@@ -213,7 +213,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/backup_moment.py utils/tarn_cluster/key_file.py utils/tarn_cluster/times.py \
 	utils/tarn_cluster/undo_logs.py utils/tarn_cluster/undo_marks.py \
 	utils/tarn_cluster/undo_job.py utils/tarn_cluster/undo_notes.py utils/tarn_cluster/undo_options.py \
-	utils/tarn_cluster/undo_cut.py \
+	utils/tarn_cluster/undo_clocks.py utils/tarn_cluster/undo_cut.py \
 	utils/tarn_cluster/undo_plan.py utils/tarn_cluster/undo_points.py utils/tarn_cluster/undo_run.py utils/tarn_cluster/undo_screen.py \
 	utils/tarn_cluster/undo_shards.py utils/tarn_cluster/undo_verbs.py utils/tarn_cluster/versions.py
 clustertool_DATA = commit.txt

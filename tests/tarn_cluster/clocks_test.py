@@ -19,6 +19,7 @@ from compat.server import port_pick
 from tarn_cluster.link import Access, Address, Link
 from tarn_cluster.node import own_row
 from tarn_cluster.restore import slot_of
+from tarn_cluster.undo_clocks import went_back
 from undo_test import ANSWER_SECONDS_MAX, DATA, IN_CLUSTER, TARN_SERVER, TOP, Node, Tools
 
 HOUR = 3600
@@ -26,7 +27,7 @@ TTL = 1800
 REFUSED = 69
 
 
-class Clocks(Tools):
+class ShiftedClocks(Tools):
     """The fault injector shifts the wall clock of each server."""
 
     def setUp(self) -> None:
@@ -53,6 +54,15 @@ class Clocks(Tools):
         end = node.info("tarn_undo_offset")
         self.shift(node, seconds)
         wait_until("the step is in the WAL", lambda: node.info("tarn_undo_offset") != end)
+
+    def fail_over_to(self, node: Node) -> None:
+        """Makes the node the primary of the only shard."""
+        wait_until("the node is the primary", lambda: node.ask_each([("CLUSTER", "FAILOVER")]) and self.primaries() == [node])
+        self.settle()
+
+
+class Clocks(ShiftedClocks):
+    """Each test is named after what it proves."""
 
     def candidates(self, *words: str) -> List[str]:
         """The candidates with which an undo is refused."""
@@ -120,7 +130,7 @@ class Clocks(Tools):
     def test_a_node_that_cannot_detect_clock_changes_is_named(self) -> None:
         node = self.start()
         node.ask("SET", "key", "good")
-        moment, warning = self.moment(), f"{node} cannot detect clock changes"
+        moment, warning = self.moment(), f"{node} does not record clock changes"
         node.ask("FLUSHALL")
         self.assertNotIn(warning, self.tool("diff", "--at", moment))
         with mock.patch("tarn_cluster.undo_points.OFFSET", "absent"):    # Older versions lack this INFO field.
@@ -129,6 +139,31 @@ class Clocks(Tools):
             self.assertIn(warning, self.tool("backup", os.path.join(self.folder, "at"), "--at", moment))
             self.assertIn(warning, self.tool("undo", "--to", moment, "--yes").partition("To take this undo back")[0])
         self.assertEqual(node.data(), {b"key": b"good"})
+
+    def test_a_former_primary_with_a_slow_clock(self) -> None:
+        for node in (self.start(*IN_CLUSTER), self.start(*IN_CLUSTER)):
+            self.shift(node, -HOUR)
+        self.tool("create", *self.nodes, "--replicas", 1, "--yes")
+        self.settle()
+        former, successor = sorted(self.nodes, key=lambda node: node.info("role"))
+        self.shift(successor, 0)
+        former.ask("SET", "key", "good")
+        time.sleep(0.3)     # The skew is known only to within a round trip.
+        moment = f"@{time.time():.3f}"
+        time.sleep(0.3)
+        former.ask("SET", "key", "bad")
+        self.fail_over_to(successor)
+        self.tool("undo", "--to", self.candidates("--to", moment)[0], "--yes")
+        self.assertEqual(self.data(), {b"key": b"good"})
+        time.sleep(0.3)
+        self.tool("diff", "--at", f"@{time.time():.3f}")
+
+    def test_timestamps_that_make_a_time_ambiguous(self) -> None:
+        for text, expected in (("10 12|20 30", False), ("10|99 12 20", True), ("10|98 99 20", True), ("10 1 2|20", True),
+                               ("10 1 12|20 99 30", False), ("14|16 18 20 22 24 20", True), ("99 12|20", True),
+                               ("10 9|17 16", False), ("|", False)):
+            earlier, later = ([int(word) * 1000 for word in part.split()] for part in text.split("|"))
+            self.assertEqual(went_back(earlier, later, 15000), expected, text)
 
     def test_shards_whose_clocks_differ(self) -> None:
         self.create(2)

@@ -47,6 +47,11 @@ class When(NamedTuple):
         """The user means the present."""
         return self == When()
 
+    @property
+    def is_relative(self) -> bool:
+        """The user counts back from the present."""
+        return self.unix_ms is None and self.time_of_day is None
+
     def resolve(self, now_ms: int) -> int:
         """The time in Unix ms. A time of day is the latest one that is not in the future. Raises ValueError."""
         if self.unix_ms is not None:

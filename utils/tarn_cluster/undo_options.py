@@ -9,6 +9,7 @@ from typing import Any, Optional
 from . import tls
 from .command_line import Parser, checked
 from .times import parse_time
+from .undo_clocks import TRUST_OPTION
 
 TIME_TEXT = ("TIME formats: 10:42, 10:42:05.250, '2026-12-26 10:42:05' (each with an optional UTC offset such as "
              "+01:00 or Z), @1798281725 (Unix time), '10m ago' (s, m, h or d), or now. A time without an offset is "
@@ -87,6 +88,12 @@ def add_choice_options(parser: Parser) -> None:
     parser.add_argument("--functions", action="store_true", help="include function libraries")
     parser.add_argument("--only-functions", action="store_true",
                         help="select only function libraries and no keys; implied by --before FUNCTION")
+    _add_trust_option(parser)
+
+
+def _add_trust_option(parser: Parser) -> None:
+    parser.add_argument(TRUST_OPTION, action="store_true",
+                        help="accept an ambiguous time on nodes older than 0.4.0; this can select the wrong writes")
 
 
 def check_options(parser: Parser, args: argparse.Namespace) -> None:
@@ -114,4 +121,5 @@ def add_backup_options(parser: Parser) -> None:
     parser.epilog = TIME_TEXT
     parser.add_argument("--at", action=_Once, type=checked(parse_time), metavar="TIME",
                         help="back up all shards as of this point in time (Tarn only)")
+    _add_trust_option(parser)
     parser.set_defaults(before=None, keys=None, shard=None)

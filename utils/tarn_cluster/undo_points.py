@@ -44,11 +44,10 @@ def present(jobs: UndoJobs, nodes: Sequence[Node]) -> Point:
 def resolve(jobs: UndoJobs, nodes: Sequence[Node], clocks: Sequence[Clock], when: When) -> Point:
     """The point that a past time means. Raises AmbiguousTime if that depends on which clock is right."""
     slowest = min(clocks, key=lambda clock: clock.now_ms)
-    is_relative = when.unix_ms is None and when.time_of_day is None
     # A slow clock must not turn a time of today into one of yesterday.
     latest_ms = max(int(time.time() * 1000), *(clock.now_ms for clock in clocks))
-    point = Point(time_of(when, slowest.now_ms if is_relative else latest_ms), when.offsets)
-    candidates = _candidates(jobs, list(zip(nodes, clocks)), point, [slowest] if is_relative else [OWN_CLOCK, *clocks])
+    point = Point(time_of(when, slowest.now_ms if when.is_relative else latest_ms), when.offsets)
+    candidates = _candidates(jobs, list(zip(nodes, clocks)), point, reference_clocks(when, clocks))
     if candidates:
         raise AmbiguousTime("\n  ".join([f"{moment_text(point.time_ms)} is ambiguous, because the clocks differ. Replace "
                                          "it with one of these candidates:", *candidates]))
@@ -57,11 +56,16 @@ def resolve(jobs: UndoJobs, nodes: Sequence[Node], clocks: Sequence[Clock], when
     return point
 
 
+def reference_clocks(when: When, clocks: Sequence[Clock]) -> List[Clock]:
+    """The clocks that a time of the command line may refer to."""
+    return [min(clocks, key=lambda clock: clock.now_ms)] if when.is_relative else [OWN_CLOCK, *clocks]
+
+
 def version_warnings(nodes: Iterable[Node]) -> List[str]:
-    """Names those of the nodes that resolve a time without checking the WAL for clock changes."""
+    """Names those of the nodes that do not record clock changes."""
     older = sorted({str(node.address) for node in nodes if OFFSET not in node.info})
-    return [f"Warning: the older version on {', '.join(older)} cannot detect clock changes. If a clock was changed, this "
-            "time can select the wrong writes. Verify the data, or upgrade to 0.4.0 or later first."] if older else []
+    return [f"Warning: the older version on {', '.join(older)} does not record clock changes. If a clock was changed, "
+            "this time can select the wrong writes. Verify the data."] if older else []
 
 
 def time_of(when: When, now_ms: int) -> int:

@@ -26,13 +26,15 @@ from .screen import watch
 from .single_server import read_servers
 from .suggestion import suggest
 from .times import Point, When, moment_text
+from .undo_clocks import TRUST_OPTION, ClockCheck
 from .undo_cut import consistent_present
 from .undo_functions import Functions
-from .undo_job import UndoJobs
-from .undo_logs import EARLIEST, FormerLog, has_past
+from .undo_job import AmbiguousTime, UndoJobs
+from .undo_logs import EARLIEST, OFFSET, FormerLog, has_past
 from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, join_parts, read_shard_history
 from .undo_plan import NO_MARKS, NO_SOURCE, Sources, Step
-from .undo_points import are_skewed, check_past, find_offsets, is_ambiguous, present, resolve, time_of, version_warnings
+from .undo_points import (are_skewed, check_past, find_offsets, is_ambiguous, present, reference_clocks, resolve, time_of,
+                          version_warnings)
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
 from .undo_screen import (diff_json, history_json, history_lines, kept_lines, left_lines, name_lines, plan_lines, tally_lines,
                           transaction_lines)
@@ -106,10 +108,10 @@ class UndoRun:
         choice, goal = self._read_wish()
         functions = self._read_functions(goal)
         if self.args.only_functions:
-            self.say(*self._version_warnings(goal, _nodes_of(functions.steps)))
+            self.say(*self._check_clocks(goal, _nodes_of(functions.steps)))
             return functions.diff_alone(self.args.json)
         compared = Pass("DIFF", self.jobs, self.shards, goal, choice)
-        self._warnings += self._version_warnings(goal, _nodes_of([*compared.steps, *functions.steps]))
+        self._warnings += self._check_clocks(goal, _nodes_of([*compared.steps, *functions.steps]))
         if not self.args.json:
             self.say(f"Comparing {self._choice_text(choice)} with the data as of {_goal_text(goal)}.",
                      *plan_lines(goal, compared.steps), *self._warnings)
@@ -133,7 +135,7 @@ class UndoRun:
             return self._undo_functions(functions, goal)
         asks = self.args.dry_run or not self.args.yes
         first = Pass("DIFF" if asks else "APPLY", self.jobs, self.shards, goal, choice)
-        self._warnings += self._version_warnings(goal, _nodes_of([*first.steps, *functions.steps]))
+        self._warnings += self._check_clocks(goal, _nodes_of([*first.steps, *functions.steps]))
         self.say(f"This restores {self._choice_text(choice)} to {_goal_text(goal)}.",
                  *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: skipping"),
                  *functions.lines())
@@ -161,7 +163,7 @@ class UndoRun:
 
     def _undo_functions(self, functions: Functions, goal: Goal) -> int:
         """The same for the libraries of functions alone."""
-        self._warnings += self._version_warnings(goal, _nodes_of(functions.steps))
+        self._warnings += self._check_clocks(goal, _nodes_of(functions.steps))
         self.say(f"This restores the function libraries to {_goal_text(goal)}. No keys are changed.",
                  *plan_lines(goal, functions.steps), *self._warnings, *functions.lines())
         if not functions.are_different or not agreed(self.args):
@@ -175,7 +177,7 @@ class UndoRun:
                                 if self.shards.is_single else self.shards.cluster)
         goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
         job = MomentBackup(self.jobs, self.shards, goal, session.location)
-        self._warnings += self._version_warnings(goal, (node for source in job.sources for node in source.nodes))
+        self._warnings += self._check_clocks(goal, (node for source in job.sources for node in source.nodes))
         self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources),
                  *self._warnings)
         total = Amount(bytes=sum(source.nodes[0].data_bytes("used_memory_dataset") for source in job.sources))
@@ -284,13 +286,32 @@ class UndoRun:
         self._warnings = clock_warnings(self._clocks)
         return min(clock.now_ms for clock in self._clocks)
 
-    def _version_warnings(self, goal: Goal, nodes: Iterable[Node]) -> List[str]:
-        """Warns if one of these nodes must resolve a past time, and cannot detect clock changes."""
-        if goal.until_ms and not self.args.until.is_now:
-            return version_warnings(nodes)
-        if self.args.before:
-            return version_warnings(node for node in nodes if not goal.moment_at(node).note)
-        return [] if self.args.at.is_now else version_warnings(nodes)
+    def _check_clocks(self, goal: Goal, readers: Iterable[Node]) -> List[str]:
+        """Raises AmbiguousTime if a wrong clock may mislead one of the nodes that look up the goal. Otherwise returns
+        warnings about the nodes for which that cannot be ruled out."""
+        nodes = list({node.id: node for node in readers}.values())
+        points: List[Tuple[When, Point]] = []
+        if not all(goal.moment_at(node).note for node in nodes):
+            points.append((self.args.at or When(goal.time_ms), Point(goal.time_ms, goal.offsets)))
+        if goal.until_ms:
+            points.append((self.args.until, Point(goal.until_ms, goal.until_offsets)))
+
+        def check(node: Node) -> None:
+            for when, point in points:
+                if when.is_now:
+                    ClockCheck(self.jobs, self.shards, node, point).check_present()
+                else:
+                    is_typed = when is self.args.at or when is self.args.until
+                    references = reference_clocks(when, self._clocks) if is_typed else self._clocks
+                    ClockCheck(self.jobs, self.shards, node, point).check_past(references)
+        try:
+            self.jobs.all(check, [node for node in nodes if OFFSET in node.info or not self.args.trust_timestamps])
+        except AmbiguousTime as error:
+            if not self.args.before or goal.until_ms:
+                raise
+            raise AmbiguousTime(f"{error}\nA time is needed because a shard has no {goal.command}. Select one shard at a time "
+                                "with --shard NODE, or use --to") from None
+        return [] if all(when.is_now for when, _ in points) else version_warnings(nodes)
 
     def _choice_text(self, choice: Choice) -> str:
         text = "all keys" if choice.keys is None else count_text(len(set().union(*choice.keys.values())), "named key")
@@ -309,7 +330,7 @@ class UndoRun:
             living = [node.address for node in self.shards.owners(choice.slots) if not node.failed]
             if living:
                 options.update(node=living[0], shard=living[0] if self.args.shard else None)
-        words = ["undo", *moment, *["--functions"] * self.args.functions]
+        words = ["undo", *moment, *["--functions"] * self.args.functions, *[TRUST_OPTION] * self.args.trust_timestamps]
         for name in REPEATED:
             given = options[name]
             if given not in (None, ""):
