@@ -194,9 +194,16 @@ static inline void count_read(struct connection *connection, size_t bytes) {
     schedule_charge_bytes(&connection->account, bytes, transport_is_tls(&connection->transport));
 }
 
-/* Nothing came. Who has only ended its own side still hears what waits for the log. */
+/* Whether a client's replies wait for their turn to be written, or for space in the socket. */
+static bool is_sending(const struct connection *connection) {
+    return connection->face != FACE_TUNNEL && connection_output_bytes(connection) != 0 &&
+           (list_is_linked(&connection->write_link) || !connection->is_writable);
+}
+
+/* Handles a read that returned no input. After a half-close, the client still gets the replies that
+ * are being sent or that wait for the WAL. */
 static void end_input(struct connection *connection, enum network_status status) {
-    if (status == NETWORK_CLOSED && connection->is_gated) {
+    if (status == NETWORK_CLOSED && (connection->is_gated || is_sending(connection))) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     } else if (status != NETWORK_WOULD_BLOCK) {
         connection_close(connection);

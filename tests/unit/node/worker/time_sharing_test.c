@@ -197,6 +197,23 @@ START_TEST(a_turn_produces_no_more_text_than_one_write_sends) {
 }
 END_TEST
 
+START_TEST(replies_that_need_several_turns_survive_a_half_close) {
+    struct workers *workers = workers_new(1);
+    const struct peer peer = peer_new(workers, 0);
+    peer_say(&peer, "SETRANGE k 999999 x\r\nGET k\r\n");
+    shutdown(peer.fd, SHUT_WR);
+    size_t bytes = 0;
+    for (int tick = 0; tick < CHECKED_TICKS; tick++) {
+        workers_tick(workers, 0);
+        bytes += drain(&peer);
+    }
+    ck_assert_uint_eq(bytes, strlen(":1000000\r\n$1000000\r\n\r\n") + VALUE_BYTES);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 0);
+    workers_free(workers);
+    close(peer.fd);
+}
+END_TEST
+
 START_TEST(an_interrupted_visitor_goes_on_in_order) {
     struct workers *workers = workers_new(2);
     const uint32_t owner =
@@ -261,6 +278,7 @@ int main(void) {
         a_new_connection_with_a_large_argument_is_read_last,
         a_tick_interrupts_a_pipeline_when_its_time_is_over,
         a_turn_produces_no_more_text_than_one_write_sends,
+        replies_that_need_several_turns_survive_a_half_close,
         an_interrupted_visitor_goes_on_in_order,
         a_stream_of_new_connections_does_not_starve_the_backlog,
         an_interrupted_pipeline_needs_only_one_fsync,
