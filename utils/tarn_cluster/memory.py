@@ -171,9 +171,11 @@ def _table(rows: Sequence[Dict[str, str]], hidden: Sequence[str]) -> List[str]:
                             for name in names).rstrip() for row in rows)]
 
 
-def _group_row(group: Group, total: Group) -> Dict[str, str]:
+def _group_row(group: Group, total: Group, is_exact: bool) -> Dict[str, str]:
+    """Formats a group. Hits show that it has keys, even if the sample has none of them."""
+    keys = f"{group.keys:,}" if group.keys or is_exact or not group.hits_per_second else "few"
     return {"memory": size_text(group.bytes), "share": _percent(group.bytes, total.bytes),
-            "on disk": size_text(group.disk_bytes), "keys": f"{group.keys:,}",
+            "on disk": size_text(group.disk_bytes), "keys": keys,
             "no TTL": _percent(group.keys_without_ttl, group.keys), "requests/s": _rate(group.requests_per_second),
             "hit ratio": _percent(group.hits_per_second, group.hits_per_second + group.misses_per_second),
             "type": "mixed" if len(group.types) > 2 else ",".join(group.types) or "-",
@@ -199,7 +201,8 @@ def report_lines(report: Report, top: int, is_single: bool) -> List[str]:
     lines = [f"{'' if report.is_exact else 'About '}{count_text(total.keys, 'key')}, {size_text(total.bytes)} in memory"
              + (f" and {size_text(total.disk_bytes)} on disk" if total.disk_bytes else "")
              + f". Requests are averaged over {count_text(report.seconds, 'second')}."]
-    lines += _table([_group_row(group, total) for group in (*shown, rest) if group.keys or group.requests_per_second], hidden)
+    lines += _table([_group_row(group, total, report.is_exact) for group in (*shown, rest)
+                     if group.keys or group.requests_per_second], hidden)
     useless = [f"Low hit ratio: {group.pattern} in database {group.db} has {group.hit_ratio:.0%} hits, and causes "
                f"{_percent(group.misses_per_second, total.misses_per_second)} of all misses."
                for group in sorted(shown, key=lambda group: -group.misses_per_second)

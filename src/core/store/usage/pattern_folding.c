@@ -11,6 +11,9 @@
 #define FEW_BRANCHES 8
 #define FIRST_WORDS_MAX 200
 #define NOTABLE_SHARE 0.02
+/* Where many keys have a name, a word must be more frequent than a common first name. */
+#define NOTABLE_SHARE_AMONG_NAMES 0.1
+#define NAME_SHARE_MAX 0.05
 #define DOMINANT_SHARE 0.25
 /* A sampled name counts as at most this many, so a few chance finds cause no folding. */
 #define NAME_WEIGHT_MAX 6
@@ -21,6 +24,7 @@ struct fork {
     size_t count;
     size_t at;
     struct key_group total;
+    uint32_t name_samples; /* in branches that are small and not dense */
     /* Numbers of branches. */
     uint32_t by_separator[INT8_MAX + 1];
     uint32_t sparse_by_separator[INT8_MAX + 1];
@@ -103,10 +107,16 @@ static struct branch branch_at(const struct fork *fork, size_t first) {
     return branch;
 }
 
+/* Computes the totals of the fork. */
 static void count_branches(struct fork *fork) {
+    for (size_t i = 0; i < fork->count; i++) {
+        key_group_add(&fork->total, fork->groups[i]);
+    }
     for (size_t i = 0; i < fork->count;) {
         const struct branch branch = branch_at(fork, i);
-        key_group_add(&fork->total, &branch.total);
+        if (!branch.is_dense && ratio(branch.total.samples, fork->total.samples) < NAME_SHARE_MAX) {
+            fork->name_samples += branch.total.samples;
+        }
         fork->by_separator[branch.separator]++;
         fork->sparse_by_separator[branch.separator] += !branch.is_dense;
         if (branch.total.types != 0) {
@@ -132,17 +142,18 @@ static bool is_fixed(const struct fork *fork, const struct branch *branch) {
     if (branch->total.samples < FAMILY_SAMPLES_MIN) {
         return stands_out(fork, branch);
     }
-    const double share = pattern_share(&branch->total, &fork->total);
+    const bool has_names =
+        fork->at > 0 && ratio(fork->name_samples, fork->total.samples) >= DOMINANT_SHARE;
+    const bool is_notable = pattern_share(&branch->total, &fork->total) >=
+                            (has_names ? NOTABLE_SHARE_AMONG_NAMES : NOTABLE_SHARE);
     if (branch->is_dense || key_pattern_ends_segment((char)branch->separator)) {
-        return share >= NOTABLE_SHARE || fork->by_separator[branch->separator] <=
-                                             (fork->at == 0 ? FIRST_WORDS_MAX : PATTERN_NAMES_MAX);
+        return is_notable || fork->by_separator[branch->separator] <=
+                                 (fork->at == 0 ? FIRST_WORDS_MAX : PATTERN_NAMES_MAX);
     }
     /* The word may be only a common beginning of slugs, such as "how-". */
     return ratio(branch->total.samples, fork->total.samples) >= DOMINANT_SHARE ||
            fork->sparse_by_separator[branch->separator] <= FEW_BRANCHES ||
-           (branch->separator != '-' && branch->separator != ' ' && share >= NOTABLE_SHARE &&
-            (fork->at == 0 ||
-             !key_pattern_ends_segment(fork->groups[0]->pattern.bytes[fork->at - 1])));
+           (branch->separator != '-' && branch->separator != ' ' && is_notable);
 }
 
 /* Returns how many names a group stands for. The name of a single key is on only one shard. */

@@ -143,6 +143,10 @@ START_TEST(names_and_slugs_are_folded_and_fixed_words_stay) {
         {"app_cache_profile_%u", "app_cache_profile_*"},
         {"app_cache_user.%u.roles", "app_cache_user.*.roles"},
         {"login:%u_%u@example.com", "login:*"},
+        {"cache:%h", "cache:*"},
+        {"cache:%u_%u@example.com|%d", "cache:*|*"},
+        {"cache:order:%d", "cache:order:*"},
+        {"cache:feed_%u", "cache:feed_*"},
         {"bull:mail:%d", "bull:mail:*"},
     };
     struct rig *rig = rig_new();
@@ -150,6 +154,8 @@ START_TEST(names_and_slugs_are_folded_and_fixed_words_stay) {
         fill(rig, 300, cases[i][0], 1);
     }
     fill(rig, 1, "bull:mail:meta", 1);
+    fill(rig, 1000, "cache:%h", 1);
+    fill(rig, 20, "user:james%d:cart", 1);
     fill(rig, 1, "app_cache_settings", 1);
     fill(rig, 1, "item7", 1);
     fill(rig, 1, "item70", 1);
@@ -157,6 +163,7 @@ START_TEST(names_and_slugs_are_folded_and_fixed_words_stay) {
     for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
         ck_assert_msg(group_of(rig, cases[i][1]).keys >= 295, "%s", cases[i][1]);
     }
+    ck_assert_double_eq(group_of(rig, "user:*:cart").keys, 320);
     ck_assert(rig->result.is_exact);
     ck_assert_double_eq(group_of(rig, "bull:mail:meta").keys, 1);
     ck_assert_double_eq(group_of(rig, "app_cache_settings").keys, 1);
