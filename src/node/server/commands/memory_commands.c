@@ -298,7 +298,7 @@ static void patterns_answer(struct connection *connection, const struct blocked 
     for (size_t i = 0; i < census->largest_count; i++) {
         reply_largest(reply, &census->largest[i], report->shows_name[i]);
     }
-    memory_free(report);
+    memory_report_free(report);
 }
 
 static const struct blocking_kind patterns_kind = {

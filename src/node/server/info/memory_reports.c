@@ -10,6 +10,10 @@
 
 #include <stdlib.h>
 
+/* Reports are mapped, like a census, so that they evict no keys. */
+#define REPORT_MAPPED_BYTES ((size_t)64 * 1024)
+_Static_assert(sizeof(struct memory_report) <= REPORT_MAPPED_BYTES, "a report fits its mapping");
+
 struct memory_reports {
     /* These belong to the thread at which the census is. */
     struct post post;
@@ -36,7 +40,7 @@ static void begin(struct memory_reports *reports) {
 static void finish(void *context) {
     struct memory_reports *reports = context;
     const struct node *node = reports->node;
-    struct memory_report *report = memory_alloc_zeroed(sizeof(*report));
+    struct memory_report *report = memory_map(REPORT_MAPPED_BYTES);
     struct pattern_traffic *traffic = census_traffic(reports->census);
     memset(traffic, 0, sizeof(*traffic)); /* Workers must not wait for these page faults. */
     hot_keys_copy_traffic(node->hot_keys, traffic);
@@ -47,7 +51,7 @@ static void finish(void *context) {
     report->finished_us = clock_monotonic_us();
 
     mutex_lock(&reports->mutex);
-    memory_free(reports->last);
+    memory_report_free(reports->last);
     reports->last = report;
     if (atomic_fetch_add(&reports->finished, 1) + 1 < reports->requested) {
         begin(reports);
@@ -133,7 +137,7 @@ void memory_reports_free(struct memory_reports *reports) {
         census_free(reports->census);
     }
     mutex_destroy(&reports->mutex);
-    memory_free(reports->last);
+    memory_report_free(reports->last);
     memory_free(reports);
 }
 
@@ -181,8 +185,9 @@ static bool is_readable(const struct key_group *group, const struct user *user) 
 
 struct memory_report *memory_reports_copy(struct memory_reports *reports, const struct user *user) {
     mutex_lock(&reports->mutex);
-    struct memory_report *report =
-        reports->last == NULL ? NULL : memory_copy(reports->last, sizeof(*report));
+    struct memory_report *report = reports->last == NULL ? NULL
+                                                         : memcpy(memory_map(REPORT_MAPPED_BYTES),
+                                                                  reports->last, sizeof(*report));
     mutex_unlock(&reports->mutex);
     if (report == NULL) {
         return NULL;
@@ -203,4 +208,10 @@ struct memory_report *memory_reports_copy(struct memory_reports *reports, const 
             permit_key_name(user, key->database, span_of(key->name, key->length), key->is_cut);
     }
     return report;
+}
+
+void memory_report_free(struct memory_report *report) {
+    if (report != NULL) {
+        memory_unmap(report, REPORT_MAPPED_BYTES);
+    }
 }

@@ -41,5 +41,7 @@ bool memory_reports_refresh(struct memory_reports *reports, int64_t age_ms_max);
 /* Returns a copy of the last report, or NULL if there is none. The caller frees it. Groups whose
  * patterns the user may not see are part of `other`. */
 struct memory_report *memory_reports_copy(struct memory_reports *reports, const struct user *user);
+/* Frees a copy. NULL is allowed. */
+void memory_report_free(struct memory_report *report);
 
 #endif

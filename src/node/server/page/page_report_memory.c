@@ -2,7 +2,6 @@
 #include "node/server/page/page_report.h"
 
 #include "base/io/clock.h"
-#include "base/memory.h"
 #include "core/cluster/map/map.h"
 #include "node/config/parts.h"
 #include "node/server/info/memory_reports.h"
@@ -90,7 +89,7 @@ void page_report_memory(const struct page_viewer *viewer, struct buffer *out) {
         if (report != NULL) {
             write_report(report, out);
         }
-        memory_free(report);
+        memory_report_free(report);
     }
     json_close(out, '}');
     buffer_append_byte(out, '\n');
