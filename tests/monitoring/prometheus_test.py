@@ -155,6 +155,7 @@ class Scraped(unittest.TestCase):
         own_slots(cls.client, 0, 16383)
         until_ok(cls.client, "CLUSTER", "MEET", "127.0.0.1", str(cls.nodes[2].port))
         until_ok(clients[2], "CLUSTER", "REPLICATE", cls.client.command("CLUSTER", "MYID").raw.split()[1])
+        until_ok(cls.client, "REPLCONF", "tarn-backup-success", "1", "tarn-backup-due", str(1 << 40))
         cls.client.command("CLIENT", "PAUSE", "1000", "WRITE")
         until_ok(cls.client, "SET", HOT_KEY, "1", "EX", "100000")
         front = Connection(front_port)

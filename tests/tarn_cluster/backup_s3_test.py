@@ -35,7 +35,7 @@ class S3(Tools):
             node.ask("ACL", "SETUSER", "app", "on", ">secret")
         data = self.data()
         with mock.patch.dict(os.environ, AWS_SECRET_ACCESS_KEY="wrong"):
-            self.assertIn("SignatureDoesNotMatch", self.tool("backup", SERIES, status=REFUSED))
+            self.assertRegex(self.tool("backup", SERIES, status=REFUSED), "cannot list s3://.*: 403")
         subprocess.run([*TOOL, "backup", SERIES, "--keep=1", f"--node={self.nodes[0]}"], check=True, stdout=subprocess.DEVNULL)
         self.interrupt_uploads(proxy)
         with mock.patch("tarn_cluster.backup_series.ABANDONED_SECONDS", 0):

@@ -90,7 +90,7 @@ class Backups(SiteScenarios):
         self.use_remote()
         node, mark = self.start(SINGLE), Draft.mark
         node.ask("SET", "key", "value")
-        with mock.patch.object(Draft, "mark", lambda draft: mark(draft) and mark(draft)):
+        with mock.patch.object(Draft, "mark", lambda draft, name: mark(draft) and mark(draft, name)):
             self.assertIn("in progress", self.backup(node, "here://raced", status=REFUSED))
         self.assertEqual(len(os.listdir("raced")), 1)
         self.backup(node, "here://new/", "--data-only")

@@ -40,9 +40,9 @@ class Draft(NamedTuple):
         with self.storage.create(os.path.join(self.path, name), 0, mode) as file:
             file.write(text.encode() + b"\n")
 
-    def mark(self) -> str:
+    def mark(self, name: str = "") -> str:
         """Creates a marker, which shows that files without a cluster.json are those of a backup. Returns its name."""
-        name = f"tarn-{secrets.token_hex(8)}{PARTIAL}"
+        name = name or _new_marker()
         self.write(name, "This backup is incomplete unless cluster.json exists.")
         return name
 
@@ -112,9 +112,10 @@ def _remote_draft(url: str, stop: threading.Event) -> Iterator[Draft]:
         if DESCRIPTION not in names and any(map(MARKER.fullmatch, names)):
             raise NodeError(f"another backup to {url} is in progress or was killed: specify a new directory, or delete this one")
         raise _exists_error(url)
-    marker = draft.mark()
+    marker = _new_marker()
     is_claimed = False
     try:
+        draft.mark(marker)
         if storage.list(url).keys() - {marker}:
             raise NodeError(f"another backup to {url} is in progress")
         is_claimed = True
@@ -141,6 +142,10 @@ def _cleaning_up(storage: RemoteStorage) -> Iterator[None]:
             yield
     finally:
         timer.cancel()
+
+
+def _new_marker() -> str:
+    return f"tarn-{secrets.token_hex(8)}{PARTIAL}"
 
 
 def _exists_error(location: str) -> NodeError:

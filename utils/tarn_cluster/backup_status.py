@@ -37,7 +37,8 @@ class BackupStatus:
     def report_success(self) -> List[str]:
         """Returns a warning for each node that did not take the report."""
         now = self._now()
-        return self._send(SUCCESS_OPTION, now, *((DUE_OPTION, now + self._alert_seconds) if self._alert_seconds else ()))
+        due: List[Word] = [DUE_OPTION, now + self._alert_seconds] if self._alert_seconds else []
+        return self._send(SUCCESS_OPTION, now, *due)
 
     def _latest(self, field: str) -> int:
         return max((node.number(field) for node in self._nodes), default=0)

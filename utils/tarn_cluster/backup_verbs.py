@@ -152,6 +152,7 @@ class BackupRun:
                 self.say(f"{error}. A local server will try to load the files, which is slower.")
         program = self.args.server or find_program(shards[0].version)
         if is_remote:
+            # pylint: disable-next=consider-using-with
             directory = cleanups.enter_context(tempfile.TemporaryDirectory(prefix="tarn-download-"))
             self.say(f"Downloading {size_text(sum(shard.size_bytes for shard in shards))} to {directory}. "
                      "Set TMPDIR to use another disk.")
