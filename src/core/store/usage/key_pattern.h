@@ -3,7 +3,7 @@
  *
  * A name consists of segments, and a segment consists of words:
  *
- *   app_cache:user.17:cart      segments: app_cache, user.17, cart     pattern: app_cache:user.*:cart
+ *   key: app_cache:user.17:cart     segments: app_cache, user.17, cart
  *
  * The bytes before a pattern's first `*` are always a prefix of the key. Access checks rely on
  * this. User names and slugs cannot be recognized in a single key: see pattern_folding.h.
