@@ -1,10 +1,12 @@
 #include "base/decimal.h"
 
 #include "base/assertion.h"
+#include "base/numbers.h"
 
 #include <math.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define FRACTION_BITS 52
@@ -187,4 +189,43 @@ void decimal_from_double(struct decimal *decimal, double number) {
     };
     digits_generate(decimal, upper, interval);
     ASSERT(decimal->count <= DECIMAL_DIGITS_MAX);
+}
+
+size_t decimal_layout(char *place, const struct decimal *decimal) {
+    const char *digits = decimal->digits;
+    size_t count = (size_t)decimal->count;
+    int exponent = decimal->exponent;
+    int scientific = exponent + decimal->count - 1;
+    if (exponent >= 0 && exponent < 8) {
+        memcpy(place, digits, count);
+        memset(place + count, '0', (size_t)exponent);
+        return count + (size_t)exponent;
+    }
+    if (exponent < 0 && (exponent > -7 || abs(scientific) < 4)) {
+        size_t behind = (size_t)-exponent;
+        if (behind < count) {
+            size_t before = count - behind;
+            memcpy(place, digits, before);
+            place[before] = '.';
+            memcpy(place + before + 1, digits + before, behind);
+            return count + 1;
+        }
+        size_t zeros = behind - count;
+        size_t length = 0;
+        place[length++] = '0';
+        place[length++] = '.';
+        memset(place + length, '0', zeros);
+        memcpy(place + length + zeros, digits, count);
+        return length + zeros + count;
+    }
+    size_t length = 0;
+    place[length++] = digits[0];
+    if (count > 1) {
+        place[length++] = '.';
+        memcpy(place + length, digits + 1, count - 1);
+        length += count - 1;
+    }
+    place[length++] = 'e';
+    place[length++] = scientific < 0 ? '-' : '+';
+    return length + number_format_unsigned(place + length, (uint64_t)abs(scientific));
 }

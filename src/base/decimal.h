@@ -10,6 +10,8 @@
 #ifndef TARN_BASE_DECIMAL_H
 #define TARN_BASE_DECIMAL_H
 
+#include <stddef.h>
+
 #define DECIMAL_DIGITS_MAX 17
 
 struct decimal {
@@ -20,5 +22,11 @@ struct decimal {
 
 /* number is finite and greater than 0. */
 void decimal_from_double(struct decimal *decimal, double number);
+
+/* Writes the number in the notation of Redis 7.2, and returns its length. The notation is plain for
+ * a whole number with up to seven trailing zeros, and for a fraction that has fewer than seven
+ * decimals or lies between 0.001 and 10000. Otherwise it is scientific, so 12345.67890123 becomes
+ * "1.234567890123e+4". PLACE has NUMBER_DOUBLE_TEXT_BYTES_MAX, less one byte for a sign. */
+size_t decimal_layout(char *place, const struct decimal *decimal);
 
 #endif

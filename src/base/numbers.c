@@ -260,45 +260,6 @@ static size_t text_put(char *place, const char *text, size_t length) {
     return length;
 }
 
-/* Lays digits out as redis-server 7.2 does: up to seven zeros behind a whole number; a point inside
- * or before the digits when fewer than seven stand behind it, or the number is within 0.001 and
- * 10000; else scientific. (So 12345.67890123 is "1.234567890123e+4": its rule, not a slip of
- * ours.) */
-static size_t decimal_layout(char *place, const struct decimal *decimal) {
-    const char *digits = decimal->digits;
-    size_t count = (size_t)decimal->count;
-    int exponent = decimal->exponent;
-    int scientific = exponent + decimal->count - 1;
-    if (exponent >= 0 && exponent < 8) {
-        memcpy(place, digits, count);
-        memset(place + count, '0', (size_t)exponent);
-        return count + (size_t)exponent;
-    }
-    if (exponent < 0 && (exponent > -7 || abs(scientific) < 4)) {
-        size_t behind = (size_t)-exponent;
-        if (behind < count) {
-            size_t before = count - behind;
-            memcpy(place, digits, before);
-            place[before] = '.';
-            memcpy(place + before + 1, digits + before, behind);
-            return count + 1;
-        }
-        size_t zeros = behind - count;
-        size_t length = text_put(place, "0.", 2);
-        memset(place + length, '0', zeros);
-        memcpy(place + length + zeros, digits, count);
-        return length + zeros + count;
-    }
-    size_t length = text_put(place, digits, 1);
-    if (count > 1) {
-        place[length++] = '.';
-        length += text_put(place + length, digits + 1, count - 1);
-    }
-    place[length++] = 'e';
-    place[length++] = scientific < 0 ? '-' : '+';
-    return length + number_format_unsigned(place + length, (uint64_t)abs(scientific));
-}
-
 size_t number_format_double(char *place, double number) {
     /* Within these bounds a double without a fraction is written as the integer that it is. */
     const double integer_max = 0x1p62;

@@ -1,23 +1,40 @@
 #include "core/store/type.h"
 
+#include "base/decimal.h"
+#include "base/numbers.h"
 #include "base/structures/listpack.h"
 #include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/sorted_set/sorted_codec.h"
 #include "core/store/sorted_set/sorted_value.h"
 
-#include <stdio.h>
+#include <math.h>
 
 static const char *encoding(const struct entry *entry) {
     return entry_kind(entry) == ENTRY_SORTED_PACK ? "listpack" : "skiplist";
 }
 
+/* Formats a score as Redis 7.2 and later and Valkey do for DEBUG DIGEST. Unlike in a reply, a whole
+ * number can be scientific, such as "1e+8". */
+static struct span digest_score(double score, char text[NUMBER_DOUBLE_TEXT_BYTES_MAX]) {
+    if (score == 0 || !isfinite(score)) {
+        return span_of(text, number_format_double(text, score));
+    }
+    size_t length = 0;
+    if (score < 0) {
+        text[length++] = '-';
+    }
+    struct decimal decimal;
+    decimal_from_double(&decimal, fabs(score));
+    return span_of(text, length + decimal_layout(text + length, &decimal));
+}
+
+/* Adds one member and its score to the digest. */
 static void add_member(struct span member, struct span score, void *digest) {
     unsigned char one[SHA1_BYTES] = {0};
-    char text[32]; /* 17 digits, sign, point, exponent */
-    int length = snprintf(text, sizeof(text), "%.17g", score_read(score));
+    char text[NUMBER_DOUBLE_TEXT_BYTES_MAX];
     debug_digest_mix(one, member);
-    debug_digest_mix(one, span_of(text, (size_t)length));
+    debug_digest_mix(one, digest_score(score_read(score), text));
     debug_digest_add(digest, span_of(one, sizeof(one)));
 }
 
