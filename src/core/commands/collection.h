@@ -20,7 +20,7 @@ extern const struct collection_reply collection_of_hash;
 extern const struct collection_reply collection_of_set;
 extern const struct collection_reply collection_of_sorted_set;
 
-/* HSCAN, SSCAN, ZSCAN: key cursor [MATCH pattern] [COUNT count], and NOVALUES for hashes */
+/* HSCAN, SSCAN, ZSCAN: key cursor [MATCH pattern] [COUNT count], and NOVALUES or NOSCORES */
 void collection_scan(struct call *call, const struct collection_reply *what);
 /* HRANDFIELD, SRANDMEMBER, ZRANDMEMBER: key [count [value_option]] */
 void collection_random(struct call *call, const struct collection_reply *what);

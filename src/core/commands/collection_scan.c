@@ -16,13 +16,19 @@ struct scan {
     size_t elements; /* in the reply */
 };
 
-/* False: the reply says what is wrong. */
+/* Whether WORD is the option that makes a scan of this type return only names. */
+static bool is_names_only_option(enum value_type type, struct span word) {
+    return (type == VALUE_HASH && span_is(word, "novalues")) ||
+           (type == VALUE_SORTED_SET && span_is(word, "noscores"));
+}
+
+/* Parses the options after the cursor. Returns false after replying with an error. */
 static bool scan_arguments(struct call *call, struct scan *scan) {
     for (uint32_t i = 3; i < call->args_count; i += 2) {
         bool has_next = i + 1 < call->args_count;
-        if (scan->what->type == VALUE_HASH && span_is(call->args[i], "novalues")) {
+        if (is_names_only_option(scan->what->type, call->args[i])) {
             scan->value = NULL;
-            i--; /* Nothing stands behind it. */
+            i--; /* The option has no argument. */
         } else if (span_is(call->args[i], "novalues")) {
             reply_error(call->reply, "ERR NOVALUES option can only be used in HSCAN");
             return false;

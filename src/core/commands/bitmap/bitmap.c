@@ -131,6 +131,7 @@ static void range_to_bits(struct range *range, struct span bytes, bool counts_bi
     }
 }
 
+/* BITCOUNT. As in Valkey, a range without an end extends to the last byte. */
 static void bitcount(struct call *call) {
     bool is_wrong;
     const struct entry *entry = call_read_typed(call, call->args[1], VALUE_STRING, &is_wrong);
@@ -142,11 +143,12 @@ static void bitcount(struct call *call) {
     }
     struct range range = {.start = 0, .end = -1};
     bool counts_bits = false;
-    if (call->args_count == 3 || call->args_count > 5) {
+    if (call->args_count > 5) {
         call_reply_syntax_error(call);
         return;
     }
-    if (call->args_count != 2 && !arguments_range(call, 2, &range)) {
+    if ((call->args_count > 2 && !call_integer(call, 2, &range.start, NULL)) ||
+        (call->args_count > 3 && !call_integer(call, 3, &range.end, NULL))) {
         return;
     }
     /* Redis answers before it looks at the unit. */
@@ -406,7 +408,7 @@ const struct command bitmap_commands[] = {
         .since = "2.6.0",
         .complexity = "O(N) where N is the number of bytes in the range",
         .summary = "Counts the bits that are set to 1 in a string.",
-        .syntax = "key [range=start end [unit=BYTE|BIT]@7.0.0]",
+        .syntax = "key [range=start [end-unit-block=end [unit=BYTE|BIT]@7.0.0]]",
     },
     {
         .name = "bitop",

@@ -472,7 +472,7 @@ const struct command sorted_commands[] = {
         .complexity =
             "O(1) per call, O(N) for a complete iteration where N is the number of members.",
         .summary = "Iterates over the members of a sorted set with a cursor.",
-        .syntax = "key cursor [MATCH pattern] [COUNT count]",
+        .syntax = "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
         .tips = COMMAND_TIPS("nondeterministic_output"),
     },
     {

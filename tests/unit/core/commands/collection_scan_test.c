@@ -153,6 +153,21 @@ START_TEST(a_scan_does_not_walk_over_all_empty_buckets_at_once) {
 }
 END_TEST
 
+/* Runs for a packed sorted set and for a large one. */
+START_TEST(noscores_returns_only_the_members_of_a_sorted_set) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    for (unsigned i = 0; i < (_i == 0 ? 2U : 200U); i++) {
+        run(&harness, "ZADD k 0.1 m%u", i);
+    }
+    ck_assert_str_eq(call_harness_line(&harness, "ZSCAN k 0 MATCH m1 NOSCORES COUNT 999"),
+                     "*2\r\n$1\r\n0\r\n*1\r\n$2\r\nm1\r\n");
+    call_harness_line(&harness, "HSET h f v");
+    ck_assert_str_eq(call_harness_line(&harness, "HSCAN h 0 NOSCORES"), "-ERR syntax error\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("collection_scan");
     TCase *tests = tcase_create("all");
@@ -161,6 +176,7 @@ int main(void) {
                         UNIT_COUNT(subjects));
     tcase_add_loop_test(tests, a_scan_does_not_walk_over_all_empty_buckets_at_once, 0,
                         UNIT_COUNT(subjects));
+    tcase_add_loop_test(tests, noscores_returns_only_the_members_of_a_sorted_set, 0, 2);
     suite_add_tcase(suite, tests);
     return unit_run(suite);
 }
