@@ -19,6 +19,7 @@ enum {
 
 #include "base/assertion.h"
 #include "base/logger_sink.h"
+#include "base/logger_style.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -44,7 +45,10 @@ static struct {
     atomic_bool syslog_enabled;
     atomic_char role;
     _Atomic(logger_sink) sink;
-    _Atomic(const char *) pending_raw;
+    atomic_int format;
+    atomic_int timestamp;
+    atomic_int utc_offset_seconds; /* as of the last line, since a signal handler cannot ask */
+    atomic_bool hides_user_data;
 } logger = {
     .level = LOG_NOTICE,
     .descriptor = STDERR_FILENO,
@@ -87,6 +91,16 @@ bool logger_configure(const struct logger_options *options) {
     atomic_store(&logger.syslog_enabled, options->syslog_enabled);
     atomic_store(&logger.level, (int)options->level);
     return true;
+}
+
+void logger_set_style(struct logger_style style) {
+    atomic_store(&logger.format, (int)style.format);
+    atomic_store(&logger.timestamp, (int)style.timestamp);
+    atomic_store(&logger.hides_user_data, style.hides_user_data);
+}
+
+bool logger_hides_user_data(void) {
+    return atomic_load(&logger.hides_user_data);
 }
 
 void logger_set_role(char role) {
@@ -159,68 +173,49 @@ static bool text_write(const char *text, size_t length) {
            bytes_write(STDERR_FILENO, text, length) == length;
 }
 
-/* "pid:role day month year hour:minute:second.ms mark ", as redis-server's lines begin. */
-static size_t prefix_format(char *line, size_t line_bytes, enum log_level level) {
-    static const char marks[] = ".-*#";
+struct log_header logger_header(enum log_level level) {
     struct timespec now;
-    struct tm parts;
-    char moment[64];
     clock_gettime(CLOCK_REALTIME, &now);
-    localtime_r(&now.tv_sec, &parts);
-    strftime(moment, sizeof(moment), "%d %b %Y %H:%M:%S", &parts);
-    char role = atomic_load_explicit(&logger.role, memory_order_relaxed);
-    int length = snprintf(line, line_bytes, "%d:%c %s.%03d %c ", (int)getpid(), role, moment,
-                          (int)(now.tv_nsec / 1000000), marks[level]);
-    ASSERT(length > 0);
-    ASSERT((size_t)length < line_bytes);
-    return (size_t)length;
+    return (struct log_header){
+        .format = (enum log_format)atomic_load(&logger.format),
+        .timestamp = (enum log_timestamp)atomic_load(&logger.timestamp),
+        .level = level,
+        .role = atomic_load_explicit(&logger.role, memory_order_relaxed),
+        .pid = getpid(),
+        .utc_offset_seconds = atomic_load(&logger.utc_offset_seconds),
+        .wall_ms = now.tv_sec * 1000 + now.tv_nsec / 1000000,
+    };
 }
 
-/* Whether the byte at INDEX belongs to a control character of ASCII or, in UTF-8, of C1. */
-static bool is_control(const unsigned char *text, size_t index) {
-    const unsigned char byte = text[index];
-    return byte < ' ' || byte == 0x7f || (byte == 0xc2 && (text[index + 1] & 0xe0) == 0x80) ||
-           (index > 0 && text[index - 1] == 0xc2 && (byte & 0xe0) == 0x80);
-}
-
-/* Appends as much of the message as leaves space for a newline. Control characters become \xNN, so
- * that a name chosen by a client can neither forge a line nor control a terminal. */
-static void append_escaped(struct log_line *line, const char *message) {
-    static const char digits[] = "0123456789abcdef";
-    const unsigned char *text = (const unsigned char *)message;
-    for (size_t i = 0; text[i] != '\0' && (text[i] != '\n' || text[i + 1] != '\0'); i++) {
-        const char escape[] = {'\\', 'x', digits[text[i] >> 4], digits[text[i] & 15]};
-        const size_t length = is_control(text, i) ? sizeof(escape) : 1;
-        if (line->length + length >= sizeof(line->text)) {
-            return;
-        }
-        memcpy(line->text + line->length, length == 1 ? message + i : escape, length);
-        line->length += length;
-    }
-}
-
-/* Formats a line. A message that is too long is truncated. */
+/* Fills in a line with the current local time. A message that is too long is truncated. */
 __attribute__((format(printf, 3, 0))) static void
 line_format(struct log_line *line, enum log_level level, const char *format, va_list arguments) {
-    line->level = level;
-    line->prefix_length = prefix_format(line->text, sizeof(line->text), level);
-    line->length = line->prefix_length;
-    char message[sizeof(line->text)];
-    if (vsnprintf(message, sizeof(message), format, arguments) > 0) {
-        append_escaped(line, message);
+    line->header = logger_header(level);
+    const time_t seconds = line->header.wall_ms / 1000;
+    struct tm local;
+    if (localtime_r(&seconds, &local) != NULL) {
+        line->header.utc_offset_seconds = (int)local.tm_gmtoff;
+        atomic_store(&logger.utc_offset_seconds, (int)local.tm_gmtoff);
     }
-    line->text[line->length++] = '\n';
+    const int length = vsnprintf(line->message, sizeof(line->message), format, arguments);
+    line->length = length > 0 ? strlen(line->message) : 0;
+    line->length -= line->length > 0 && line->message[line->length - 1] == '\n';
 }
 
 /* Writes a line to syslog and to the log's descriptor. Returns false if the line is lost. */
 static bool line_write(const struct log_line *line) {
     static const int priorities[] = {PRIORITY_DEBUG, PRIORITY_VERBOSE, PRIORITY_NOTICE,
                                      PRIORITY_WARNING};
+    const struct span message = span_of(line->message, line->length);
+    char bytes[LOGGER_LINE_BYTES_MAX + 1];
+    struct fixed_text text = {.bytes = bytes, .capacity = sizeof(bytes)};
     if (atomic_load_explicit(&logger.syslog_enabled, memory_order_relaxed)) {
-        syslog(priorities[line->level], "%.*s", (int)(line->length - line->prefix_length - 1),
-               line->text + line->prefix_length);
+        log_format_message(&text, LOG_FORMAT_LEGACY, message);
+        syslog(priorities[line->header.level], "%.*s", (int)text.length, bytes);
+        text.length = 0;
     }
-    const bool is_written = text_write(line->text, line->length);
+    log_format_line(&text, &line->header, message);
+    const bool is_written = text_write(bytes, text.length);
     atomic_fetch_add(&logger.lost, !is_written);
     return is_written;
 }
@@ -268,14 +263,43 @@ void log_write(enum log_level level, const char *format, ...) {
     errno = reason;
 }
 
+/* Writes text unchanged in the legacy format. In the others, each nonempty line is a warning. */
+static void raw_write(const char *raw, bool (*write_text)(const char *text, size_t length)) {
+    const struct log_header header = logger_header(LOG_WARNING);
+    if (header.format == LOG_FORMAT_LEGACY) {
+        write_text(raw, strlen(raw));
+        return;
+    }
+    for (raw += strspn(raw, "\n"); *raw != '\0'; raw += strspn(raw, "\n")) {
+        char bytes[LOGGER_LINE_BYTES_MAX + 1];
+        struct fixed_text text = {.bytes = bytes, .capacity = sizeof(bytes)};
+        const struct span message = span_of(raw, strcspn(raw, "\n"));
+        log_format_line(&text, &header, message);
+        write_text(bytes, text.length);
+        raw += message.length;
+    }
+}
+
+static bool stderr_write(const char *text, size_t length) {
+    return bytes_write(STDERR_FILENO, text, length) == length;
+}
+
+/* Waits for a slow reader, because the last output of a process must not be dropped. */
+static bool final_write(const char *text, size_t length) {
+    has_room(atomic_load(&logger.descriptor), -1);
+    return text_write(text, length);
+}
+
 void logger_write_raw(const char *text) {
     int reason = errno;
-    atomic_store(&logger.pending_raw, text);
-    text_write(text, strlen(text));
-    atomic_store(&logger.pending_raw, NULL);
+    raw_write(text, text_write);
     errno = reason;
 }
 
-const char *logger_pending_raw(void) {
-    return atomic_load(&logger.pending_raw);
+void logger_write_final(const char *text) {
+    raw_write(text, final_write);
+}
+
+void logger_write_stderr(const char *text) {
+    raw_write(text, stderr_write);
 }

@@ -1,6 +1,6 @@
 /* The logger: lines in Redis' shape, "pid:role day month year time.ms mark message", to a file,
  * standard output or syslog; to standard error until logger_configure() is called. It is a global,
- * as are only the counters of regions.c and what a crash report needs (base/io/signals.c). Any
+ * as are only the counters of regions.c and what a crash report needs (crash_report.h). Any
  * thread may log; one line is one write. After fork or in a signal handler only logger_write_raw()
  * may be used.
  *
@@ -43,7 +43,7 @@ void log_write(enum log_level level, const char *format, ...) __attribute__((for
 #define log_notice(...) log_write(LOG_NOTICE, __VA_ARGS__)
 #define log_warning(...) log_write(LOG_WARNING, __VA_ARGS__)
 
-/* Async-signal-safe: the text as it is, to where the log goes. */
+/* Async-signal-safe: writes the text as it is, or each line as a record of a structured format. */
 void logger_write_raw(const char *text);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/assertion.h"
 #include "base/buffer.h"
+#include "base/crash_context.h"
 #include "base/logger.h"
 #include "base/numbers.h"
 #include "base/paging.h"
@@ -86,8 +87,7 @@ static _Noreturn void memory_exhausted(size_t size_bytes) {
     size_t length = strlen(text);
     length += number_format_unsigned(text + length, size_bytes);
     memcpy(text + length, " bytes failed\n", sizeof(" bytes failed\n"));
-    logger_write_raw(text);
-    abort();
+    crash_abort(text);
 }
 
 /* The C standard lets malloc(0) answer NULL and realloc(block, 0) free: a byte is asked instead. */

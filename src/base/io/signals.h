@@ -5,8 +5,7 @@
  * signal is kept for a process with the number 1 too, for whom the kernel drops unhandled ones: in
  * a container SIGTERM works.
  *
- * The crash report is the exception: SIGSEGV, SIGBUS, SIGFPE, SIGILL and SIGABRT write a short
- * report through the logger and then end the process the way it would have ended without.
+ * The signals of a crash are the exception: see crash_report.h.
  */
 #ifndef TARN_IO_SIGNALS_H
 #define TARN_IO_SIGNALS_H
@@ -33,12 +32,5 @@ void signals_wake_main(void);
 /* Whether another process has sent SIGTERM or SIGINT, and the main thread has not taken it yet. Any
  * other thread. */
 bool signals_end_is_pending(void);
-
-/* Installs the crash report. version: a line of text that the report repeats, kept by the caller
- * for ever. Main thread, once. */
-void signals_report_crashes(const char *version);
-/* Aborts a process whose crash report is blocked by the server log. Writes the blocked text to
- * standard error instead. */
-_Noreturn void signals_abandon_crash_report(const char *text);
 
 #endif

@@ -1,6 +1,7 @@
 #include "base/io/thread.h"
 
 #include "base/assertion.h"
+#include "base/io/crash_threads.h"
 #include "base/io/disk_watch.h"
 #include "base/io/signals.h"
 #include "base/memory.h"
@@ -34,10 +35,13 @@ static void set_name(const struct thread *thread) {
     prctl(PR_SET_NAME, name);
 }
 
-/* The first function of every thread. */
+/* The first function of every thread. Its frame holds the signal stack, which is thus at the
+ * opposite end from an overflow. */
 static void *thread_main(void *argument) {
     const struct thread *thread = argument;
+    struct crash_stack signal_stack;
     set_name(thread);
+    crash_threads_attach(&signal_stack);
     if (!has_trait(thread->kind, THREAD_KEEPS_MASK)) {
         signals_block_all();
     }
@@ -52,6 +56,7 @@ static void *thread_main(void *argument) {
                                                                   : DISK_BACKGROUND);
     thread->run(thread->context);
     disk_watch_detach();
+    crash_threads_detach(&signal_stack);
     return NULL;
 }
 

@@ -1,8 +1,10 @@
 #include "core/execute/importer.h"
 
 #include "base/logger.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "core/execute/command_outline.h"
 #include "core/store/access.h"
 #include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
@@ -73,7 +75,7 @@ struct refusal {
 static bool refuse_key(struct importer *importer, const struct rdb_key *key, struct refusal refusal,
                        struct buffer *report) {
     buffer_append_string(report, "key \"");
-    report_text(report, key->key);
+    report_text(report, log_user_data(key->key));
     buffer_format(report, "\" in database %u: %s", key->database, refusal.reason);
     importer->reason = refusal.status;
     return false;
@@ -93,7 +95,7 @@ static void report_command(struct importer *importer, const struct aof_command *
     report_text(report, command->args[0]);
     if (key < command->args_count) {
         buffer_append_string(report, "\" on key \"");
-        report_text(report, command->args[key]);
+        report_text(report, log_user_data(command->args[key]));
     }
     buffer_format(report, "\" in database %u: ", command->database);
 }
@@ -234,7 +236,7 @@ void importer_library(struct importer *importer, struct span source) {
                                                     .value = source});
         importer->result.libraries++;
     } else {
-        note_failure(importer, "function library: ", buffer_span(&error));
+        note_failure(importer, "function library: ", log_user_data(buffer_span(&error)));
     }
     buffer_free(&name);
     buffer_free(&error);
@@ -359,6 +361,12 @@ static bool is_unknown_path(const struct importer *importer, struct span error) 
     return importer->dialect == DIALECT_REDIS && begins_with(error, "ERR JSON path error");
 }
 
+/* An error can quote arguments or values. If user data is hidden, only a known code is shown. */
+static struct span shown_error(struct span error) {
+    return begins_with(error, "WRONGTYPE") && logger_hides_user_data() ? span_of_string("WRONGTYPE")
+                                                                       : log_user_data(error);
+}
+
 /* Takes the reply of a command that has run. False: the command is refused. */
 static bool take_reply(struct importer *importer, const struct aof_command *command,
                        struct buffer *report) {
@@ -368,19 +376,35 @@ static bool take_reply(struct importer *importer, const struct aof_command *comm
         struct span error = span_of(reply.bytes + 1, reply.length - 3);
         if (is_unknown_form(command, error) || is_unknown_path(importer, error)) {
             refuse_command(importer, command, "", report);
-            buffer_append_span(report, error);
+            buffer_append_span(report, shown_error(error));
             is_taken = false;
         } else {
             struct buffer subject = BUFFER_EMPTY;
             report_command(importer, command, &subject);
             buffer_append_byte(&subject, '\0');
-            note_failure(importer, subject.bytes, error);
+            note_failure(importer, subject.bytes, shown_error(error));
             buffer_free(&subject);
         }
     }
     importer->result.commands += is_taken;
     reply_clear(&importer->reply);
     return is_taken;
+}
+
+struct imported_command {
+    const struct command_table *table;
+    const struct aof_command *command;
+};
+
+/* Describes a struct imported_command in a crash report. */
+static void describe_imported(struct fixed_text *text, const void *subject) {
+    const struct imported_command *imported = subject;
+    const struct aof_command *command = imported->command;
+    const struct command_entry *container;
+    const struct command_entry *entry =
+        command_table_resolve(imported->table, command->args, command->args_count, &container);
+    fixed_text_string(text, "Command from a Redis primary or AOF: ");
+    command_outline_append(text, entry, command->args, command->args_count);
 }
 
 /* Runs a command by the rules of the server that sent the command. So MOVE, COPY and SWAPDB work
@@ -399,7 +423,11 @@ static bool run(struct importer *importer, const struct command *row,
         .sees_all_databases = true,
         .dialect = importer->dialect,
     };
+    const struct imported_command imported = {importer->commands, command};
+    struct crash_context context;
+    crash_context_enter(&context, describe_imported, &imported);
     row->run(&call);
+    crash_context_leave(&context);
     make_room(importer);
     return take_reply(importer, command, report);
 }
@@ -410,7 +438,11 @@ static bool run_script(struct importer *importer, const struct aof_command *comm
     if (importer->scripts.run == NULL) {
         return true; /* SCRIPT LOAD: no data depends on it. */
     }
+    const struct imported_command imported = {importer->commands, command};
+    struct crash_context context;
+    crash_context_enter(&context, describe_imported, &imported);
     importer->scripts.run(importer->scripts.context, command, &importer->reply);
+    crash_context_leave(&context);
     make_room(importer);
     return take_reply(importer, command, report);
 }

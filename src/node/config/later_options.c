@@ -23,20 +23,6 @@ static const struct option_word save_behavior_words[] = {
     {NULL, 0},
 };
 
-static const struct option_word log_format_words[] = {
-    {"legacy", 0},
-    {"logfmt", 1},
-    {"json", 2},
-    {NULL, 0},
-};
-
-static const struct option_word timestamp_words[] = {
-    {"legacy", 0},
-    {"iso8601", 1},
-    {"milliseconds", 2},
-    {NULL, 0},
-};
-
 static const struct option_word version_check_words[] = {
     {"strict", 0},
     {"relaxed", 1},
@@ -87,9 +73,6 @@ static const struct option rows[] = {
     {ROW("cluster-slot-stats-enabled", NULL, PLAIN | OPTION_MULTI, "no",
          "In Redis, enables per-slot statistics. Tarn always collects them in a cluster."),
      .type = OPTION_FLAGS, .words = slot_stats_words},
-    BOOL("hide-user-data-from-log", NULL, PLAIN, "no",
-         "In Redis, keeps keys and values out of the server log. Tarn still logs the key name when "
-         "an import fails."),
     BOOL("key-memory-histograms", NULL, PLAIN, "no",
          "In Redis, adds histograms of key memory usage to INFO."),
     BOOL("lazyexpire-nested-arbitrary-keys", NULL, HIDDEN, "yes",
@@ -157,10 +140,6 @@ static const struct option rows[] = {
         "In Valkey, suspends expiration and eviction during a data import. Tarn suspends neither."),
     BOOL("io-threads-always-active", NULL, HIDDEN, "no",
          "In Valkey, keeps I/O threads active when they are idle."),
-    ENUM("log-format", NULL, PLAIN, "legacy", log_format_words,
-         "In Valkey, selects the format of the server log. Tarn always uses legacy."),
-    ENUM("log-timestamp-format", NULL, PLAIN, "legacy", timestamp_words,
-         "In Valkey, selects the timestamp format of the server log. Tarn always uses legacy."),
     INTEGER("min-io-threads-avoid-copy-reply", NULL, HIDDEN, "7", 0, INT32_MAX,
             "In Valkey, sets a threshold for sending replies without copying them."),
     INTEGER("min-string-size-avoid-copy-reply", NULL, HIDDEN, "16384", 0, INT32_MAX,

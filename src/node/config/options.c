@@ -1,6 +1,7 @@
 #include "node/config/options.h"
 
 #include "base/io/address_range.h"
+#include "base/log_format.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/numbers.h"
@@ -53,6 +54,20 @@ static const struct option_word shutdown_words[] = {
 static const struct option_word log_levels[] = {
     {"debug", LOG_DEBUG},     {"verbose", LOG_VERBOSE}, {"notice", LOG_NOTICE},
     {"warning", LOG_WARNING}, {"nothing", LOG_NOTHING}, {NULL, 0},
+};
+
+static const struct option_word log_format_words[] = {
+    {"legacy", LOG_FORMAT_LEGACY},
+    {"logfmt", LOG_FORMAT_LOGFMT},
+    {"json", LOG_FORMAT_JSON},
+    {NULL, 0},
+};
+
+static const struct option_word timestamp_words[] = {
+    {"legacy", LOG_TIMESTAMP_LEGACY},
+    {"iso8601", LOG_TIMESTAMP_ISO8601},
+    {"milliseconds", LOG_TIMESTAMP_MILLISECONDS},
+    {NULL, 0},
 };
 
 /* The numbers of <syslog.h>, whose names clash with the logger's. */
@@ -658,6 +673,35 @@ static const struct option rows[] = {
         .help =
             "File for the server log. A relative path is resolved against dir. If it is empty, the "
             "server logs to standard output. The file can be rotated without sending a signal.",
+    },
+    {
+        .name = "log-format",
+        .type = OPTION_ENUM,
+        .offset = offsetof(struct server_options, log_format),
+        .words = log_format_words,
+        .default_text = "legacy",
+        .help = "Format of the server log, including crash reports. As in Valkey, logfmt and json "
+                "lines have the fields pid, role, timestamp, level and message. Syslog receives "
+                "only the message.",
+    },
+    {
+        .name = "log-timestamp-format",
+        .type = OPTION_ENUM,
+        .offset = offsetof(struct server_options, log_timestamp_format),
+        .words = timestamp_words,
+        .default_text = "legacy",
+        .help = "Format of timestamps in the server log: local time as in Redis, ISO 8601 with the "
+                "UTC offset, or Unix time in milliseconds.",
+    },
+    {
+        .name = "hide-user-data-from-log",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct server_options, hide_user_data_from_log),
+        .default_text = "no",
+        .help = "Replaces keys, command arguments, and the names of clients and users with a "
+                "placeholder in the server log, crash reports and import errors. Client addresses, "
+                "script names, configuration errors, and messages from redis.log() and DEBUG LOG "
+                "remain visible.",
     },
     {
         .name = "syslog-enabled",

@@ -86,9 +86,12 @@ struct server_options {
     int shutdown_on_sigterm;
 
     /* Log */
-    int loglevel;           /* enum log_level of base/logger.h */
-    bool logs_without_file; /* no option: the start could not write `logfile` */
-    char *logfile;          /* "" is standard output */
+    int loglevel;             /* enum log_level of base/logger.h */
+    bool logs_without_file;   /* no option: the start could not write `logfile` */
+    char *logfile;            /* "" is standard output */
+    int log_format;           /* enum log_format of base/log_format.h */
+    int log_timestamp_format; /* enum log_timestamp */
+    bool hide_user_data_from_log;
     bool syslog_enabled;
     char *syslog_ident;
     int syslog_facility; /* of <syslog.h> */

@@ -3,6 +3,7 @@
 #include "base/interpreter/sandbox.h"
 #include "base/io/clock.h"
 #include "base/logger.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "node/scripts/machine.h"
 #include "node/scripts/redis_table.h"
@@ -342,8 +343,9 @@ void functions_follow(struct machine *machine, const struct libraries *libraries
         if (loaded != NULL) {
             functions_keep(machine, loaded);
         } else {
+            const struct span reason = log_user_data(buffer_span(&error));
             log_warning("Cannot load the function library %.*s: %.*s", (int)library->name.length,
-                        library->name.bytes, (int)error.length, error.bytes);
+                        library->name.bytes, (int)reason.length, reason.bytes);
         }
         buffer_free(&error);
     }

@@ -2,6 +2,7 @@
 
 #include "node/worker/access/login.h"
 #include "node/worker/cold/intake.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/dispatch.h"
 
 #include <string.h>
@@ -70,7 +71,10 @@ void imported_script_call(struct script_run *run, const struct queued_command *c
     };
     /* The script succeeded at its source. A refused reply would silently drop its later writes. */
     call.reply->checked_bytes = SIZE_MAX / 2;
+    struct crash_context context;
+    crash_context_enter(&context, crash_details_nested, command);
     row->run(&call);
+    crash_context_leave(&context);
     intake_bound_import(run->worker->node);
 }
 

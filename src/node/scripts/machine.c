@@ -1,6 +1,7 @@
 #include "node/scripts/machine.h"
 
 #include "base/bytes.h"
+#include "base/crash_context.h"
 #include "base/hash/hash.h"
 #include "base/hex.h"
 #include "base/interpreter/libraries.h"
@@ -331,6 +332,14 @@ static void write_failure(const struct interpreter *interpreter, struct script_r
     buffer_free(&text);
 }
 
+/* Names a struct script_run in a crash report. */
+static void describe_run(struct fixed_text *text, const void *subject) {
+    const struct script_run *run = subject;
+    fixed_text_string(text, run->is_function ? "Function: " : "Script: ");
+    fixed_text_string(text, run->name);
+    fixed_text_string(text, "\n");
+}
+
 void machine_run(struct machine *machine, struct script_run *run) {
     struct interpreter *interpreter = machine->interpreter;
     struct connection *connection = run->connection;
@@ -357,7 +366,10 @@ void machine_run(struct machine *machine, struct script_run *run) {
     if (is_request) {
         batch_memory_begin(run->worker);
     }
+    struct crash_context context;
+    crash_context_enter(&context, describe_run, run);
     int status = interpreter_run(interpreter, machine->run_entry, run);
+    crash_context_leave(&context);
     machine_end_memory_checks(machine);
     if (is_request) {
         batch_memory_end(run->worker);

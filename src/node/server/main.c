@@ -1,5 +1,6 @@
 /* tarn-server: reads its configuration, starts, serves until told to stop, stops. */
 #include "base/build_commit.h"
+#include "base/io/crash_report.h"
 #include "base/io/files.h"
 #include "base/io/logger_thread.h"
 #include "base/io/signals.h"
@@ -115,7 +116,7 @@ static int serve(struct config *config, struct options *options, struct buffer *
         process_refuse_huge_pages();
     }
     signals_init();
-    signals_report_crashes("tarn-server " SERVER_VERSION);
+    crash_report_install("tarn-server " SERVER_VERSION);
     logger_thread_start();
     log_notice("oO0OoO0OoO0Oo Tarn is starting oO0OoO0OoO0Oo");
     log_notice("Tarn version=%s, behaves as Redis version=%s, bits=64, pid=%d, just started",

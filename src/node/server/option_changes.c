@@ -63,6 +63,14 @@ static bool change_log(void *context, struct buffer *error) {
     return true;
 }
 
+/* Applies the format and redaction options of the server log. */
+static bool change_log_style(void *context, struct buffer *error) {
+    (void)error;
+    const struct server *server = context;
+    server_set_log_style(&server->options->server);
+    return true;
+}
+
 /* Whether the folder that a log would stand in, or stands in, is a log's. */
 static bool check_log_folder(bool puts_away, struct buffer *error) {
     struct disk home;
@@ -319,6 +327,9 @@ void option_changes_register(struct server *server) {
         {"maxclients", change_maxclients},
         {"sentinel-maxclients", change_maxclients},
         {"loglevel", change_log},
+        {"log-format", change_log_style},
+        {"log-timestamp-format", change_log_style},
+        {"hide-user-data-from-log", change_log_style},
         {"dir", change_dir},
         {"appendonly", change_appendonly},
         {"appendfsync", change_log_writing},

@@ -7,6 +7,7 @@
 #include "base/io/signals.h"
 #include "base/io/tls/tls.h"
 #include "base/logger.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/face_answers.h"
@@ -287,7 +288,16 @@ void server_log_lines(int level, const struct buffer *text) {
 
 /* ---- start ---- */
 
+void server_set_log_style(const struct server_options *options) {
+    logger_set_style((struct logger_style){
+        .format = (enum log_format)options->log_format,
+        .timestamp = (enum log_timestamp)options->log_timestamp_format,
+        .hides_user_data = options->hide_user_data_from_log,
+    });
+}
+
 bool server_configure_logger(const struct server_options *options) {
+    server_set_log_style(options);
     return logger_configure(&(struct logger_options){
         .level = (enum log_level)options->loglevel,
         .file = options->logs_without_file ? "" : options->logfile,

@@ -45,6 +45,8 @@ uint32_t server_worker_count(const struct server_options *options);
 int64_t server_reserve_descriptors(const struct server *server);
 /* Opens the log as the options say. False: errno says why not. */
 bool server_configure_logger(const struct server_options *options);
+/* Applies only the format and redaction options, which needs no access to the log file. */
+void server_set_log_style(const struct server_options *options);
 
 /* Logs each line of the text. level: enum log_level. A line that starts with CONFIG_WARNING is
  * logged as a warning instead. */

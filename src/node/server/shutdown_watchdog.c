@@ -6,7 +6,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/io/signals.h"
 #include "base/io/thread.h"
-#include "base/logger_sink.h"
+#include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/scripts/long_runs.h"
@@ -18,8 +18,6 @@
 #define GRACE_MS 5000
 /* Added to the limit while memory holds the only copy of some data. */
 #define UNSAVED_GRACE_MS (INT64_C(600) * MS_PER_SECOND)
-/* A crash report is given up when the server log has blocked it for this long. */
-#define CRASH_REPORT_MS 3000
 
 struct shutdown_watchdog {
     struct thread thread;
@@ -39,7 +37,6 @@ struct shutdown_watchdog {
     int64_t elapsed_ms;      /* since the signal */
     int64_t idle_ms;         /* since the last report of progress */
     int64_t disk_overdue_ms; /* of the oldest disk operation */
-    int64_t crash_report_ms;
 };
 
 /* Whether an exit would lose data that the final snapshot is going to save. */
@@ -121,16 +118,7 @@ static void check_shutdown(struct shutdown_watchdog *watchdog) {
     }
 }
 
-/* Ends a crashed process whose report is blocked. Its other threads would keep running. */
-static void check_crash_report(struct shutdown_watchdog *watchdog) {
-    const char *text = logger_pending_raw();
-    watchdog->crash_report_ms = text == NULL ? 0 : watchdog->crash_report_ms + PERIOD_MS;
-    if (watchdog->crash_report_ms > CRASH_REPORT_MS) {
-        signals_abandon_crash_report(text);
-    }
-}
-
-/* Runs the checks once per period. A wait that returns early does not end the period. */
+/* Runs the check once per period. A wait that returns early does not end the period. */
 static void thread_main(void *context) {
     struct shutdown_watchdog *watchdog = context;
     mutex_lock(&watchdog->mutex);
@@ -139,7 +127,6 @@ static void thread_main(void *context) {
         while (watchdog->is_running && clock_monotonic_us() < due_us) {
             clock_condition_wait(&watchdog->stopped, &watchdog->mutex, due_us);
         }
-        check_crash_report(watchdog);
         check_shutdown(watchdog);
     }
     mutex_unlock(&watchdog->mutex);

@@ -8,7 +8,7 @@
  *
  * A disk makes progress as long as its operations complete (disk_watch.h). While the disk is idle,
  * the main thread has to report progress. The watchdog also notices a signal that the main thread
- * is too stuck to take, and a crash report that the server log blocks.
+ * is too stuck to take.
  *
  * Any thread may call the functions between shutdown_watchdog_new() and shutdown_watchdog_free().
  */

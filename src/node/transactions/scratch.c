@@ -6,6 +6,7 @@
 #include "core/commands/keyspace/carriage.h"
 #include "node/forwarding/forwarding.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/feature_admission.h"
 
 #define SCRATCH_IDLE_MS 1000
@@ -163,6 +164,13 @@ static bool lacks_memory(struct span reply) {
            glob_match(span_of_string("-ERR * would exceed maxmemory *"), reply);
 }
 
+/* Describes a struct scratch_run in a crash report. */
+static void describe_run(struct fixed_text *text, const void *subject) {
+    const struct scratch_run *run = subject;
+    crash_details_nested(text, run->command);
+    crash_details_request(text, run->connection);
+}
+
 bool scratch_run(struct scratch *scratch, const struct scratch_run *run) {
     scratch->options = *scratch->worker->node->store_options;
     scratch->options.maxmemory = (int64_t)run->result_bytes_max;
@@ -185,7 +193,10 @@ bool scratch_run(struct scratch *scratch, const struct scratch_run *run) {
     scratch->told = EVENT_NONE;
     scratch->environment.hits = 0;
     scratch->environment.misses = 0;
+    struct crash_context context;
+    crash_context_enter(&context, describe_run, run);
     call.command->run(&call);
+    crash_context_leave(&context);
     if (run->waiting == NULL) { /* These lookups replace those of the shards: client_counts.h. */
         scratch->worker->executor.corrections.hits += (int64_t)scratch->environment.hits;
         scratch->worker->executor.corrections.misses += (int64_t)scratch->environment.misses;

@@ -1,6 +1,7 @@
 #include "node/undo/undo_status.h"
 
 #include "base/logger.h"
+#include "base/logger_style.h"
 #include "core/store/slot_text.h"
 #include "core/undo/open_parts.h"
 
@@ -203,10 +204,11 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
 
 void undo_status_log_begin(const struct undo_job *job) {
     const struct note_change *note = &job->note;
+    const struct span arguments = log_user_data(note->arguments);
+    const struct span user = log_user_data(note->user);
     log_notice("Undo job %llu started: UNDO %.*s, by user %.*s at %.*s",
-               (unsigned long long)job->id, (int)note->arguments.length, note->arguments.bytes,
-               (int)note->user.length, note->user.bytes, (int)note->client.length,
-               note->client.bytes);
+               (unsigned long long)job->id, (int)arguments.length, arguments.bytes,
+               (int)user.length, user.bytes, (int)note->client.length, note->client.bytes);
 }
 
 void undo_status_log_end(struct undo_job *job) {

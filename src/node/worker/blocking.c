@@ -5,6 +5,7 @@
 #include "base/units.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
@@ -169,7 +170,10 @@ void blocking_finish(struct connection *connection) {
         blocked->is_over = true;
         return;
     }
+    struct crash_context context;
+    crash_context_enter(&context, crash_details_request, connection);
     dispatch_answer(home, connection, answer);
+    crash_context_leave(&context);
     blocking_forget(connection);
     connection_move(connection, CONNECTION_RUNNABLE, &home->runnable);
     connection_mark_output(connection);

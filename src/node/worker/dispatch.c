@@ -10,6 +10,7 @@
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/long_reads.h"
@@ -421,7 +422,10 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
     const uint64_t hits = executor->environment.hits;
     const uint64_t misses = executor->environment.misses;
     notes_watch_group(worker);
+    struct crash_context context;
+    crash_context_enter(&context, crash_details_nested, queued);
     run(worker, connection, queued, NULL);
+    crash_context_leave(&context);
     if (client_counts_are_remote(connection) && client_counts_is_helper(connection, queued)) {
         executor->corrections.hits -= (int64_t)(executor->environment.hits - hits);
         executor->corrections.misses -= (int64_t)(executor->environment.misses - misses);

@@ -5,6 +5,7 @@
 #include "core/store/open_reads.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/slots/slot_load.h"
 
@@ -146,9 +147,12 @@ void long_reads_step(struct worker *worker) {
         return;
     }
     const int64_t end_us = clock_monotonic_us() + TICK_US;
+    struct crash_context context;
+    crash_context_enter(&context, crash_details_long_reads, worker->node);
     do {
         open_reads_step(store);
     } while (open_reads_exist(store) && clock_monotonic_us() < end_us);
+    crash_context_leave(&context);
     if (open_reads_exist(store)) {
         atomic_store(&worker->has_chores, true);
     }

@@ -4,6 +4,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/long_reads.h"
 #include "node/worker/look_ahead.h"
@@ -562,7 +563,10 @@ void run_stage_busy(struct worker *worker) {
         if (connection->home == worker && !connection_parse(connection)) {
             requests_finished(worker, connection);
         } else {
+            struct crash_context context;
+            crash_context_enter(&context, crash_details_request, connection);
             run_busy(worker, connection);
+            crash_context_leave(&context);
         }
     }
     leave_group(worker, &worker->runnable);

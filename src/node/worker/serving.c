@@ -4,6 +4,7 @@
 #include "node/worker/access/permission.h"
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/applying.h"
@@ -65,7 +66,10 @@ static bool run(struct worker *worker, struct waiter *waiter, const struct waite
     gate_begin_group(worker);
     size_t reply_before = reply_bytes(&waiter->reply);
     int64_t began_us = worker->executor.clock_us();
+    struct crash_context context;
+    crash_context_enter(&context, crash_details_waiter, waiter);
     executor_run(&worker->executor, &call);
+    crash_context_leave(&context);
     int64_t duration_us = worker->executor.clock_us() - began_us;
     waiter->blocked.ran_us += duration_us;
     worker->is_late |= duration_us >= WORKER_LATE_US;

@@ -12,6 +12,7 @@
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/crash_details.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 #include "node/worker/housekeeping.h"
@@ -495,9 +496,12 @@ static void cron_is_due(void *context) {
     worker->cron_is_due = true;
 }
 
+/* Runs ticks until the worker is told to stop. */
 static void thread_main(void *context) {
     struct worker *worker = context;
     locks_begin_thread(worker);
+    struct crash_context running;
+    crash_context_enter(&running, crash_details_worker, worker);
     stop_enter(worker);
     housekeeping_start(worker);
     while (!worker->is_stopping) {
@@ -505,6 +509,7 @@ static void thread_main(void *context) {
     }
     gate_append(worker);
     stop_leave(worker);
+    crash_context_leave(&running);
 }
 
 int worker_start(struct worker *worker) {

@@ -1,6 +1,6 @@
 #include "core/store/json/json_import.h"
 
-#include "base/logger.h"
+#include "base/logger_style.h"
 #include "core/store/json/json_parser.h"
 #include "core/store/json/json_type.h"
 #include "core/store/payload/module_form.h"
@@ -8,6 +8,7 @@
 #define SHOWN_KEY_BYTES_MAX 512
 
 void json_import_warn_rounded(struct span key, uint32_t database) {
+    key = log_user_data(key);
     struct buffer name = BUFFER_EMPTY;
     for (size_t i = 0; i < key.length && i < SHOWN_KEY_BYTES_MAX; i++) {
         const unsigned char byte = (unsigned char)key.bytes[i];

@@ -1,6 +1,7 @@
 #include "node/replication/feeding/anti_entropy.h"
 
 #include "base/logger.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "node/replication/feeding/primary_heal.h"
@@ -26,10 +27,12 @@ struct anti_entropy {
 
 /* ---- verdicts ---- */
 
+/* Appends how many keys differ, and some of their names. */
 static void append_keys(struct buffer *text, const struct digest_verdict *verdict) {
     if (verdict->keys_are_known) {
-        buffer_format(text, "%" PRIu64 " keys: %.*s", verdict->keys,
-                      (int)verdict->keys_named.length, verdict->keys_named.bytes);
+        const struct span names = log_user_data(verdict->keys_named);
+        buffer_format(text, "%" PRIu64 " keys: %.*s", verdict->keys, (int)names.length,
+                      names.bytes);
     } else {
         buffer_append_string(text, "keys that could not be identified");
     }

@@ -1,31 +1,17 @@
 #include "node/server/metrics/exposition.h"
 
 #include "base/numbers.h"
+#include "base/utf8.h"
 
 #include <math.h>
 
 /* ---- text ---- */
 
-/* The length of the printable character of UTF-8 with which the text begins, or 0. The second byte
- * has narrower bounds where they exclude long forms, surrogates and too large numbers (RFC 3629).
- */
+/* Returns the length of the printable character with which the text begins, or 0. */
 static size_t character_bytes(const unsigned char *text, size_t length) {
-    const unsigned char first = text[0];
-    if (first < 0x80) {
-        return first >= ' ' && first != 0x7f;
-    }
-    const size_t count = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
-    const unsigned char min = first == 0xe0 ? 0xa0 : first == 0xf0 ? 0x90 : 0x80;
-    const unsigned char max = first == 0xed ? 0x9f : first == 0xf4 ? 0x8f : 0xbf;
-    if (first < 0xc2 || first > 0xf4 || count > length || text[1] < min || text[1] > max) {
-        return 0;
-    }
-    for (size_t i = 2; i < count; i++) {
-        if ((text[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-    }
-    return count;
+    return text[0] < ' ' || text[0] == 0x7f
+               ? 0
+               : utf8_character_length(span_of((const char *)text, length));
 }
 
 static void append_label_value(struct buffer *text, struct span value) {

@@ -1,6 +1,7 @@
 #include "node/server/overrides/user_overrides.h"
 
 #include "base/logger.h"
+#include "base/logger_style.h"
 #include "node/config/config_users.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/startup_logins.h"
@@ -22,9 +23,10 @@ struct user *user_overrides_parse(const struct server *server, const struct over
     struct user *user = config_users_read(&setting, item->name, item->value, &reason);
     if (user == NULL) {
         user = user_new(item->name, false);
+        const struct span shown = log_user_data(buffer_span(&reason));
         log_warning("The user '%s' is disabled on this node, because this version cannot read the "
                     "cluster's rules for it: %.*s",
-                    user->name, (int)reason.length, reason.bytes);
+                    log_user_string(user->name), (int)shown.length, shown.bytes);
     }
     buffer_free(&reason);
     return user;
@@ -74,7 +76,8 @@ static void override_user(struct update *update, const struct override *item, bo
     if (own != NULL) {
         log_notice("The cluster has %s the user '%s'. This override hides the node's own "
                    "definition.",
-                   item->action == OVERRIDE_DELETE ? "deleted" : "changed", own->name);
+                   item->action == OVERRIDE_DELETE ? "deleted" : "changed",
+                   log_user_string(own->name));
     }
     if (own != NULL && is_first) {
         mutex_lock(&update->server->users_mutex);
@@ -94,7 +97,7 @@ static void restore_user(struct update *update, struct span name) {
         mutex_unlock(&update->server->users_mutex);
         log_notice("The cluster's override of the user '%s' was reset. The node's own definition "
                    "applies again.",
-                   own->name);
+                   log_user_string(own->name));
     }
     replace_user(update, name, own);
 }

@@ -1,6 +1,7 @@
 #include "node/worker/connection/client_info.h"
 
 #include "base/io/clock.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_sites.h"
 #include "node/worker/blocking.h"
@@ -196,13 +197,27 @@ void client_info_append_running(struct buffer *text, const struct worker *worker
         connection->home->index, (unsigned long long)connection->commands);
 }
 
+/* Appends the fields that identify a client and its memory use, without any name that it chose. */
+static void append_redacted(struct buffer *text, const struct connection *connection) {
+    buffer_format(text, "id=%llu addr=%s laddr=%s name=" LOG_REDACTED " db=%u",
+                  (unsigned long long)connection->id, connection->peer, connection->own,
+                  connection->database);
+    append_memory(text, connection);
+    buffer_format(text, " cmd=%s user=" LOG_REDACTED,
+                  connection->last_command == NULL ? "NULL" : connection->last_command->full_name);
+}
+
 void client_info_log(enum log_level level, const char *before, const struct connection *connection,
                      const char *after) {
     if (level < logger_level()) {
         return;
     }
     struct buffer text = BUFFER_EMPTY;
-    append(&text, connection, false);
+    if (logger_hides_user_data()) {
+        append_redacted(&text, connection);
+    } else {
+        append(&text, connection, false);
+    }
     log_write(level, "%s%.*s%s", before, (int)text.length, text.bytes, after);
     buffer_free(&text);
 }

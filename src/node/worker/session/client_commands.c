@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/logger.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/tracking/tracking_commands.h"
@@ -44,7 +45,7 @@ static void pause_command(struct session *session) {
     log_notice("CLIENT PAUSE is pausing %s for %lld ms, requested by id=%llu addr=%s name=%s",
                mode == PAUSE_WRITE ? "writes" : "all commands", (long long)duration_ms,
                (unsigned long long)connection->id, connection->peer,
-               connection->name == NULL ? "" : connection->name);
+               connection->name == NULL ? "" : log_user_string(connection->name));
     /* A pause that is on may become longer and stricter, not the opposite. */
     if (atomic_load(&state->pause_mode) != PAUSE_NONE &&
         atomic_load(&state->pause_until_ms) > now_ms) {

@@ -1,5 +1,6 @@
 #include "core/cluster/member/decisions/config/member_salvage.h"
 #include "base/io/own_file.h"
+#include "base/logger_style.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/formats/member_notes.h"
@@ -38,10 +39,10 @@ static struct ancestry ancestry_of(const struct member *member, const struct raf
 static void report(struct member *member, const struct override *change, const char *outcome) {
     static const char *const verbs[] = {
         [OVERRIDE_SET] = "changed", [OVERRIDE_DELETE] = "deleted", [OVERRIDE_RESET] = "reset"};
-    const size_t length = change->name.length;
+    const struct span name = log_user_data(change->name);
     member_say(member, MEMBER_WARNING,
                "The user '%.*s' was %s on nodes that were separated from this cluster. %s",
-               (int)(length < NAME_BYTES_MAX ? length : NAME_BYTES_MAX), change->name.bytes,
+               (int)(name.length < NAME_BYTES_MAX ? name.length : NAME_BYTES_MAX), name.bytes,
                verbs[change->action], outcome);
 }
 
