@@ -46,6 +46,7 @@ static enum input_kind kind_of_start(const char *start, size_t length) {
         {"TARNSNAP", INPUT_SNAPSHOT}, {"TARNLOG", INPUT_SEGMENT}, {"REDIS", INPUT_RDB},
         {"VALKEY", INPUT_RDB},        {"file ", INPUT_AOF},       {"*1\r\n$", INPUT_AOF},
         {"*2\r\n$", INPUT_AOF},       {"*3\r\n$", INPUT_AOF},     {"#TS:", INPUT_AOF},
+        {"VCS", INPUT_RDB},
     };
     for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
         size_t wanted = strlen(starts[i].text);

@@ -91,6 +91,16 @@ static void go_round(struct store_fixture *fixture) {
     buffer_free(&file);
 }
 
+/* Checks that the file has the same content inside Valkey's LZ4 envelope. */
+static void read_compressed(struct span file, size_t step, const struct rdb_collector *expected) {
+    struct buffer compressed = rdb_compressed(file);
+    struct rdb_collector collector = {0};
+    read_file(&collector, buffer_span(&compressed), step);
+    ASSERT(span_equal(buffer_span(&expected->lines), buffer_span(&collector.lines)));
+    rdb_collector_free(&collector);
+    buffer_free(&compressed);
+}
+
 static void set_checksum(char *file, size_t length) {
     if (length > 8 && (unsigned char)file[length - 9] == 0xff) {
         bytes_store_u64(file + length - 8, crc64_add(CRC64_EMPTY, span_of(file, length - 8)));
@@ -111,8 +121,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
     struct rdb_collector whole = {.fixture = &fixture};
     struct rdb_collector pieces = {0};
     enum rdb_read_status status = read_file(&whole, file, file.length + 1);
-    ASSERT(read_file(&pieces, file, (size_t)bytes[0] + 1) == status);
-    ASSERT(span_equal(buffer_span(&whole.lines), buffer_span(&pieces.lines)));
+    const enum rdb_read_status pieces_status = read_file(&pieces, file, (size_t)bytes[0] + 1);
+    const bool is_compressed = span_starts_with(file, span_of_string("VCS"));
+    /* How much of a corrupt frame LZ4 returns before its error depends on the pieces. */
+    if (!is_compressed || status == RDB_READ_DONE || pieces_status == RDB_READ_DONE) {
+        ASSERT(pieces_status == status);
+        ASSERT(span_equal(buffer_span(&whole.lines), buffer_span(&pieces.lines)));
+    }
+    if (!is_compressed) {
+        read_compressed(file, (size_t)bytes[0] + 1, &whole);
+    }
     go_round(&fixture);
     rdb_collector_free(&whole);
     rdb_collector_free(&pieces);

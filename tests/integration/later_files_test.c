@@ -224,12 +224,13 @@ static const char unused_module[] = RDB_WITH_RECORD("\x00");
 static const char used_module[] = RDB_WITH_RECORD("\x01");
 #define RDB_BYTES (sizeof(unused_module) - 1)
 
-static void write_rdb(const struct server *server, const char *name, const char *bytes) {
+static void write_rdb(const struct server *server, const char *name, const char *bytes,
+                      size_t length) {
     char path[PATH_BYTES];
     snprintf(path, sizeof(path), "%s/%s", server->folder, name);
     FILE *file = fopen(path, "w");
     ck_assert_ptr_nonnull(file);
-    ck_assert_uint_eq(fwrite(bytes, 1, RDB_BYTES, file), RDB_BYTES);
+    ck_assert_uint_eq(fwrite(bytes, 1, length, file), length);
     fclose(file);
 }
 
@@ -237,16 +238,33 @@ START_TEST(a_start_imports_files_with_an_empty_record_of_a_module) {
     static const char *const names[] = {"dump.rdb", "appendonly.aof"};
     for (size_t i = 0; i < UNIT_COUNT(names); i++) {
         struct server server = new_folder();
-        write_rdb(&server, names[i], used_module);
+        write_rdb(&server, names[i], used_module, RDB_BYTES);
         char port[16];
         snprintf(port, sizeof(port), "%d", server.port);
         struct process_end end =
             process_run("--dir", server.folder, "--bind", "127.0.0.1", "--port", port, NULL);
         process_expect(&end, EX_SOFTWARE, "data of the module \"scdtype00\"");
-        write_rdb(&server, names[i], unused_module);
+        write_rdb(&server, names[i], unused_module, RDB_BYTES);
         server_restart(&server, NULL);
         node_expect_soon(&server, "v", "GET k");
         server_expect_log(&server, "Skipped module records");
+        file_remove(server.folder, names[i]);
+        server_stop(&server);
+    }
+}
+END_TEST
+
+START_TEST(a_start_imports_an_lz4_file_and_a_save_replaces_it) {
+    /* The envelope, and an LZ4 frame with one stored block. */
+    static const char bytes[] = "VCS\1\1\0\1\x04\x22\x4d\x18\x60\x40\x82\x17\0\0\x80"
+                                "VALKEY080\0\1k\1v\xff\0\0\0\0\0\0\0\0\0\0\0\0";
+    static const char *const names[] = {"dump.rdb", "appendonly.aof"};
+    for (size_t i = 0; i < UNIT_COUNT(names); i++) {
+        struct server server = new_folder();
+        write_rdb(&server, names[i], bytes, sizeof(bytes) - 1);
+        server_restart(&server, NULL);
+        node_expect_soon(&server, "v", "GET k");
+        node_expect_soon(&server, "+OK", "SAVE");
         file_remove(server.folder, names[i]);
         server_stop(&server);
     }
@@ -299,6 +317,7 @@ int main(void) {
         the_unix_socket_belongs_to_unixsocketgroup,
         a_safe_shutdown_spares_a_primary_with_slots,
         a_start_imports_files_with_an_empty_record_of_a_module,
+        a_start_imports_an_lz4_file_and_a_save_replaces_it,
         a_replica_follows_a_redis_with_an_empty_record_of_a_module,
     };
     return unit_run(unit_suite("later_files", tests, UNIT_COUNT(tests)));

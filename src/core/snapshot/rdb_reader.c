@@ -2,8 +2,10 @@
 
 #include "base/bytes.h"
 #include "base/hash/crc64.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "base/paging.h"
+#include "core/snapshot/rdb_envelope.h"
 #include "core/snapshot/rdb_format.h"
 #include "core/snapshot/rdb_module.h"
 #include "core/store/payload/hash_template.h"
@@ -38,6 +40,9 @@ struct rdb_reader {
     struct rdb_key key;
     struct rdb_scratch key_text;
     struct rdb_scratch scratches[2];
+    /* With an envelope, the fields above refer to the decompressed data. */
+    struct rdb_envelope *envelope;
+    uint64_t compressed_offset;
 };
 
 struct rdb_reader *rdb_reader_new(const char *name, const struct rdb_observer *observer,
@@ -57,6 +62,7 @@ struct rdb_reader *rdb_reader_new(const char *name, const struct rdb_observer *o
 }
 
 void rdb_reader_free(struct rdb_reader *reader) {
+    rdb_envelope_free(reader->envelope);
     memory_free(reader->bytes);
     buffer_free(&reader->translated);
     hash_templates_free(&reader->templates);
@@ -67,7 +73,7 @@ void rdb_reader_free(struct rdb_reader *reader) {
 }
 
 uint64_t rdb_reader_offset(const struct rdb_reader *reader) {
-    return reader->offset;
+    return reader->envelope != NULL ? reader->compressed_offset : reader->offset;
 }
 
 static struct span unread(const struct rdb_reader *reader) {
@@ -76,8 +82,10 @@ static struct span unread(const struct rdb_reader *reader) {
 
 /* ---- reports ---- */
 
+/* Begins a report with the file and the offset. */
 static void report_place(struct rdb_reader *reader) {
-    buffer_format(reader->report, "RDB file \"%s\" at byte %llu: ", reader->name,
+    buffer_format(reader->report, "RDB file \"%s\" at %sbyte %llu: ", reader->name,
+                  reader->envelope != NULL ? "decompressed " : "",
                   (unsigned long long)reader->offset);
 }
 
@@ -85,6 +93,10 @@ static void report_place(struct rdb_reader *reader) {
 static void report_found(struct rdb_reader *reader) {
     struct span left = unread(reader);
     buffer_append_string(reader->report, "found");
+    if (left.length != 0 && logger_hides_user_data()) {
+        buffer_append_string(reader->report, " " LOG_REDACTED);
+        return;
+    }
     for (size_t i = 0; i < left.length && i < SHOWN_BYTES_MAX; i++) {
         buffer_format(reader->report, " %02x", (unsigned char)left.bytes[i]);
     }
@@ -152,8 +164,9 @@ static bool may_begin_with(struct span bytes, const char *magic) {
 }
 
 bool rdb_reader_knows(struct span start) {
-    return (start.length >= strlen(RDB_MAGIC) && may_begin_with(start, RDB_MAGIC)) ||
-           (start.length >= strlen(RDB_MAGIC_VALKEY) && may_begin_with(start, RDB_MAGIC_VALKEY));
+    return span_starts_with(start, span_of_string(RDB_MAGIC)) ||
+           span_starts_with(start, span_of_string(RDB_MAGIC_VALKEY)) ||
+           span_starts_with(start, span_of_string(RDB_ENVELOPE_MAGIC));
 }
 
 /* Tells whether we can read the RDB version, and whether it fits the magic: Redis and Valkey use
@@ -163,10 +176,31 @@ static bool is_version_read(const struct rdb_reader *reader, bool is_valkey) {
            is_valkey == (reader->version >= RDB_VERSION_VALKEY);
 }
 
+/* Reads the envelope of a compressed file. The RDB header follows in the decompressed data. */
+static enum rdb_read_status read_envelope(struct rdb_reader *reader) {
+    if (reader->length < RDB_ENVELOPE_BYTES) {
+        return RDB_READ_MORE;
+    }
+    ASSERT(reader->length == RDB_ENVELOPE_BYTES);
+    if (memcmp(reader->bytes, RDB_ENVELOPE_LZ4, RDB_ENVELOPE_BYTES) != 0) {
+        damaged(reader, "Valkey's LZ4 compression");
+        buffer_append_string(reader->report,
+                             ". Set \"rdbcompression yes\" in Valkey, and save again");
+        return RDB_READ_REFUSED;
+    }
+    reader->envelope = rdb_envelope_new();
+    reader->compressed_offset = RDB_ENVELOPE_BYTES;
+    reader->length = 0;
+    return reader->envelope == NULL ? no_memory(reader) : RDB_READ_MORE;
+}
+
 /* Reads the magic and the version, and refuses versions that Tarn does not know. */
 static enum rdb_read_status read_header(struct rdb_reader *reader) {
     const char *expected = "\"REDIS\" and a four-digit version";
     struct span left = unread(reader);
+    if (reader->envelope == NULL && may_begin_with(left, RDB_ENVELOPE_MAGIC)) {
+        return read_envelope(reader);
+    }
     bool is_valkey = may_begin_with(left, RDB_MAGIC_VALKEY);
     if (!is_valkey && !may_begin_with(left, RDB_MAGIC)) {
         return damaged(reader, expected);
@@ -200,7 +234,7 @@ static enum rdb_read_status refuse_type(struct rdb_reader *reader, struct span k
     }
     report_place(reader);
     buffer_append_string(reader->report, "key \"");
-    report_text(reader, key);
+    report_text(reader, log_user_data(key));
     buffer_format(reader->report, "\" in database %u is a ", reader->key.database);
     rdb_type_describe(reader->type, reader->version, body, reader->report);
     buffer_append_string(reader->report, ", which this version does not support");
@@ -221,7 +255,7 @@ static enum rdb_read_status refuse_opcode(struct rdb_reader *reader) {
 static enum rdb_read_status damaged_template_hash(struct rdb_reader *reader) {
     report_place(reader);
     buffer_append_string(reader->report, "key \"");
-    report_text(reader, reader->key.key);
+    report_text(reader, log_user_data(reader->key.key));
     buffer_format(reader->report,
                   "\" in database %u (RDB type %u) is corrupt or uses an undefined hash template",
                   reader->key.database, reader->type);
@@ -637,7 +671,8 @@ static bool make_room(struct rdb_reader *reader, size_t count) {
     return true;
 }
 
-enum rdb_read_status rdb_reader_feed(struct rdb_reader *reader, struct span *bytes) {
+/* Parses uncompressed bytes, as rdb_reader_feed() describes. */
+static enum rdb_read_status feed_plain(struct rdb_reader *reader, struct span *bytes) {
     ASSERT(reader->state != STATE_END);
     enum rdb_read_status status = RDB_READ_MORE;
     while (status == RDB_READ_MORE && bytes->length != 0) {
@@ -657,12 +692,62 @@ enum rdb_read_status rdb_reader_feed(struct rdb_reader *reader, struct span *byt
     return status;
 }
 
+/* Reports a corrupt LZ4 frame. */
+static enum rdb_read_status damaged_frame(struct rdb_reader *reader, const char *reason) {
+    report_place(reader);
+    buffer_format(reader->report, "the LZ4 data is corrupt (%s)", reason);
+    return RDB_READ_DAMAGED;
+}
+
+/* Decompresses and parses bytes. The file is complete only at the end of the frame, because the
+ * frame's checksums can replace that of the RDB format. */
+static enum rdb_read_status feed_compressed(struct rdb_reader *reader, struct span *bytes) {
+    for (bool has_output = false; has_output || bytes->length != 0;) {
+        const size_t length_before = bytes->length;
+        struct rdb_envelope_output output = rdb_envelope_read(reader->envelope, bytes);
+        if (output.error != NULL) {
+            return damaged_frame(reader, output.error);
+        }
+        reader->compressed_offset += length_before - bytes->length;
+        has_output = output.bytes.length != 0;
+        const enum rdb_read_status status =
+            reader->state == STATE_END ? RDB_READ_DONE : feed_plain(reader, &output.bytes);
+        if (status != RDB_READ_MORE && status != RDB_READ_DONE) {
+            return status;
+        }
+        if (output.bytes.length != 0) {
+            return damaged_frame(reader, "it continues after the EOF marker");
+        }
+        if (output.is_last) {
+            return status == RDB_READ_DONE ? status : rdb_reader_end(reader);
+        }
+    }
+    return RDB_READ_MORE;
+}
+
+enum rdb_read_status rdb_reader_feed(struct rdb_reader *reader, struct span *bytes) {
+    /* The first bytes are fed separately, because they decide how the rest is read. */
+    if (reader->envelope == NULL && reader->state == STATE_HEADER &&
+        reader->length < RDB_ENVELOPE_BYTES && bytes->length != 0) {
+        const size_t missing = RDB_ENVELOPE_BYTES - reader->length;
+        struct span start =
+            span_of(bytes->bytes, bytes->length < missing ? bytes->length : missing);
+        *bytes = span_of(bytes->bytes + start.length, bytes->length - start.length);
+        const enum rdb_read_status status = feed_plain(reader, &start);
+        if (status != RDB_READ_MORE) {
+            return status;
+        }
+    }
+    return reader->envelope != NULL ? feed_compressed(reader, bytes) : feed_plain(reader, bytes);
+}
+
 enum rdb_read_status rdb_reader_end(struct rdb_reader *reader) {
     static const char *const expected[] = {
         [STATE_HEADER] = "\"REDIS\" and a four-digit version",
         [STATE_ITEM] = "a complete record or the EOF marker",
         [STATE_TEMPLATE] = "a hash template",
         [STATE_CHECKSUM] = "a checksum",
+        [STATE_END] = "the end of the LZ4 frame",
     };
     report_place(reader);
     buffer_format(reader->report, "expected %s, found only %zu bytes to the end of the file",

@@ -4,6 +4,7 @@
 #include "base/hash/hash.h"
 #include "base/io/clock.h"
 #include "base/io/own_file.h"
+#include "core/snapshot/rdb_envelope.h"
 #include "core/snapshot/rdb_format.h"
 #include "node/config/data_folder.h"
 
@@ -180,7 +181,8 @@ int rdb_known_replace(const struct disk *folder, const char *whole, const char *
     struct print old;
     struct print new;
     /* A start may have read a file of Valkey from there. */
-    if (is_strange(folder, name, RDB_MAGIC) && is_strange(folder, name, RDB_MAGIC_VALKEY)) {
+    if (is_strange(folder, name, RDB_MAGIC) && is_strange(folder, name, RDB_MAGIC_VALKEY) &&
+        is_strange(folder, name, RDB_ENVELOPE_MAGIC)) {
         return -EEXIST;
     }
     int error = print_read(folder, whole, &new);

@@ -8,6 +8,8 @@
 
 #include "tests/unit/core/store/store_fixture.h"
 
+#include <lz4frame.h>
+
 struct rdb_collector {
     struct buffer lines;
     struct buffer report;
@@ -86,6 +88,19 @@ static inline void rdb_collector_free(struct rdb_collector *collector) {
     buffer_free(&collector->lines);
     buffer_free(&collector->report);
     buffer_free(&collector->payload);
+}
+
+/* Returns the file as Valkey writes it with `rdbcompression lz4`. The caller frees the result. */
+static inline struct buffer rdb_compressed(struct span file) {
+    const LZ4F_preferences_t options = {
+        .frameInfo = {.contentChecksumFlag = LZ4F_contentChecksumEnabled,
+                      .blockChecksumFlag = LZ4F_blockChecksumEnabled}};
+    const size_t bound = LZ4F_compressFrameBound(file.length, &options);
+    struct buffer result = BUFFER_EMPTY;
+    buffer_append(&result, "VCS\1\1\0\1", 7);
+    char *frame = buffer_reserve(&result, bound);
+    buffer_commit(&result, LZ4F_compressFrame(frame, bound, file.bytes, file.length, &options));
+    return result;
 }
 
 /* Reads the bytes, `step` at a time, each piece in memory of its exact size; answers how it ended,

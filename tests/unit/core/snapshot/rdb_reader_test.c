@@ -345,6 +345,57 @@ START_TEST(rdb_reader_finds_every_changed_byte) {
 }
 END_TEST
 
+/* Reads a whole file, which must fail with a report that contains `part`. */
+static void expect_failure(struct span file, const char *part) {
+    struct rdb_collector collector = {0};
+    size_t behind;
+    ck_assert_int_ne(rdb_collector_read(&collector, file, 1000, &behind), RDB_READ_DONE);
+    ck_assert_ptr_nonnull(strstr(rdb_collector_text(&collector.report), part));
+    rdb_collector_free(&collector);
+}
+
+START_TEST(rdb_reader_reads_lz4_up_to_the_end_of_the_frame) {
+    struct buffer items = BUFFER_EMPTY;
+    for (size_t i = 0; i < 2000; i++) {
+        buffer_append_span(&items, ITEMS(all_items));
+    }
+    struct buffer plain = file_of("VALKEY080", buffer_span(&items));
+    struct buffer file = rdb_compressed(buffer_span(&plain));
+    buffer_append_string(&file, "rest");
+    for (size_t step = 1; step < 3 * file.length; step *= 3) {
+        struct rdb_collector collector = {0};
+        size_t behind;
+        ck_assert_int_eq(rdb_collector_read(&collector, buffer_span(&file), step, &behind),
+                         RDB_READ_DONE);
+        ck_assert_uint_eq(behind, 4);
+        ck_assert_uint_eq(collector.keys, 12000);
+        rdb_collector_free(&collector);
+    }
+    buffer_free(&items);
+    buffer_free(&plain);
+    buffer_free(&file);
+}
+END_TEST
+
+START_TEST(rdb_reader_rejects_corrupt_truncated_and_unknown_compression) {
+    const struct span plain = ITEMS("VALKEY080\0\1k\1v\xff\0\0\0\0\0\0\0\0x");
+    struct buffer file = rdb_compressed(span_of(plain.bytes, plain.length - 1));
+    for (size_t i = 0; i < file.length; i++) {
+        expect_failure(span_of(file.bytes, i), "the end of the file");
+        file.bytes[i] ^= 2;
+        expect_failure(buffer_span(&file), i >= 3 && i < 7 ? "rdbcompression yes" : "RDB file");
+        file.bytes[i] ^= 2;
+    }
+    const struct span contents[] = {plain, span_of(plain.bytes, 12), buffer_span(&file)};
+    for (size_t i = 0; i < UNIT_COUNT(contents); i++) {
+        struct buffer wrong = rdb_compressed(contents[i]);
+        expect_failure(buffer_span(&wrong), "at decompressed byte");
+        buffer_free(&wrong);
+    }
+    buffer_free(&file);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         rdb_reader_tells_all_items_however_the_bytes_arrive,
@@ -358,6 +409,8 @@ int main(void) {
         rdb_reader_skips_a_record_of_a_module_only_if_it_is_empty,
         rdb_reader_reports_a_file_that_is_cut_off,
         rdb_reader_finds_every_changed_byte,
+        rdb_reader_reads_lz4_up_to_the_end_of_the_frame,
+        rdb_reader_rejects_corrupt_truncated_and_unknown_compression,
     };
     return unit_run(unit_suite("rdb_reader", tests, UNIT_COUNT(tests)));
 }
