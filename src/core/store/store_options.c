@@ -290,7 +290,6 @@ static const struct option rows[] = {
     {
         .name = "stream-node-max-bytes",
         .type = OPTION_MEMORY,
-        .flags = OPTION_NO_MEANING,
         .offset = offsetof(struct store_options, stream_node_max_bytes),
         .min = 0,
         .max = INT64_MAX,
@@ -300,7 +299,6 @@ static const struct option rows[] = {
     {
         .name = "stream-node-max-entries",
         .type = OPTION_INTEGER,
-        .flags = OPTION_NO_MEANING,
         .offset = offsetof(struct store_options, stream_node_max_entries),
         .min = 0,
         .max = INT64_MAX,
