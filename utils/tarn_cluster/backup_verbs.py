@@ -78,7 +78,8 @@ class BackupRun:
             raise
         self.say(*(_stale_warning(shard.slots, shard.is_in_sync) for shard in shards if shard.is_stale))
         with ExitStack() as cleanups:
-            return self._restore(when, shards, cleanups)
+            exit_code = self._restore(when, shards, cleanups)
+        return exit_code
 
     def _restore(self, when: str, shards: List[Shard], cleanups: ExitStack) -> int:
         """Restores these files. `cleanups` deletes any local copies of them."""
