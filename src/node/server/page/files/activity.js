@@ -3,7 +3,7 @@
 import { element } from "./dom.js";
 import * as format from "./format.js";
 import { slotCount } from "./model.js";
-import { chip, fold, forbidden, gauge, icon, link, remark, section, table } from "./parts.js";
+import { chip, code, details, fold, forbidden, gauge, icon, keyName, link, remark, section, shortTable, table } from "./parts.js";
 
 const ROWS_MAX = 10;
 
@@ -11,44 +11,41 @@ const ROWS_MAX = 10;
 const MOVE_LEVELS = { running: "note", completed: "good", failed: "danger", cancelled: "warning" };
 
 /**
- * @param {string} name
- * @param {boolean} isCut
+ * Lists the most requested keys.
+ * @param {View} view
+ * @param {Member[]} members
  */
-const code = (name, isCut) => element("code", { dir: "ltr" }, name, isCut && "…");
-
-/** @param {(string | false)[]} words */
-const details = (words) => element("span.quiet.under", {}, words.filter(Boolean).join(" · "));
-
-/** @param {Member[]} members */
-export function hotKeysSection(members) {
+export function hotKeysSection(view, members) {
     const rows = members.flatMap((member) => (member.report?.hot_keys ?? []).map((key) => ({ member, key })))
         .sort((one, other) => other.key.per_second - one.key.per_second).slice(0, ROWS_MAX);
-    return section("hot-keys", "Hot keys", "last 16 seconds", rows.length === 0 ? remark("No hot keys detected.") : table(
+    return section("hot-keys", "Hot keys", "last 16 seconds", rows.length === 0 ? remark("No hot keys detected.") : shortTable(
+        view, { name: "hot-keys" },
         [["Key", ""], ["Commands/s", ".number"], ["Share of the node's commands", ".number.wrapped"]],
-        rows.map(({ member, key }) => [[
+        rows.map(({ member, key }) => [
             [
-                key.name === undefined
-                    ? element("em", {}, "a key that your user may not read")
-                    : code(format.readable(key.name) || '""', key.is_cut),
+                keyName(key.name, key.is_cut),
                 details([member.id === "" ? `database ${key.database}` : `slot ${key.slot}`, members.length > 1 && member.address]),
             ],
             format.count(key.per_second),
             [format.percent(key.per_mille / 1000), gauge(key.per_mille / 1000)],
-        ]])));
+        ])));
 }
 
 /**
+ * Lists the newest entries of the slow logs.
  * @param {Model} model
+ * @param {View} view
  * @param {Member[]} members
  */
-export function slowSection(model, members) {
+export function slowSection(model, view, members) {
     const rows = members.flatMap((member) => (member.report?.slow ?? []).map((slow) => (
         { member, slow, age_s: (member.report?.now_ms ?? 0) / 1000 - slow.time_s }
     ))).sort((one, other) => other.slow.time_s - one.slow.time_s).slice(0, ROWS_MAX);
     const empty = model.self.report?.slow ? remark("The slow log is empty.") : forbidden("SLOWLOG GET");
-    return section("slow", "Slow commands", "newest first", rows.length === 0 ? empty : table(
-        [["Command", ""], ["Duration", ".number"], ["When", ".number"]],
-        rows.map(({ member, slow, age_s }) => [[
+    return section("slow", "Slow commands", "newest first", rows.length === 0 ? empty : shortTable(
+        view, { name: "slow" },
+        [["Command", ""], ["Duration", ".number"]],
+        rows.map(({ member, slow, age_s }) => [
             [
                 code(slow.arguments.map(format.readable).join(" "), slow.is_cut),
                 details([
@@ -56,9 +53,8 @@ export function slowSection(model, members) {
                     members.length > 1 && `at ${member.address}`,
                 ]),
             ],
-            format.duration(slow.duration_us),
-            `${format.age(age_s)} ago`,
-        ]])));
+            [format.duration(slow.duration_us), details([`${format.age(age_s)} ago`])],
+        ])));
 }
 
 /**

@@ -22,7 +22,7 @@ function eventList(rows, nowMs) {
         icon(EVENT_LEVELS[kind] ?? "note"),
         element("span", {}, text, detail !== "" && element("span.quiet", {}, ` · ${detail}`)),
         element("time.quiet", { title: new Date(time_ms).toString() },
-            `${format.age((nowMs - time_ms) / 1000)} ago`, element("span.wide", {}, ` · ${format.clock(time_ms)}`)))));
+            `${format.age((nowMs - time_ms) / 1000)} ago`, element("span.under.wide", {}, format.clock(time_ms))))));
 }
 
 /**

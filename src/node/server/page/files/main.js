@@ -12,6 +12,8 @@ import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
 import { sitesSection } from "./sites.js";
 import { slotsSection } from "./slots.js";
 import { cacheSection, coldSection, storageSection } from "./storage.js";
+import { largestSection, patternsSection } from "./usage.js";
+import { mergeUsage, UsageSource } from "./usage_model.js";
 
 const PATIENCE_MS = 8000;
 const BAR_PIXELS_MIN = 4;
@@ -21,45 +23,61 @@ const NODES_PER_PERIOD = 100;
 /** @type {Record<string, number>} */
 const KEY_STEPS = { ArrowLeft: -1, ArrowRight: 1, PageUp: 10, PageDown: -10, Home: -Infinity, End: Infinity };
 
+// The sections that the navigation bar offers, if they are present.
+const SHORTCUTS = {
+    "slow": "Slow commands", "events": "Events", "patterns": "Memory", "largest": "Largest keys", "hot-keys": "Hot keys",
+    "nodes": "Nodes", "replicas": "Replicas", "sites": "Sites", "slots": "Slots", "storage": "Disk",
+};
+
 /** @param {string} id */
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
 const content = byId("content");
 const scope = /** @type {HTMLSelectElement} */ (byId("scope"));
 const memory = new Memory();
+const usageSource = new UsageSource();
 /** @type {Model | undefined} */
 let model;
 /** @type {View} */
-const view = { bars: SLOTS / GROUP_SLOTS, measure: "commands", unfolded: new Set() };
+const view = { bars: SLOTS / GROUP_SLOTS, measure: "commands", order: "Size", unfolded: new Set() };
 let isPaused = false;
 let isAsking = false;
 let timer = 0;
 
 // ---- drawing ----
 
-/** @param {Model} shown */
+/**
+ * Returns the sections in the order of an investigation: symptoms, likely causes, and then topology and capacity.
+ * @param {Model} shown
+ */
 function sections(shown) {
     const { cluster, self } = shown;
     const single = shown.shards.length === 0 ? self : view.member;
     const members = single ? [single] : shown.members;
+    const keys = { source: usageSource, usage: mergeUsage(usageSource.lines, members), members };
+    const sites = !single && sitesSection(shown);
+    const areSitesUrgent = cluster?.sites?.is_switching || cluster?.weaknesses.includes("home_unreachable=1");
     return [
         healthSection(shown),
-        element("div", {}, single && detailsSection(shown, single)),
-        element("div", {}, !single && sitesSection(shown)),
+        element("div", {}, view.member && detailsSection(shown, view.member), areSitesUrgent && sites),
         chartsSection(shown, view),
-        element("div", {}, cluster && slotsSection(shown, view, cluster)),
-        eventsSection(shown, view),
+        element("div.pair", {}, slowSection(shown, view, members), eventsSection(shown, view)),
+        patternsSection(shown, view, keys),
+        element("div.pair", {}, largestSection(view, keys), hotKeysSection(view, members)),
         shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report?.replicas ?? []),
+        element("div", {}, !areSitesUrgent && sites),
+        element("div", {}, cluster && slotsSection(shown, view, cluster)),
+        element("div", {}, cluster && movesSection(shown, view, cluster)),
         element("div", {}, storageSection(shown, members)),
         element("div", {}, cacheSection(shown, members)),
         element("div", {}, coldSection(shown, members)),
-        element("div", {}, cluster && movesSection(shown, view, cluster)),
         element("div", {}, forwardingSection(shown, members)),
         element("div", {}, orderingSection(members)),
-        element("div.pair", {}, hotKeysSection(members), slowSection(shown, members)),
+        element("div", {}, shown.shards.length === 0 && detailsSection(shown, self)),
     ];
 }
 
+/** Updates the document to match the model and the view. */
 function draw() {
     if (model === undefined) {
         return;
@@ -70,6 +88,8 @@ function draw() {
         view.bars /= 2;
     }
     update(content, sections(model));
+    update(byId("shortcuts"), Object.entries(SHORTCUTS).filter(([id]) => byId(id))
+        .map(([id, title]) => element("button", { type: "button", "data-section": id }, title)));
     update(scope, [
         element("option", { value: "" }, "Whole cluster"),
         ...model.members.map(({ id, shard, address }) => element("option", { value: id }, `${shard?.letter} · ${address}`)),
@@ -94,27 +114,42 @@ function showTrouble(trouble) {
 
 // ---- asking ----
 
-/** Returns what went wrong, or an empty string. */
-async function fetchModel() {
-    const samples = memory.samplesWanted();
+/**
+ * Fetches a route of the serving node. Throws after a network error or timeout.
+ * @param {string} route
+ */
+async function request(route) {
     const abort = new AbortController();
     const limit = setTimeout(() => abort.abort(), PATIENCE_MS);
     try {
         // fetch() refuses an address with a password in it, and location.origin has none.
-        const response = await fetch(new URL(`data?samples=${samples}`, location.origin + location.pathname), { signal: abort.signal });
-        const body = await response.text();
-        if (!response.ok) {
-            isPaused ||= response.status === 401; // Each new try would ask for the password again.
-            return `The server returned HTTP ${response.status}: ${body.trim()}`;
+        const response = await fetch(new URL(route, location.origin + location.pathname), { signal: abort.signal });
+        return { ok: response.ok, status: response.status, body: await response.text() };
+    } finally {
+        clearTimeout(limit);
+    }
+}
+
+/** Returns what went wrong, or an empty string. */
+async function fetchModel() {
+    const samples = memory.samplesWanted();
+    try {
+        const { ok, status, body } = await request(`data?samples=${samples}`);
+        if (!ok) {
+            isPaused ||= status === 401; // Each new try would ask for the password again.
+            return `The server returned HTTP ${status}: ${body.trim()}`;
         }
         model = memory.take(body, samples);
         return "";
     } catch {
         return `${location.host} is not responding.${model?.cluster ? " Try the web UI of another node." : ""}`;
-    } finally {
-        clearTimeout(limit);
     }
 }
+
+const refreshUsage = () => usageSource.refresh(() => request("memory"), draw);
+
+const isUsageVisible = () =>
+    byId("patterns").getBoundingClientRect().top < innerHeight && byId("largest").getBoundingClientRect().bottom > 0;
 
 /** Asks now, and again after a period. A page that is paused or hidden asks nothing. */
 async function ask() {
@@ -126,6 +161,9 @@ async function ask() {
         timer = setTimeout(ask, PERIOD_MS * Math.ceil((model?.members.length ?? 1) / NODES_PER_PERIOD));
         draw();
         showTrouble(trouble);
+        if (trouble === "" && usageSource.isDue(isUsageVisible())) {
+            refreshUsage();
+        }
     }
     byId("clock").textContent = model ? `${isPaused ? "Paused at" : "Updated"} ${format.clock(memory.answeredMs)}` : "";
     byId("pause").textContent = isPaused ? "Resume" : "Pause";
@@ -193,11 +231,23 @@ content.addEventListener("click", ({ target }) => {
     if (target instanceof HTMLElement && target.dataset.measure !== undefined) {
         view.measure = target.dataset.measure;
         draw();
+    } else if (target instanceof HTMLElement && target.dataset.order !== undefined) {
+        view.order = target.dataset.order;
+        draw();
+    } else if (target === byId("resample")) {
+        refreshUsage();
     } else if (target instanceof HTMLElement && target.dataset.fold !== undefined) {
         if (!view.unfolded.delete(target.dataset.fold)) {
             view.unfolded.add(target.dataset.fold);
         }
         draw();
+    }
+});
+// The shortcuts are not links, because the URL's fragment selects the node.
+byId("shortcuts").addEventListener("click", ({ target }) => {
+    if (target instanceof HTMLElement && target.dataset.section !== undefined) {
+        byId(target.dataset.section).scrollIntoView();
+        byId(`${target.dataset.section}-title`).focus({ preventScroll: true });
     }
 });
 scope.addEventListener("change", () => (location.hash = scope.value));

@@ -1,8 +1,11 @@
 // Small parts that several sections use.
 
 import { element } from "./dom.js";
+import { readable } from "./format.js";
 
 /** @typedef {import("./dom.js").Child} Child */
+
+const ROWS_SHOWN = 5;
 
 // Each level has its own shape, so that none is told by colour alone.
 const SHAPES = {
@@ -23,6 +26,22 @@ export const chip = (shard) => element(`span.chip.${shard.colour}`, { title: `Sh
 
 /** @param {Member} member */
 export const link = (member) => element("a.address", { href: `#${member.id}` }, member.address);
+
+/**
+ * @param {string} name
+ * @param {boolean} isCut
+ */
+export const code = (name, isCut) => element("code", { dir: "ltr" }, name, isCut && "…");
+
+/** @param {(string | false)[]} words */
+export const details = (words) => element("span.quiet.under", {}, words.filter(Boolean).join(" · "));
+
+/**
+ * @param {string | undefined} name As in a report, which omits the names that the user may not see.
+ * @param {boolean} isCut
+ */
+export const keyName = (name, isCut) =>
+    (name === undefined ? element("em", {}, "a key that your user may not read") : code(readable(name) || '""', isCut));
 
 /** @param {string} text */
 export const remark = (text) => element("p.remark", {}, text);
@@ -45,7 +64,7 @@ export function gauge(share) {
  */
 export function section(id, title, aside, ...content) {
     return element("section.card", { id, "aria-labelledby": `${id}-title` },
-        element("div.heading", {}, element("h2", { id: `${id}-title` }, title),
+        element("div.heading", {}, element("h2", { id: `${id}-title`, tabindex: -1 }, title),
             typeof aside === "string" ? element("span.quiet", {}, aside) : aside),
         content);
 }
@@ -74,4 +93,17 @@ export function table(columns, groups) {
             columns.map(([title, classes]) => element(`th${classes}`, { scope: "col" }, title)))),
         groups.map((rows) => element("tbody", {}, rows.map((cells) => element("tr", {},
             cells.map((cell, i) => element(`td${columns[i][1]}`, { "data-title": columns[i][0] }, cell)))))));
+}
+
+/**
+ * A table of the first rows, with a button that shows the rest.
+ * @param {View} view
+ * @param {{name: string, shown?: number}} options The name is that of the fold.
+ * @param {[title: string, classes: string][]} columns
+ * @param {(Child | Child[])[][]} rows
+ */
+export function shortTable(view, { name, shown = ROWS_SHOWN }, columns, rows) {
+    const isOpen = view.unfolded.has(name);
+    return element("div.short", {}, table(columns, (isOpen ? rows : rows.slice(0, shown)).map((row) => [row])),
+        rows.length > shown && fold(view, name, isOpen ? "Show fewer" : `${rows.length - shown} more`, false));
 }

@@ -183,6 +183,60 @@ interface Move {
     error: string;
 }
 
+/** One node's line in the response to GET /memory. Earlier versions send none. */
+interface UsageLine {
+    kind: "memory";
+    id: string;
+    is_allowed: boolean;
+    /** The node is sampling its keys for a newer report. */
+    is_running?: boolean;
+    report?: UsageReport;
+}
+
+interface UsageReport {
+    age_ms: number;
+    is_replica: boolean;
+    is_exact: boolean;
+    /** The period that requests, hits and misses cover. */
+    seconds: number;
+    patterns: PatternRow[];
+    largest: LargeKey[];
+}
+
+interface PatternRow {
+    /** These two are missing in the row for all other keys. */
+    database?: number;
+    pattern?: string;
+    types: string[];
+    keys: number;
+    bytes: number;
+    disk_bytes: number;
+    keys_without_ttl: number;
+    requests: number;
+    hits: number;
+    misses: number;
+}
+
+interface LargeKey {
+    database: number;
+    name?: string;
+    is_cut: boolean;
+    type: string;
+    bytes: number;
+    disk_bytes: number;
+    has_ttl: boolean;
+}
+
+/** The merged reports of several nodes. */
+interface Usage {
+    reports: UsageReport[];
+    /** Requests, hits and misses are per second. */
+    patterns: PatternRow[];
+    largest: (LargeKey & { member: Member })[];
+    /** The shards whose keys no node has reported. */
+    missing: Shard[];
+}
+
 // What the page makes of the reports: model.js.
 
 /** The figures of one period, by the names of the columns. */
@@ -231,6 +285,8 @@ interface View {
     bar?: number;
     bars: number;
     measure: string;
+    /** The sort order of the key patterns. */
+    order: string;
     /** The names of the folds that are open. */
     unfolded: Set<string>;
 }
