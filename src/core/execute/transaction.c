@@ -1,7 +1,12 @@
 #include "core/execute/transaction.h"
 
+#include "base/hash/hash.h"
 #include "base/memory.h"
 #include "core/store/watch.h"
+
+/* The index of watched keys is at most half full. */
+#define CELLS_PER_KEY 2
+#define BYTES_PER_KEY (sizeof(struct watched_key) + CELLS_PER_KEY * sizeof(uint32_t))
 
 void transaction_init(struct transaction *transaction) {
     *transaction = (struct transaction){0};
@@ -73,28 +78,50 @@ bool transaction_queue(struct transaction *transaction, const struct queued_comm
     return true;
 }
 
-struct watched_key *transaction_watched(struct transaction *transaction, uint32_t database,
-                                        struct span key) {
-    for (uint32_t i = 0; i < transaction->watched_count; i++) {
-        struct watched_key *watched = &transaction->watched[i];
-        if (watched->database == database && span_equal(watched->key, key)) {
-            return watched;
-        }
-    }
-    return NULL;
+/* Returns the index of the watched keys: a hash table with linear probing, which follows the array
+ * in the same allocation. A cell holds a position in the array plus one, or 0 if it is free. */
+static uint32_t *watched_index(const struct transaction *transaction) {
+    return (void *)(transaction->watched + transaction->watched_capacity);
 }
 
+/* Returns the key's cell in the index, or the free cell where it belongs. The index's address seeds
+ * the hash, so that clients cannot easily choose keys that collide. */
+static uint32_t *watched_cell(const struct transaction *transaction, uint32_t database,
+                              struct span key) {
+    uint32_t *cells = watched_index(transaction);
+    const size_t count = (size_t)transaction->watched_capacity * CELLS_PER_KEY;
+    size_t at = hash_bytes(key, (uintptr_t)cells + database) % count;
+    for (; cells[at] != 0; at = (at + 1) % count) {
+        const struct watched_key *watched = &transaction->watched[cells[at] - 1];
+        if (watched->database == database && span_equal(watched->key, key)) {
+            break;
+        }
+    }
+    return &cells[at];
+}
+
+struct watched_key *transaction_watched(struct transaction *transaction, uint32_t database,
+                                        struct span key) {
+    const uint32_t cell =
+        transaction->watched_count == 0 ? 0 : *watched_cell(transaction, database, key);
+    return cell == 0 ? NULL : &transaction->watched[cell - 1];
+}
+
+/* Enlarges the array of watched keys, and rebuilds its index. Returns false if memory is short. */
 static bool watched_grow(struct transaction *transaction) {
     size_t capacity = (size_t)transaction->watched_capacity * 2 + 4;
     struct watched_key *watched =
-        capacity > UINT32_MAX
-            ? NULL
-            : memory_try_realloc(transaction->watched, capacity * sizeof(struct watched_key));
+        capacity > UINT32_MAX ? NULL
+                              : memory_try_realloc(transaction->watched, capacity * BYTES_PER_KEY);
     if (watched == NULL) {
         return false;
     }
     transaction->watched = watched;
     transaction->watched_capacity = (uint32_t)capacity;
+    memset(watched_index(transaction), 0, capacity * CELLS_PER_KEY * sizeof(uint32_t));
+    for (uint32_t i = 0; i < transaction->watched_count; i++) {
+        *watched_cell(transaction, watched[i].database, watched[i].key) = i + 1;
+    }
     return true;
 }
 
@@ -112,11 +139,12 @@ bool transaction_watch(struct transaction *transaction, const struct watched_key
     struct watched_key *added = &transaction->watched[transaction->watched_count++];
     *added = *watched;
     added->key = span_of(key, watched->key.length);
+    *watched_cell(transaction, added->database, added->key) = transaction->watched_count;
     transaction->watched_bytes += watched->key.length;
     return true;
 }
 
 size_t transaction_watched_bytes(const struct transaction *transaction) {
-    return transaction->watched_capacity * sizeof(struct watched_key) +
+    return transaction->watched_capacity * BYTES_PER_KEY +
            transaction->watched_count * sizeof(struct watch) + 2 * transaction->watched_bytes;
 }

@@ -154,6 +154,22 @@ START_TEST(watched_keys_are_found_by_database_and_key_and_keep_what_was_seen) {
 }
 END_TEST
 
+/* A linear search would need half a trillion comparisons. */
+START_TEST(a_million_watched_keys_are_checked_for_duplicates) {
+    struct transaction transaction;
+    transaction_init(&transaction);
+    bool is_right = true;
+    for (uint32_t i = 0; is_right && i < 1000000; i++) {
+        const struct watched_key watched = {.key = span_of(&i, sizeof(i))};
+        is_right = transaction_watched(&transaction, 0, watched.key) == NULL &&
+                   transaction_watch(&transaction, &watched) &&
+                   transaction_watched(&transaction, 0, watched.key) == &transaction.watched[i];
+    }
+    ck_assert(is_right);
+    transaction_free(&transaction);
+}
+END_TEST
+
 START_TEST(unwatching_forgets_the_keys_and_leaves_the_queue) {
     struct transaction transaction;
     transaction_init(&transaction);
@@ -205,6 +221,7 @@ int main(void) {
         queued_bytes_are_those_of_arguments_and_blocks,
         closing_forgets_the_queue_and_leaves_the_watched_keys,
         watched_keys_are_found_by_database_and_key_and_keep_what_was_seen,
+        a_million_watched_keys_are_checked_for_duplicates,
         unwatching_forgets_the_keys_and_leaves_the_queue,
         a_command_that_memory_has_no_room_for_is_not_queued,
         a_key_that_memory_has_no_room_for_is_not_watched,
