@@ -306,12 +306,42 @@ START_TEST(broadcast_of_a_replica_names_only_keys_of_databases_that_the_user_may
 }
 END_TEST
 
+/* Caches the list `done`, and blocks in a BLMOVE to it that the writer then serves. */
+static void move_to_cached_list(redisContext *reader, redisContext *writer) {
+    EXPECT_PART(reader, ":", "LLEN done");
+    client_send(reader, "BLMOVE jobs done LEFT LEFT 0");
+    expect_waiting(writer, 1);
+    EXPECT(writer, ":1", "RPUSH jobs job");
+    EXPECT_NEXT(reader, "job");
+}
+
+START_TEST(a_blocked_write_invalidates_after_its_reply_unless_noloop_is_set) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *writer = server_connect(&server);
+    redisContext *readers[READERS];
+    for (int i = 0; i < READERS; i++) {
+        readers[i] = tracking_connect(&server, "CLIENT TRACKING on");
+        move_to_cached_list(readers[i], writer);
+        EXPECT_NEXT(readers[i], ">[invalidate [done]]");
+        EXPECT(readers[i], "+OK", "CLIENT TRACKING on NOLOOP");
+        move_to_cached_list(readers[i], writer);
+        expect_no_invalidation(readers[i]);
+    }
+    for (int i = 0; i < READERS; i++) {
+        redisFree(readers[i]);
+    }
+    redisFree(writer);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         each_read_is_followed_by_one_invalidation_and_then_by_a_newer_value,
         swapped_or_reloaded_data_drops_all_caches,
         expired_fields_and_keys_of_sort_patterns_are_invalidated,
         commands_that_wait_hold_back_no_invalidation_and_leave_nothing_stale,
+        a_blocked_write_invalidates_after_its_reply_unless_noloop_is_set,
         keys_beyond_the_limit_are_invalidated,
         readers_that_have_closed_are_forgotten,
         a_replica_invalidates_what_its_copy_and_its_log_change,

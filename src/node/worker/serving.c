@@ -37,7 +37,7 @@ static bool follows_key(const struct worker *worker, struct waiter *waiter,
     return follows;
 }
 
-/* Runs it for that key. True: it has answered. */
+/* Runs the blocked command for a ready key. Returns true if the command has written its reply. */
 static bool run(struct worker *worker, struct waiter *waiter, const struct waiter_key *key) {
     if (permission_denies_waiter(waiter) || follows_key(worker, waiter, key)) {
         return true;
@@ -66,10 +66,12 @@ static bool run(struct worker *worker, struct waiter *waiter, const struct waite
     gate_begin_group(worker);
     size_t reply_before = reply_bytes(&waiter->reply);
     int64_t began_us = worker->executor.clock_us();
+    tracking_set_wait(worker, &waiter->tracked);
     struct crash_context context;
     crash_context_enter(&context, crash_details_waiter, waiter);
     executor_run(&worker->executor, &call);
     crash_context_leave(&context);
+    tracking_set_wait(worker, NULL);
     int64_t duration_us = worker->executor.clock_us() - began_us;
     waiter->blocked.ran_us += duration_us;
     worker->is_late |= duration_us >= WORKER_LATE_US;

@@ -17,6 +17,7 @@ static void let_go(struct waiter *waiter) {
     if (atomic_fetch_sub(&waiter->holders, 1) == 1) {
         queued_command_free(&waiter->blocked.command);
         buffer_free(&waiter->waiting.note);
+        buffer_free(&waiter->tracked.keys);
         reply_free(&waiter->reply);
         memory_free(waiter);
     }
@@ -212,12 +213,14 @@ static void note_answer(struct connection *connection, const struct waiter *wait
     }
 }
 
+/* Writes the reply of the run that served the command, or the reply for a timeout. */
 static void answer(struct connection *connection, const struct blocked *blocked) {
-    const struct waiter *waiter = waiter_of(blocked);
+    struct waiter *waiter = waiter_of(blocked);
     note_answer(connection, waiter);
     if (waiter->is_served) {
         permission_answer_waiter(connection, waiter);
         reply_append(&connection->reply, &waiter->reply);
+        waiter->is_answered = true;
         return;
     }
     gate_follow(connection->home); /* That nothing is there may be a change of any worker. */
@@ -244,6 +247,9 @@ static void abandon(struct blocked *blocked) {
 static void release(struct blocked *blocked) {
     struct waiter *waiter = waiter_of(blocked);
     struct connection *connection = waiter->connection;
+    if (waiter->is_answered) {
+        tracking_send_postponed(waiter->home, &waiter->tracked);
+    }
     waiter->connection = NULL;
     int state = atomic_exchange(&waiter->state, WAITER_IS_OVER);
     if (state == WAITER_IS_OVER && atomic_load(&waiter->keeps_places)) {
@@ -300,6 +306,7 @@ static void fill(struct waiter *waiter, struct connection *connection,
     waiter->database = connection->database;
     waiter->no_touch = (connection->flags & CONNECTION_NO_TOUCH) != 0;
     waiter->is_tls = transport_is_tls(&connection->transport);
+    waiter->tracked = tracking_wait_of(connection);
     waiter->type = wanted->type;
     waiter->waiting = *waiting;
     atomic_store(&waiter->look_us, DEADLINE_NEVER);
@@ -377,6 +384,7 @@ bool waiter_take(struct waiter *waiter) {
 void waiter_go_on(struct worker *worker, struct waiter *waiter) {
     const struct node *node = worker->node;
     int state = WAITER_RUNS;
+    tracking_send_postponed(worker, &waiter->tracked);
     plan_look(waiter);
     if (atomic_compare_exchange_strong(&waiter->state, &state, WAITER_WAITS)) {
         return;

@@ -24,6 +24,7 @@
 
 #include "core/commands/wait.h"
 #include "node/worker/blocking.h"
+#include "node/worker/tracking/tracking.h"
 
 enum waiter_state {
     WAITER_WAITS,
@@ -66,7 +67,9 @@ struct waiter {
     struct reply reply;
     uint64_t gate;        /* log position that the reply waits for; 0: behind home's next append */
     struct denial denial; /* the user may no longer run it: node/worker/access/permission.h */
+    struct tracked_wait tracked;
     bool is_served;
+    bool is_answered; /* home has given the reply to the connection */
     bool has_written;
     bool has_lease; /* of a primary, when the tick had run; else home checks it */
 

@@ -1,6 +1,7 @@
 #include "node/worker/tracking/tracking.h"
 
 #include "base/hash/hash.h"
+#include "base/varint.h"
 #include "core/commands/effect_codec.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/notices.h"
@@ -25,10 +26,28 @@ static void invalidate(struct worker *worker, struct store *store, struct tracke
     tracked_key_free(store, key);
 }
 
+/* If the client of the blocked command has read the key, moves its invalidation to the wait. */
+static void postpone(struct tracked_wait *wait, struct tracked_key *key) {
+    for (uint32_t i = 0; i < key->readers_count; i++) {
+        if (key->readers[i] == wait->reader) {
+            key->readers[i] = 0;
+            const struct span name = tracked_key_name(key);
+            char length[VARINT_BYTES_MAX];
+            buffer_append(&wait->keys, length,
+                          (size_t)(varint_write(length, name.length) - length));
+            buffer_append_span(&wait->keys, name);
+        }
+    }
+}
+
 /* Tells all clients that may have cached the key at `place`. */
 static void key_changed(struct worker *worker, const struct place *place, uint64_t author) {
     struct tracked_key *key = tracked_keys_take(place);
     if (key != NULL) {
+        struct tracked_wait *wait = tracking_home_of(worker)->wait;
+        if (wait != NULL && wait->reader != 0 && wait->reader != author) {
+            postpone(wait, key);
+        }
         invalidate(worker, place->store, key, author);
     }
     if (place->store->tracked.is_broadcast) {
@@ -106,6 +125,13 @@ static int64_t flush_id_of(struct worker *worker) {
     return (int64_t)(bits >> 1 | 1);
 }
 
+/* Returns the client that NOLOOP spares from the connection's writes, or 0. */
+static uint64_t author_of(const struct connection *connection) {
+    return connection != NULL && tracker_has_mode(connection, TRACKER_NOLOOP)
+               ? connection->tracker->author_id
+               : 0;
+}
+
 /* NOLOOP hides what the client's own command writes, but no key that expires on the way. */
 static void call_has_changed(void *context, const struct call *call, const struct place *place,
                              const struct effect *effect) {
@@ -114,10 +140,10 @@ static void call_has_changed(void *context, const struct call *call, const struc
         flush(worker->node, flush_id_of(worker));
         return;
     }
-    const struct connection *running = worker->running;
-    const bool is_hidden = running != NULL && tracker_has_mode(running, TRACKER_NOLOOP) &&
-                           gate_is_write(call) && effect->event != EVENT_EXPIRED_ID;
-    effect_changed(worker, place, effect, is_hidden ? running->tracker->author_id : 0);
+    const struct tracked_wait *wait = tracking_home_of(worker)->wait;
+    const uint64_t author = wait != NULL ? wait->author : author_of(worker->running);
+    const bool is_hidden = author != 0 && gate_is_write(call) && effect->event != EVENT_EXPIRED_ID;
+    effect_changed(worker, place, effect, is_hidden ? author : 0);
 }
 
 void tracking_observe(const struct node *node) {
@@ -161,6 +187,31 @@ void tracking_end_wait(struct connection *connection, const struct queued_comman
         invalidation_send(connection->home, command->args[indexes[i]], &reader, 1);
     }
     memory_free(indexes);
+}
+
+/* ---- writes of blocked commands ---- */
+
+struct tracked_wait tracking_wait_of(const struct connection *connection) {
+    return (struct tracked_wait){
+        .author = author_of(connection),
+        .reader = tracking_is_ordered(connection) ? connection->tracker->id : 0,
+        .keys = BUFFER_EMPTY,
+    };
+}
+
+void tracking_set_wait(const struct worker *worker, struct tracked_wait *wait) {
+    if (UNLIKELY(node_state(worker->node)->trackers != NULL)) {
+        tracking_home_of(worker)->wait = wait;
+    }
+}
+
+void tracking_send_postponed(struct worker *worker, struct tracked_wait *wait) {
+    struct span rest = buffer_span(&wait->keys);
+    struct span key;
+    while (rest.length > 0 && varint_read_span(&rest, &key)) {
+        invalidation_send(worker, key, &wait->reader, 1);
+    }
+    buffer_clear(&wait->keys);
 }
 
 /* ---- changes that no call makes ---- */

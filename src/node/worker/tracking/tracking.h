@@ -73,6 +73,23 @@ void tracking_end_request(struct connection *connection);
 void tracking_end_wait(struct connection *connection, const struct queued_command *command,
                        uint64_t reader);
 
+/* ---- writes of blocked commands ---- */
+
+/* A blocked command runs without its connection, possibly on another worker. Its client must still
+ * get the reply before the invalidations of the command's own writes, or none with NOLOOP. */
+struct tracked_wait {
+    uint64_t author;    /* the client that NOLOOP spares, or 0 */
+    uint64_t reader;    /* the client whose invalidations are postponed, or 0 */
+    struct buffer keys; /* the postponed keys, each preceded by its length as a varint */
+};
+
+/* Returns the state for a command that blocks now. The caller frees its `keys`. */
+struct tracked_wait tracking_wait_of(const struct connection *connection);
+/* Attributes the worker's next writes to this blocked command, or to none if `wait` is NULL. */
+void tracking_set_wait(const struct worker *worker, struct tracked_wait *wait);
+/* Sends the postponed invalidations: after the reply, or when the command continues to wait. */
+void tracking_send_postponed(struct worker *worker, struct tracked_wait *wait);
+
 /* ---- changes that no call makes ---- */
 
 /* The worker has applied an effect of the primary's log to the store. An effect of node scope is
