@@ -166,6 +166,8 @@ static const struct command *called_command(struct session *session, const struc
     return command;
 }
 
+/* Replies to COMMAND GETKEYS or GETKEYSANDFLAGS. As in Redis, a script call with an invalid number
+ * of keys has no keys. */
 static void reply_keys(struct session *session, bool with_flags) {
     const struct span *args = session->args + 2;
     uint32_t args_count = session->args_count - 2;
@@ -177,7 +179,8 @@ static void reply_keys(struct session *session, bool with_flags) {
     int max = args_count < KEYS_SHOWN_MAX ? (int)args_count : KEYS_SHOWN_MAX;
     uint32_t *indexes = memory_alloc((size_t)max * sizeof(*indexes));
     int count = command_keys(command, args, args_count, indexes, max);
-    if (count < 0 || (count == 0 && (command->flags & COMMAND_NO_MANDATORY_KEYS) == 0)) {
+    count = count < 0 ? 0 : count;
+    if (count == 0 && (command->flags & COMMAND_NO_MANDATORY_KEYS) == 0) {
         reply_error(reply, "ERR Invalid arguments specified for command");
         memory_free(indexes);
         return;
