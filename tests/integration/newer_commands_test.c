@@ -291,6 +291,80 @@ START_TEST(commandlog_keeps_large_requests_and_replies_but_no_secrets) {
 }
 END_TEST
 
+START_TEST(scripts_of_valkey_run_and_can_be_shown) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, ":1", "EVAL return(server.call('incr',KEYS[1])) 1 count");
+    EXPECT(client, "shop",
+           "FUNCTION LOAD #!lua\tname=shop\nserver.register_function('add',"
+           "function(keys)return(server.call('incr',keys[1]))end)");
+    EXPECT(client, ":2", "FCALL add 1 count");
+    EXPECT_PART(client, "nonexistent global variable 'call'",
+                "FUNCTION LOAD #!lua\tname=early\nserver.call('ping')");
+    char show[64];
+    snprintf(show, sizeof(show), "SCRIPT SHOW %.40s",
+             client_ask(client, "SCRIPT LOAD return(7)").bytes);
+    EXPECT(client, "return(7)", show);
+    EXPECT(client, "+OK", "SCRIPT FLUSH");
+    EXPECT_PART(client, "-NOSCRIPT", show);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(info_and_hello_report_the_zone_only_while_it_is_set) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    ck_assert_ptr_null(strstr(client_ask(client, "INFO server").bytes, "availability_zone"));
+    ck_assert_ptr_null(strstr(client_ask(client, "HELLO").bytes, "availability_zone"));
+    EXPECT(client, "+OK", "CONFIG SET availability-zone north");
+    EXPECT_PART(client, "\navailability_zone:north\r", "INFO server");
+    EXPECT_PART(client, " availability_zone north]", "HELLO 2");
+    EXPECT_PART(client, " availability_zone north}", "HELLO 3");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(repeated_id_filters_accumulate_except_in_the_form_of_redis) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    redisContext *other = server_connect(&server);
+    EXPECT(other, "+OK", "CLIENT SETNAME other");
+    const long id = strtol(client_ask(other, "CLIENT ID").bytes + 1, NULL, 10);
+    char command[128];
+    snprintf(command, sizeof(command), "CLIENT LIST ID 999999 ID %ld ID 888888", id);
+    EXPECT_PART(client, "name=other", command);
+    snprintf(command, sizeof(command), "CLIENT KILL NAME other NOT-ID %ld NOT-ID 999999", id);
+    EXPECT(client, ":0", command);
+    snprintf(command, sizeof(command), "CLIENT KILL ID %ld ID 999999", id);
+    EXPECT(client, ":0", command);
+    redisFree(other);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(a_write_pause_allows_the_first_call_of_a_read_only_function) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *clients[4]; /* on different workers */
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        clients[i] = server_connect(&server);
+    }
+    EXPECT(clients[0], "reads",
+           "FUNCTION LOAD #!lua\tname=reads\nredis.register_function{"
+           "function_name='one',flags={'no-writes'},callback=function()return(1)end}");
+    EXPECT(clients[0], "+OK", "CLIENT PAUSE 3600000 WRITE");
+    for (size_t i = 1; i < UNIT_COUNT(clients); i++) {
+        EXPECT(clients[i], ":1", "FCALL one 0");
+        redisFree(clients[i]);
+    }
+    EXPECT(clients[0], "+OK", "CLIENT UNPAUSE");
+    redisFree(clients[0]);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         producers_and_releases_survive_snapshot_log_and_copies,
@@ -302,6 +376,10 @@ int main(void) {
         after_a_failover_clients_are_redirected_if_they_asked,
         filters_choose_clients_of_all_workers,
         commandlog_keeps_large_requests_and_replies_but_no_secrets,
+        a_write_pause_allows_the_first_call_of_a_read_only_function,
+        repeated_id_filters_accumulate_except_in_the_form_of_redis,
+        scripts_of_valkey_run_and_can_be_shown,
+        info_and_hello_report_the_zone_only_while_it_is_set,
     };
     return unit_run(server_suite("newer_commands", tests, UNIT_COUNT(tests)));
 }

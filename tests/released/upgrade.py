@@ -23,6 +23,7 @@ from compat.smoke import SmokeError, expect
 
 OPTIONS = "write-quorum 2\ncluster-node-timeout 1000\nenable-debug-command yes\n"
 WRITER_SECONDS_MAX = 300
+VALKEY_LIBRARY = "#!lua name=valkey\nserver.register_function('f', function() return 1 end)"
 
 
 class Upgrade:
@@ -86,6 +87,14 @@ class Upgrade:
                    if self.version(self.primary(slot)) == "old")
 
 
+def load_valkey_library(node: Node) -> str:
+    """Loads a library that versions before 0.4.0 cannot run. Returns the reply or the error."""
+    connection = Connection(node.port)
+    reply = connection.command("FUNCTION", "LOAD", VALKEY_LIBRARY)
+    connection.close()
+    return reply.payload.decode()
+
+
 def half_way(upgrade: Upgrade, slots: list[int]) -> None:
     upgrade.take_over(slots[0])
     upgrade.take_over(slots[0])
@@ -108,12 +117,15 @@ def upgrade_all(upgrade: Upgrade, slots: list[int]) -> None:
     for slot in slots:
         upgrade.replace(upgrade.replica(slot))
     half_way(upgrade, slots)
+    expect(load_valkey_library(upgrade.primary(slots[2])), "Upgrade them first: ")
     upgrade.replace(upgrade.primary(slots[2]), old)
     for node in upgrade.cluster.nodes:
         if upgrade.version(node) == "old":
             upgrade.replace(node)
     compat.wait_until("what is new is written",
                       lambda: not upgrade.write_new(slots[2], compat.TAGS[2]).is_error)
+    compat.wait_until("the library is accepted",
+                      lambda: load_valkey_library(upgrade.primary(slots[2])) == "valkey")
 
 
 def run(old: str, new: str) -> None:

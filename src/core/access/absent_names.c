@@ -21,7 +21,6 @@ static const struct family {
     {"client|", "import-source"},
     {"cluster|", "flushslot syncslots"},
     {"module|", "load loadex unload"},
-    {"script|", "show"},
     /* Probabilistic types */
     {"cf.", "add addnx compact count debug del exists info insert insertnx loadchunk mexists "
             "reserve scandump"},

@@ -9,13 +9,14 @@
 #include "core/execute/script_traits.h"
 
 #include "base/buffer.h"
+#include "core/execute/lua_scopes.h"
 #include "core/execute/lua_tokens.h"
 #include "core/store/features.h"
 
 /* What a Lua variable is known to hold. */
 enum role {
     ROLE_NONE,
-    ROLE_REDIS,    /* the table `redis` */
+    ROLE_REDIS,    /* the table `redis`, also named `server` */
     ROLE_CALL,     /* an alias of redis.call or redis.pcall */
     ROLE_ESCAPE,   /* gives access to globals without naming them */
     ROLE_KEYS,     /* the table of declared keys */
@@ -171,9 +172,14 @@ static bool reads_keys(const struct analysis *self, size_t at, const char *funct
            is_any(self, at + 3, ",)") && ends_expression(self, skip(self, at + 1));
 }
 
+/* Whether the token names the table `redis`. */
+static bool is_redis(const struct analysis *self, size_t at) {
+    return is(self, at, "redis") || role_at(self, at) == ROLE_REDIS;
+}
+
 /* Whether `redis.call` or `redis.pcall` begins here. */
 static bool is_redis_call(const struct analysis *self, size_t at) {
-    return is(self, at, "redis") && is(self, at + 1, ".") &&
+    return is_redis(self, at) && is(self, at + 1, ".") &&
            (is(self, at + 2, "call") || is(self, at + 2, "pcall"));
 }
 
@@ -268,7 +274,7 @@ static void find_roles(struct analysis *self) {
         add_name(self, span_of_string(predefined[i].name), predefined[i].role);
     }
     for (size_t at = 0; at < self->count; at++) {
-        if (is(self, at, "register_function") && is(self, at - 2, "redis")) {
+        if (is(self, at, "register_function") && is_redis(self, at - 2)) {
             read_registration(self, at + 1);
         }
     }
@@ -396,8 +402,15 @@ void script_traits_add_word(struct script_traits *traits, const struct command_t
     traits->features = level > traits->features ? level : traits->features;
 }
 
+bool script_traits_uses_server(struct span source) {
+    return lua_scopes_reads_global(source, "server");
+}
+
 struct script_traits script_traits_of(const struct command_table *commands, struct span source) {
     struct analysis self = {.commands = commands};
+    if (script_traits_uses_server(source)) {
+        add_name(&self, span_of_string("server"), ROLE_REDIS);
+    }
     struct buffer tokens = BUFFER_EMPTY;
     struct token token = {.kind = TOKEN_END};
     while ((token.kind = lua_tokens_take(&source, &token.text)) != TOKEN_END) {

@@ -16,6 +16,9 @@
  * the whole source. The traits are not a security boundary, because each call is still checked when
  * it runs.
  *
+ * The global `server` is Valkey's name for `redis`. In a source that never reads that global, the
+ * name is an ordinary variable.
+ *
  * No state, any thread. The source need not compile.
  */
 #ifndef TARN_EXECUTE_SCRIPT_TRAITS_H
@@ -42,6 +45,8 @@ struct script_traits {
 
 /* Analyzes a script or a library. */
 struct script_traits script_traits_of(const struct command_table *commands, struct span source);
+/* Whether the source reads the global `server`. */
+bool script_traits_uses_server(struct span source);
 /* Accounts for a string that the script may use as the name of a command. */
 void script_traits_add_word(struct script_traits *traits, const struct command_table *commands,
                             struct span word);

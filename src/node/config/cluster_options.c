@@ -325,7 +325,8 @@ static const struct option rows[] = {
     STRING("availability-zone", availability_zone, settle_zone,
            "Name of this node's failure domain, such as a rack or cloud zone. The cluster "
            "distributes voters and automatically placed replicas across zones. Only the first 63 "
-           "bytes are significant."),
+           "bytes are significant. INFO and HELLO report it as availability_zone, so that clients "
+           "can read from a nearby replica."),
     STRING("cluster-site", site, settle_site,
            "Name of this node's data center. A cluster has at most two. Nodes outside the home "
            "site are asynchronous standby replicas that never vote. A new node without this option "

@@ -207,6 +207,7 @@ const struct script_texts eval_script_texts = {
     .keep = text_keep,
     .note_run = text_note_run,
     .traits = text_traits,
+    .load_libraries = scripts_load_libraries,
 };
 
 /* ---- rows ---- */

@@ -453,6 +453,37 @@ static void kill_command(struct session *session) {
     long_runs_kill(session, true);
 }
 
+/* ---- feature levels ---- */
+
+/* Returns the level that a library needs. Earlier versions lack the global `server`. They would
+ * store such a library, but could not run it after a failover or slot migration. */
+static unsigned source_features(struct span source) {
+    return script_traits_uses_server(source) ? FEATURES_AGING : FEATURES_COLLECTIONS;
+}
+
+/* Returns the level that FUNCTION LOAD needs. */
+static unsigned load_features(const struct span *args, uint32_t args_count) {
+    return source_features(args[args_count - 1]);
+}
+
+/* Returns the level that FUNCTION RESTORE needs. The command itself rejects an invalid payload. */
+static unsigned restore_features(const struct span *args, uint32_t args_count) {
+    ASSERT(args_count > 2);
+    struct span payload = args[2];
+    unsigned level = FEATURES_COLLECTIONS;
+    unsigned version;
+    if (!dump_footer_take(&payload, &version)) {
+        return level;
+    }
+    struct rdb_scratch scratch = RDB_SCRATCH_EMPTY;
+    struct span source;
+    while (level == FEATURES_COLLECTIONS && library_dump_next(&payload, &scratch, &source)) {
+        level = source_features(source);
+    }
+    rdb_scratch_free(&scratch);
+    return level;
+}
+
 /* ---- rows ---- */
 
 #define FUNCTION_ROW .categories = CATEGORY_SCRIPTING, .group = "scripting", .since = "7.0.0"
@@ -528,6 +559,7 @@ static const struct command function_subcommands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
         .features = FEATURES_COLLECTIONS,
+        .find_features = load_features,
         .session = load_command,
         .complexity = "O(1) (considering compilation time is redundant)",
         .summary = "Loads a function library.",
@@ -540,6 +572,7 @@ static const struct command function_subcommands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
         .features = FEATURES_COLLECTIONS,
+        .find_features = restore_features,
         .session = restore_command,
         .complexity = "O(N) where N is the number of functions on the payload",
         .summary = "Loads libraries serialized by FUNCTION DUMP.",

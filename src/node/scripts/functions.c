@@ -162,12 +162,11 @@ struct loading {
     bool is_compiled;
 };
 
-/* The globals of libraries have one or the other table `redis`. */
+/* Selects the form of the table `redis` that libraries see: for loading, or for calls. */
 static void set_redis(lua_State *lua, const struct function_set *set, int table) {
     lua_rawgeti(lua, LUA_REGISTRYINDEX, set->globals);
-    lua_pushliteral(lua, "redis");
     lua_rawgeti(lua, LUA_REGISTRYINDEX, table);
-    lua_rawset(lua, -3);
+    redis_table_assign(lua);
     lua_pop(lua, 1);
 }
 

@@ -479,6 +479,16 @@ void redis_table_push(lua_State *lua, enum redis_table_form form) {
     set_constants(lua);
 }
 
+void redis_table_assign(lua_State *lua) {
+    static const char *const names[] = {"redis", "server"};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        lua_pushstring(lua, names[i]);
+        lua_pushvalue(lua, -2);
+        lua_rawset(lua, -4);
+    }
+    lua_pop(lua, 1);
+}
+
 /* os.clock(): CPU time in seconds, of this thread alone: other workers do not run the script. */
 static int os_clock(lua_State *lua) {
     lua_pushnumber(lua, (double)clock_thread_cpu_ns() / 1e9);
@@ -491,7 +501,7 @@ void redis_table_open(struct interpreter *interpreter) {
     lua_rawgeti(lua, LUA_REGISTRYINDEX, interpreter->globals);
     redis_table_push(lua, REDIS_TABLE_FOR_SCRIPTS);
     sandbox_protect(lua);
-    lua_setfield(lua, -2, "redis");
+    redis_table_assign(lua);
     lua_newtable(lua);
     luaL_register(lua, NULL, os_functions);
     sandbox_protect(lua);

@@ -12,6 +12,9 @@ enum redis_table_form {
 };
 
 void redis_table_push(lua_State *lua, enum redis_table_form form);
+/* Pops the table, and stores it in the table of globals below it: as `redis`, and under Valkey's
+ * name `server`. */
+void redis_table_assign(lua_State *lua);
 /* Makes the tables for scripts global variables of the interpreter. */
 void redis_table_open(struct interpreter *interpreter);
 

@@ -43,6 +43,20 @@ static void exists_command(struct session *session) {
     }
 }
 
+/* SCRIPT SHOW sha1: replies with the source of a cached script. */
+static void show_command(struct session *session) {
+    unsigned char sha[SHA1_BYTES];
+    struct script *script = script_parse_sha(session->args[2], sha)
+                                ? script_store_find(&session_node(session)->scripts->store, sha)
+                                : NULL;
+    if (script == NULL) {
+        reply_error(session->reply, "NOSCRIPT No matching script.");
+        return;
+    }
+    reply_bulk(session->reply, span_of(script->source, script->length));
+    script_release(script);
+}
+
 static void flush_command(struct session *session) {
     if (!scripts_may_flush(session)) {
         reply_error(session->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
@@ -136,6 +150,17 @@ static const struct command script_subcommands[] = {
         .summary = "Caches a script for EVALSHA and returns its SHA-1 digest.",
         .syntax = "script",
         .tips = COMMAND_TIPS("request_policy:all_nodes", "response_policy:all_succeeded"),
+    },
+    {
+        SCRIPT_ROW,
+        .name = "show",
+        .arity = 3,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_STALE,
+        .session = show_command,
+        .since = "8.0.0",
+        .complexity = "O(N) where N is the length of the script",
+        .summary = "Returns the source of a cached script.",
+        .syntax = "sha1",
     },
     {0},
 };

@@ -65,6 +65,17 @@ static void follow_everywhere(const struct node *node) {
     }
 }
 
+void scripts_load_libraries(const struct node *node) {
+    ASSERT(node_is_stopped(node));
+    const struct libraries *libraries = scripts_libraries(node);
+    if (libraries->count == 0 || node->scripts->busy != NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        functions_follow(scripts_machine(node->workers[i]), libraries);
+    }
+}
+
 enum script_lookup scripts_function_traits(struct worker *worker, struct span name,
                                            struct script_traits *traits) {
     const struct node *node = worker->node;

@@ -43,6 +43,8 @@ static inline const struct libraries *scripts_libraries(const struct node *node)
 /* Whether the worker's functions are those of the node's libraries now. False: the session needs a
  * stop, in which all machines make them anew. */
 bool scripts_follow_libraries(struct session *session);
+/* Implements script_texts.load_libraries. */
+void scripts_load_libraries(const struct node *node);
 /* Looks up the traits of a function. Changed libraries are loaded only while the worker is
  * alone. */
 enum script_lookup scripts_function_traits(struct worker *worker, struct span name,

@@ -129,6 +129,7 @@ static void node_init(struct server *server) {
     node->options = &options->worker;
     node->store_options = &options->store;
     node->tls_options = &options->tls;
+    node->availability_zone = &options->cluster.availability_zone;
     node->tls = tls_new();
     node->server = server;
     if (options->cluster.enabled) {

@@ -99,6 +99,9 @@ struct script_texts {
      * core/execute/script_traits.h. The command must have RULE_RUNS_SCRIPT. */
     enum script_lookup (*traits)(struct worker *worker, const struct queued_command *command,
                                  struct script_traits *traits);
+    /* Loads the function libraries on all workers, so that admission knows the flags of each
+     * function before its first call. Under a stop. */
+    void (*load_libraries)(const struct node *node);
 };
 
 /* Figures of a slot that each request needs. */
@@ -221,7 +224,8 @@ struct node {
     const struct worker_options *options; /* the values of all options follow rule 2 */
     const struct store_options *store_options;
     const struct tls_options *tls_options;
-    struct tls *tls; /* base/io/tls/tls.h */
+    char *const *availability_zone; /* the option; NULL without a server layer */
+    struct tls *tls;                /* base/io/tls/tls.h */
     struct background *background;
     uint32_t worker_count;
     struct worker *workers[KEYSPACE_STORES_MAX];

@@ -71,6 +71,9 @@ void info_server_as(struct buffer *info, struct server *server, const struct tal
     info_text(info, "executable", server->executable);
     info_text(info, "config_file", config_file(server->config));
     info_text(info, "io_threads_active", "0");
+    if (server->options->cluster.availability_zone[0] != '\0') {
+        info_text(info, "availability_zone", server->options->cluster.availability_zone);
+    }
     if (atomic_load(&server->shutdown_wait) == SHUTDOWN_WAITS) {
         /* For its replicas, at most. */
         int64_t left_us = atomic_load(&server->shutdown_wait_ends_us) - clock_monotonic_us();

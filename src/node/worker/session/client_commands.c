@@ -46,6 +46,9 @@ static void pause_command(struct session *session) {
                mode == PAUSE_WRITE ? "writes" : "all commands", (long long)duration_ms,
                (unsigned long long)connection->id, connection->peer,
                connection->name == NULL ? "" : log_user_string(connection->name));
+    if (node->script_texts != NULL) {
+        node->script_texts->load_libraries(node); /* Read-only functions must not be paused. */
+    }
     /* A pause that is on may become longer and stricter, not the opposite. */
     if (atomic_load(&state->pause_mode) != PAUSE_NONE &&
         atomic_load(&state->pause_until_ms) > now_ms) {

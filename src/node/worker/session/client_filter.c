@@ -63,26 +63,35 @@ static int compare_ids(const void *lhs, const void *rhs) {
            (*(const int64_t *)lhs < *(const int64_t *)rhs);
 }
 
+/* Sorts the IDs of a condition for binary search. */
+static void sort_ids(struct client_condition *condition) {
+    if (condition->ids != NULL) {
+        qsort(condition->ids, (size_t)condition->number, sizeof(*condition->ids), compare_ids);
+    }
+}
+
 /* ---- parsing: each function answers false if the reply says what is wrong ---- */
 
-/* Takes all numbers from argument *i on, and leaves *i at the last one. */
+/* Adds all numbers from argument *i on to the IDs of the condition, and leaves *i at the last
+ * one. */
 static bool parse_ids(struct session *session, uint32_t *i, struct client_condition *condition) {
     size_t count = 0;
     int64_t id = 0;
     while (*i + count < session->args_count && number_parse(condition->value[count], &id)) {
         count++;
     }
-    memory_free(condition->ids);
-    condition->ids = memory_alloc_zeroed((count + 1) * sizeof(id));
-    for (size_t k = 0; k < count; k++) {
-        number_parse(condition->value[k], &condition->ids[k]);
+    if (condition->ids == NULL) {
+        condition->ids = memory_alloc(session->args_count * sizeof(id));
     }
-    qsort(condition->ids, count, sizeof(id), compare_ids);
-    if (condition->ids[0] < 1) {
+    bool is_valid = count > 0;
+    for (size_t k = 0; is_valid && k < count; k++) {
+        is_valid = number_parse(condition->value[k], &id) && id > 0;
+        condition->ids[condition->number++] = id;
+    }
+    if (!is_valid) {
         reply_error(session->reply, "ERR client-id should be greater than 0");
         return false;
     }
-    condition->number = (int64_t)count;
     *i += (uint32_t)count - 1;
     return true;
 }
@@ -153,6 +162,10 @@ static bool parse_value(struct session *session, uint32_t *i, struct word word,
     condition->value = &session->args[*i];
     switch (word.trait) {
     case CLIENT_ID:
+        /* Repeated IDs accumulate, as in Valkey. But CLIENT KILL of Redis uses only the last ID. */
+        if (!word.is_negated && span_is(session->args[1], "kill")) {
+            condition->number = 0;
+        }
         return parse_ids(session, i, condition);
     case CLIENT_TYPE:
         return parse_type(session, condition);
@@ -187,6 +200,8 @@ bool client_filter_parse(struct session *session, struct client_filter *filter) 
             return false;
         }
     }
+    sort_ids(&filter->conditions[CLIENT_ID][0]);
+    sort_ids(&filter->conditions[CLIENT_ID][1]);
     return true;
 }
 

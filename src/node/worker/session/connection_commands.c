@@ -169,7 +169,8 @@ static const char *mode_of(const struct session *session) {
     return sees_cluster ? "cluster" : "standalone";
 }
 
-/* Writes the reply of HELLO. A Sentinel has no role and no modules. */
+/* Writes the reply of HELLO. A Sentinel has no role and no modules. As in Valkey, the availability
+ * zone comes last, and only if it is set. */
 static void hello_reply(struct session *session) {
     struct reply *reply = session->reply;
     const struct connection *connection = session->connection;
@@ -177,7 +178,9 @@ static void hello_reply(struct session *session) {
     const bool is_replica = connection->face == FACE_OWN
                                 ? node_shows_as_replica(session_node(session))
                                 : connection->poses_as_replica;
-    reply_map(reply, has_role ? 7 : 6);
+    char *const *zone = session_node(session)->availability_zone;
+    const bool has_zone = zone != NULL && **zone != '\0';
+    reply_map(reply, (size_t)6 + has_role + has_zone);
     reply_bulk_string(reply, "server");
     reply_bulk_string(reply, "redis");
     reply_bulk_string(reply, "version");
@@ -197,6 +200,10 @@ static void hello_reply(struct session *session) {
         reply_array(reply, 0);
     } else {
         modules_reply(reply);
+    }
+    if (has_zone) {
+        reply_bulk_string(reply, "availability_zone");
+        reply_bulk_string(reply, *zone);
     }
 }
 

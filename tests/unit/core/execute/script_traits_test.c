@@ -22,6 +22,10 @@ static struct script_traits traits_of(const char *source) {
 START_TEST(common_uses_of_declared_keys_are_recognized) {
     static const char *const sources[] = {
         "return 1",
+        "local call = server.pcall call('incr', KEYS[1]) server.call('get', KEYS[2])",
+        "local server = KEYS[1] redis.call('get', server)",
+        "for _, server in ipairs(ARGV) do redis.call('sadd', KEYS[1], server) end",
+        LIBRARY "server.register_function('f', function(k) server.call('incr', k[1]) end)",
         "local text = KEYS[1] .. '!' text = 1 redis.call('set', KEYS[1], text)",
         "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.pcall(\"del\", KEYS[1]) end",
         "#!lua flags=allow-oom\nredis.call('set', KEYS[1], tostring(1.5), 'px', f(1, 2))",
@@ -61,6 +65,9 @@ END_TEST
 START_TEST(any_other_key_counts_as_undeclared) {
     static const char *const sources[] = {
         "redis.call('incr', 'c')",
+        "server.call('incr', 'c')",
+        "local api = server api.call('incr', 'c')",
+        "do local server = KEYS[1] end server.call('incr', 'c')",
         "redis.call('incr', ARGV[1])",
         "redis.call('incr', 'x' .. KEYS[1])",
         "redis.call('incr', KEYS[1] .. 'x' and 'c')",
@@ -142,11 +149,54 @@ START_TEST(the_worst_case_is_assumed_beyond_the_limits) {
 }
 END_TEST
 
+START_TEST(only_the_global_server_is_another_name_for_redis) {
+    static const char *const globals[] = {
+        "return server",
+        "return {a, server}, 1",
+        "local server = server",
+        "local a, server = 1, not x and server",
+        "local server = function() local server = 1 return 2 end or server",
+        "local server = function() f() return server end",
+        "local function f(server) end return server",
+        "f(function() end, server)",
+        "for server in f(function() do end end, server) do end",
+        "for server = 1, 2 do end return server",
+        "if a then local server else return server end",
+        "if a then local server = 1 elseif server then end",
+        "repeat local server until a return server",
+        "local a server.call('ping')",
+    };
+    static const char *const others[] = {
+        "return t.server, t:server(), {server = 1}, 'server', servers -- server",
+        "local server return server",
+        "local server, b = f(1), {2}; return server",
+        "local a, server = ... if a then f() else while a do f(server) end end",
+        "local server = 'a' server = server .. 'b'",
+        "local server = function() end server()",
+        "local function server() server() end server()",
+        "function t.a:f(a, server) return function() return server end end",
+        "for _, server in f(function() do end end) do f(server) end",
+        "repeat local server = f() until a or server",
+    };
+    for (size_t i = 0; i < UNIT_COUNT(globals); i++) {
+        ck_assert_msg(script_traits_uses_server(span_of_string(globals[i])), "%s", globals[i]);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(others); i++) {
+        ck_assert_msg(!script_traits_uses_server(span_of_string(others[i])), "%s", others[i]);
+        ck_assert_msg(!traits_of(others[i]).has_undeclared_keys, "%s", others[i]);
+    }
+    ck_assert(traits_of("server.call('incr', KEYS[1])").adds_data);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
-        common_uses_of_declared_keys_are_recognized, a_declared_key_with_a_suffix_is_a_derived_key,
-        any_other_key_counts_as_undeclared,          the_commands_determine_what_a_script_needs,
+        common_uses_of_declared_keys_are_recognized,
+        a_declared_key_with_a_suffix_is_a_derived_key,
+        any_other_key_counts_as_undeclared,
+        the_commands_determine_what_a_script_needs,
         the_worst_case_is_assumed_beyond_the_limits,
+        only_the_global_server_is_another_name_for_redis,
     };
     return unit_run(unit_suite("script_traits", tests, UNIT_COUNT(tests)));
 }
