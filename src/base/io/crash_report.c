@@ -87,11 +87,16 @@ static void append_guarded(void (*append)(const void *argument), const void *arg
     }
 }
 
-/* Appends what a thread was doing, innermost first. */
+static void append_context(const void *argument) {
+    const struct crash_context *context = argument;
+    context->describe(&crash.text, context->subject);
+}
+
+/* Appends what a thread was doing, innermost first. An unreadable subject hides no other. */
 static void append_contexts(const void *innermost) {
     const struct crash_context *context = innermost;
     for (size_t i = 0; context != NULL && i < CONTEXTS_MAX; i++, context = context->outer) {
-        context->describe(&crash.text, context->subject);
+        append_guarded(append_context, context);
     }
 }
 

@@ -141,9 +141,10 @@ void crash_threads_await(void) {
 
 /* The handler runs with faults blocked, and the kernel would kill the process for another one. */
 bool crash_threads_try(void (*run)(const void *argument), const void *argument) {
+    sigjmp_buf *const outer = recovery;
     sigjmp_buf target;
     if (sigsetjmp(target, 1) != 0) {
-        recovery = NULL;
+        recovery = outer;
         return false;
     }
     sigset_t faults;
@@ -155,7 +156,7 @@ bool crash_threads_try(void (*run)(const void *argument), const void *argument) 
     pthread_sigmask(SIG_UNBLOCK, &faults, &before);
     run(argument);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    recovery = NULL;
+    recovery = outer;
     return true;
 }
 

@@ -130,7 +130,9 @@ START_TEST(two_threads_that_crash_at_once_give_one_report) {
 END_TEST
 
 static void fail_without_descriptors(void) {
+#ifndef TARN_SANITIZED /* On a signal stack, the address sanitizer opens /proc/self/maps. */
     setrlimit(RLIMIT_NOFILE, &(struct rlimit){.rlim_cur = 3, .rlim_max = 3});
+#endif
     ASSERT(getpid() == 0);
 }
 
@@ -188,7 +190,9 @@ static void describe_badly(struct fixed_text *text, const void *subject) {
 
 static void call_invalid_pointer(void) {
     struct crash_context context;
+    struct crash_context inner;
     crash_context_enter(&context, describe_badly, "Command:");
+    crash_context_enter(&inner, describe_badly, "Script:");
     void (*volatile function)(void) = (void (*)(void))(void *)&context;
     function();
     crash_context_leave(&context);
@@ -198,7 +202,7 @@ START_TEST(corrupt_memory_does_not_end_the_report) {
     struct end end;
     run_until_crash(call_invalid_pointer, &end);
     assert_reported(&end, SIGSEGV);
-    expect_text(&end, "Command: <unreadable>\n");
+    expect_text(&end, "Script: <unreadable>\nCommand: <unreadable>\n");
 #ifdef __x86_64__
     expect_text(&end, "  call_invalid_pointer");
 #endif
