@@ -72,7 +72,15 @@ void option_init(const struct option *row, void *place) {
 
 /* Parsing. Each of these fills a value that nothing is owned by yet. */
 
-static bool parse_bool(struct span text, bool *boolean, struct buffer *error) {
+/* Reads yes or no. The row's `words`, if any, are synonyms for them. */
+static bool parse_bool(const struct option *row, struct span text, bool *boolean,
+                       struct buffer *error) {
+    for (const struct option_word *word = row->words; word != NULL && word->name != NULL; word++) {
+        if (span_is(text, word->name)) {
+            *boolean = word->value != 0;
+            return true;
+        }
+    }
     *boolean = span_is(text, "yes");
     if (!*boolean && !span_is(text, "no")) {
         buffer_append_string(error, "argument must be 'yes' or 'no'");
@@ -237,7 +245,7 @@ static bool parse_value(const struct option *row, const struct span *arguments, 
                         union value *value, struct buffer *error) {
     switch (row->type) {
     case OPTION_BOOL:
-        return parse_bool(arguments[0], &value->boolean, error);
+        return parse_bool(row, arguments[0], &value->boolean, error);
     case OPTION_INTEGER:
         return parse_integer(row, arguments[0], &value->integer, error);
     case OPTION_MEMORY:

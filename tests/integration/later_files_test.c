@@ -262,7 +262,10 @@ START_TEST(a_start_imports_an_lz4_file_and_a_save_replaces_it) {
     for (size_t i = 0; i < UNIT_COUNT(names); i++) {
         struct server server = new_folder();
         write_rdb(&server, names[i], bytes, sizeof(bytes) - 1);
-        server_restart(&server, NULL);
+        server_restart(&server, "--rdbcompression lz4", NULL);
+        redisContext *client = server_connect(&server);
+        expect_setting(client, (const char *const[]){"rdbcompression", "yes"});
+        redisFree(client);
         node_expect_soon(&server, "v", "GET k");
         node_expect_soon(&server, "+OK", "SAVE");
         file_remove(server.folder, names[i]);

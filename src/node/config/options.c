@@ -70,6 +70,8 @@ static const struct option_word timestamp_words[] = {
     {NULL, 0},
 };
 
+static const struct option_word compression_words[] = {{"lz4", true}, {NULL, 0}};
+
 /* The numbers of <syslog.h>, whose names clash with the logger's. */
 #define FACILITY(number) ((number) << 3)
 static const struct option_word facilities[] = {
@@ -832,8 +834,9 @@ static const struct option rows[] = {
         .name = "rdbcompression",
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, rdbcompression),
+        .words = compression_words,
         .default_text = "yes",
-        .help = "Compresses snapshots and RDB files.",
+        .help = "Compresses snapshots and RDB files. Valkey's value lz4 is read as yes.",
     },
     {
         .name = "rdbchecksum",
