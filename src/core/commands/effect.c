@@ -21,7 +21,9 @@
 #include "core/store/usage/large_values.h"
 #include "core/store/value.h"
 
-static int64_t value_put(struct place *place, const struct effect *effect) {
+/* Stores a string, and returns whether the key is new. Inlined, it would slow down other kinds. */
+static __attribute__((noinline)) int64_t value_put(struct place *place,
+                                                   const struct effect *effect) {
     struct string_put put = {
         .bytes = effect->value,
         .block = effect->block,
@@ -76,7 +78,9 @@ static int64_t string_patch(struct place *place, const struct effect *effect) {
     return (int64_t)length;
 }
 
-static int64_t integer_put(struct place *place, const struct effect *effect) {
+/* Stores an integer, and returns whether the key is new. Inlined, it would slow down SET. */
+static __attribute__((noinline)) int64_t integer_put(struct place *place,
+                                                     const struct effect *effect) {
     if (place->cell != NULL) {
         value_string_set_integer(place->store, place->cell, effect->number);
         return 0;
@@ -580,9 +584,12 @@ static __attribute__((noinline)) int64_t apply_growing(struct place *place,
 
 /* Changes the data. Frequent kinds that enlarge no collection are called directly. */
 static int64_t apply(struct place *place, const struct effect *effect) {
-    switch (effect->kind) {
-    case EFFECT_VALUE_PUT:
+    if (LIKELY(effect->kind == EFFECT_VALUE_PUT)) {
         return value_put(place, effect);
+    }
+    switch (effect->kind) {
+    case EFFECT_INTEGER_PUT:
+        return integer_put(place, effect);
     case EFFECT_HASH_DELETE:
         return hash_effect_delete(place, effect);
     default:
