@@ -144,7 +144,8 @@ def read_report(cluster: Cluster) -> Report:
             reply = replies[node.id]
             if isinstance(reply, str):
                 missing = "keys and requests" if node.slots and not counted else "requests"
-                report.problems.append(f"{reply.rstrip('.')}. Its {missing} are not included.")
+                source = f" Its keys were counted on the replica {counted.address}, which may lag." if node.slots and counted else ""
+                report.problems.append(f"{reply.rstrip('.')}. Its {missing} are not included.{source}")
             else:
                 report.add(node, reply, node is counted)
     if not report.seconds:
