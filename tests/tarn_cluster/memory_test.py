@@ -86,6 +86,17 @@ class Memory(Tools):
             self.assertCountEqual(found, b"array appended list hash set {a}new stream string bits json bloom renamed union "
                                          b"restored".split())
 
+    def test_large_collections_are_found_although_most_elements_are_small(self) -> None:
+        with mock.patch.dict(os.environ, TARN_TEST_SAMPLE_KEYS="1"):
+            node = self.start()
+        node.ask_in_turn([
+            ("MSET", *(word for i in range(5000) for word in (f"small:{i}", i))),
+            ("RPUSH", "queue", *range(20000)), ("RPUSH", "queue", *["x" * 400] * 5000),
+            *[("XADD", "stream", "*", "f", 1)] * 3000, *[("XADD", "stream", "*", "f", "x" * 20000)] * 100,
+            ("HSET", "{job}old", "data", "x" * 2 * MIB, *range(200)), ("RENAME", "{job}old", "job")])
+        largest = map(named_fields, named_fields(node.ask("MEMORY", "PATTERNS"))["largest"])
+        self.assertCountEqual([key["key"] for key in largest if MIB < key["bytes"] < 4 * MIB], [b"queue", b"stream", b"job"])
+
     def test_cold_values_stay_on_disk(self) -> None:
         node = self.start("--cold-size-max", "1gb", "--maxmemory", "16mb")
         for i in range(40):

@@ -390,6 +390,23 @@ static size_t leaf_memory(const struct sequence_node *leaf) {
     return bytes;
 }
 
+/* From this many samples on, an estimate also looks beyond the first leaves. */
+#define SPREAD_SAMPLES_MIN 16
+
+/* Estimates the memory of the elements from index `first` on, from evenly spaced ones. */
+static size_t rest_memory(const struct sequence *sequence, uint64_t first, size_t samples) {
+    const double stride = (double)(sequence->count - first) / (double)samples;
+    double bytes = 0;
+    for (size_t i = 0; i < samples; i++) {
+        uint64_t index = first + (uint64_t)(((double)i + 0.5) * stride);
+        const struct sequence_node *leaf = find_leaf(sequence, &index);
+        bytes += (double)(leaf_memory(leaf) + sizeof(struct sequence_child)) / leaf->count;
+    }
+    return (size_t)(bytes * stride);
+}
+
+/* Measures the first leaves. A thorough estimate samples the rest too, because a queue's newer
+ * elements can be much larger than its older ones. */
 size_t sequence_memory_bytes(const struct sequence *sequence, size_t samples) {
     uint64_t seen = 0;
     size_t bytes = 0;
@@ -398,6 +415,9 @@ size_t sequence_memory_bytes(const struct sequence *sequence, size_t samples) {
         const struct sequence_node *leaf = find_leaf(sequence, &index);
         bytes += leaf_memory(leaf) + sizeof(struct sequence_child);
         seen += leaf->count;
+    }
+    if (seen < sequence->count && samples >= SPREAD_SAMPLES_MIN) {
+        return bytes + rest_memory(sequence, seen, samples);
     }
     return seen == 0 ? 0 : (size_t)((double)bytes / (double)seen * (double)sequence->count);
 }

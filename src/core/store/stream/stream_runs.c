@@ -143,13 +143,14 @@ uint64_t runs_count_before(const struct runs *runs, uint64_t index) {
     return count_in(runs, 0, index);
 }
 
+/* Samples evenly spaced runs, because the size of entries can change over time. */
 size_t runs_memory_bytes(const struct runs *runs, size_t samples) {
     uint64_t length = runs_length(runs);
-    uint64_t seen = 0;
+    const uint64_t seen = samples == 0 || length < samples ? length : samples;
     size_t bytes = 0;
-    for (; seen < length && (samples == 0 || seen < samples); seen++) {
+    for (uint64_t i = 0; i < seen; i++) {
         struct run_reference reference;
-        runs_get(runs, seen, &reference);
+        runs_get(runs, i * length / seen, &reference);
         bytes += heap_class_bytes(sizeof(struct run) + reference.run->capacity) + REFERENCE_BYTES;
     }
     return seen == 0 ? 0 : (size_t)((double)bytes / (double)seen * (double)length);

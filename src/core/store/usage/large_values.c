@@ -10,6 +10,9 @@
 #define STORE_BYTES_PER_ROW 4096
 /* A search for a row's key visits each database. With more databases, searches become rarer. */
 #define SEARCHED_DATABASES 16
+/* A value that arrives as a whole is measured only once, so it gets more samples. */
+#define ARRIVAL_SAMPLES 512
+#define ARRIVAL_STREAM_SAMPLES 16
 #define BYTES_MASK ((UINT64_C(1) << 48) - 1)
 
 static size_t bucket_of(uint32_t count, uint64_t hash) {
@@ -134,6 +137,12 @@ void large_values_measure(const struct place *place, size_t known_bytes) {
     }
     size_t bytes =
         entry_is_cold(entry) ? entry_locator(entry).length : value_memory_bytes(store, entry, 1);
+    if (known_bytes == 0 && bytes < LARGE_VALUE_BYTES_MIN && !entry_is_cold(entry)) {
+        /* A few elements may hold nearly all bytes, like the payload in a job's hash. */
+        const bool is_stream = value_type_of(entry) == VALUE_STREAM;
+        bytes =
+            value_memory_bytes(store, entry, is_stream ? ARRIVAL_STREAM_SAMPLES : ARRIVAL_SAMPLES);
+    }
     bytes = bytes > known_bytes ? bytes : known_bytes;
     if (bytes >= LARGE_VALUE_BYTES_MIN) {
         large_values_offer(store, place->slot, place->hash, bytes);

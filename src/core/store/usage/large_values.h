@@ -31,7 +31,8 @@ struct large_values {
 
 /* Offers a key of at least LARGE_VALUE_BYTES_MIN. The key need not be in its table yet. */
 void large_values_offer(struct store *store, uint16_t slot, uint64_t hash, size_t bytes);
-/* Offers the key at the place, if it exists and is large. It has at least `known_bytes`. */
+/* Offers the key at the place, if it exists and is large. It has just grown by `known_bytes`; 0
+ * means that it has arrived as a whole. */
 void large_values_measure(const struct place *place, size_t known_bytes);
 
 /* Call it after a change of the key, with the heap's used_bytes from before that change. */
