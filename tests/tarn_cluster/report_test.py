@@ -118,6 +118,7 @@ class Report(site_scenarios.SiteScenarios):
         primary = self.start(SINGLE, 'rename-command AUTH ""')
         replica = self.start(SINGLE, f"replicaof 127.0.0.1 {primary.address.port}", f"masterauth {SECRET}")
         self.report_with(path_of(replica, "info.txt"), "unknown command", replica)
+        self.assertNotIn(SECRET, str(replica.ask("INFO", "replication")))
 
     def test_a_wait_keeps_its_cause_but_not_its_key(self) -> None:
         words, commands = [b"FCALL", b"token", b"... (waited for log)"], {"fcall": KeyRange()}

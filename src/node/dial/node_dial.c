@@ -95,6 +95,11 @@ void node_dial_send_auth(struct node_dial *dial) {
     }
 }
 
+struct span node_dial_redact(struct span reply) {
+    const struct span unknown = SPAN_LITERAL("ERR unknown command");
+    return span_starts_with(reply, unknown) ? span_of_string("ERR unknown command 'AUTH'") : reply;
+}
+
 void node_dial_send_nonce(struct node_dial *dial) {
     handshake_nonce_draw(dial->nonce);
     node_dial_send(dial, (const char *[]){"REPLCONF", NODE_NONCE_WORD, dial->nonce, NULL});

@@ -89,6 +89,8 @@ void node_dial_hang_up(struct node_dial *dial);
 void node_dial_format(struct buffer *out, const char *const *words);
 void node_dial_send(struct node_dial *dial, const char *const *words);
 void node_dial_send_auth(struct node_dial *dial);
+/* Returns a reply to AUTH without the password, which an "unknown command" error repeats. */
+struct span node_dial_redact(struct span reply);
 void node_dial_send_nonce(struct node_dial *dial);
 /* REPLY is the text of the reply to the nonce. Returns false, and sends nothing, if the text is no
  * nonce or this node has no secret any more. */

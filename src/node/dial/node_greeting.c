@@ -74,5 +74,8 @@ enum node_greeting_status node_greeting_take(struct node_greeting *greeting, str
     if (input.bytes[0] == '+') {
         return take_answer(greeting);
     }
+    if (greeting->stage == NODE_GREETING_AUTH) {
+        greeting->text = node_dial_redact(greeting->text);
+    }
     return is_denial(greeting->text) ? NODE_GREETING_DENIED : NODE_GREETING_REFUSED;
 }

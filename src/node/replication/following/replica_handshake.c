@@ -186,7 +186,7 @@ static bool is_alive(enum word word, struct span text) {
     return word == WORD_PING && (has_code(text, "MISCONF ") || has_code(text, "NOPERM "));
 }
 
-/* An answer of the primary's. False: the link has failed. */
+/* Handles the primary's next reply in the handshake. Returns false if the link has failed. */
 static bool answered(struct primary_link *link, struct span line) {
     bool is_error = line.length > 0 && line.bytes[0] == '-';
     enum word word = link->words[link->words_answered++];
@@ -200,6 +200,7 @@ static bool answered(struct primary_link *link, struct span line) {
     case WORD_PING:
         is_error = is_error && !is_alive(word, text);
         if (is_error) {
+            text = word == WORD_AUTH ? node_dial_redact(text) : text;
             primary_link_fail(link, "the primary rejected %s: %.*s",
                               word == WORD_AUTH ? "AUTH" : "PING", (int)text.length, text.bytes);
         } else if (word == WORD_PING) {
