@@ -93,9 +93,11 @@ class Memory(Tools):
             ("MSET", *(word for i in range(5000) for word in (f"small:{i}", i))),
             ("RPUSH", "queue", *range(20000)), ("RPUSH", "queue", *["x" * 400] * 5000),
             *[("XADD", "stream", "*", "f", 1)] * 3000, *[("XADD", "stream", "*", "f", "x" * 20000)] * 100,
+            ("HSET", "wide", *range(20000)), ("HSET", "wide", "data", "x" * 2 * MIB),
             ("HSET", "{job}old", "data", "x" * 2 * MIB, *range(200)), ("RENAME", "{job}old", "job")])
         largest = map(named_fields, named_fields(node.ask("MEMORY", "PATTERNS"))["largest"])
-        self.assertCountEqual([key["key"] for key in largest if MIB < key["bytes"] < 4 * MIB], [b"queue", b"stream", b"job"])
+        self.assertCountEqual([key["key"] for key in largest if MIB < key["bytes"] < 4 * MIB],
+                              [b"queue", b"stream", b"wide", b"job"])
 
     def test_cold_values_stay_on_disk(self) -> None:
         node = self.start("--cold-size-max", "1gb", "--maxmemory", "16mb")

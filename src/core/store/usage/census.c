@@ -29,6 +29,9 @@
 #define ELEMENT_SAMPLES 5
 #define LARGE_ELEMENT_SAMPLES 16
 #define HUGE_ELEMENT_SAMPLES 512
+/* A recount can take a millisecond, so a census allows only a few. */
+#define RECOUNT_ELEMENT_SAMPLES 16384
+#define RECOUNTS_MAX 32
 
 /* The position in the current store. */
 struct cursor {
@@ -53,6 +56,7 @@ struct census {
     const struct store *store; /* during a step */
     size_t work;               /* of that step */
     struct cursor cursor;
+    uint32_t recounts;
     uint32_t listed_count;
     struct large_value listed[LARGE_VALUES_MAX]; /* a copy, so that no key counts twice */
 
@@ -180,6 +184,25 @@ static void count_entry(struct census *census, const struct counted_entry *count
 
 /* ---- walking through a store ---- */
 
+/* Returns how many elements of a listed key to measure. If the estimate is far from the listed
+ * size, a few elements may hold nearly all bytes, so the key is recounted. */
+static size_t choose_samples(struct census *census, const struct entry *entry,
+                             const struct large_value *row) {
+    /* A stream would multiply its samples by those of its groups and consumers. */
+    if (row->bytes < LARGE_VALUE_HUGE_BYTES || !entry_kind_is_large(entry_kind(entry)) ||
+        value_type_of(entry) == VALUE_STREAM) {
+        return LARGE_ELEMENT_SAMPLES;
+    }
+    if (census->recounts < RECOUNTS_MAX) {
+        const size_t bytes = value_memory_bytes(census->store, entry, HUGE_ELEMENT_SAMPLES);
+        if (2 * bytes < row->bytes || bytes / 2 > row->bytes) {
+            census->recounts++;
+            return RECOUNT_ELEMENT_SAMPLES;
+        }
+    }
+    return HUGE_ELEMENT_SAMPLES;
+}
+
 /* Counts the key of the next large value in the next few databases. */
 static void count_listed(struct census *census) {
     const struct store *store = census->store;
@@ -190,14 +213,10 @@ static void count_listed(struct census *census) {
         const uint32_t database = cursor->database++;
         const struct entry *entry = large_value_find(store, database, row);
         if (entry != NULL && !store_hides(store, database, row->slot)) {
-            /* A stream would multiply its samples by those of its groups and consumers. */
-            const bool is_huge =
-                row->bytes >= LARGE_VALUE_HUGE_BYTES && value_type_of(entry) != VALUE_STREAM;
             count_entry(census, &(struct counted_entry){
                                     .entry = entry,
                                     .database = database,
-                                    .element_samples =
-                                        is_huge ? HUGE_ELEMENT_SAMPLES : LARGE_ELEMENT_SAMPLES,
+                                    .element_samples = choose_samples(census, entry, row),
                                     .weight = 1,
                                 });
             break;
