@@ -86,6 +86,41 @@ class Backups(SiteScenarios):
             self.assertIn("Deleted 2 old backups", self.backup(node, "series", "--keep", 2))
         self.assertEqual(before - set(Path().rglob("*")), doomed)
 
+    def test_retention_keeps_the_backups_of_other_servers(self) -> None:
+        nodes = [*self.create(1), self.start(SINGLE), self.start(SINGLE)]
+        for year, node in enumerate(nodes, 2001):
+            self.backup(node, f"series/{year}-01-01T000000Z")
+        nodes[1].start()
+        for node in nodes[:2]:
+            self.assertRegex(self.backup(node, "series", "--keep", 1), "Deleted 1 old backup.\nKept 2 backups of another")
+
+    def test_empty_backups_do_not_replace_the_last_one_with_keys(self) -> None:
+        node = self.start(SINGLE)
+        for year, command in enumerate((["INCR", "key"], ["INCR", "key"], ["FLUSHALL"]), 2001):
+            node.ask(*command)
+            self.backup(node, f"series/{year}-01-01T000000Z")
+        self.assertIn("Deleted 2 old backups", self.backup(node, "series", "--keep", 1))
+        self.assertIn("2002-01-01T000000Z", os.listdir("series"))
+
+    def test_a_slot_that_migrates_away_and_back_aborts_the_backup(self) -> None:
+        nodes, fetch = self.create(2, shards=2), backup.fetch
+        slot = nodes[0].row().slots[-1]
+
+        def migrate(source: Machine, target: Machine) -> None:
+            eventually(lambda: source.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", target.row().id))
+            eventually(lambda: slot in target.row().slots and slot not in source.row().slots)
+
+        def fetch_without_slot(address: object, *args: Any, **options: Any) -> Any:
+            if address == nodes[0].address:
+                migrate(*nodes)
+            fetched = fetch(address, *args, **options)
+            if address == nodes[0].address:
+                migrate(*reversed(nodes))
+            return fetched
+        with mock.patch.object(backup, "fetch", fetch_without_slot), mock.patch.object(backup, "LANES", 1):
+            self.assertIn("slots were migrated", self.backup(nodes[0], "new", status=REFUSED))
+        self.backup(nodes[0], "new")
+
     def test_remote_files_are_verified_and_have_one_writer(self) -> None:
         self.use_remote()
         node, mark = self.start(SINGLE), Draft.mark

@@ -89,6 +89,7 @@ class Backup:
         self.done = Amount()
         self.stop = threading.Event()
         self.notes: List[str] = []
+        self.origin: List[str] = []     # see backup_series.origin_of()
         self._config: Optional[SavedConfig] = None
 
     def include_config(self) -> None:
@@ -121,7 +122,7 @@ class Backup:
                            "spread_databases": threshold_of(sharded),
                            "sharded_databases": None if sharded is None else databases_text(sharded),
                            "used_databases": self.cluster.used_databases,
-                           "nodes": len(self.cluster.nodes), "shards": shards}, indent=2)
+                           "nodes": len(self.cluster.nodes), "origin": self.origin, "shards": shards}, indent=2)
         if self._config:
             draft.write(CONFIG, json.dumps(asdict(self._config), indent=2), 0o600)
         draft.check_sizes({shard["file"]: shard["bytes"] for shard in shards})
@@ -130,10 +131,21 @@ class Backup:
 
     def _conclude(self) -> Dict[str, Any]:
         """Checks that the files fit together. Answers what the description says about their moments."""
-        is_stale = any(source.survivor for source in self.sources)
-        if not self.cluster.is_single and _parts(sources(read_again(self.cluster), is_stale)) != _parts(self.sources):
+        if not self.cluster.is_single and self._has_migrated(read_again(self.cluster)):
             raise NodeError("slots were migrated during the backup, so keys may be missing: run the backup again")
         return {"note": NOTE}
+
+    def _has_migrated(self, now: Cluster) -> bool:
+        """Whether slots may have changed shards. The slot ranges alone do not show a slot that has migrated away and
+        back, or a shard that has given all of its slots to an empty one."""
+        before = self.cluster
+        if _parts(sources(now, any(source.survivor for source in self.sources))) != _parts(self.sources):
+            return True
+        if any(shard[0].slots and now.owners[shard[0].slots[0]] not in {node.id for node in shard} for shard in before.shards):
+            return True
+        known = {job.id for node in before.nodes.values() for job in node.jobs}
+        answered = {node.id for node in before.nodes.values() if not node.problem}
+        return any(job.id not in known for node in now.nodes.values() if node.id in answered for job in node.jobs)
 
     def _fetch(self, draft: Draft, number: int) -> Dict[str, Any]:
         """Fetches one shard. A failure stops the others."""
@@ -212,6 +224,7 @@ class Shard(NamedTuple):
     used_databases: int = 1
     is_stale: bool = False      # the shard had no primary
     is_in_sync: bool = True     # False: a stale copy may lack more than the latest writes
+    origin: Tuple[str, ...] = ()    # of the whole backup; earlier versions did not record it
 
 
 def read_backup(folder: str) -> Tuple[str, List[Shard]]:
@@ -246,7 +259,7 @@ def parse_description(folder: str, content: bytes) -> Tuple[str, List[Shard]]:
         shards = [Shard(os.path.join(base, os.path.basename(row["file"])), int(row["bytes"]),
                         str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
                         parse_slots(row["slots"]), sharded, int(facts.get("used_databases", 1)),
-                        bool(row.get("stale")), bool(row.get("in_sync", True)))
+                        bool(row.get("stale")), bool(row.get("in_sync", True)), tuple(map(str, facts.get("origin", ()))))
                   for row in facts["shards"]]
         return f"{facts['moment']} (point-in-time backup)" if "moment" in facts else str(facts["started"]), shards
     except (ValueError, KeyError, TypeError, AttributeError):

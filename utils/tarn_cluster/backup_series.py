@@ -4,18 +4,22 @@
    neither a wrong clock nor a concurrent run can delete the last good backup.
 2. A backup is good if it has all of its files, and none of them came from a shard without a primary.
 3. A file is deleted only if a cluster.json or a marker shows that it belongs to a backup.
+4. Backups of another cluster are neither counted nor deleted. That includes a lost cluster that this one replaces.
+5. The latest good backup that has keys is never deleted.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import socket
 import time
 from contextlib import suppress
-from typing import List, Optional
+from typing import List, Optional, Sequence, Tuple
 
 from .backup import Shard, UnknownFormat, parse_description
 from .backup_draft import CONFIG, DESCRIPTION, MARKER, PARTIAL, Draft, locked
+from .cluster import Cluster
 from .node import count_text
 from .rclone import MissingError
 from .storage import Listing, is_url, storage_of
@@ -24,6 +28,18 @@ NAME_FORMAT = "%Y-%m-%dT%H%M%SZ"
 NAME = re.compile(r"\d{4}-\d\d-\d\dT\d{6}Z")
 ABANDONED_SECONDS = 24 * 3600   # until then, an incomplete upload may still be running
 LISTED_MAX = 10
+
+
+def origin_of(servers: Cluster) -> List[str]:
+    """Returns names of the nodes that survive a restart. Two backups are of the same cluster if they share a name."""
+    if not servers.is_single:
+        return sorted(servers.nodes)
+    names = {node.info["tarn_node_id"] for node in servers.nodes.values() if "tarn_node_id" in node.info}
+    for node in servers.nodes.values():
+        if not node.problem and not (node.is_tarn and node.number("aof_enabled")):      # no durable ID
+            is_local = re.fullmatch(r"localhost|::1|127\.[\d.]+", node.address.host)
+            names.add(f"{socket.gethostname() if is_local else node.address.host}:{node.address.port}")
+    return sorted(names)
 
 
 class Series:
@@ -45,26 +61,34 @@ class Series:
             time.sleep(1 - time.time() % 1)
         return os.path.join(self._location, name)
 
-    def prune(self, newest: str, keep: int) -> int:
-        """Keeps `keep` good backups, starting with the one at `newest`. Returns the number of deleted backups."""
+    def prune(self, newest: str, keep: int, origin: Sequence[str]) -> Tuple[int, int]:
+        """Keeps `keep` good backups, starting with the one at `newest`. Returns the number of deleted backups, and the
+        number of those with another origin."""
         assert keep >= 1
-        kept, deleted = 1, 0
-        for path in (path for path in self._paths() if path < newest):
+        kept = deleted = foreign = 0
+        names, has_kept_keys = set(origin), False
+        for path in (path for path in self._paths() if path <= newest):
             listing, old = self._storage.list(path), Draft(self._storage, path)
             markers = list(filter(MARKER.fullmatch, listing))
             if not listing.get(DESCRIPTION):
                 if markers and os.path.basename(path) < _name_at(time.time() - ABANDONED_SECONDS):
                     old.discard()
             elif shards := self._read(path):
-                if kept < keep:
-                    kept += _is_good(shards, listing)
+                if shards[0].origin and names.isdisjoint(shards[0].origin):
+                    foreign += 1
+                    continue
+                names.update(shards[0].origin)      # All nodes may be replaced over time.
+                is_good, has_keys = _is_good(shards, listing), any(shard.keys for shard in shards)
+                if kept < keep or has_keys and not has_kept_keys:
+                    kept += is_good
+                    has_kept_keys |= is_good and has_keys
                     continue
                 # With a marker, a later run can finish an interrupted deletion.
                 files = listing.keys() & {DESCRIPTION, CONFIG, *(os.path.basename(shard.path) for shard in shards)}
                 old.delete([*files, *(markers or [old.mark()])])
                 self._storage.delete_if_empty(path)
                 deleted += 1
-        return deleted
+        return deleted, foreign
 
     def describe(self) -> List[str]:
         """Returns a line for each of the latest complete backups, newest first."""

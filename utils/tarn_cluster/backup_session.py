@@ -8,7 +8,7 @@ import math
 from rich.console import Console
 
 from .backup import Backup
-from .backup_series import Series
+from .backup_series import Series, origin_of
 from .backup_status import BackupStatus
 from .cancellation import Stopped
 from .cluster import Cluster
@@ -57,6 +57,7 @@ class BackupSession:
     def __init__(self, args: argparse.Namespace, console: Console, servers: Cluster) -> None:
         self._args = args
         self._console = console
+        self._origin = origin_of(servers)
         hours = ALERT_HOURS_DEFAULT if args.keep and args.alert_after is None else args.alert_after
         self._status = BackupStatus(servers, None if hours is None else math.ceil(hours * 3600))
         self._status.report_start()
@@ -65,6 +66,7 @@ class BackupSession:
 
     def run(self, job: Backup, total: Amount) -> float:
         """Writes the backup, and shows its progress. Returns the seconds that it took."""
+        job.origin = self._origin
         if not self._args.data_only:
             job.include_config()
         try:
@@ -78,12 +80,18 @@ class BackupSession:
             self._say("A primary was down, so this backup replaces no older one, and the metrics do not count it.")
             return 0
         self._say(*self._status.report_success())
+        if not self._series or self._args.keep == KEEP_ALL:
+            return 0
         try:
-            if self._series and self._args.keep != KEEP_ALL and (count := self._series.prune(self.location, self._args.keep)):
-                self._say(f"Deleted {count_text(count, 'old backup')}.")
+            deleted, foreign = self._series.prune(self.location, self._args.keep, self._origin)
         except NodeError as error:
             self._say(f"The backup is complete, but old backups could not be deleted: {error}")
             return NOT_FINISHED
+        if deleted:
+            self._say(f"Deleted {count_text(deleted, 'old backup')}.")
+        if foreign:
+            self._say(f"Kept {count_text(foreign, 'backup')} of another or an earlier cluster or server. Such backups must be "
+                      "deleted manually.")
         return 0
 
     def _say(self, *lines: str) -> None:
