@@ -132,6 +132,28 @@ static void check_default_mode(const struct server *front, const struct server *
     redisFree(client);
 }
 
+/* BLMOVE replies before it invalidates its destination, whether or not it has to wait. */
+static void check_blocking_write(const struct server *front, const struct server *owner,
+                                 const char *key) {
+    redisContext *client = track(front, "CLIENT TRACKING on");
+    redisContext *observer = server_connect(front);
+    redisContext *writer = server_connect(owner);
+    for (int moved = 0; moved < 2; moved++) {
+        expect(client, text_of(":%d", moved).bytes, text_of("LLEN {%s}done", key));
+        client_send(client, text_of("BLMOVE {%s}jobs {%s}done LEFT LEFT 0", key, key).bytes);
+        if (moved == 0) {
+            expect_waiting(observer, 1);
+            expect(writer, ":2", text_of("RPUSH {%s}jobs job job", key));
+        }
+        EXPECT_NEXT(client, "job");
+        expect_next(client, text_of(">[invalidate [{%s}done]]", key));
+    }
+    expect(client, ":1", text_of("DEL {%s}done", key));
+    redisFree(writer);
+    redisFree(observer);
+    redisFree(client);
+}
+
 /* CLIENT CACHING decides for the next command, also inside a transaction. */
 static void check_caching(const struct server *front, const struct server *owner, const char *key) {
     redisContext *client = track(front, "CLIENT TRACKING on OPTIN");
@@ -501,6 +523,7 @@ START_TEST(pushes_of_all_shards_reach_a_client_of_any_front_through_changes_of_t
         const struct server *front = &nodes[fronts[i]];
         for (size_t shard = 0; shard < SHARDS; shard++) {
             check_default_mode(front, &nodes[shard], keys[shard]);
+            check_blocking_write(front, &nodes[shard], keys[shard]);
             check_caching(front, &nodes[shard], keys[shard]);
             check_broadcast(front, &nodes[shard], keys[shard]);
             check_redirect(front, &nodes[shard], keys[shard]);

@@ -40,10 +40,37 @@ static void postpone(struct tracked_wait *wait, struct tracked_key *key) {
     }
 }
 
+/* Returns the tracker of the connection whose command is running, or NULL. A part of a cross-shard
+ * transaction has none, because its coordinator defers the client's pushes. */
+static const struct tracker *running_tracker(const struct worker *worker) {
+    const struct tracked_wait *wait = tracking_home_of(worker)->wait;
+    if (wait != NULL) {
+        return trackers_find(node_state(worker->node)->trackers, wait->reader);
+    }
+    const struct connection *running = worker->running;
+    return running == NULL || remote_step_of(running).is_running ? NULL : tracker_if_on(running);
+}
+
+/* A client of the standalone port reads local keys directly, but sends some writes through a tunnel
+ * to this node. Makes that tunnel the reader, so that the invalidation follows the reply in it. */
+static void route_through_tunnel(const struct tracker *tunnel, struct tracked_key *key) {
+    uint64_t reader = tunnel->id;
+    for (uint32_t i = 0; i < key->readers_count; i++) {
+        if (key->readers[i] == tunnel->author_id || key->readers[i] == tunnel->id) {
+            key->readers[i] = reader;
+            reader = 0; /* One invalidation is enough. */
+        }
+    }
+}
+
 /* Tells all clients that may have cached the key at `place`. */
 static void key_changed(struct worker *worker, const struct place *place, uint64_t author) {
     struct tracked_key *key = tracked_keys_take(place);
     if (key != NULL) {
+        const struct tracker *writer = author == 0 ? running_tracker(worker) : NULL;
+        if (writer != NULL && writer->author_id != writer->id) {
+            route_through_tunnel(writer, key);
+        }
         struct tracked_wait *wait = tracking_home_of(worker)->wait;
         if (wait != NULL && wait->reader != 0 && wait->reader != author) {
             postpone(wait, key);
