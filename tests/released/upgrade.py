@@ -24,6 +24,10 @@ from compat.smoke import SmokeError, expect
 OPTIONS = "write-quorum 2\ncluster-node-timeout 1000\nenable-debug-command yes\n"
 WRITER_SECONDS_MAX = 300
 VALKEY_LIBRARY = "#!lua name=valkey\nserver.register_function('f', function() return 1 end)"
+# Versions before 0.4.0 lack the global `server`, but can load this library.
+PORTABLE_LIBRARY = """#!lua name=portable
+local api = redis or server
+api.register_function('g', function() return pcall(function() return server end) end)"""
 
 
 class Upgrade:
@@ -87,10 +91,10 @@ class Upgrade:
                    if self.version(self.primary(slot)) == "old")
 
 
-def load_valkey_library(node: Node) -> str:
-    """Loads a library that versions before 0.4.0 cannot run. Returns the reply or the error."""
+def load_library(node: Node, source: str) -> str:
+    """Loads a function library. Returns the reply or the error."""
     connection = Connection(node.port)
-    reply = connection.command("FUNCTION", "LOAD", VALKEY_LIBRARY)
+    reply = connection.command("FUNCTION", "LOAD", source)
     connection.close()
     return reply.payload.decode()
 
@@ -107,6 +111,7 @@ def half_way(upgrade: Upgrade, slots: list[int]) -> None:
     old = [node for node in upgrade.cluster.nodes if upgrade.version(node) == "old"]
     if upgrade.old_knows_new(slots):
         expect(answer.payload.decode(), "OK")
+        expect(load_library(upgrade.primary(slots[2]), PORTABLE_LIBRARY), "portable")
     else:
         expect(answer.payload.decode(), "Upgrade them first: ", *[node.address for node in old])
 
@@ -117,7 +122,7 @@ def upgrade_all(upgrade: Upgrade, slots: list[int]) -> None:
     for slot in slots:
         upgrade.replace(upgrade.replica(slot))
     half_way(upgrade, slots)
-    expect(load_valkey_library(upgrade.primary(slots[2])), "Upgrade them first: ")
+    expect(load_library(upgrade.primary(slots[2]), VALKEY_LIBRARY), "Upgrade them first: ")
     upgrade.replace(upgrade.primary(slots[2]), old)
     for node in upgrade.cluster.nodes:
         if upgrade.version(node) == "old":
@@ -125,7 +130,7 @@ def upgrade_all(upgrade: Upgrade, slots: list[int]) -> None:
     compat.wait_until("what is new is written",
                       lambda: not upgrade.write_new(slots[2], compat.TAGS[2]).is_error)
     compat.wait_until("the library is accepted",
-                      lambda: load_valkey_library(upgrade.primary(slots[2])) == "valkey")
+                      lambda: load_library(upgrade.primary(slots[2]), VALKEY_LIBRARY) == "valkey")
 
 
 def run(old: str, new: str) -> None:

@@ -112,8 +112,22 @@ static size_t other_workers_bytes(const struct session *session, size_t total_by
     return bytes;
 }
 
+/* Returns whether all nodes can load this valid library. If not, appends an error. Earlier versions
+ * lack the global `server`, but can store any source, so the level need not be enabled yet. */
+static bool require_level(struct session *session, struct span source, struct buffer *error) {
+    struct features *features = &session_node(session)->features;
+    if (atomic_load(&features->allowed) >= FEATURES_AGING) {
+        return true;
+    }
+    struct machine *machine = scripts_machine(session->worker);
+    machine_begin_memory_checks(machine, session->connection);
+    const bool needs_level = functions_need_server(machine, source);
+    machine_end_memory_checks(machine);
+    return !needs_level || features_ask(features, FEATURES_AGING, error) != FEATURES_REFUSED;
+}
+
 /* Like functions_load(), but fails unless the library fits in the available memory on all
- * workers. */
+ * workers, and all nodes can load it. */
 static struct function_library *load_within_memory(struct session *session, struct span source,
                                                    struct span name, struct buffer *error) {
     struct machine *machine = scripts_machine(session->worker);
@@ -128,7 +142,7 @@ static struct function_library *load_within_memory(struct session *session, stru
     const size_t total_bytes =
         loaded_bytes(machine) + library->bytes - (replaced == NULL ? 0 : replaced->bytes);
     const size_t bytes = SOURCE_COPIES * source.length + other_workers_bytes(session, total_bytes);
-    if (!require_memory(session, bytes, error)) {
+    if (!require_memory(session, bytes, error) || !require_level(session, source, error)) {
         functions_drop(machine, library);
         machine_limit_garbage(machine);
         return NULL;
@@ -310,6 +324,10 @@ static void restore_command(struct session *session) {
         is_right =
             is_right && require_memory(session, SOURCE_COPIES * wanted.bytes + bytes, &error);
     }
+    LIST_FOR_EACH(link, &wanted.list) {
+        const struct library *library = LIST_ENTRY(link, struct library, link);
+        is_right = is_right && require_level(session, library->source, &error);
+    }
     if (is_right) {
         emit(session, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
         LIST_FOR_EACH(link, &wanted.list) {
@@ -453,37 +471,6 @@ static void kill_command(struct session *session) {
     long_runs_kill(session, true);
 }
 
-/* ---- feature levels ---- */
-
-/* Returns the level that a library needs. Earlier versions lack the global `server`. They would
- * store such a library, but could not run it after a failover or slot migration. */
-static unsigned source_features(struct span source) {
-    return script_traits_uses_server(source) ? FEATURES_AGING : FEATURES_COLLECTIONS;
-}
-
-/* Returns the level that FUNCTION LOAD needs. */
-static unsigned load_features(const struct span *args, uint32_t args_count) {
-    return source_features(args[args_count - 1]);
-}
-
-/* Returns the level that FUNCTION RESTORE needs. The command itself rejects an invalid payload. */
-static unsigned restore_features(const struct span *args, uint32_t args_count) {
-    ASSERT(args_count > 2);
-    struct span payload = args[2];
-    unsigned level = FEATURES_COLLECTIONS;
-    unsigned version;
-    if (!dump_footer_take(&payload, &version)) {
-        return level;
-    }
-    struct rdb_scratch scratch = RDB_SCRATCH_EMPTY;
-    struct span source;
-    while (level == FEATURES_COLLECTIONS && library_dump_next(&payload, &scratch, &source)) {
-        level = source_features(source);
-    }
-    rdb_scratch_free(&scratch);
-    return level;
-}
-
 /* ---- rows ---- */
 
 #define FUNCTION_ROW .categories = CATEGORY_SCRIPTING, .group = "scripting", .since = "7.0.0"
@@ -559,7 +546,6 @@ static const struct command function_subcommands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
         .features = FEATURES_COLLECTIONS,
-        .find_features = load_features,
         .session = load_command,
         .complexity = "O(1) (considering compilation time is redundant)",
         .summary = "Loads a function library.",
@@ -572,7 +558,6 @@ static const struct command function_subcommands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
         .features = FEATURES_COLLECTIONS,
-        .find_features = restore_features,
         .session = restore_command,
         .complexity = "O(N) where N is the number of functions on the payload",
         .summary = "Loads libraries serialized by FUNCTION DUMP.",
