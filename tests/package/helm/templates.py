@@ -139,14 +139,25 @@ class Templates(unittest.TestCase):
                        "backup.schedule=*/5 1-3 ? * MON-fri,resources.limits.memory=1.5Gi,jobResources.limits.memory=500M"):
             self.assertIn("CronJob/tarn-backup", self.render("--set", f"backup.enabled=true,{values}"))
 
+    def test_the_backup_script_supports_earlier_images(self) -> None:
+        def run(flags: str, location: str) -> subprocess.CompletedProcess[str]:
+            tool = self.work / "tarn-cluster"
+            tool.write_text(f'#!/bin/sh\nif [ "$2" = --help ]; then echo {flags}; else echo "$@"; fi\n')
+            tool.chmod(0o755)
+            return subprocess.run(["sh", f"{CHART}/files/backup.sh", location, "2", "26", "--tls"], capture_output=True,
+                                  text=True, check=False, cwd=self.work, env={"PATH": f"{self.work}:{os.defpath}"})
+        self.assertEqual(run("--alert-after", "s3://b").stdout, "backup s3://b --keep 2 --alert-after 26 --tls\n")
+        self.assertRegex(run("--at", "volume").stdout, r"^backup \S+Z --tls\n$")
+        self.assertEqual(run("--at", "s3://b").returncode, os.EX_USAGE)
+
     def test_backups_to_a_url_need_no_volume(self) -> None:
         found = self.render("--set", "backup.enabled=true,backup.url=s3://bucket/a b/,backup.existingSecret=keys,backup.keep=0",
                             "--set", "backup.extraEnvVars[0].name=AWS_REGION,backup.activeDeadlineSeconds=7200")
         self.assertNotIn("PersistentVolumeClaim/tarn-backup", found)
         job = found["CronJob/tarn-backup"]["spec"]["jobTemplate"]["spec"]
         container = job["template"]["spec"]["containers"][0]
-        self.assertEqual(container["args"], ["tarn-cluster", "backup", "s3://bucket/a b/tarn", "--keep", "all",
-                                             "--node", "tarn-cluster:6379", "--alert-after", "26"])
+        self.assertEqual(container["args"], ["sh", "/config/backup.sh", "s3://bucket/a b/tarn", "all", "26",
+                                             "--node", "tarn-cluster:6379"])
         self.assertEqual((job["activeDeadlineSeconds"], container["envFrom"], container["env"][-1]),
                          (7200, [{"secretRef": {"name": "keys"}}], {"name": "AWS_REGION"}))
         self.assertNotIn("persistentVolumeClaim", str(job))

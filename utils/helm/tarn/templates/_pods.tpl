@@ -103,6 +103,7 @@ spec:
         - {name: tls, mountPath: /tls, readOnly: true}
         {{- end }}
         {{- if .claim }}
+        - {name: config, mountPath: /config, readOnly: true}
         - {name: backup, mountPath: /backup}
         {{- end }}
   volumes:
@@ -121,6 +122,7 @@ spec:
         optional: {{ .isHook | default false }}
     {{- end }}
     {{- if .claim }}
+    - {name: config, configMap: {name: {{ include "tarn.fullname" .root | quote }}}}
     - {name: backup, persistentVolumeClaim: {claimName: {{ quote .claim }}}}
     {{- end }}
 {{- end }}

@@ -5,9 +5,8 @@
 {{- if $backup.url }}{{ $claim = "" }}{{ end }}
 {{- $service := include "tarn.isCluster" . | empty | ternary "headless" "cluster" }}
 {{- $location := printf "%s/%s" (tpl ($backup.url | default "/backup") . | trimSuffix "/") $name }}
-{{- $flags := printf "--keep %v --node %s-%s:6379%s" (int $backup.keep | default "all") $name $service (include "tarn.tlsFlags" .) }}
-{{- if hasKey $backup "alertAfterHours" }}{{ $flags = printf "%s --alert-after %v" $flags $backup.alertAfterHours }}{{ end }}
-{{- $args := concat (list "tarn-cluster" "backup" $location) (splitList " " $flags) $backup.extraFlags }}
+{{- $flags := printf "%v %v --node %s-%s:6379%s" (int $backup.keep | default "all") (dig "alertAfterHours" 26 $backup) $name $service (include "tarn.tlsFlags" .) }}
+{{- $args := concat (list "sh" "/config/backup.sh" $location) (splitList " " $flags) $backup.extraFlags }}
 {{- $pod := dict "root" . "name" "backup" "args" $args "claim" $claim "resources" $backup.resources }}
 {{- with $backup.extraEnvVars }}{{ $_ := set $pod "env" (toYaml .) }}{{ end }}
 {{- with $backup.existingSecret }}{{ $_ := set $pod "envSecret" (tpl . $) }}{{ end }}
