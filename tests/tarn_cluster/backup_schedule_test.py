@@ -107,7 +107,13 @@ class Backups(SiteScenarios):
         slot = nodes[0].row().slots[-1]
 
         def migrate(source: Machine, target: Machine) -> None:
-            eventually(lambda: source.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", target.row().id))
+            if is_atomic:
+                eventually(lambda: source.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", target.row().id))
+            else:
+                target.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", source.row().id)
+                source.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", target.row().id)
+                for node in (target, source):
+                    node.ask("CLUSTER", "SETSLOT", slot, "NODE", target.row().id)
             eventually(lambda: slot in target.row().slots and slot not in source.row().slots)
 
         def fetch_without_slot(address: object, *args: Any, **options: Any) -> Any:
@@ -118,7 +124,8 @@ class Backups(SiteScenarios):
                 migrate(*reversed(nodes))
             return fetched
         with mock.patch.object(backup, "fetch", fetch_without_slot), mock.patch.object(backup, "LANES", 1):
-            self.assertIn("slots were migrated", self.backup(nodes[0], "new", status=REFUSED))
+            for is_atomic in (False, True):
+                self.assertIn("slots were migrated", self.backup(nodes[0], "new", status=REFUSED), is_atomic)
         self.backup(nodes[0], "new")
 
     def test_remote_files_are_verified_and_have_one_writer(self) -> None:

@@ -143,6 +143,10 @@ class Backup:
             return True
         if any(shard[0].slots and now.owners[shard[0].slots[0]] not in {node.id for node in shard} for shard in before.shards):
             return True
+        # A migration by key leaves no job, but raises the epoch of its target. Redis also raises epochs for other reasons.
+        if any(node.is_tarn and node.slots and (later := now.nodes.get(node.id)) and later.slots and later.epoch != node.epoch
+               for node in before.nodes.values()):
+            return True
         known = {job.id for node in before.nodes.values() for job in node.jobs}
         answered = {node.id for node in before.nodes.values() if not node.problem}
         return any(job.id not in known for node in now.nodes.values() if node.id in answered for job in node.jobs)

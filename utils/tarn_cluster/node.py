@@ -71,6 +71,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     is_connected: bool = True       # to the node that reported this row, on the cluster bus
     successor_id: str = ""          # of the node that has replaced this one at its address
     hostname: str = ""              # cluster-announce-hostname
+    epoch: int = 0                  # the config epoch
     clone_of: str = ""              # the ID of a fenced server that answers at this node's address
     occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
     rejects_login: bool = False
@@ -210,7 +211,8 @@ def parse_nodes(text: str, asked: Address) -> List[Node]:
                 slots.extend(range(int(first), int(last or first) + 1))
         nodes.append(Node(node_id, Address(host or asked.host, int(port)), int(bus_port),
                           frozenset(flags.split(",")), primary_id if primary_id != "-" else "",
-                          tuple(slots), migrating, importing, is_connected=rest[3] == "connected", hostname=hostname))
+                          tuple(slots), migrating, importing, is_connected=rest[3] == "connected", hostname=hostname,
+                          epoch=int(rest[2])))
     return nodes
 
 
