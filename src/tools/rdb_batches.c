@@ -24,11 +24,15 @@
 #define STRING_BYTES_MAX 1024
 /* One MSET stays short, and leaves no note of a large change in the log. */
 #define RUN_KEYS_MAX 128
+/* Databases alternate in a file of Tarn, so each needs its own batches. */
+#define OPEN_BATCHES_MIN 256
 
 struct batch {
     struct buffer bytes;
     size_t count; /* of commands */
     size_t keys_count;
+    uint32_t database;
+    uint16_t group;
 };
 
 /* Strings of one slot that follow each other in the file, and share a command. */
@@ -45,10 +49,10 @@ struct batches {
     struct rdb_check *check; /* NULL without --check */
     int64_t now_ms;
     uint64_t keys_count;
-    uint32_t database; /* of all unprinted keys */
+    uint32_t database; /* of the run and the current key */
     size_t groups_count;
     uint16_t group_of_slot[SLOTS];
-    struct batch groups[SLOTS];
+    struct batch open[SLOTS]; /* see claim_batch() */
     struct batch functions;
     struct run run;
     struct rdb_scratch scratch;
@@ -57,12 +61,12 @@ struct batches {
 
 /* ---- output ---- */
 
-static void print_group(struct batches *batches, size_t group) {
-    struct batch *batch = &batches->groups[group];
+/* Prints and empties a batch. */
+static void print_batch(struct batch *batch) {
     if (batch->count == 0) {
         return;
     }
-    printf("keys %" PRIu32 " %zu %zu %zu %zu\n", batches->database, group, batch->count,
+    printf("keys %" PRIu32 " %u %zu %zu %zu\n", batch->database, batch->group, batch->count,
            batch->keys_count, batch->bytes.length);
     fwrite(batch->bytes.bytes, 1, batch->bytes.length, stdout);
     batch->count = 0;
@@ -73,16 +77,27 @@ static void print_group(struct batches *batches, size_t group) {
     buffer_clear(&batch->bytes);
 }
 
-static struct batch *batch_of(struct batches *batches, uint16_t slot) {
-    return &batches->groups[batches->group_of_slot[slot]];
+/* Returns the batch for a slot of the current database. With many databases and groups, several
+ * share a place, and the previous user's batch is printed first. */
+static struct batch *claim_batch(struct batches *batches, uint16_t slot) {
+    const size_t groups = batches->groups_count;
+    const size_t places = groups > OPEN_BATCHES_MIN ? groups : OPEN_BATCHES_MIN;
+    const uint16_t group = batches->group_of_slot[slot];
+    struct batch *batch = &batches->open[(batches->database * groups + group) % places];
+    if (batch->database != batches->database || batch->group != group) {
+        print_batch(batch);
+        batch->database = batches->database;
+        batch->group = group;
+    }
+    return batch;
 }
 
 /* Counts the command that was appended to the batch, and prints the batch if it is full. */
-static void end_command(struct batches *batches, struct batch *batch, size_t keys_count) {
+static void end_command(struct batch *batch, size_t keys_count) {
     batch->count++;
     batch->keys_count += keys_count;
     if (batch->bytes.length >= BATCH_BYTES) {
-        print_group(batches, (size_t)(batch - batches->groups));
+        print_batch(batch);
     }
 }
 
@@ -92,11 +107,11 @@ static void end_run(struct batches *batches) {
     if (run->keys_count == 0) {
         return;
     }
-    struct batch *batch = batch_of(batches, run->slot);
+    struct batch *batch = claim_batch(batches, run->slot);
     resp_command_begin(&batch->bytes, 1 + 2 * run->keys_count);
     resp_command_argument(&batch->bytes, span_of_string(batches->replaces ? "MSET" : "MSETNX"));
     buffer_append_span(&batch->bytes, buffer_span(&run->arguments));
-    end_command(batches, batch, run->keys_count);
+    end_command(batch, run->keys_count);
     buffer_clear(&run->arguments);
     run->keys_count = 0;
 }
@@ -117,8 +132,8 @@ static void extend_run(struct batches *batches, struct span key, uint16_t slot, 
 /* Prints all keys that were read so far. */
 static void print_groups(struct batches *batches) {
     end_run(batches);
-    for (size_t group = 0; group < batches->groups_count; group++) {
-        print_group(batches, group);
+    for (size_t i = 0; i < SLOTS; i++) {
+        print_batch(&batches->open[i]);
     }
 }
 
@@ -180,14 +195,14 @@ static bool read_small_string(struct batches *batches, struct span payload, stru
 /* Adds the cheapest command that makes the key. */
 static void add_key(struct batches *batches, const struct rdb_key *key) {
     const uint16_t slot = slot_of_key(key->key);
-    struct batch *batch = batch_of(batches, slot);
+    struct batch *batch = claim_batch(batches, slot);
     struct span text;
     if (!read_small_string(batches, key->payload, &text)) {
         append_restore(&batch->bytes, key, batches->replaces);
-        end_command(batches, batch, 1);
+        end_command(batch, 1);
     } else if (key->expiry_ms != ENTRY_NO_EXPIRY) {
         append_set(&batch->bytes, key, text, batches->replaces);
-        end_command(batches, batch, 1);
+        end_command(batch, 1);
     } else {
         extend_run(batches, key->key, slot, text);
     }
@@ -210,7 +225,7 @@ static bool take_key(void *context, const struct rdb_key *key) {
         return batches->check == NULL || rdb_check_key(batches->check, key, &batches->report);
     }
     if (key->database != batches->database) {
-        print_groups(batches);
+        end_run(batches);
         batches->database = key->database;
     }
     add_key(batches, key);
@@ -330,8 +345,8 @@ int rdb_batches_run(int argc, char **argv) {
         fprintf(stderr, "tarn-snapshot: %.*s\n", (int)batches->report.length,
                 batches->report.bytes);
     }
-    for (size_t group = 0; group < batches->groups_count; group++) {
-        buffer_free(&batches->groups[group].bytes);
+    for (size_t i = 0; i < SLOTS; i++) {
+        buffer_free(&batches->open[i].bytes);
     }
     if (checks) {
         rdb_check_free(batches->check);

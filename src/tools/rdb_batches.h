@@ -9,7 +9,7 @@
  * A key becomes a RESTORE. With --set, small strings become SET, MSET or MSETNX, which cost less.
  * Keys that have expired and empty collections are left out, as by a server that loads the file.
  * A final `--now MS` gives the target's Unix time for that decision, in place of this machine's.
- * Memory: one batch for each group, and the largest value.
+ * Memory: one batch for each group and database, up to a limit, and the largest value.
  */
 #ifndef TARN_TOOLS_RDB_BATCHES_H
 #define TARN_TOOLS_RDB_BATCHES_H

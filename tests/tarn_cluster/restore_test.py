@@ -59,6 +59,15 @@ class Restoring(Tools):
         path.write_bytes(content)
         return self.tool("restore", path, "--yes", *words, status=status)
 
+    def test_alternating_databases_share_batches(self) -> None:
+        path = Path(self.folder, "dump.rdb")
+        path.write_bytes(rdb_file({}, b"".join(b"\xfe\x80" + struct.pack(">I", database) + b"\x00\x01k\x01v"
+                                               for database in [0, 1] * 50 + [256, 0])))
+        output = subprocess.check_output([Path(TARN_SERVER).with_name("tarn-snapshot"), "batches", path, "--set"],
+                                         input=b"0\n" * 16384)
+        headers = [line.split() for line in output.splitlines() if line.startswith(b"keys ")]
+        self.assertCountEqual([(int(words[1]), int(words[4])) for words in headers], [(0, 50), (1, 50), (256, 1), (0, 1)])
+
     def test_keys_are_restored_kept_or_refused_and_the_output_is_short(self) -> None:
         self.create(1)
         node = self.nodes[0]
