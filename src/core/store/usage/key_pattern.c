@@ -1,6 +1,7 @@
 #include "core/store/usage/key_pattern.h"
 
 #include "base/assertion.h"
+#include "base/utf8.h"
 
 #define KEY_BYTES_READ_MAX 512
 #define UUID_BYTES 36
@@ -9,6 +10,8 @@
 #define MIXED_CASE_BYTES_MIN 16
 #define WITH_DIGIT_BYTES_MIN 20
 #define ONE_CASE_BYTES_MIN 32
+/* Random bytes rarely begin with a word of this length and a separator. */
+#define PREFIX_WORD_BYTES_MIN 3
 
 enum { ENDS_WORD = 1, ENDS_SEGMENT = 2 };
 
@@ -43,7 +46,6 @@ struct word {
     size_t numbers;  /* runs of digits */
     size_t capitals; /* runs of capital letters */
     size_t hex_digits;
-    size_t controls;
 };
 
 /* Describes the first word. The loop does not branch on the bytes, which are often random. */
@@ -60,7 +62,6 @@ static struct word read_word(struct span text) {
         word.numbers += is_digit & ~was_digit;
         word.capitals += is_capital & ~was_capital;
         word.hex_digits += is_hex(byte);
-        word.controls += (unsigned char)byte < ' ';
         was_digit = is_digit;
         was_capital = is_capital;
     }
@@ -135,9 +136,7 @@ static size_t append_word(struct key_pattern *pattern, struct span key, size_t a
     const struct span rest = span_of(key.bytes + at, key.length - at);
     const struct word word = read_word(rest);
     size_t skipped = 0;
-    if (word.controls > 0) {
-        skipped = rest.length; /* Separators mean nothing in binary data. */
-    } else if (begins_with_uuid(rest)) {
+    if (begins_with_uuid(rest)) {
         skipped = UUID_BYTES;
     } else if (may_have_address) {
         skipped = address_bytes(rest, at > 0 && (key.bytes[at - 1] == '.' ||
@@ -159,9 +158,46 @@ static size_t append_word(struct key_pattern *pattern, struct span key, size_t a
     return word.length;
 }
 
+/* Returns the offset of the first control character or invalid UTF-8, or else the key's length. */
+static size_t text_bytes(struct span key) {
+    size_t at = 0;
+    while (at < key.length && (unsigned char)key.bytes[at] >= ' ') {
+        const size_t length = utf8_character_length(span_of(key.bytes + at, key.length - at));
+        if (length == 0) {
+            break;
+        }
+        at += length;
+    }
+    return at;
+}
+
+/* Returns the length of the prefix in the text that precedes a binary byte. Binary data can begin
+ * with printable bytes, so a separator counts only after a plausible word. */
+static size_t binary_prefix_bytes(struct span text) {
+    size_t prefix = 0;
+    size_t word = 0;
+    for (size_t at = 0; at < text.length; at++) {
+        const char byte = text.bytes[at];
+        const bool is_long = word >= PREFIX_WORD_BYTES_MIN || (word > 1 && word == at);
+        if (byte == ':' ? word > 0 || (at > 0 && text.bytes[at - 1] == '}')
+                        : is_long && key_pattern_ends_word(byte)) {
+            prefix = at + 1;
+        }
+        const bool is_letter =
+            is_between((char)(byte | ' '), 'a', 'z') || (unsigned char)byte > INT8_MAX;
+        word = is_letter || is_between(byte, '0', '9') ? word + 1 : 0;
+    }
+    return prefix;
+}
+
+/* One final star stands for binary data, and for the unread part of a long key. */
 void key_pattern_of(struct span key, struct key_pattern *pattern) {
-    const bool is_cut = key.length > KEY_BYTES_READ_MAX;
-    key.length = is_cut ? KEY_BYTES_READ_MAX : key.length;
+    const size_t full_length = key.length;
+    key.length = full_length > KEY_BYTES_READ_MAX ? KEY_BYTES_READ_MAX : full_length;
+    const struct span text = span_of(key.bytes, text_bytes(key));
+    if (text.length < key.length) {
+        key.length = binary_prefix_bytes(text);
+    }
     const bool may_have_address = key.length > 0 && memchr(key.bytes, '@', key.length) != NULL;
     pattern->length = 0;
     for (size_t at = 0; at < key.length;) {
@@ -171,7 +207,7 @@ void key_pattern_of(struct span key, struct key_pattern *pattern) {
             at += append_word(pattern, key, at, may_have_address);
         }
     }
-    if (is_cut) {
+    if (key.length < full_length) {
         append(pattern, '*');
     }
 }

@@ -38,7 +38,7 @@ static void append_random(struct rig *rig, const char *alphabet, size_t length) 
     }
 }
 
-/* Expands %d (number), %h (hash), %t (token), %u (user name) and %w (common word). */
+/* Expands %d (number), %h (hash), %t (token), %b (binary), %u (user name) and %w (common word). */
 static struct span make_key(struct rig *rig, const char *form) {
     static const char *const words[] = {"how",   "the", "best", "rice", "to",  "cook", "why",
                                         "guide", "new", "ten",  "ways", "red", "cat",  "home"};
@@ -53,6 +53,10 @@ static struct span make_key(struct rig *rig, const char *form) {
         } else if (*form == 't') {
             append_random(rig, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_",
                           32);
+        } else if (*form == 'b') {
+            for (size_t i = 0; i < 16; i++) {
+                buffer_append_byte(&rig->key, (char)random_next(&rig->random));
+            }
         } else if (*form == 'u') {
             append_random(rig, "abcdefghijklmnopqrstuvwxyz", 8);
         } else {
@@ -122,6 +126,10 @@ START_TEST(identifiers_become_stars) {
         {"views/items/show:0cc175b9c0f1b6a8/items/12-20240101120000", "views/items/show:*/items/*"},
         {"App\\Jobs\\SendWelcomeMessage", "App\\Jobs\\SendWelcomeMessage"},
         {"id:\x81\x02:z", "id:*"},
+        {"bin:k;\x81(z", "bin:*"},
+        {"{app}:\xff", "{app}:*"},
+        {"app:users/\xff", "app:users/*"},
+        {"caf\xc3\xa9:17:menu", "caf\xc3\xa9:*:menu"},
     };
     for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
         struct key_pattern pattern = {0};
@@ -168,6 +176,15 @@ START_TEST(names_and_slugs_are_folded_and_fixed_words_stay) {
     ck_assert_double_eq(group_of(rig, "bull:mail:meta").keys, 1);
     ck_assert_double_eq(group_of(rig, "app_cache_settings").keys, 1);
     ck_assert_double_eq(group_of(rig, "item*").keys, 2);
+    rig_free(rig);
+}
+END_TEST
+
+START_TEST(binary_identifiers_form_one_group) {
+    struct rig *rig = rig_new();
+    fill(rig, 800, "bin:%b", 1);
+    take(rig, 1);
+    ck_assert_double_ge(group_of(rig, "bin:*").keys, 790);
     rig_free(rig);
 }
 END_TEST
@@ -290,6 +307,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         identifiers_become_stars,
+        binary_identifiers_form_one_group,
         names_and_slugs_are_folded_and_fixed_words_stay,
         a_shard_allows_for_the_names_on_other_shards,
         a_sample_of_skewed_sizes_is_within_two_points_and_has_the_huge_key,
