@@ -122,8 +122,12 @@ class ValkeyLibraries(TestCase):
                      b"local server = redis server.call()", b"function f(a, server) return server.log end"):
             self.assertFalse(valkey_dependencies({b"shop": code}), code)
 
-    def test_the_migration_is_refused(self) -> None:
-        source = mock.Mock(primaries=[mock.Mock(info={"valkey_version": "9.1.0"})])
-        source.link().ask.return_value = [[b"library_name", b"shop", b"library_code", b"server.call()"]]
-        with self.assertRaisesRegex(NodeError, "'shop' uses server.call"):
-            check_libraries(source, mock.Mock())
+    def test_the_migration_is_refused_only_if_a_target_node_lacks_the_object(self) -> None:
+        capable = [mock.Mock(info={"valkey_version": "9.1.0"}), mock.Mock(info={"tarn_version": "0.4.0"})]
+        for node in capable:
+            source = mock.Mock(primaries=[node])
+            source.link().ask.return_value = [[b"library_name", b"shop", b"library_code", b"server.call()"]]
+            check_libraries(source, mock.Mock(nodes=capable))
+            for info in {"redis_version": "8.8.0"}, {"tarn_version": "0.3.0"}:
+                with self.assertRaisesRegex(NodeError, "'shop' uses server.call"):
+                    check_libraries(source, mock.Mock(nodes=[node, mock.Mock(info=info)]))

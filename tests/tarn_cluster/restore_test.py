@@ -158,10 +158,14 @@ class Restoring(Tools):
             self.assertRegex(self.restore(libraries(LIBRARY, long), *method), "Kept .* 'a' has different code")
             self.assertEqual((node.ask("FCALL", "f", 0), read_libraries(node)[b"long"]), (8, long))
         for code, text in ((b"#!lua name=b\nabsent()", "'b' is missing: .*absent"),
-                           (LIBRARY.replace(b"=a", b"=b"), "'b' is missing: .*f already exists"),
-                           (LIBRARY.replace(b"7", b"server.call('PING')"), "'a' uses server.call")):
+                           (LIBRARY.replace(b"=a", b"=b"), "'b' is missing: .*f already exists")):
             for method in (), ("--server", TARN_SERVER):
                 self.assertRegex(self.restore(libraries(code), "--replace", *method, status=INCOMPLETE), text)
+        valkey = libraries(LIBRARY.replace(b"7", b"server.call('ECHO', 'runs')"))
+        self.restore(valkey, "--replace")
+        self.assertEqual(node.ask("FCALL", "f", 0), b"runs")
+        redis = self.start(program="redis-server")
+        self.assertIn("'a' uses server.call", self.restore(valkey, "--node", str(redis), status=INCOMPLETE))
 
     def test_libraries_need_only_function_restore_and_may_exchange_functions(self) -> None:
         node = self.start()

@@ -7,7 +7,7 @@ from typing import List, Set
 from .database_set import databases_text
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION
-from .libraries import libraries_of, valkey_dependencies
+from .libraries import has_server_object, libraries_of, valkey_dependencies
 from .link import NodeError
 from .node import Node, printable
 from .server import can_follow, program_of
@@ -65,8 +65,10 @@ def check_databases(source: Side, target: Side) -> None:
 
 def check_libraries(source: Side, target: Side) -> None:
     """Refuses function libraries that work only on the source."""
+    if all(has_server_object(node.info) for node in target.nodes if node.info):
+        return
     for node in source.primaries:
-        if "valkey_version" in node.info and (problems := valkey_dependencies(libraries_of(source.link(node)) or {})):
+        if has_server_object(node.info) and (problems := valkey_dependencies(libraries_of(source.link(node)) or {})):
             raise NodeError("\n    ".join([f"{node.address} has functions that would fail on the {target.title}:", *problems]))
 
 

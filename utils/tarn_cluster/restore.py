@@ -12,7 +12,7 @@ from .backup import Shard
 from .cluster import Cluster
 from .database_set import is_sharded
 from .effort import Amount
-from .libraries import Libraries, build_dump, differences, libraries_of, parse_dump, valkey_dependencies
+from .libraries import Libraries, build_dump, differences, has_server_object, libraries_of, parse_dump, valkey_dependencies
 from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError
 from .node import count_text, owners_of, parse_info, printable, read_nodes
 from .plan import ANCHOR, SLOTS
@@ -170,7 +170,7 @@ class Restore:
         self.problems += loss_warnings(self._cluster)
         if self._libraries:
             self._on_primaries(self._verify_libraries)
-        if not any("valkey_version" in node.info for node in self._cluster.nodes.values()):
+        if not all(has_server_object(node.info) for node in self._cluster.nodes.values() if node.info):
             used = {name: code for name, code in self._libraries.items() if name not in self._kept_libraries}
             self.problems += [f"Warning: {text}." for text in valkey_dependencies(used)]
 
