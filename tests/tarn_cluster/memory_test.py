@@ -59,6 +59,7 @@ class Memory(Tools):
         self.assertEqual(counts["many:*"][:3], [0, 20, 0])
         said = self.tool("memory", "--top", "1")
         self.assertRegex(said, r" 10 +90% +\S+ +75% +string +0 +user:\*\n")
+        self.assertRegex(said, r"more patterns?: use --top \d")
         self.assertIn("Low hit ratio: old:* in database 0 has 0% hits", said)
         self.assertNotIn("\u202e", said)
         self.assertEqual(node.ask("OBJECT", "FREQ", "user:5"), frequency)

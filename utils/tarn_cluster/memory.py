@@ -180,7 +180,7 @@ def _group_row(group: Group, total: Group, is_exact: bool) -> Dict[str, str]:
             "no TTL": _percent(group.keys_without_ttl, group.keys), "requests/s": _rate(group.requests_per_second),
             "hit ratio": _percent(group.hits_per_second, group.hits_per_second + group.misses_per_second),
             "type": "mixed" if len(group.types) > 2 else ",".join(group.types) or "-",
-            "db": "" if group.db is None else str(group.db), "pattern": group.pattern or "(small or not permitted)"}
+            "db": "" if group.db is None else str(group.db), "pattern": group.pattern or "(other)"}
 
 
 def _key_row(key: Dict[str, Any]) -> Dict[str, str]:
@@ -204,6 +204,10 @@ def report_lines(report: Report, top: int, is_single: bool) -> List[str]:
              + f". Requests are averaged over {count_text(report.seconds, 'second')}."]
     lines += _table([_group_row(group, total, report.is_exact) for group in (*shown, rest)
                      if group.keys or group.requests_per_second], hidden)
+    if omitted := len(report.patterns) - len(shown):
+        lines.append(f"(other) includes {count_text(omitted, 'more pattern')}: use --top {len(report.patterns)} to show all.")
+    if report.other.keys or report.other.requests_per_second:
+        lines.append("(other) includes patterns that are too small to list, or that this user may not see.")
     useless = [f"Low hit ratio: {group.pattern} in database {group.db} has {group.hit_ratio:.0%} hits, and causes "
                f"{_percent(group.misses_per_second, total.misses_per_second)} of all misses."
                for group in sorted(shown, key=lambda group: -group.misses_per_second)
