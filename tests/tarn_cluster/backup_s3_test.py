@@ -35,7 +35,11 @@ class S3(Tools):
             node.ask("ACL", "SETUSER", "app", "on", ">secret")
         data = self.data()
         with mock.patch.dict(os.environ, AWS_SECRET_ACCESS_KEY="wrong"):
-            self.assertRegex(self.tool("backup", SERIES, status=REFUSED), "cannot list s3://.*: 403")
+            self.assertRegex(self.tool("backup", SERIES, status=REFUSED), "cannot list s3://.*rclone: Signature.*: 403")
+        with mock.patch.dict(os.environ, AWS_CA_BUNDLE="absent.pem"):
+            self.assertRegex(self.tool("backup", SERIES, status=REFUSED), "--ca-cert.*absent.pem")
+        for url in "s3://mistyped/tarn", "direct://mistyped/tarn":
+            self.assertIn("'mistyped' does not exist", self.tool("backup", url, status=REFUSED))
         subprocess.run([*TOOL, "backup", SERIES, "--keep=1", f"--node={self.nodes[0]}"], check=True, stdout=subprocess.DEVNULL)
         self.interrupt_uploads(proxy)
         with mock.patch("tarn_cluster.backup_series.ABANDONED_SECONDS", 0):

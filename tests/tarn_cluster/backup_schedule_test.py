@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 from pathlib import Path
 from typing import Any, List
@@ -62,8 +63,22 @@ class Backups(SiteScenarios):
             done = subprocess.run([*command, url], input="", capture_output=True, text=True, check=False)
             self.assertTrue(done.returncode and "is a URL" in done.stderr, done)
         self.assertEqual(os.listdir("local:/bucket"), [])
-        self.backup(node, "here:name")
+        self.assertIn("set AWS_ENDPOINT_URL", self.backup(node, "https://127.0.0.1/bucket", status=REFUSED))
+        for path in "here:name", "here:/name":
+            self.assertRegex(self.backup(node, path), "is a local path.* here://name")
         self.assertTrue(os.path.exists("here:name/cluster.json"))
+
+    def test_an_unresponsive_endpoint_is_reported(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as silent, mock.patch("tarn_cluster.rclone.ANSWER_SECONDS_MAX", 0.3):
+            isolate_rclone(self, {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+                                  "AWS_ENDPOINT_URL": f"http://127.0.0.1:{silent.getsockname()[1]}"})
+            self.assertIn("endpoint did not respond", self.backup(self.start(SINGLE), "S3://bucket/x", status=REFUSED))
+
+    def test_a_fallback_node_is_used_only_while_the_first_is_down(self) -> None:
+        first, second = self.start(SINGLE), self.start(SINGLE)
+        self.assertIn(f"from {first} to", self.backup(first, "before", "--fallback-node", second))
+        self.lose(first)
+        self.assertIn(f"from {second} to", self.backup(first, "after", "--fallback-node", second))
 
     def test_retention_keeps_good_backups_and_unrelated_files(self) -> None:
         node = self.start(SINGLE)

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import argparse
 import math
+import sys
+from contextlib import closing
+from typing import Optional, Sequence, Tuple
 
 from rich.console import Console
 
@@ -12,12 +15,13 @@ from .backup_series import Series, origin_of
 from .backup_status import BackupStatus
 from .cancellation import Stopped
 from .cluster import Cluster
-from .command_line import NOT_FINISHED, Declined, Parser, checked
+from .command_line import NOT_FINISHED, Declined, Parser, checked, find_access
 from .effort import Amount
-from .link import NodeError
+from .link import Access, Address, Link, NodeError, PasswordError
 from .node import count_text
 from .screen import watch
 from .storage import path_or_url
+from .tls import Tls
 
 KEEP_ALL = 1 << 62
 ALERT_HOURS_DEFAULT = 26        # suits a daily backup
@@ -49,6 +53,23 @@ def add_options(parser: Parser) -> None:
                              f"0 turns the alert off (default with --keep: {ALERT_HOURS_DEFAULT})")
     parser.add_argument("--allow-stale", action="store_true",
                         help="use the best surviving replica if a primary is down; the latest writes may be missing")
+    parser.add_argument("--fallback-node", type=checked(Address.parse_loosely), action="append", default=[], metavar="HOST:PORT",
+                        help="connect to this node if --node is unavailable; may be repeated")
+
+
+def first_available(nodes: Sequence[Address], user: str, encryption: Optional[Tls]) -> Tuple[Address, Access]:
+    """Logs in to the first node that serves requests, or else to the last one. A wrong password is an error at once."""
+    for node, following in zip(nodes, nodes[1:]):
+        try:
+            access = find_access(node, user, encryption)
+            with closing(Link(node, access)) as link:
+                link.ask("PING")    # The login also accepts a node that is loading.
+            return node, access
+        except PasswordError:
+            raise
+        except NodeError as error:
+            print(f"Warning: {str(error).rstrip('.')}. Trying {following}.", file=sys.stderr)
+    return nodes[-1], find_access(nodes[-1], user, encryption)
 
 
 class BackupSession:
@@ -64,13 +85,15 @@ class BackupSession:
         self._series = Series(args.folder) if args.keep else None
         self.location: str = self._series.prepare() if self._series else args.folder
 
-    def run(self, job: Backup, total: Amount) -> float:
-        """Writes the backup, and shows its progress. Returns the seconds that it took."""
+    def run(self, job: Backup) -> float:
+        """Writes the backup, and shows its progress. Returns the seconds that it took.
+
+        The progress has no total and no remaining time, because the size after compression is unknown."""
         job.origin = self._origin
         if not self._args.data_only:
             job.include_config()
         try:
-            return watch(self._console, job, total, "Canceling the backup.")
+            return watch(self._console, job, Amount(), "Canceling the backup.")
         except Stopped:
             raise Declined("interrupted: no backup was created") from None
 

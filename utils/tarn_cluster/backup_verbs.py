@@ -57,10 +57,10 @@ class BackupRun:
         job = Backup(cluster, session.location, sources(cluster, self.args.allow_stale))
         if not cluster.is_single:
             self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources))
-        total = Amount(bytes=sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources))
-        self.say(f"About {size_text(total.bytes)} in memory; the files may be smaller.")
+        total = sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources)
+        self.say(f"About {size_text(total)} in memory; the files may be smaller.")
         self.say(*(_stale_warning(source.slots, source.survivor.copy.is_in_sync) for source in job.sources if source.survivor))
-        seconds = session.run(job, total)
+        seconds = session.run(job)
         origin = self.args.node if cluster.is_single else count_text(len(job.sources), "shard")
         self.say(*job.notes, f"Saved {size_text(job.done.bytes)} from {origin} to {session.location} in {seconds:.1f} s."
                  + ("" if cluster.is_single else

@@ -19,7 +19,7 @@ from .screen import new_console
 from .settings_verbs import SettingsRun
 from .site_promotion import PromotionRun
 from .site_verbs import SiteRun
-from .storage import path_or_url
+from .storage import mistyped_url_warning, path_or_url
 from .undo_verbs import UndoRun
 from .verbs import Run
 
@@ -233,8 +233,12 @@ def main(words: Optional[Sequence[str]] = None) -> int:
     seed = args.address[0] if args.verb == "create" else args.node
 
     def work() -> int:
-        access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None,
-                             keeps_password=args.verb in ("recover", "report"), is_optional=args.verb == "report")
+        encryption = load_tls(args) if tls.is_wanted(args) else None
+        if args.verb == "backup":
+            args.node, access = backup_session.first_available([seed, *args.fallback_node], args.user, encryption)
+        else:
+            access = find_access(seed, args.user, encryption,
+                                 keeps_password=args.verb in ("recover", "report"), is_optional=args.verb == "report")
         if args.verb == "report":
             return report.ReportRun(args, new_console(), access).report()
         if args.verb == "memory":
@@ -253,6 +257,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
         kind = UndoRun if args.verb in ("history", "diff", "undo") or args.at else Run
         return int(getattr(kind(args, new_console(), access), args.verb)())
     if args.verb in ("backup", "restore"):
+        if warning := mistyped_url_warning(args.folder):
+            print(warning, file=sys.stderr)
         with graceful_termination():
             return run("tarn-cluster", work)
     return run("tarn-cluster", work)

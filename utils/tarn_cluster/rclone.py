@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import selectors
 import shutil
 import subprocess
 import tempfile
@@ -18,11 +19,17 @@ from typing import IO, Dict, Iterator, Optional, Sequence
 from .cancellation import Stopped, on_stop
 from .link import PASSWORD_VARIABLES
 from .node import printable
-from .rdb import FileError
+from .rdb import CHUNK_BYTES, FileError
 
 NOT_FOUND_CODES = (3, 4)
 EXIT_SECONDS_MAX = 5            # after SIGTERM, to abort a multipart upload
+ANSWER_SECONDS_MAX = 60         # for a short command; rclone's own timeout is multiplied by two levels of retries
+SHORT_RETRIES = "3"             # few enough that rclone reports a refused connection within that time
 ERROR_CHARACTERS_MAX = 600
+# Without these options, a typing error would create a bucket.
+NO_NEW_BUCKETS = {"RCLONE_S3_NO_CHECK_BUCKET": "true", "RCLONE_GCS_NO_CHECK_BUCKET": "true",
+                  "RCLONE_AZUREBLOB_NO_CHECK_CONTAINER": "true"}
+WRAPPER_TYPES = ("alias", "chunker", "combine", "compress", "crypt", "hasher", "union")     # these can lead to S3
 S3_PARTS_MAX = 10000
 S3_PART_MIB_DEFAULT = 5
 # The variables of the AWS tools, with their options in rclone. The first one that is set wins.
@@ -35,22 +42,35 @@ class MissingError(FileError):
     """The remote file or directory does not exist."""
 
 
+class UnresponsiveError(FileError):
+    """A short command has timed out."""
+
+
 class Rclone:
     """One remote. Failures raise FileError. Once `stop` is set, running commands end and raise Stopped."""
 
     def __init__(self, url: str) -> None:
         self.stop: Optional[threading.Event] = None
-        self._environment = {name: value for name, value in os.environ.items() if name not in PASSWORD_VARIABLES}
+        self._environment = {name: value for name, value in {**NO_NEW_BUCKETS, **os.environ}.items()
+                             if name not in PASSWORD_VARIABLES}
+        with self._start(["listremotes", "--long"], f"cannot access {url}", self._environment) as output:
+            types = dict(re.findall(r"(?m)^([^:\n]+): *(\S*)", output.read().decode(errors="replace")))
         scheme = url.partition("://")[0]
-        with self._start(["listremotes"], f"cannot access {url}", self._environment) as output:
-            remotes = output.read().decode(errors="replace").splitlines()
+        scheme = scheme if scheme in types else scheme.lower()
         self._prefix = f"{scheme}:"
-        if self._prefix not in remotes:
+        if scheme not in types:
+            if scheme in ("http", "https"):
+                raise FileError(f"cannot access {url}: set AWS_ENDPOINT_URL to the address of the S3 server, and use "
+                                "s3://BUCKET/PATH")
             if scheme != "s3":
                 raise FileError(f"cannot access {url}: rclone has no remote named '{scheme}'. Create it with "
                                 "`rclone config`, or use s3://BUCKET/PATH")
             self._prefix = ":s3:"
             _configure_s3(self._environment, url)
+        self.is_s3 = types.get(scheme, "s3") == "s3"
+        # The AWS library in rclone 1.60 fails if it sees this variable.
+        if (bundle := self._environment.pop("AWS_CA_BUNDLE", "")) and (self.is_s3 or types[scheme] in WRAPPER_TYPES):
+            self._environment.setdefault("RCLONE_CA_CERT", bundle)
 
     @contextmanager
     def output(self, action: str, url: str, *command: str) -> Iterator[IO[bytes]]:
@@ -59,9 +79,20 @@ class Rclone:
             yield pipe
 
     def run(self, action: str, url: str, *command: str) -> bytes:
-        """Like output(), but returns the whole output."""
-        with self.output(action, url, *command) as pipe:
-            return pipe.read()
+        """Returns the output of a short command. Limits its time, unless the user has set rclone's own timeout."""
+        environment = {"RCLONE_LOW_LEVEL_RETRIES": SHORT_RETRIES, **self._environment}
+        seconds = None if "RCLONE_TIMEOUT" in environment else ANSWER_SECONDS_MAX
+        failure, content = f"cannot {action} {url}", bytearray()
+        with self._start([*command, self._path(url)], failure, environment) as pipe, selectors.DefaultSelector() as selector:
+            selector.register(pipe, selectors.EVENT_READ)
+            while is_ready := selector.select(seconds):
+                if not (part := os.read(pipe.fileno(), CHUNK_BYTES)):
+                    break
+                content += part
+            if not is_ready:
+                raise UnresponsiveError(f"{failure}: the storage endpoint did not respond for {seconds} s. Check its address "
+                                        "and the network, or set RCLONE_TIMEOUT=5m to wait longer")
+        return bytes(content)
 
     @contextmanager
     def upload(self, url: str, expected_bytes: int) -> Iterator[IO[bytes]]:
@@ -88,6 +119,8 @@ class Rclone:
                     try:
                         yield pipe
                         pipe.close()
+                    except UnresponsiveError:
+                        raise
                     except (BrokenPipeError, FileError):
                         is_broken = True
                         with suppress(subprocess.TimeoutExpired):
@@ -115,7 +148,6 @@ def _configure_s3(environment: Dict[str, str], url: str) -> None:
         raise FileError(f"cannot access {url}: no credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or "
                         "RCLONE_S3_ENV_AUTH=true for a profile or an IAM role")
     environment.setdefault("RCLONE_S3_PROVIDER", "Other" if environment.get("RCLONE_S3_ENDPOINT") else "AWS")
-    environment.setdefault("RCLONE_S3_NO_CHECK_BUCKET", "true")     # or a typing error would create a bucket
 
 
 def _spawn(words: Sequence[str], failure: str, environment: Dict[str, str], errors: IO[bytes]) -> subprocess.Popen[bytes]:
@@ -141,7 +173,8 @@ def _terminate(process: subprocess.Popen[bytes]) -> None:
 
 
 def _last_message(errors: IO[bytes]) -> str:
-    """Returns the last entry of rclone's log as one line, without its time."""
+    """Returns the last entry of rclone's log as one line, without its time and the name of rclone's command."""
     errors.seek(0)
     entry = re.split(rb"(?m)^\d{4}/\d\d/\d\d [\d:]+ ", errors.read())[-1]
+    entry = re.sub(rb"^(?:[A-Z]+ ?: )?Failed to \w+(?: with \d+ errors: last error was)?: (?:error in ListJSON: )?", b"", entry)
     return printable(b" ".join(entry.split()))[:ERROR_CHARACTERS_MAX]

@@ -258,7 +258,7 @@ class Meter:
         self._console, self._total = console, total
         self._started = self._told = time.monotonic()
         self._bar = Progress(BarColumn(), TextColumn("{task.description}"), console=console)
-        self._task = self._bar.add_task("", total=total.echoes or 1)
+        self._task = self._bar.add_task("", total=total.echoes or None)     # None: the bar only shows activity
 
     def __enter__(self) -> Meter:
         if self._console.is_terminal:

@@ -20,6 +20,15 @@ def is_url(path: str) -> bool:
     return re.match(r"[^/]+://", path) is not None
 
 
+def mistyped_url_warning(path: str) -> str:
+    """Returns a warning for a local path such as s3:/bucket or s3:bucket, and otherwise an empty string."""
+    found = None if is_url(path) else re.match(r"([A-Za-z][\w.-]*):/?(.*)", path)
+    if not found or re.search(r"\d\d$", found[1]):      # a time of day, as in backup-03:00
+        return ""
+    return (f"Warning: {path} is a local path on this machine. For remote storage, use {found[1]}://{found[2]}. "
+            f"To avoid this warning, use ./{path}")
+
+
 def local_path(text: str) -> str:
     """Parses an argument that must not be a URL."""
     if is_url(text):
@@ -78,10 +87,17 @@ class RemoteStorage:
         self.rclone.stop = stop
 
     def list(self, path: str) -> Listing:
-        """The listing of a file contains that file."""
+        """The listing of a file contains that file. A missing S3 bucket is an error, because some servers would
+        create it at the first upload."""
         with suppress(MissingError):
             rows = json.loads(self.rclone.run("list", path, "lsjson", "--no-modtime", "--no-mimetype"))
             return {row["Name"]: None if row["IsDir"] else row["Size"] for row in rows}
+        if self.rclone.is_s3:
+            scheme, _, rest = path.partition("://")
+            bucket, _, prefix = rest.strip("/").partition("/")
+            if not prefix:
+                raise FileError(f"the bucket '{bucket}' does not exist: check its name, or create it")
+            self.list(f"{scheme}://{bucket}")
         return {}
 
     def read(self, path: str) -> bytes:

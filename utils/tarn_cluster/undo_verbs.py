@@ -180,8 +180,7 @@ class UndoRun:
         self._warnings += self._check_clocks(goal, (node for source in job.sources for node in source.nodes))
         self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources),
                  *self._warnings)
-        total = Amount(bytes=sum(source.nodes[0].data_bytes("used_memory_dataset") for source in job.sources))
-        seconds = session.run(job, total)
+        seconds = session.run(job)
         self.say(*job.notes,
                  f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
                  f"{session.location} in {seconds:.1f} s. The backup contains the data as of "
