@@ -183,8 +183,7 @@ class Effort(unittest.TestCase):
                              ({**new, "tarn_commit": "4567cdef"}, "Tarn 0.3.0 (commit 4567cdef) on 10.0.0.2:7000")):
             pair.nodes[B].info = other
             verbs, status = mock.Mock(), io.StringIO()
-            with mock.patch.multiple("tarn_cluster.verbs", read_servers=mock.DEFAULT, read_settings=lambda _: pair):
-                self.assertEqual(Run.check(verbs), 0)
+            self.assertEqual(Run.check_cluster(verbs, pair), 0)
             show_status(Console(file=status, width=60), pair, [0] * 16384)
             self.assertIn("Tarn 0.3.0 (commit 0123abcd)", status.getvalue())
             report = as_json(pair, [])
