@@ -86,7 +86,7 @@ class Family(undo_test.Tools):
             members = json.loads(self.tool("status", "--json", "--node", node))["members"]
             self.assertEqual([(member["role"], member["keys"]) for member in members], [("primary", 2), ("replica", 2)])
         self.assertRegex(self.tool("check", status=1), f"option appendfsync is different.*: {replica} "
-                                                       r"\(no instead of everysec\)\n.* config set appendfsync VALUE ")
+                                                       r"\(no instead of everysec\)\n.* config set appendfsync everysec ")
         primary.server.kill()
         self.assertIn(f"{primary.address.port} does not answer", self.tool("check", "--node", replica, status=1))
 

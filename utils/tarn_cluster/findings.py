@@ -37,6 +37,8 @@ ADVISED_HERE = ("The node is joining a cluster", "The cluster was re-created", "
                 "A primary has failed", "The write quorum cannot", "The disk is nearly full", "Fewer than three voters",
                 FOUND_IN_SETTINGS, CANNOT_RECONNECT, *SITE_WARNINGS)
 LINK_SECONDS_MAX = 10           # a replica that is new, or moves to another primary, needs a moment
+# The values of the options that decide what survives a crash, the safest first.
+DURABLE_VALUES = {"appendonly": ("yes", "no"), "appendfsync": ("always", "everysec", "no")}
 CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
 
 
@@ -430,10 +432,10 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
 
 
 def remedy_of(cluster: Cluster, setting: Setting) -> str:
-    """Returns the command that gives all nodes the usual value. If no value is the usual one, the command has a
-    placeholder: a guess could switch off the log. A user that half of the nodes lack may be new, or may have been
-    deleted while a node was down. So there is a command for each case. Passwords are not copied: during a rotation,
-    that would create an override in which the old password outlives its removal from the files."""
+    """Returns the command that gives all nodes the usual value, or the safest value in use if durability depends on it.
+    If no value is the usual one, the command has a placeholder. A user that half of the nodes lack may be new, or may
+    have been deleted while a node was down. So there is a command for each case. Passwords are not copied: during a
+    rotation, that would create an override in which the old password outlives its removal from the files."""
     if setting.may_be_rotating:
         words = ("users", "set", setting.name, "resetpass") if setting.kind == USER else ("config", "set", setting.name)
         return either("during a rotation, finish the current step on the remaining nodes",
@@ -446,6 +448,9 @@ def remedy_of(cluster: Cluster, setting: Setting) -> str:
         if any(variant.value is None and len(variant.nodes) >= len(usual.nodes) for variant in setting.variants):
             return f"if the user is new: {copy}\n    if the user was deleted: {cluster.suggest('users', 'delete', setting.name)}"
         return copy
+    for safest in DURABLE_VALUES.get(setting.name, ()):
+        if any(variant.value == safest for variant in setting.variants):
+            return cluster.suggest("config", "set", setting.name, safest)
     value = "-" if is_secret(setting.name) else "VALUE" if is_open else usual.value
     return cluster.suggest("config", "set", setting.name, value)
 
