@@ -447,6 +447,12 @@ static void emptied_home(struct sites *sites) {
     run_unchecked(sites, RECOVERY_MS_MAX);
     world_that(world, head->role == MEMBER_PRIMARY && begins_after(head, last_write),
                "a promotion chooses the latest history");
+    FOR_NODES(sites, node) {
+        if (site_of(node) != home && node->member != NULL && node->role == MEMBER_REPLICA) {
+            world_that(world, node->member->sites->rescue_scope == RESCUE_IF_ABANDONED,
+                       "a promoted site still rescues abandoned data");
+        }
+    }
 }
 
 /* Any fault and any command, in any order. */

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import re
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -49,10 +50,10 @@ class Rescue(SiteScenarios):
             await_following(east, west)
             self.assertEqual([(node.ask("DBSIZE"), len(snapshots(node))) for node in west], [(0, count)] * 2)
         west[0].start()
-        eventually(lambda: str(snapshots(west[0])[0]) in self.check(east)[0])
-        self.assertRegex(self.check(east)[0], rf"restore {snapshots(west[0])[0].name}\.rdb .*\n.*restore all of them")
+        newest_first = [path.name for path in reversed(snapshots(west[0]))]
+        eventually(lambda: re.findall(r"also on .* restore (\S+)\.rdb", self.check(east)[0]) == newest_first)
         for snapshot in snapshots(west[0]):
-            self.assertIn(f"{snapshot} {snapshot.name}.rdb", west[0].log())
+            self.assertIn(str(snapshot), west[0].log())
             self.restore(snapshot)
         eventually(self._has_all_data)
         self.assertEqual(east.ask("FCALL", "kept", 0), 1)
@@ -60,7 +61,7 @@ class Rescue(SiteScenarios):
     def test_a_full_disk_gives_up_only_the_smaller_copies(self) -> None:
         self.enable_faults()
         (east,), (west,) = self.create_sites(1, 1, "appendonly no")
-        earlier = [Path(west.directory, f"rescue-2020010{day}T000000Z-00000000.snapshot") for day in range(1, 5)]
+        earlier = [Path(west.directory, f"rescue-{0:020}-{offset:020}-00000000.snapshot") for offset in range(1, 5)]
         for path, size in zip(earlier, (1, 20, 90, 30)):
             path.write_bytes(b"TARNSNAP" * size)
         east.start()
@@ -155,9 +156,88 @@ class Rescue(SiteScenarios):
         for node in west:
             eventually(lambda node=node: node.ask("SAVE"))
         self.restart(west)
-        self.assertIn(f"2 keys on {head}", eventually(lambda: self.site(head, "promote", "--dry-run")))
+        plan = eventually(lambda: self.site(head, "promote", "--dry-run"))
+        self.assertIn(f"2 keys on {head}", plan)
+        self.assertIn(f"{follower} has 40 keys from another history", plan)
         eventually(lambda: head.ask("CLUSTER", "SITE", "PROMOTE"))
         self.assertEqual((head.info("role"), head.ask("DBSIZE")), ("master", 2))
+        await_following(head, [follower])
+        self.assertEqual(len(snapshots(follower)), 1)
+
+    def miss_a_loss(self, is_rollback: bool) -> Tuple[Machine, Machine, Machine]:
+        """Returns a home node that has lost data, a node that follows it, and a node that has been down since before."""
+        (east,), (west, absent) = self.create_sites(1, 2, "appendonly no")
+        if is_rollback:
+            eventually(lambda: east.ask("SAVE"))
+        self.write("lost", 5)
+        eventually(lambda: absent.ask("DBSIZE") == 45 and absent.ask("SAVE"))
+        absent.kill()
+        east.start()
+        await_following(east, [west])
+        return east, west, absent
+
+    def test_a_node_that_returns_after_a_promotion_saves_its_copy_in_order(self) -> None:
+        east, west, absent = self.miss_a_loss(is_rollback=False)
+        self.write("later", 1)
+        eventually(lambda: west.ask("DBSIZE") == 1)
+        offset = int(west.info("slave_repl_offset"))
+        east.start()
+        await_following(east, [west])
+        east.kill()
+        eventually(lambda: west.ask("CLUSTER", "SITE", "PROMOTE", "FORCE"))
+        older, newer = sorted(snapshots(west), key=os.path.getmtime)
+        self.assertGreaterEqual(int(newer.name.split("-")[2]), offset)
+        older.unlink()
+        absent.start()
+        await_following(west, [absent])
+        (saved_last,) = snapshots(absent)
+        eventually(lambda: re.findall(r"export (\S+)", self.check(west)[0]) == [str(newer), str(saved_last)])
+
+    def test_a_node_that_returns_after_a_switchover_saves_despite_a_restart(self) -> None:
+        self.enable_faults()
+        east, west, absent = self.miss_a_loss(is_rollback=True)
+        eventually(lambda: east.ask("CLUSTER", "SITE", "SWITCH", "west"))
+        await_following(west, [east])
+        absent.faults.path_part, absent.faults.is_full = b".snapshot", True
+        for _ in range(2):
+            absent.start()
+            eventually(lambda: absent.info("tarn_rescue_failing") == "1")
+        absent.faults.is_full = False
+        await_following(west, [absent])
+        self.assertEqual((len(snapshots(absent)), snapshots(east)), (1, []))
+        self.assertIn("saved its copy (45 keys)", absent.log())
+
+    def test_a_node_that_returns_after_a_failback_saves_its_copy(self) -> None:
+        east, west, absent = self.miss_a_loss(is_rollback=True)
+        east.kill()
+        eventually(lambda: west.ask("CLUSTER", "SITE", "PROMOTE", "FORCE"))
+        east.start()
+        await_following(west, [east])
+        eventually(lambda: west.ask("CLUSTER", "SITE", "SWITCH", "east"))
+        await_following(east, [west])
+        absent.start()
+        await_following(east, [absent])
+        self.assertIn("saved its copy (45 keys)", absent.log())
+
+    def test_ordinary_failovers_save_nothing(self) -> None:
+        east, west = self.create_sites(3, 1, "appendonly no")
+        for turn in range(3):
+            (primary,) = (node for node in east if node.info("role") == "master")
+            if turn:
+                eventually(lambda node=primary: node.ask("SAVE"))
+            primary.kill()
+            (successor,) = eventually(lambda: [node for node in east if node.process and node.info("role") == "master"])
+            primary.start()
+            await_following(successor, [primary])
+            eventually(self._is_one_cluster)
+            self.write(f"turn{turn}", 1)
+        self.assertEqual([node for node in east + west if "rescue snapshot" in node.log()], [])
+
+    def test_the_advice_is_the_safe_value(self) -> None:
+        (east,), west = self.create_sites(1, 2, "appendonly no")
+        west[0].ask("CONFIG", "SET", "appendonly", "yes")
+        for said in self.check(east)[0], self.site(east, "switch", "west", status=69):
+            self.assertEqual(set(re.findall(r"config set appendonly (\w+)", said)), {"yes"})
 
     def test_a_change_of_shards_saves_nothing(self) -> None:
         east, west = self.create_sites(2, 4, shards=2)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import shlex
-from typing import Iterator
+from typing import Dict, Iterator, List
 
 from .cluster import Cluster
-from .node import count_text, named
+from .node import Node, count_text, named
+from .site_plans import EPOCH_FLOOR_STEP
 from .sites import standby_shards, suggest_at
 from .writability import memory_shortage
 
@@ -36,6 +37,24 @@ def _is_home_rolled_back(cluster: Cluster) -> bool:
     return all(node.warns("no_majority") and node.number("tarn_cluster_topology_index") < newest for node in home)
 
 
+def _restore_steps(cluster: Cluster) -> Iterator[str]:
+    """Lists the rescue snapshots of all nodes. Their names sort by the age of the data, and equal names mean equal data."""
+    holders: Dict[str, List[Node]] = {}
+    for node in cluster.nodes.values():
+        names = [name for name in node.info.get("tarn_rescue_files", "").split(",") if name]
+        for name in names:
+            holders.setdefault(name, []).append(node)
+        if sum(int(name.split("-")[1]) < EPOCH_FLOOR_STEP for name in names) > 1:
+            yield f"first compare the file times on {node.address}: the order of data from before version 0.4.0 is unknown"
+    if holders and (unread := [node.address for node in cluster.nodes.values() if not node.info]):
+        yield f"first start {named(unread)} if possible, and check again: a node that is down may have newer data"
+    for name, (node, *others) in sorted(holders.items(), reverse=True):
+        path, rdb = os.path.join(node.info["tarn_rescue_dir"], name), name + ".rdb"
+        copies = f" (also on {named(other.address for other in others)})" if others else ""
+        yield (f"{node.address} has a snapshot{copies}; run on that machine: tarn-snapshot export {shlex.quote(path)} "
+               f"{shlex.quote(rdb)} && {cluster.suggest('restore', rdb)}")
+
+
 def rescue_notes(cluster: Cluster) -> Iterator[str]:
     """Says where the data is that the home site may have lost."""
     if cluster.sites.standby and _is_home_rolled_back(cluster):
@@ -44,16 +63,10 @@ def rescue_notes(cluster: Cluster) -> Iterator[str]:
     for node in cluster.nodes.values():
         if node.number("tarn_rescue_in_progress"):
             yield f"Note: the home site may have lost data, so {node.address} is saving a rescue snapshot. Keep it running"
-        if count := node.number("tarn_rescue_snapshots"):
-            path = node.info["tarn_rescue_oldest"]
-            rdb = os.path.basename(path) + ".rdb"
-            yield (f"Note: the home site may have lost data. {node.address} saved its copy in "
-                   f"{count_text(count, 'rescue snapshot')}{', the oldest being' if count > 1 else ':'} {path}\n"
-                   f"    to restore the missing keys, run on that machine: tarn-snapshot export {shlex.quote(path)} "
-                   f"{shlex.quote(rdb)} && {cluster.suggest('restore', rdb)}\n"
-                   + ("    each file holds a different loss: restore all of them, and the newest first, because existing keys "
-                      "are kept\n" if count > 1 else "")
-                   + "    delete the snapshot and its export when you no longer need them")
-            if deleted := node.number("tarn_rescue_deleted"):
-                yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to free disk space, and kept "
-                       "the oldest and the largest. See its server log")
+        if deleted := node.number("tarn_rescue_snapshots") and node.number("tarn_rescue_deleted"):
+            yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to free disk space, and kept "
+                   "the oldest and the largest. See its server log")
+    if steps := list(_restore_steps(cluster)):
+        yield "\n    ".join(["Note: the home site may have lost data. To restore the missing keys from the rescue snapshots, "
+                             "keep this order (newest data first), because existing keys are not replaced:", *steps,
+                             "delete the snapshots and their exports when you no longer need them"])

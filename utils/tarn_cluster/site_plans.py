@@ -141,6 +141,17 @@ def _passed_over(shard: SiteShard) -> Iterator[str]:
                    "WAITSTANDBY acknowledged them, unless you fix its disk first.")
 
 
+def _other_histories(shard: SiteShard) -> Iterator[str]:
+    """Names the copies that may predate a loss of data. INFO does not tell them from copies that missed a failover."""
+    best = _best_copy(shard)
+    for node in running(shard):
+        if best and node.keys and not _share_history(node, best):
+            fate = ("It first saves what the new primary lacks, in a rescue snapshot or in divergence files"
+                    if "tarn_rescue_files" in node.info else "Its version saves no rescue snapshot, so back it up first")
+            yield (f"{node.address} has {count_text(node.keys, 'key')} from another history of {shard.title}, and will "
+                   f"replace them. {fate}.")
+
+
 def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
     shards, nodes = site_shards(cluster, site), cluster.site_nodes(site)
     yield f"Writes that have not reached {site} are lost, even if they were acknowledged."
@@ -155,6 +166,7 @@ def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
     for shard in shards:
         yield from (f"{text}." for node in running(shard) for text in (disk_problem(node), memory_shortage(node)) if text)
         yield from _passed_over(shard)
+        yield from _other_histories(shard)
         if not _is_predictable(shard):
             yield (f"The copies of {shard.title} have different histories, and older nodes do not show which is the latest. "
                    "The nodes may choose another primary than this plan.")

@@ -128,7 +128,8 @@ static enum follower_change plan_follow(struct follower *follower, const struct 
                                         struct buffer *report) {
     const struct follower_target *target = &follower->plan.target;
     struct replica_slots *slots = follower->plan.slots;
-    if (target->accept != NULL && !target->accept(target->context, follower->common, report)) {
+    if (target->accept != NULL &&
+        !target->accept(target->context, plan, follower->common, report)) {
         return FOLLOWER_CHANGE_FAILED;
     }
     switch (plan->mode) {

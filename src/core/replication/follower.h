@@ -51,7 +51,8 @@ struct follower_target {
     void (*log)(void *context, struct follower_log *log);
     /* Whether the plan may be carried out. Both logs are the same up to `common`. A rejected plan
      * changes nothing. NULL: every plan is accepted. */
-    bool (*accept)(void *context, uint64_t common, struct buffer *report);
+    bool (*accept)(void *context, const struct message_plan *plan, uint64_t common,
+                   struct buffer *report);
     /* The log is cut at the plan's position, where its history holds; what it held beyond is kept
      * aside. Adds the slots that it touched. */
     enum follower_change (*cut)(void *context, const struct message_plan *plan,

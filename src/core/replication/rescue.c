@@ -2,8 +2,16 @@
 
 #include "base/assertion.h"
 
+/* Whether the primary's current history is the only one that began at or after the divergence. A
+ * loss of data followed by a change of sites begins at least two. */
+static bool is_from_last_failover(const struct rescue_loss *loss) {
+    const struct lineage *lineage = loss->lineage;
+    return lineage->count >= 2 && lineage->parts[lineage->count - 2].position < loss->common;
+}
+
 bool rescue_is_needed(enum rescue_scope scope, const struct rescue_loss *loss) {
-    if (scope == RESCUE_NEVER || loss->common >= loss->end) {
+    if (scope == RESCUE_NEVER || loss->common >= loss->end ||
+        (scope == RESCUE_IF_ABANDONED && is_from_last_failover(loss))) {
         return false;
     }
     const bool is_too_large =

@@ -20,16 +20,18 @@
 /* Which losses need a rescue snapshot. */
 enum rescue_scope {
     RESCUE_NEVER,
-    RESCUE_IF_UNLOGGED, /* only those that divergence files cannot hold, as in a failover */
+    RESCUE_IF_ABANDONED, /* like the next, unless the last failover explains the loss */
+    RESCUE_IF_UNLOGGED,  /* only those that divergence files cannot hold, as in a failover */
     RESCUE_ALWAYS,
 };
 
-/* What a plan would discard. All but the limit are offsets in this node's WAL. */
+/* What a plan would discard. The first three are offsets in this node's WAL. */
 struct rescue_loss {
     uint64_t common; /* the primary has the WAL up to here; 0: none of it */
     uint64_t start;
     uint64_t end;
     uint64_t divergence_bytes_max; /* 0: no limit */
+    const struct lineage *lineage; /* the primary's */
 };
 bool rescue_is_needed(enum rescue_scope scope, const struct rescue_loss *loss);
 

@@ -748,7 +748,8 @@ int saving_free(struct saving *saving) {
     pthread_cond_destroy(&saving->changed);
     store_options_clear(&saving->rdb.terms.options);
     buffer_free(&saving->sizes);
-    buffer_free(&saving->rescue.oldest_path);
+    memory_free(saving->rescue.dir);
+    buffer_free(&saving->rescue.names);
     bases_free(&saving->undo.bases);
     memory_free(saving->rdb.dir);
     memory_free(saving->dir);

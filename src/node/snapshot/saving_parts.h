@@ -124,7 +124,8 @@ struct saving_rescue {
     struct rescue state;
     uint32_t file_count;
     uint64_t deleted_count;
-    struct buffer oldest_path;
+    char *dir;
+    struct buffer names; /* of the files, separated by commas */
     /* The thread's. */
     bool has_data;
     bool lacked_space; /* in the last attempt */

@@ -12,10 +12,9 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #define PREFIX "rescue-"
-/* This much of the replication ID is in the name, so that a wrong clock replaces no file. */
+/* This much of the replication ID is in the name, because epochs and offsets can repeat. */
 #define NAME_ID_BYTES 4
 /* Pruning spares the oldest file, and the largest of the others. */
 #define FILES_KEPT_MIN 2
@@ -87,24 +86,19 @@ bool saving_rescue_prepare(struct saving *saving) {
 }
 
 void saving_rescue_set_name(struct saving *saving) {
-    const time_t now = (time_t)(clock_wall_ms() / 1000);
-    struct tm utc = {.tm_sec = 0};
-    char when[32] = "";
     char id[2 * NAME_ID_BYTES + 1] = "";
-    (void)gmtime_r(&now, &utc);
-    (void)strftime(when, sizeof(when), "%Y%m%dT%H%M%SZ", &utc);
     hex_write(id, saving->begin_history.id, NAME_ID_BYTES);
-    (void)snprintf(saving->name, sizeof(saving->name), PREFIX "%s-%s" SAVING_FILE_SUFFIX, when, id);
+    (void)snprintf(
+        saving->name, sizeof(saving->name), PREFIX "%020llu-%020llu-%s" SAVING_FILE_SUFFIX,
+        (unsigned long long)saving->begin_history.epoch, (unsigned long long)saving->begin, id);
 }
 
 void saving_rescue_announce(struct saving *saving) {
     saving_rescue_list(saving);
     log_warning("The home site may have lost data. This node saved its copy (%llu "
-                "keys) in %s/%s before following the primary. To restore it, run "
-                "`tarn-snapshot export %s/%s %s.rdb` and `tarn-cluster restore %s.rdb "
-                "--node HOST:PORT`. Delete both files when you no longer need them.",
-                (unsigned long long)saving->keys_total, saving->dir, saving->name, saving->dir,
-                saving->name, saving->name, saving->name);
+                "keys) in %s/%s before following the primary. Run `tarn-cluster check` for "
+                "the commands that restore all rescue snapshots in the right order.",
+                (unsigned long long)saving->keys_total, saving->dir, saving->name);
 }
 
 /* ---- the files ---- */
@@ -112,11 +106,12 @@ void saving_rescue_announce(struct saving *saving) {
 struct listing {
     uint32_t count;
     char oldest[DISK_NAME_BYTES_MAX];
+    struct buffer names;
 };
 
 static bool is_rescue_name(const char *name) {
     int length = 0;
-    (void)sscanf(name, PREFIX "%*16[0-9TZ]-%*8[0-9a-f]" SAVING_FILE_SUFFIX "%n", &length);
+    (void)sscanf(name, PREFIX "%*20[0-9]-%*20[0-9]-%*8[0-9a-f]" SAVING_FILE_SUFFIX "%n", &length);
     return length != 0 && name[length] == '\0';
 }
 
@@ -126,6 +121,7 @@ static void list_file(void *context, const char *name) {
     if (!is_rescue_name(name)) {
         return;
     }
+    buffer_format(&listing->names, "%s%s", listing->count > 0 ? "," : "", name);
     if (listing->count++ == 0 || strcmp(name, listing->oldest) < 0) {
         (void)snprintf(listing->oldest, sizeof(listing->oldest), "%s", name);
     }
@@ -134,13 +130,16 @@ static void list_file(void *context, const char *name) {
 void saving_rescue_list(struct saving *saving) {
     struct listing listing = {.count = 0};
     if (saving->home.list(saving->home.context, list_file, &listing) != 0) {
+        buffer_free(&listing.names);
         return;
     }
     mutex_lock(&saving->mutex);
     saving->rescue.file_count = listing.count;
-    buffer_clear(&saving->rescue.oldest_path);
-    buffer_format(&saving->rescue.oldest_path, "%s/%s", saving->start_dir, listing.oldest);
-    buffer_append_byte(&saving->rescue.oldest_path, '\0');
+    memory_free(saving->rescue.dir);
+    saving->rescue.dir = memory_copy_string(saving->start_dir);
+    buffer_free(&saving->rescue.names);
+    saving->rescue.names = listing.names;
+    buffer_append_byte(&saving->rescue.names, '\0');
     mutex_unlock(&saving->mutex);
 }
 
@@ -227,6 +226,7 @@ void saving_rescue_prune(struct saving *saving) {
         delete_smallest(saving, &inventory, (inventory.total_bytes + free_bytes) / 2);
         saving_rescue_list(saving);
     }
+    buffer_free(&inventory.listing.names);
     memory_free(inventory.files);
 }
 
@@ -241,6 +241,7 @@ void saving_rescue_append_info(struct saving *saving, struct buffer *info) {
     info_bool(info, "tarn_rescue_failing", rescue->state.has_failed && is_replica);
     info_unsigned(info, "tarn_rescue_snapshots", rescue->file_count);
     info_unsigned(info, "tarn_rescue_deleted", rescue->deleted_count);
-    info_text(info, "tarn_rescue_oldest", rescue->file_count > 0 ? rescue->oldest_path.bytes : "");
+    info_text(info, "tarn_rescue_dir", rescue->file_count > 0 ? rescue->dir : "");
+    info_text(info, "tarn_rescue_files", rescue->file_count > 0 ? rescue->names.bytes : "");
     mutex_unlock(&saving->mutex);
 }

@@ -1,5 +1,6 @@
-/* The files of core/replication/rescue.h. Each rescue snapshot gets a new name in `dir`. The server
- * never loads or replaces one.
+/* The files of core/replication/rescue.h. A name in `dir` consists of the history epoch, the WAL
+ * offset and the replication ID, so names sort by the age of the data, and equal names mean equal
+ * data. The server never loads a file.
  *
  * A crash loop of the home site must not fill the disk. So before each new snapshot, the smallest
  * files are deleted until the rest take no more space than is free. The oldest file, which precedes

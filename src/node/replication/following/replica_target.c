@@ -26,7 +26,8 @@ static void target_log(void *context, struct follower_log *log) {
 }
 
 /* Rejects the plan while a rescue snapshot is missing. An unfinished sync cannot be saved. */
-static bool target_accept(void *context, uint64_t common, struct buffer *report) {
+static bool target_accept(void *context, const struct message_plan *plan, uint64_t common,
+                          struct buffer *report) {
     struct replica *replica = context;
     struct saving *saving = atomic_load(&replica->server->saving);
     struct oplog *log = node_state(node_of(context))->log;
@@ -39,6 +40,7 @@ static bool target_accept(void *context, uint64_t common, struct buffer *report)
         .common = common,
         .start = figures.start,
         .end = oplog_end_position(log),
+        .lineage = &plan->lineage,
     };
     return saving_rescue_permits(saving, atomic_load(&replica->rescue_scope), loss, report);
 }

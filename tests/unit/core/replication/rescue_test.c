@@ -22,6 +22,22 @@ START_TEST(a_failover_needs_a_snapshot_only_if_divergence_files_do_not_suffice) 
 }
 END_TEST
 
+START_TEST(a_home_node_saves_only_what_the_last_failover_does_not_explain) {
+    static struct lineage lineage;
+    struct rescue_loss loss = {.common = 0, .start = 90, .end = 90, .lineage = &lineage};
+    for (uint64_t i = 0; i < 2; i++) {
+        lineage_add(&lineage, &(struct history){.epoch = i + 1}, 50 * i);
+        ck_assert(rescue_is_needed(RESCUE_IF_ABANDONED, &loss));
+    }
+    loss.common = 50;
+    ck_assert(!rescue_is_needed(RESCUE_IF_ABANDONED, &loss));
+    lineage_add(&lineage, &(struct history){.epoch = 3}, 50);
+    ck_assert(rescue_is_needed(RESCUE_IF_ABANDONED, &loss));
+    loss.start = 50;
+    ck_assert(!rescue_is_needed(RESCUE_IF_ABANDONED, &loss));
+}
+END_TEST
+
 START_TEST(only_a_saved_snapshot_of_the_same_wal_permits_its_loss) {
     struct rescue rescue = {.is_running = false};
     struct lineage_part end = {.position = 90};
@@ -42,6 +58,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         a_failover_needs_a_snapshot_only_if_divergence_files_do_not_suffice,
+        a_home_node_saves_only_what_the_last_failover_does_not_explain,
         only_a_saved_snapshot_of_the_same_wal_permits_its_loss,
     };
     return unit_run(unit_suite("rescue", tests, UNIT_COUNT(tests)));

@@ -184,7 +184,7 @@ START_TEST(a_standby_node_tells_a_failover_from_a_restart_of_its_shard) {
     sites_run(sites, 1000);
     ck_assert_int_eq(head->member->sites->rescue_scope, RESCUE_IF_UNLOGGED);
     struct node *replica = &sites->world->nodes[2];
-    ck_assert_int_eq(replica->member->sites->rescue_scope, RESCUE_NEVER);
+    ck_assert_int_eq(replica->member->sites->rescue_scope, RESCUE_IF_ABANDONED);
     sites_cut_link(sites, CUT_DATA, SITES_FOREVER);
     sites_crash(sites, replica, SITES_FOREVER);
     primary->down_until = replica->down_until = sites->world->now_ms + 100;

@@ -49,13 +49,18 @@ static bool has_witness(struct member *member) {
     return false;
 }
 
+/* Returns which losses need a rescue snapshot now. */
 static enum rescue_scope scope_of(struct member *member) {
     const struct map *map = member->state.map;
     const uint16_t me = member_me(member);
     /* A node that changes its shard leaves its data to the old one. */
-    if (!map_is_remote(map, me) ||
+    if (map->sites.generation.cluster == 0 ||
         memcmp(member->sites->data_shard.bytes, member_shard(member)->id, MAP_ID_BYTES) != 0) {
         return RESCUE_NEVER;
+    }
+    /* It may have been a standby node when it received its data. No file records that. */
+    if (!map_is_remote(map, me)) {
+        return RESCUE_IF_ABANDONED;
     }
     /* After a promotion, the old home site is expected to have additional writes. */
     const bool may_rewind = map->sites.generation.number > 0 && !map->nodes[me].is_complete;
