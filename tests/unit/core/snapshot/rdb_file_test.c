@@ -145,8 +145,8 @@ START_TEST(rdb_file_with_more_behind_its_end_is_damaged_unless_that_is_asked_for
 END_TEST
 
 START_TEST(rdb_file_is_synced_on_the_way_so_that_no_sync_is_long) {
-    /* At 1, 2, 4, 8, 16, 32 and 64 MiB. */
-    enum { PIECE_BYTES = 1024 * 1024, PIECES = 70, SYNCS_EXPECTED = 7 };
+    /* At 1, 2, 4, 8, 16, 32, 48 and 64 MiB. */
+    enum { PIECE_BYTES = 1024 * 1024, PIECES = 70, SYNCS_EXPECTED = 8 };
     struct memory_disk memory;
     struct rdb_file file;
     memory_disk_init(&memory);
