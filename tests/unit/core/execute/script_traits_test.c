@@ -100,16 +100,16 @@ START_TEST(any_other_key_counts_as_undeclared) {
         "table.insert(KEYS, 'c')",
         "local KEYS = ARGV",
         "local function unpack() return 'c' end",
-        "local key = KEYS[1] key = 'c'" GET_KEY,
-        "local key = KEYS[1] .. 'x' key = 'c'" GET_KEY,
-        "local key = KEYS[1] local key = KEYS[1] .. 'x'" GET_KEY,
-        "local a, key = KEYS[1], 'c'" GET_KEY,
-        "local key = KEYS[1] for _, key in ipairs(ARGV) do" GET_KEY "end",
-        "local key = KEYS[1] local function f(a, key)" GET_KEY "end",
-        "for key in ipairs(KEYS) do" GET_KEY "end",
-        LIBRARY "redis.register_function('f', function(k, a) redis.call('incr', a[1]) end)",
-        LIBRARY "local function f(k) redis.call('incr', k[1]) f({'c'}) end "
-                "redis.register_function('f', f)",
+        ("local key = KEYS[1] key = 'c'" GET_KEY),
+        ("local key = KEYS[1] .. 'x' key = 'c'" GET_KEY),
+        ("local key = KEYS[1] local key = KEYS[1] .. 'x'" GET_KEY),
+        ("local a, key = KEYS[1], 'c'" GET_KEY),
+        ("local key = KEYS[1] for _, key in ipairs(ARGV) do" GET_KEY "end"),
+        ("local key = KEYS[1] local function f(a, key)" GET_KEY "end"),
+        ("for key in ipairs(KEYS) do" GET_KEY "end"),
+        (LIBRARY "redis.register_function('f', function(k, a) redis.call('incr', a[1]) end)"),
+        (LIBRARY "local function f(k) redis.call('incr', k[1]) f({'c'}) end "
+                 "redis.register_function('f', f)"),
     };
     for (size_t i = 0; i < UNIT_COUNT(sources); i++) {
         ck_assert_msg(traits_of(sources[i]).has_undeclared_keys, "%s", sources[i]);
