@@ -145,7 +145,7 @@ static void enqueue(void *context, unsigned events) {
     struct handshake *handshake = context;
     struct handshake_thread *thread = handshake->thread;
     (void)events;
-    loop_watch_stop(thread->loop, &handshake->first_input);
+    loop_watch_change(thread->loop, &handshake->first_input, 0);
     loop_timer_stop(thread->loop, &handshake->timeout);
     list_remove(&handshake->link);
     list_push_back(&thread->queue, &handshake->link);
@@ -277,8 +277,10 @@ static bool start_next(struct handshake_thread *thread) {
     list_remove(&next->link);
     next->thread = chosen;
     if (chosen == thread) {
+        loop_watch_stop(thread->loop, &next->first_input);
         start(next);
     } else {
+        loop_watch_forget(thread->loop, &next->first_input);
         atomic_store(&chosen->next, next);
         loop_wake(chosen->loop);
     }
