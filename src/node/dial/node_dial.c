@@ -8,6 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
+/* A peer may truncate what it repeats, so this much of a password counts as the password. */
+#define PASSWORD_PREFIX_BYTES 8
+#define REDACTED " (reply hidden because it may contain the password)"
+
 void node_dial_init(struct node_dial *dial, const struct node_dial_owner *owner) {
     *dial = (struct node_dial){.loop = owner->loop,
                                .tls = owner->tls,
@@ -95,9 +99,35 @@ void node_dial_send_auth(struct node_dial *dial) {
     }
 }
 
-struct span node_dial_redact(struct span reply) {
-    const struct span unknown = SPAN_LITERAL("ERR unknown command");
-    return span_starts_with(reply, unknown) ? span_of_string("ERR unknown command 'AUTH'") : reply;
+/* Whether the text contains the beginning of the password, in any case. */
+static bool repeats_password(struct span text, struct span password) {
+    const size_t length =
+        password.length < PASSWORD_PREFIX_BYTES ? password.length : PASSWORD_PREFIX_BYTES;
+    for (size_t i = 0; length > 0 && i + length <= text.length; i++) {
+        if (span_equal_nocase(span_of(text.bytes + i, length), span_of(password.bytes, length))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct span node_dial_redact(struct span reply, struct span password) {
+    static const char *const substitutes[] = {"WRONGPASS" REDACTED, "NOAUTH" REDACTED,
+                                              "NOPERM" REDACTED, "ERR AUTH" REDACTED};
+    if (span_starts_with(reply, span_of_string("ERR unknown command"))) {
+        return span_of_string("ERR unknown command 'AUTH'");
+    }
+    /* Hiding the standard reply would reveal that the password is a part of it. */
+    if (!repeats_password(reply, password) ||
+        span_is(reply, "WRONGPASS invalid username-password pair or user is disabled.")) {
+        return reply;
+    }
+    for (size_t i = 0; i < sizeof(substitutes) / sizeof(substitutes[0]); i++) {
+        if (span_starts_with(reply, span_of(substitutes[i], strcspn(substitutes[i], "(")))) {
+            return span_of_string(substitutes[i]);
+        }
+    }
+    return span_of_string("ERR" REDACTED);
 }
 
 void node_dial_send_nonce(struct node_dial *dial) {

@@ -89,8 +89,9 @@ void node_dial_hang_up(struct node_dial *dial);
 void node_dial_format(struct buffer *out, const char *const *words);
 void node_dial_send(struct node_dial *dial, const char *const *words);
 void node_dial_send_auth(struct node_dial *dial);
-/* Returns a reply to AUTH without the password, which an "unknown command" error repeats. */
-struct span node_dial_redact(struct span reply);
+/* Returns the text of an error reply to AUTH, or a substitute if it may repeat the password. The
+ * substitute keeps the code of an authentication error. */
+struct span node_dial_redact(struct span reply, struct span password);
 void node_dial_send_nonce(struct node_dial *dial);
 /* REPLY is the text of the reply to the nonce. Returns false, and sends nothing, if the text is no
  * nonce or this node has no secret any more. */

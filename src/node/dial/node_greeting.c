@@ -75,7 +75,8 @@ enum node_greeting_status node_greeting_take(struct node_greeting *greeting, str
         return take_answer(greeting);
     }
     if (greeting->stage == NODE_GREETING_AUTH) {
-        greeting->text = node_dial_redact(greeting->text);
+        greeting->text =
+            node_dial_redact(greeting->text, span_of_string(greeting->dial->identity->password));
     }
     return is_denial(greeting->text) ? NODE_GREETING_DENIED : NODE_GREETING_REFUSED;
 }

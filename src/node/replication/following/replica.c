@@ -434,6 +434,7 @@ void replica_import_begin(struct replica *replica, const struct replica_import *
     if (source->user.length > 0) {
         const struct span words[] = {SPAN_LITERAL("AUTH"), source->user, source->password};
         resp_command_append(&replica->import_login, words, 3);
+        replica->import_password_bytes = source->password.length;
     }
     set_source(replica, source->host, source->ports, &RAFT_ID_NONE);
     log_notice("This shard is now replicating from %s:%u and is read-only for clients.",

@@ -106,8 +106,9 @@ struct replica {
     bool has_others;                   /* who may have the log of the node that is promoted */
     enum replica_hand_over hand_over;
 
-    bool is_import;             /* see replica_import_begin() */
-    struct buffer import_login; /* the import's AUTH request; empty: none */
+    bool is_import;               /* see replica_import_begin() */
+    struct buffer import_login;   /* the import's AUTH request; empty: none */
+    size_t import_password_bytes; /* the length of its last argument */
 
     struct replica_identity identity;
     struct redis_stand redis_stand; /* where the stream of a redis-server stands */

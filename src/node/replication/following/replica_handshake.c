@@ -62,6 +62,15 @@ static void log_in(struct primary_link *link) {
     }
 }
 
+/* Returns the password that log_in() sends. */
+static struct span password_of(const struct replica *replica) {
+    const struct buffer *login = &replica->import_login;
+    const size_t length = replica->import_password_bytes;
+    return login->length > 0
+               ? span_of(login->bytes + login->length - strlen("\r\n") - length, length)
+               : span_of_string(replica->identity.password);
+}
+
 /* Sends the whole handshake at once; the answers are read line by line. A node that has proved the
  * cluster's secret does not log in, since that would make it a user with rules. */
 static void introduce(struct primary_link *link, bool has_proved) {
@@ -200,7 +209,7 @@ static bool answered(struct primary_link *link, struct span line) {
     case WORD_PING:
         is_error = is_error && !is_alive(word, text);
         if (is_error) {
-            text = word == WORD_AUTH ? node_dial_redact(text) : text;
+            text = word == WORD_AUTH ? node_dial_redact(text, password_of(link->replica)) : text;
             primary_link_fail(link, "the primary rejected %s: %.*s",
                               word == WORD_AUTH ? "AUTH" : "PING", (int)text.length, text.bytes);
         } else if (word == WORD_PING) {

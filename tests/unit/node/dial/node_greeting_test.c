@@ -107,11 +107,39 @@ START_TEST(errors_about_the_login_differ_from_other_errors_and_from_noise) {
 }
 END_TEST
 
+START_TEST(an_error_keeps_its_meaning_but_not_the_password) {
+    static const struct {
+        const char *bytes;
+        const char *start;
+        enum node_greeting_status status;
+    } cases[] = {
+        {"-ERR unknown command 'AUTH', with 'pass\r\n", "ERR unknown command 'AUTH'",
+         NODE_GREETING_REFUSED},
+        {"-proxy: bad token Password-42\r\n", "ERR (reply hidden", NODE_GREETING_REFUSED},
+        {"-ERR AUTH password... failed\r\n", "ERR AUTH (reply hidden", NODE_GREETING_REFUSED},
+        {"-WRONGPASS 'Password-42'\r\n", "WRONGPASS (reply hidden", NODE_GREETING_DENIED},
+        {"-WRONGPASS invalid username-password pair or user is disabled.\r\n", "WRONGPASS invalid",
+         NODE_GREETING_DENIED},
+        {"-LOADING wait\r\n", "LOADING wait", NODE_GREETING_REFUSED},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
+        struct scene scene;
+        scene_begin(&scene, (struct replica_identity){
+                                .user = "", .password = "Password-42", .cluster_secret = ""});
+        ck_assert_int_eq(answer(&scene, cases[i].bytes), cases[i].status);
+        ck_assert_msg(span_starts_with(scene.greeting.text, span_of_string(cases[i].start)),
+                      "case %zu", i);
+        scene_end(&scene);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_request_follows_the_login_and_later_bytes_are_the_links,
         only_a_peer_that_proves_the_secret_gets_the_request,
         errors_about_the_login_differ_from_other_errors_and_from_noise,
+        an_error_keeps_its_meaning_but_not_the_password,
     };
     return unit_run(unit_suite("node_greeting", tests, UNIT_COUNT(tests)));
 }
