@@ -13,6 +13,7 @@ from advice import TARN_SERVER, Machine, covers, eventually
 from site_scenarios import SiteScenarios
 from tarn_cluster.cluster import read_cluster
 from tarn_cluster.link import NodeError
+from tarn_cluster.restore import slot_of
 from tarn_cluster.site_plans import plan_promotion
 from tarn_cluster.trouble import Trouble
 
@@ -57,6 +58,30 @@ class Rescue(SiteScenarios):
             self.restore(snapshot)
         eventually(self._has_all_data)
         self.assertEqual(east.ask("FCALL", "kept", 0), 1)
+
+    def test_a_migration_between_losses_makes_the_order_unknown(self) -> None:
+        east, west = self.create_sites(2, 2, "appendonly no", shards=2)
+        standby = dict(zip(east, west))
+        target, source = sorted(east, key=lambda node: slot_of(b"key") in node.row().slots)
+
+        def lose_data(node: Machine) -> None:
+            eventually(lambda: standby[node].ask("DBSIZE") == node.ask("DBSIZE"))
+            node.start()
+            await_following(node, [standby[node]])
+            eventually(self._is_one_cluster)
+
+        lose_data(target)
+        lose_data(source)   # Its history now has the higher epoch.
+        eventually(lambda: source.ask("SET", "key", "older"))
+        lose_data(source)
+        eventually(lambda: self.check(source)[0].count("restore rescue-") == 3)
+        eventually(lambda: self.tool("reshard", "--from", source, "--to", target, "--slot", slot_of(b"key"), "--yes", "--node", source))
+        eventually(lambda: target.ask("SET", "key", "newer"))
+        lose_data(target)
+        self.assertLess(snapshots(standby[target])[-1].name, snapshots(standby[source])[-1].name)
+        said = self.check(source)[0]
+        self.assertIn("The order of the rescue snapshots is unknown", said)
+        self.assertEqual((said.count("has a snapshot"), said.count("restore rescue-")), (4, 0))
 
     def test_a_full_disk_gives_up_only_the_smaller_copies(self) -> None:
         self.enable_faults()

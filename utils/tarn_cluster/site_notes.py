@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import shlex
-from typing import Dict, Iterator, List
+from itertools import combinations
+from typing import Dict, Iterator, List, NamedTuple
 
 from .cluster import Cluster
 from .node import Node, count_text, named
@@ -37,22 +38,53 @@ def _is_home_rolled_back(cluster: Cluster) -> bool:
     return all(node.warns("no_majority") and node.number("tarn_cluster_topology_index") < newest for node in home)
 
 
-def _restore_steps(cluster: Cluster) -> Iterator[str]:
-    """Lists the rescue snapshots of all nodes. Their names sort by the age of the data, and equal names mean equal data."""
-    holders: Dict[str, List[Node]] = {}
+class RescueFile(NamedTuple):
+    """A rescue snapshot on one node. src/node/snapshot/saving_rescue.c explains the parts of its name."""
+
+    node: Node
+    name: str
+    shard: str
+    layout: str     # empty: unknown
+
+
+def _rescue_files(cluster: Cluster) -> List[List[RescueFile]]:
+    """Groups the files that have equal data. Within each shard, the newest data comes first."""
+    copies: Dict[str, List[RescueFile]] = {}
     for node in cluster.nodes.values():
-        names = [name for name in node.info.get("tarn_rescue_files", "").split(",") if name]
-        for name in names:
-            holders.setdefault(name, []).append(node)
-        if sum(int(name.split("-")[1]) < EPOCH_FLOOR_STEP for name in names) > 1:
+        for name in filter(None, node.info.get("tarn_rescue_files", "").split(",")):
+            place, _, digits = os.path.splitext(name)[0].rpartition("-")
+            copies.setdefault(place + digits[:8], []).append(RescueFile(node, name, digits[8:16], digits[16:].lstrip("0")))
+    return [copies[key] for key in sorted(copies, reverse=True)]
+
+
+def _is_order_known(groups: List[List[RescueFile]]) -> bool:
+    """Whether any two snapshots are from the same shard, or have no key in common because their layouts are equal."""
+    return all(any(one.shard == other.shard or one.layout == other.layout != "" for one in first for other in second)
+               for first, second in combinations(groups, 2))
+
+
+def _restore_steps(cluster: Cluster, groups: List[List[RescueFile]]) -> Iterator[str]:
+    """Says how to restore the rescue snapshots. Prints complete commands only if their order is right."""
+    is_ordered = _is_order_known(groups)
+    yield "Note: the home site may have lost data. " + (
+        "To restore the missing keys from the rescue snapshots, keep this order (newest data first), because existing keys "
+        "are not replaced:" if is_ordered else
+        "The order of the rescue snapshots is unknown: slots have migrated, so files of different shards may have different "
+        "values for a key. Restore the files of the latest loss first, because existing keys are not replaced. The file times "
+        "show when each loss happened, unless the node was down, could not save, or had a wrong clock:")
+    for node in cluster.nodes.values():
+        if sum(file.node is node and int(file.name.split("-")[1]) < EPOCH_FLOOR_STEP for group in groups for file in group) > 1:
             yield f"first compare the file times on {node.address}: the order of data from before version 0.4.0 is unknown"
-    if holders and (unread := [node.address for node in cluster.nodes.values() if not node.info]):
+    if unread := [node.address for node in cluster.nodes.values() if not node.info]:
         yield f"first start {named(unread)} if possible, and check again: a node that is down may have newer data"
-    for name, (node, *others) in sorted(holders.items(), reverse=True):
-        path, rdb = os.path.join(node.info["tarn_rescue_dir"], name), name + ".rdb"
-        copies = f" (also on {named(other.address for other in others)})" if others else ""
-        yield (f"{node.address} has a snapshot{copies}; run on that machine: tarn-snapshot export {shlex.quote(path)} "
-               f"{shlex.quote(rdb)} && {cluster.suggest('restore', rdb)}")
+    for file, *others in groups:
+        path, rdb = shlex.quote(os.path.join(file.node.info["tarn_rescue_dir"], file.name)), file.name + ".rdb"
+        copies = f" (also on {named(other.node.address for other in others)})" if others else ""
+        command = f"tarn-snapshot export {path} {shlex.quote(rdb)} && {cluster.suggest('restore', rdb)}"
+        yield f"{file.node.address} has a snapshot{copies}" + (f"; run on that machine: {command}" if is_ordered else f": {path}")
+    if not is_ordered:
+        yield f"for each FILE, run on its machine: tarn-snapshot export FILE FILE.rdb && {cluster.suggest('restore', 'FILE.rdb')}"
+    yield "delete the snapshots and their exports when you no longer need them"
 
 
 def rescue_notes(cluster: Cluster) -> Iterator[str]:
@@ -66,7 +98,5 @@ def rescue_notes(cluster: Cluster) -> Iterator[str]:
         if deleted := node.number("tarn_rescue_snapshots") and node.number("tarn_rescue_deleted"):
             yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to free disk space, and kept "
                    "the oldest and the largest. See its server log")
-    if steps := list(_restore_steps(cluster)):
-        yield "\n    ".join(["Note: the home site may have lost data. To restore the missing keys from the rescue snapshots, "
-                             "keep this order (newest data first), because existing keys are not replaced:", *steps,
-                             "delete the snapshots and their exports when you no longer need them"])
+    if groups := _rescue_files(cluster):
+        yield "\n    ".join(_restore_steps(cluster, groups))

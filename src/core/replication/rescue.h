@@ -25,13 +25,14 @@ enum rescue_scope {
     RESCUE_ALWAYS,
 };
 
-/* What a plan would discard. The first three are offsets in this node's WAL. */
+/* To follow its primary, a node must discard its WAL from `common` to `end`. Divergence files can
+ * preserve those writes only if the node still has that whole range, and if it fits their limit. */
 struct rescue_loss {
-    uint64_t common; /* the primary has the WAL up to here; 0: none of it */
-    uint64_t start;
-    uint64_t end;
-    uint64_t divergence_bytes_max; /* 0: no limit */
-    const struct lineage *lineage; /* the primary's */
+    uint64_t common; /* the offset up to which both WALs are equal; 0: they share nothing */
+    uint64_t start;  /* the oldest offset that this node's WAL retains */
+    uint64_t end;    /* the end of this node's WAL */
+    uint64_t divergence_bytes_max; /* the size limit of divergence files; 0: none */
+    const struct lineage *lineage; /* the primary's histories */
 };
 bool rescue_is_needed(enum rescue_scope scope, const struct rescue_loss *loss);
 

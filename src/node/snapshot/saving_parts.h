@@ -128,7 +128,8 @@ struct saving_rescue {
     struct buffer names; /* of the files, separated by commas */
     /* The thread's. */
     bool has_data;
-    bool lacked_space; /* in the last attempt */
+    bool lacked_space;              /* in the last attempt */
+    char name[DISK_NAME_BYTES_MAX]; /* of the last attempt */
 };
 
 struct saving {
@@ -344,7 +345,7 @@ void saving_rewind(struct saving *saving, struct saving_change *change);
 bool saving_rescue_prepare(struct saving *saving);
 /* Before the snapshot: deletes earlier files if they take too much disk space. */
 void saving_rescue_prune(struct saving *saving);
-/* Names the file, on the thread that begins the snapshot. */
+/* Names the file. The workers must be stopped. */
 void saving_rescue_set_name(struct saving *saving);
 /* Logs where the finished file is. */
 void saving_rescue_announce(struct saving *saving);

@@ -1,5 +1,6 @@
 #include "node/snapshot/saving_rescue.h"
 
+#include "base/hash/hash.h"
 #include "base/hex.h"
 #include "base/io/clock.h"
 #include "base/io/files.h"
@@ -9,6 +10,7 @@
 #include "base/protocol/info_fields.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving_parts.h"
+#include "node/worker/cluster.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -85,12 +87,58 @@ bool saving_rescue_prepare(struct saving *saving) {
     return saving->rescue.has_data;
 }
 
+/* Whether the topology assigns all of this node's keys to the shard. */
+static bool owns_all_keys(const struct node *node, uint16_t shard) {
+    const struct keyspace *keyspace = node->keyspace;
+    const struct cluster *cluster = node->cluster;
+    for (uint32_t database = 0; database < keyspace->database_count; database++) {
+        const bool has_keys = keyspace_keys(keyspace, database) > 0;
+        for (uint16_t slot = 0; has_keys && slot < SLOTS; slot++) {
+            if (cluster->map->slots[cluster_owning_slot(cluster, database, slot)].owner != shard &&
+                store_next_slot(keyspace_store(keyspace, slot), database, slot) == slot) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* Returns a hash of the assignment of keys to shards, which is never 0. */
+static uint32_t layout_of(const struct map *map) {
+    struct buffer databases = BUFFER_EMPTY;
+    database_set_write(&map->sharded, &databases);
+    uint64_t hash = checksum_bytes(buffer_span(&databases));
+    buffer_free(&databases);
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        const uint16_t owner = map->slots[slot].owner;
+        hash = owner == MAP_NOBODY ? hash + 1
+                                   : hash_bytes(span_of(map->shards[owner].id, MAP_ID_BYTES), hash);
+    }
+    return (uint32_t)hash | 1;
+}
+
+/* The epoch and the offset order only the files of one shard. The ID lets site_notes.py find out
+ * whether files of different shards can have the same key. It has eight digits each for the
+ * history, the shard and the layout. The layout is 0 if the keys do not match the topology. */
 void saving_rescue_set_name(struct saving *saving) {
+    const struct node *node = &saving->server->node;
+    ASSERT(node_is_stopped(node));
+    const struct map *map = node->cluster->map;
+    const uint16_t shard = map->nodes[node->cluster->myself].shard;
     char id[2 * NAME_ID_BYTES + 1] = "";
     hex_write(id, saving->begin_history.id, NAME_ID_BYTES);
-    (void)snprintf(
-        saving->name, sizeof(saving->name), PREFIX "%020llu-%020llu-%s" SAVING_FILE_SUFFIX,
+    const size_t length = (size_t)snprintf(
+        saving->name, sizeof(saving->name), PREFIX "%020llu-%020llu-%s",
         (unsigned long long)saving->begin_history.epoch, (unsigned long long)saving->begin, id);
+    /* A retry keeps the first name, because the node may have changed its shard since. */
+    if (strncmp(saving->rescue.name, saving->name, length) != 0) {
+        (void)snprintf(saving->name + length, sizeof(saving->name) - length,
+                       "%08x%08x" SAVING_FILE_SUFFIX,
+                       (uint32_t)checksum_bytes(span_of(map->shards[shard].id, MAP_ID_BYTES)),
+                       owns_all_keys(node, shard) ? layout_of(map) : 0);
+        memcpy(saving->rescue.name, saving->name, sizeof(saving->name));
+    }
+    memcpy(saving->name, saving->rescue.name, sizeof(saving->name));
 }
 
 void saving_rescue_announce(struct saving *saving) {
@@ -111,7 +159,7 @@ struct listing {
 
 static bool is_rescue_name(const char *name) {
     int length = 0;
-    (void)sscanf(name, PREFIX "%*20[0-9]-%*20[0-9]-%*8[0-9a-f]" SAVING_FILE_SUFFIX "%n", &length);
+    (void)sscanf(name, PREFIX "%*20[0-9]-%*20[0-9]-%*24[0-9a-f]" SAVING_FILE_SUFFIX "%n", &length);
     return length != 0 && name[length] == '\0';
 }
 
