@@ -250,7 +250,8 @@ void server_remove_folder(const char *folder) {
         "log/*",           "log",           "log.old/*", "log.old",     "server.log",
         "socket",          "dump.snapshot", "dump.rdb",  "dump.rdb.id", "divergence/*",
         "divergence",      "cluster/*",     "cluster",   "temp-*",      "undo/former-*/*/*",
-        "undo/former-*/*", "undo/*",        "undo",      "cold/*",      "cold"};
+        "undo/former-*/*", "undo/*",        "undo",      "cold/*",      "cold",
+        "clock-status"};
     char path[128];
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
         snprintf(path, sizeof(path), "%s/%s", folder, patterns[i]);

@@ -55,6 +55,15 @@ class ShiftedClocks(Tools):
         self.shift(node, seconds)
         wait_until("the step is in the WAL", lambda: node.info("tarn_undo_offset") != end)
 
+    def restart(self, node: Node, seconds: int) -> None:
+        """Kills the node, and starts it with a clock that is so far ahead."""
+        node.close()
+        node.server.process.kill()
+        node.server.process.wait()
+        self.shift(node, seconds)
+        with mock.patch("subprocess.Popen", self.popen):
+            node.server.start()
+
     def fail_over_to(self, node: Node) -> None:
         """Makes the node the primary of the only shard."""
         wait_until("the node is the primary", lambda: node.ask_each([("CLUSTER", "FAILOVER")]) and self.primaries() == [node])
@@ -126,6 +135,55 @@ class Clocks(ShiftedClocks):
         self.assertEqual(node.data(), {b"key": b"good"})
         self.tool("undo", "--to", later, "--yes")
         self.assertEqual(node.data(), {b"key": b"later"})
+
+    def write_under_a_slow_clock(self, node: Node) -> str:
+        """Returns the true time between a good and a bad write."""
+        node.ask("SET", "key", "good")
+        time.sleep(0.02)    # The server measures a step to within a few milliseconds.
+        moment = f"@{time.time():.3f}"
+        time.sleep(0.02)
+        node.ask("SET", "key", "bad")
+        wait_until("the clock is saved", lambda: any(map(os.path.getsize, glob.glob(f"{node.server.directory}/clock-status"))))
+        return moment
+
+    def start_slow(self, *options: str) -> Node:
+        """Starts a node whose clock has always been slow."""
+        port = port_pick()
+        Faults.from_buffer(self.table, port * ctypes.sizeof(Faults)).clock_offset_seconds = -TTL
+        with mock.patch("compat.server.port_pick", return_value=port):
+            return self.start(*options)
+
+    def test_a_step_during_a_restart(self) -> None:
+        node = self.start_slow()
+        moment = self.write_under_a_slow_clock(node)
+        end = int(node.info("master_repl_offset"))
+        self.restart(node, 0)
+        wait_until("the step is in the WAL", lambda: int(node.info("master_repl_offset")) > end)
+        node.ask("SET", "key", "later")
+        later = self.moment()
+        self.restart(node, 0)
+        self.tool("undo", "--to", self.candidates("--to", moment)[0], "--yes")
+        self.assertEqual(node.data(), {b"key": b"good"})
+        self.tool("undo", "--to", later, "--yes")
+        self.assertEqual(node.data(), {b"key": b"later"})
+
+    def test_a_step_during_a_restart_as_a_replica(self) -> None:
+        self.tool("create", self.start_slow(*IN_CLUSTER), self.start_slow(*IN_CLUSTER), "--replicas", 1, "--yes")
+        self.settle()
+        former, successor = sorted(self.nodes, key=lambda node: node.info("role"))
+        self.shift(successor, 0)
+        moment = self.write_under_a_slow_clock(former)
+        self.fail_over_to(successor)
+        self.restart(former, 0)
+        self.settle()
+        wait_until("the replica reports the step", lambda: former.info("tarn_undo_clock_step_ms"))
+        good = self.candidates("--to", moment)[0]
+        self.tool("diff", "--at", self.moment())
+        self.fail_over_to(former)
+        wait_until("the step is in the WAL", lambda: not former.info("tarn_undo_clock_step_ms"))
+        self.assertIn(good, self.candidates("--to", moment))
+        self.tool("undo", "--to", good, "--yes")
+        self.assertEqual(self.data(), {b"key": b"good"})
 
     def test_a_node_that_cannot_detect_clock_changes_is_named(self) -> None:
         node = self.start()

@@ -54,6 +54,7 @@ class ClockCheck:
         """Raises AmbiguousTime if the result depends on which clock was right. The user may have taken the time from any
         of the reference clocks."""
         self._check_skew(references)
+        self._check_unlogged_steps()
         if self._is_older:
             self._check_timestamps(is_now=False)
             newer = [mate for mate in self._mates if OFFSET in mate.info and has_past(mate)]
@@ -77,6 +78,20 @@ class ClockCheck:
                 if others:
                     raise self._refusal(f"the clock on {writer.address} differs by {lead_ms / 1000:+.1f} s",
                                         *others, self._candidate(literal.offset, "by the timestamps"))
+
+    def _check_unlogged_steps(self) -> None:
+        """Converts the time for each former primary whose clock was stepped. A replica cannot record that in the WAL."""
+        for writer in (self._node, *self._mates):
+            step_ms, end = writer.number("tarn_undo_clock_step_ms"), writer.number("tarn_undo_clock_step_offset")
+            literal = self._find(0) if step_ms else None
+            if not literal:
+                continue
+            own = literal.status["position"]
+            others = [self._candidate(offset, "by the corrected clock") for position, offset in self._places(-step_ms).items()
+                      if position != own and min(position, own) < end]
+            if others:
+                raise self._refusal(f"the clock on {writer.address} was changed by {step_ms / 1000:+.1f} s",
+                                    *others, self._candidate(literal.offset, "by the timestamps"))
 
     def _places(self, lead_ms: int) -> Dict[int, str]:
         """Returns all WAL offsets that the point can mean on a clock that is so far ahead, each with its text."""

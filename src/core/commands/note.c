@@ -147,7 +147,8 @@ bool note_read(const struct effect *effect, struct note *note) {
     }
     if (kind == NOTE_CLOCK) {
         return varint_read(&rest, &note->clock.position) &&
-               take_time(&rest, &note->clock.from_ms) && take_time(&rest, &note->clock.to_ms);
+               take_time(&rest, &note->clock.from_ms) && take_time(&rest, &note->clock.to_ms) &&
+               (rest.length == 0 || varint_read(&rest, &note->clock.since));
     }
     if (bare_name(kind) != NULL) {
         return true;
@@ -238,6 +239,7 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
         varint_append(room, note->clock.position);
         varint_append(room, (uint64_t)note->clock.from_ms);
         varint_append(room, (uint64_t)note->clock.to_ms);
+        varint_append(room, note->clock.since);
     }
     return effect_of(buffer_span(room));
 }

@@ -88,6 +88,9 @@ struct note_clock {
     uint64_t position; /* the end of the WAL then */
     int64_t from_ms;   /* what the clock showed */
     int64_t to_ms;     /* the same instant by the clock after the step */
+    /* Not 0: the writer stopped writing at `position`, and reports the step late. The step then
+     * includes all those that were noted from this WAL offset on. */
+    uint64_t since;
 };
 
 struct note_change {

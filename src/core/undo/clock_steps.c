@@ -10,6 +10,41 @@ static int64_t sum_of(int64_t one_ms, int64_t other_ms) {
     return (int64_t)((uint64_t)one_ms + (uint64_t)other_ms);
 }
 
+/* Returns the sum of the steps from a WAL offset on. */
+static int64_t sum_since(const struct clock_steps *steps, uint64_t position) {
+    for (size_t i = 0; i < steps->count; i++) {
+        if (steps->list[i].position >= position) {
+            return steps->total_ms - steps->list[i].earlier_ms;
+        }
+    }
+    return 0;
+}
+
+/* Inserts the step of the note at a WAL offset. A late note adds only what is not yet known. */
+static void insert_step(struct clock_steps *steps, const struct note_clock *note,
+                        uint64_t position) {
+    int64_t step_ms = note->to_ms - note->from_ms;
+    if (note->since != 0) {
+        step_ms -= sum_since(steps, note->since);
+        position = note->position < position ? note->position : position;
+    }
+    if (llabs(step_ms) > NOTE_CLOCK_MS_MAX - steps->distance_ms) {
+        return;
+    }
+    const int64_t earlier_ms = steps->total_ms - sum_since(steps, position);
+    steps->list = memory_realloc(steps->list, (steps->count + 1) * sizeof(steps->list[0]));
+    size_t index = steps->count++;
+    for (; index > 0 && steps->list[index - 1].position >= position; index--) {
+        steps->list[index] = steps->list[index - 1];
+        steps->list[index].earlier_ms += step_ms;
+    }
+    steps->list[index] =
+        (struct clock_step){.note = *note, .position = position, .earlier_ms = earlier_ms};
+    steps->list[index].note.to_ms = note->from_ms + step_ms;
+    steps->total_ms += step_ms;
+    steps->distance_ms += llabs(step_ms);
+}
+
 bool clock_steps_add(struct clock_steps *steps, const struct oplog_frame *frame) {
     struct span content = frame->content;
     struct effect_record record;
@@ -18,13 +53,9 @@ bool clock_steps_add(struct clock_steps *steps, const struct oplog_frame *frame)
         note.kind != NOTE_CLOCK) {
         return false;
     }
-    const int64_t total_ms = steps->total_ms + note.clock.to_ms - note.clock.from_ms;
-    if ((steps->count == 0 || steps->list[steps->count - 1].position < frame->position) &&
-        llabs(total_ms) <= NOTE_CLOCK_MS_MAX) {
-        steps->list = memory_realloc(steps->list, (steps->count + 1) * sizeof(steps->list[0]));
-        steps->list[steps->count++] = (struct clock_step){
-            .note = note.clock, .position = frame->position, .earlier_ms = steps->total_ms};
-        steps->total_ms = total_ms;
+    if (frame->position >= steps->read_end) {
+        steps->read_end = frame->end;
+        insert_step(steps, &note.clock, frame->position);
     }
     return true;
 }

@@ -13,7 +13,7 @@
 
 struct clock_step {
     struct note_clock note;
-    uint64_t position;  /* of the note */
+    uint64_t position;  /* of the note; for a late note, where its writer stopped */
     int64_t earlier_ms; /* the sum of all earlier steps */
 };
 
@@ -21,6 +21,8 @@ struct clock_steps {
     struct clock_step *list;
     size_t count;
     int64_t total_ms;
+    int64_t distance_ms; /* the sum of their absolute values; its limit prevents overflows */
+    uint64_t read_end;   /* the end of the last note that was added */
 };
 
 /* Returns whether the record batch is a clock note, and adds its step unless that is known. */

@@ -423,12 +423,13 @@ static uint64_t cold_changes(const struct node *node) {
     return node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.changes);
 }
 
-/* Carries out the actions of the step until the end. Saves the backup status between them. */
+/* Carries out the actions of the step until the end. Saves the status files between them. */
 static void thread_main(void *context) {
     struct saving *saving = context;
     mutex_lock(&saving->mutex);
     for (;;) {
         saving_backup_flush(saving);
+        saving_clock_flush(saving);
         struct saving_facts facts = facts_read(saving);
         struct saving_action action = saving_step_next(&saving->step, &facts);
         if (action.kind == SAVING_END) {
@@ -436,7 +437,7 @@ static void thread_main(void *context) {
             break;
         }
         if (action.kind == SAVING_REST) {
-            if (!saving_files_step(saving) && !saving->backup.is_unsaved) {
+            if (!saving_files_step(saving) && !saving->backup.is_unsaved && !saving->clock.is_due) {
                 mutex_wait(&saving->changed, &saving->mutex);
             }
             continue;
@@ -627,6 +628,7 @@ static void advise_rules(struct saving *saving, const struct saving_figures *fig
 }
 
 void saving_cron(struct saving *saving) {
+    saving_clock_cron(saving);
     struct node *node = &saving->server->node;
     uint64_t changes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
@@ -718,6 +720,7 @@ struct saving *saving_new(const struct saving_plan *plan) {
     saving_files_follow(saving);
     saving_disk_begin(saving);
     saving_backup_load(saving);
+    saving_clock_load(saving);
     if (plan->server->node.cluster != NULL) {
         saving_rescue_list(saving);
     }

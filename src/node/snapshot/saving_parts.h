@@ -19,6 +19,7 @@
 #include "core/undo/bases.h"
 #include "node/snapshot/saving.h"
 #include "node/snapshot/saving_backup.h"
+#include "node/snapshot/saving_clock.h"
 #include "node/worker/slots/cutting.h"
 
 /* saving_disk.c: bytes on disk. Numbers with the mutex, or read by the saving thread where it alone
@@ -150,6 +151,7 @@ struct saving {
     bool has_advised; /* the server's log has named cheaper save rules */
     struct saving_disk disk;
     struct saving_backup backup;
+    struct saving_clock clock;
     struct saving_change *change; /* of the log, to be carried out; or NULL */
 
     /* The thread's. */

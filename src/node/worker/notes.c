@@ -375,11 +375,24 @@ void notes_pay_padding(const struct worker *worker) {
     gate_progress(node);
 }
 
+/* Whether new record batches get their timestamps from this node's clock. */
+static bool writes_timestamps(struct node *node) {
+    return node_state(node)->log != NULL && !node_is_led(node) &&
+           !node_has_flag(node, NODE_IS_LOADING) &&
+           (node->cluster == NULL || node->cluster->is_primary);
+}
+
+bool notes_write_clock(struct worker *worker, const struct note_clock *step) {
+    if (!writes_timestamps(worker->node) || !may_write_unasked(worker)) {
+        return false;
+    }
+    notes_append(worker->node, &(struct note){.kind = NOTE_CLOCK, .clock = *step});
+    return true;
+}
+
 void notes_check_clock(struct worker *worker) {
     struct node *node = worker->node;
-    const bool is_writer = node_state(node)->log != NULL && !node_is_led(node) &&
-                           !node_has_flag(node, NODE_IS_LOADING) &&
-                           (node->cluster == NULL || node->cluster->is_primary);
+    const bool is_writer = writes_timestamps(node);
     const struct clock_check last = worker->clock_check;
     struct clock_check now = {.position =
                                   is_writer ? oplog_end_position(node_state(node)->log) : 0};
@@ -391,11 +404,9 @@ void notes_check_clock(struct worker *worker) {
     const struct note_clock step = {.position = last.position,
                                     .from_ms = last.wall_ms,
                                     .to_ms = now.wall_ms - (now.boot_ms - last.boot_ms)};
-    if (now.position != 0 && llabs(step.to_ms - step.from_ms) > NOTE_CLOCK_STEP_MS_MIN) {
-        if (!may_write_unasked(worker)) {
-            return; /* The next check sees the same step. */
-        }
-        notes_append(node, &(struct note){.kind = NOTE_CLOCK, .clock = step});
+    if (now.position != 0 && llabs(step.to_ms - step.from_ms) > NOTE_CLOCK_STEP_MS_MIN &&
+        !notes_write_clock(worker, &step)) {
+        return; /* The next check sees the same step. */
     }
     worker->clock_check = now;
 }

@@ -118,6 +118,8 @@ void notes_pay_padding(const struct worker *worker);
 /* Appends a clock note if a primary's wall clock was stepped since the last call. On worker 0, each
  * period. */
 void notes_check_clock(struct worker *worker);
+/* Appends a clock note. Returns false if the node cannot write to its WAL now. On worker 0. */
+bool notes_write_clock(struct worker *worker, const struct note_clock *step);
 
 /* ---- slots notes ---- */
 

@@ -6,6 +6,7 @@
 #include "node/server/info/info.h"
 #include "node/server/persistence.h"
 #include "node/snapshot/saving_backup.h"
+#include "node/snapshot/saving_clock.h"
 #include "node/snapshot/saving_files.h"
 #include "node/snapshot/saving_rescue.h"
 #include "node/worker/worker.h"
@@ -169,6 +170,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
                   status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
     append_losses(info, server);
     saving_backup_append_info(saving, info);
+    saving_clock_append_info(saving, info);
     if (server->seat != NULL) {
         info_signed(info, "tarn_disk_free_bytes", cluster_role_free_disk_bytes(server->seat));
         saving_rescue_append_info(atomic_load(&server->saving), info);

@@ -206,7 +206,7 @@ START_TEST(a_noted_step_forward_makes_earlier_and_skipped_times_ambiguous) {
     ends[3] = write_at(node, SECOND(45)); /* after the step, but before its note */
     struct buffer room = BUFFER_EMPTY;
     const struct effect effect = note_effect(
-        &(struct note){.kind = NOTE_CLOCK, .clock = {ends[1], SECOND(30), SECOND(45)}}, &room);
+        &(struct note){.kind = NOTE_CLOCK, .clock = {ends[1], SECOND(30), SECOND(45), 0}}, &room);
     written_node_add(node, &effect);
     buffer_free(&room);
     written_node_end_frame(node);
@@ -219,6 +219,27 @@ START_TEST(a_noted_step_forward_makes_earlier_and_skipped_times_ambiguous) {
         expect_none(node, at(SECOND(cases[i][0])), MOMENT_FAILED, offset);
     }
     ck_assert_uint_eq(find(node, at(SECOND(46))).position, ends[3]);
+    written_node_free(node);
+}
+END_TEST
+
+START_TEST(a_late_note_counts_once_and_only_for_earlier_writes) {
+    struct written_node *node = written_node_new(1, SEGMENT_BYTES);
+    const uint64_t first = write_at(node, SECOND(10));
+    const uint64_t stop = write_at(node, SECOND(20));
+    const uint64_t later = write_at(node, SECOND(40));
+    write_at(node, SECOND(50));
+    struct buffer room = BUFFER_EMPTY;
+    const struct effect effect = note_effect(
+        &(struct note){.kind = NOTE_CLOCK, .clock = {stop, SECOND(21), SECOND(26), first}}, &room);
+    for (int i = 0; i < 2; i++) {
+        written_node_add(node, &effect);
+        written_node_end_frame(node);
+    }
+    buffer_free(&room);
+    expect_none(node, at(SECOND(24)), MOMENT_FAILED, "is ambiguous");
+    ck_assert_uint_eq(find(node, at(SECOND(27))).position, stop);
+    ck_assert_uint_eq(find(node, at(SECOND(41))).position, later);
     written_node_free(node);
 }
 END_TEST
@@ -342,6 +363,7 @@ int main(void) {
         frames_that_pass_each_other_do_not_hide_a_later_one,
         a_clock_that_steps_back_does_not_hide_a_later_frame,
         a_noted_step_forward_makes_earlier_and_skipped_times_ambiguous,
+        a_late_note_counts_once_and_only_for_earlier_writes,
         an_ambiguous_time_lists_offsets_that_select_each_candidate,
         a_base_of_a_replica_whose_clock_is_behind_is_not_taken_for_older,
         the_oldest_base_of_a_replica_that_lagged_serves_times_before_its_own,
