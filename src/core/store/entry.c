@@ -1,5 +1,8 @@
 #include "core/store/entry.h"
 
+/* A mark may enlarge an entry's allocation by this fraction, or by HEAP_FINE_STEP_BYTES. */
+#define MARK_GROWTH_PART 16
+
 static size_t value_bytes(const struct entry_plan *plan) {
     return entry_kind_is_sized(plan->kind) ? plan->value.length + plan->value_end.length
                                            : sizeof(plan->fixed);
@@ -35,12 +38,18 @@ struct measures {
     size_t size_bytes;
 };
 
-static inline struct measures measure(const struct entry_plan *plan) {
-    size_t value_length = value_bytes(plan);
-    enum entry_form form = form_for(plan->key.length, value_length, plan->expiry_ms);
+/* Returns the size of everything before the key. */
+static inline size_t key_offset(const struct entry_plan *plan, enum entry_form form) {
     size_t key_at = sizeof(struct entry) + key_length_bytes(form);
     key_at += entry_kind_is_sized(plan->kind) ? value_length_bytes(form) : 0;
     key_at += plan->expiry_ms != ENTRY_NO_EXPIRY ? entry_form_expiry_bytes(form) : 0;
+    return key_at;
+}
+
+static inline struct measures measure(const struct entry_plan *plan) {
+    size_t value_length = value_bytes(plan);
+    enum entry_form form = form_for(plan->key.length, value_length, plan->expiry_ms);
+    size_t key_at = key_offset(plan, form);
     return (struct measures){.form = form,
                              .key_at = key_at,
                              .value_length = value_length,
@@ -110,6 +119,25 @@ uint8_t entry_escape_byte(const struct entry *entry) {
     return ((const uint8_t *)entry)[entry_bytes(entry) - 1];
 }
 
+struct cold_locator entry_locator(const struct entry *entry) {
+    ASSERT(entry_is_cold(entry));
+    const char *content = entry_value(entry).bytes;
+    const struct compressed_head head = entry_compressed_head(entry);
+    if (!head.is_compressed) {
+        struct cold_locator locator;
+        memcpy(&locator, content, sizeof(locator));
+        return locator;
+    }
+    uint16_t elements = 1;
+    if (compressed_head_bytes(head) > sizeof(head)) {
+        memcpy(&elements, content + sizeof(head), sizeof(elements));
+    }
+    return (struct cold_locator){.kind = head.kind,
+                                 .is_compressed = true,
+                                 .elements = elements & COLD_LOCATOR_ELEMENTS_MAX,
+                                 .length = head.last_offset + 1U};
+}
+
 enum value_type entry_cold_type(const struct entry *entry) {
     return entry_kind_type((enum entry_kind)entry_locator(entry).kind);
 }
@@ -152,7 +180,7 @@ struct entry *entry_rewrite_direct(struct heap *heap, struct entry *entry,
 /* Asserts that an entry made from the plan reads back with the plan's kind. */
 static inline void assert_kind(const struct entry_plan *plan) {
     ASSERT(plan->kind < ENTRY_KINDS);
-    ASSERT(plan->kind != ENTRY_COLD || plan->value.length == sizeof(struct cold_locator));
+    ASSERT(plan->kind != ENTRY_COLD || plan->value.length > sizeof(struct compressed_head));
     ASSERT(!plan->is_raw || plan->kind <= ENTRY_BLOCK);
 }
 
@@ -258,4 +286,46 @@ struct entry *entry_with_expiry(struct heap *heap, struct entry *entry, int64_t 
     struct entry *moved = entry_new(heap, &plan);
     entry_free(heap, entry);
     return moved;
+}
+
+/* Returns the form that the entry has without a mark. */
+static enum entry_form needed_form(const struct entry *entry) {
+    const struct entry_layout layout = entry_layout(entry);
+    return form_for(layout.key_length, layout.value_length, entry_expiry(entry));
+}
+
+bool entry_is_marked(const struct entry *entry) {
+    return entry_form(entry) != ENTRY_SHORT && entry_form(entry) != needed_form(entry);
+}
+
+struct entry *entry_with_mark(struct heap *heap, struct entry *entry, bool is_marked) {
+    enum entry_form form = needed_form(entry);
+    if (is_marked && form != ENTRY_WIDE) {
+        form += ENTRY_MEDIUM - ENTRY_SHORT;
+    }
+    const struct entry_layout layout = entry_layout(entry);
+    /* The flag of an escape is the same bit as ENTRY_FLAG_RAW, so this plan keeps it too. */
+    const struct entry_plan plan = {.kind = entry_kind_bits(entry),
+                                    .is_raw = entry_has(entry, ENTRY_FLAG_RAW),
+                                    .expiry_ms = entry_expiry(entry),
+                                    .access = entry_access(entry),
+                                    .key = entry_key(entry)};
+    const size_t key_at = key_offset(&plan, form);
+    const size_t rest = (size_t)layout.key_length + layout.value_length;
+    struct entry *result = entry;
+    if (key_at != layout.key_at) {
+        const size_t before = heap_packed_bytes(layout.key_at + rest);
+        const size_t after = heap_packed_bytes(key_at + rest);
+        if (after > before + HEAP_FINE_STEP_BYTES && after > before + before / MARK_GROWTH_PART) {
+            return entry;
+        }
+        result = after == before ? entry : heap_packed_alloc(heap, key_at + rest);
+        memmove((char *)result + key_at, plan.key.bytes, rest);
+    }
+    write_head(result, &plan,
+               &(struct measures){.form = form, .value_length = layout.value_length});
+    if (result != entry) {
+        heap_packed_free(heap, entry, layout.key_at + rest);
+    }
+    return result;
 }

@@ -11,7 +11,8 @@
  *   ...     value   even kinds: value length bytes
  *                   odd kinds: 8 bytes, a number (ENTRY_INTEGER) or an address
  *
- * The form gives the sizes of these three numbers. An entry has the first form that holds them:
+ * The form gives the sizes of these three numbers. An entry has the first form that holds them,
+ * or the next one while it is marked (entry_with_mark()):
  *
  *   FORM          KEY LENGTH  VALUE LENGTH  EXPIRY
  *   ENTRY_SHORT   1           1             5
@@ -59,7 +60,7 @@ enum value_type {
 enum entry_kind {
     ENTRY_BYTES = 0,   /* a string, in the entry */
     ENTRY_INTEGER = 1, /* a string that is the decimal text of this number */
-    ENTRY_COLD = 2,    /* a value of any type that is on disk: struct cold_locator */
+    ENTRY_COLD = 2,    /* any type: a struct cold_locator, or a struct compressed_head and more */
     ENTRY_BLOCK = 3,   /* a string of BLOCK_BYTES_MIN bytes or more, or one that grew */
     ENTRY_LIST_PACK = 2 * VALUE_LIST + 2,          /* a list pack */
     ENTRY_LIST_SEQUENCE = 2 * VALUE_LIST + 3,      /* core/store/list/list_value.h */
@@ -132,7 +133,8 @@ static inline bool entry_has(const struct entry *entry, unsigned flag) {
     return (entry->head[0] & flag) != 0;
 }
 
-/* Whether the value is on disk. Only key, expiry, access data and type can be read then. */
+/* Whether the value is on disk or compressed. Only key, expiry, access data and type can be read
+ * then. */
 static inline bool entry_is_cold(const struct entry *entry) {
     return entry_kind_bits(entry) == ENTRY_COLD;
 }
@@ -310,6 +312,12 @@ struct entry_plan entry_plan_of(const struct entry *entry);
  * Answers where the entry is now. */
 struct entry *entry_with_expiry(struct heap *heap, struct entry *entry, int64_t expiry_ms);
 
+/* Sets or clears a hint that compression should skip this entry. No bit is free for it, so a marked
+ * entry has a wider form than it needs. Most changes of the entry clear the mark, and the mark is
+ * not set if it would cost much memory. Returns the entry's new address. */
+struct entry *entry_with_mark(struct heap *heap, struct entry *entry, bool is_marked);
+bool entry_is_marked(const struct entry *entry);
+
 /* Typed views of the content. */
 static inline uint64_t entry_fixed(const struct entry *entry) {
     ASSERT_IN_TESTS(!entry_is_cold(entry));
@@ -348,12 +356,13 @@ static inline void *entry_large(const struct entry *entry) {
 
 #define COLD_LOCATOR_KIND_MAX 127U
 #define COLD_LOCATOR_ELEMENTS_MAX 2047U
-#define COLD_LOCATOR_FILE_BITS 14
+#define COLD_LOCATOR_FILE_BITS 13
 
-/* The content of a cold entry: where the value is (core/store/cold/cold.h). */
+/* The content of an entry whose value is on disk (core/store/cold/cold.h). */
 struct cold_locator {
-    uint32_t kind : 7;      /* of the warm entry */
-    uint32_t elements : 11; /* their number, up to COLD_LOCATOR_ELEMENTS_MAX */
+    uint32_t kind : 7;          /* of the warm entry */
+    uint32_t is_compressed : 1; /* never in an entry; see entry_locator() */
+    uint32_t elements : 11;     /* their number, up to COLD_LOCATOR_ELEMENTS_MAX */
     uint32_t file : COLD_LOCATOR_FILE_BITS;
     uint32_t offset;
     uint32_t length;
@@ -361,12 +370,43 @@ struct cold_locator {
 _Static_assert(sizeof(struct cold_locator) == 12, "a locator has no padding");
 _Static_assert(ENTRY_KINDS <= COLD_LOCATOR_KIND_MAX, "all kinds fit a locator");
 
-static inline struct cold_locator entry_locator(const struct entry *entry) {
-    ASSERT(entry_is_cold(entry));
-    struct cold_locator locator;
-    memcpy(&locator, entry_value(entry).bytes, sizeof(locator));
-    return locator;
+#define COMPRESSED_DICTIONARY_BITS 5
+#define COMPRESSED_LENGTH_BITS 18
+
+/* The start of a compressed entry's content (core/store/compression/compression.h). Its first two
+ * fields are those of a locator. Except for a string, cold_locator.elements follows as a uint16_t.
+ * The rest is an LZ4 block. */
+struct compressed_head {
+    uint32_t kind : 7;
+    uint32_t is_compressed : 1;
+    uint32_t is_thorough : 1;
+    uint32_t dictionary : COMPRESSED_DICTIONARY_BITS;
+    uint32_t last_offset : COMPRESSED_LENGTH_BITS; /* the original length, less 1 */
+};
+_Static_assert(sizeof(struct compressed_head) == 4, "a head has no padding");
+
+/* Returns the offset of the LZ4 block in the content. */
+static inline size_t compressed_head_bytes(struct compressed_head head) {
+    return sizeof(head) + (head.kind > ENTRY_BLOCK ? sizeof(uint16_t) : 0);
 }
+
+static inline struct compressed_head entry_compressed_head(const struct entry *entry) {
+    ASSERT_IN_TESTS(entry_is_cold(entry));
+    struct compressed_head head;
+    memcpy(&head, entry_value(entry).bytes, sizeof(head));
+    return head;
+}
+
+static inline bool entry_is_compressed(const struct entry *entry) {
+    return entry_is_cold(entry) && entry_compressed_head(entry).is_compressed;
+}
+
+static inline bool entry_is_on_disk(const struct entry *entry) {
+    return entry_is_cold(entry) && !entry_compressed_head(entry).is_compressed;
+}
+
+/* Describes a cold value. A compressed one has its original length, but no file and no offset. */
+struct cold_locator entry_locator(const struct entry *entry);
 
 /* The type of a cold entry's value. */
 __attribute__((pure)) enum value_type entry_cold_type(const struct entry *entry);

@@ -84,7 +84,7 @@ size_t eviction_size_bytes(const struct store *store, const struct entry *entry)
                TABLE_ELEMENT_BYTES;
     }
     return value_memory_bytes(store, entry, 1) +
-           (entry_is_cold(entry) ? entry_locator(entry).length : 0);
+           (entry_is_on_disk(entry) ? entry_locator(entry).length : 0);
 }
 
 /* Returns the score of an expiry time under volatile-ttl. */

@@ -6,6 +6,7 @@
 #include "core/store/change_journal.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_drill.h"
+#include "core/store/compression/compression.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/image/cut.h"
@@ -144,6 +145,9 @@ void store_free(struct store *store) {
     }
     store_drop_all_incoming(store);
     while (!store_bury_step(store, SIZE_MAX)) {
+    }
+    if (store->compression != NULL) {
+        compression_detach(store);
     }
     if (store->cold != NULL) {
         cold_detach(store);
@@ -390,6 +394,9 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
     }
     const uint64_t keys = database->keys;
     database_drop(store, database_index);
+    if (store->compression != NULL) {
+        compression_note_flush(store);
+    }
     return keys;
 }
 
@@ -411,6 +418,9 @@ void store_swap(struct store *store, uint32_t first, uint32_t second) {
     store->is_dropped[second] = is_dropped;
     shadow_cache_forget_database(store, first);
     shadow_cache_forget_database(store, second);
+    if (store->compression != NULL && store->compression->visits.count > 0) {
+        store->compression->sweep.marks_checked_ms = 0; /* The visits cannot find their keys. */
+    }
     store->change_count++;
 }
 

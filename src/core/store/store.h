@@ -175,7 +175,8 @@ struct store {
     size_t settled_bytes; /* of the heap, that have been given to slots */
     struct shapes shapes; /* the field names that its small hashes share */
     struct pins *pins;    /* keyspace.pins */
-    struct cold_store *cold; /* NULL: all values stay in memory. cold/cold.h */
+    struct cold_store *cold;         /* NULL: all values stay in memory. cold/cold.h */
+    struct compression *compression; /* NULL until it is first enabled: compression/compression.h */
     struct records records;
     struct records incoming_records; /* of images, until these take the place of their slots */
     /* For usage/large_values.h. */

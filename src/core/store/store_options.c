@@ -91,6 +91,16 @@ static const struct option rows[] = {
             "minimizes latency, and 100 evicts until memory usage is below maxmemory.",
     },
     {
+        .name = "value-compression",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct store_options, value_compression),
+        .default_text = "no",
+        .help = "Compresses idle values in memory when memory use is near maxmemory, before any "
+                "value is moved to disk, any key is evicted or any write is rejected. Replies do "
+                "not change. After a change to no, values are decompressed only as far as they "
+                "fit. Has no effect without maxmemory.",
+    },
+    {
         .name = "cold-size-max",
         .type = OPTION_MEMORY,
         .offset = offsetof(struct store_options, cold_size_max),

@@ -62,6 +62,7 @@ struct store_options {
     int64_t lfu_log_factor;
     int64_t lfu_decay_time; /* minutes */
     bool activedefrag;
+    bool value_compression;
 
     int64_t cold_size_max; /* bytes of all cold files; 0: no value goes to disk */
     bool cold_spills_all;  /* for tests */

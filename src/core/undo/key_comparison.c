@@ -26,7 +26,7 @@ static bool differs_outside(const struct entry *past, const struct entry *live) 
 }
 
 bool key_comparison_reads(const struct entry *past, const struct entry *live) {
-    return entry_is_cold(live) && !differs_outside(past, live);
+    return entry_is_on_disk(live) && !differs_outside(past, live);
 }
 
 /* Compares the next bytes of two strings of equal length. */
@@ -115,7 +115,7 @@ static bool watch(struct key_comparison *comparison, const struct place *live) {
 /* The live entry, or a warm copy for cold_give_back(). A string that was read needs no copy. */
 static const struct entry *borrow(const struct key_comparison *comparison, struct store *store,
                                   const struct entry *live) {
-    if (!entry_is_cold(live) || comparison->cold_value == NULL) {
+    if (!entry_is_on_disk(live) || comparison->cold_value == NULL) {
         return cold_borrow(store, live);
     }
     const struct span value = span_of(comparison->cold_value, entry_locator(live).length);

@@ -10,6 +10,7 @@
 #include "node/server/server.h"
 #include "node/worker/cold/cold_status.h"
 #include "node/worker/cold/cold_threads.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 
 #include <errno.h>
@@ -92,11 +93,16 @@ static bool check_in_use(const struct server *server, struct buffer *error) {
 
 /* ---- the options ---- */
 
+/* Whether this is a test build, and the environment variable is "yes". */
+static bool is_requested(const char *variable) {
+    const char *wanted = TARN_CHECKS ? getenv(variable) : NULL;
+    return wanted != NULL && strcmp(wanted, "yes") == 0;
+}
+
 /* Whether the node runs the drill of tests. The variable reaches all servers that a test suite
  * starts, also through tools, and changes no config file. */
 static bool drills(const struct node *node) {
-    const char *wanted = TARN_CHECKS ? getenv(COLD_DRILL_VARIABLE) : NULL;
-    return node->store_options->cold_spills_all || (wanted != NULL && strcmp(wanted, "yes") == 0);
+    return node->store_options->cold_spills_all || is_requested(COLD_DRILL_VARIABLE);
 }
 
 /* Makes the node's space. False: `error` says why not. */
@@ -126,6 +132,9 @@ static bool open_space(struct server *server, struct buffer *error) {
         cold_attach(node->keyspace->stores[i], space);
         if (drills(node)) {
             cold_drill_begin(node->keyspace->stores[i]);
+            if (is_requested(COLD_DRILL_COMPRESSION_VARIABLE)) {
+                cold_drill_compress(node->keyspace->stores[i]);
+            }
         }
     }
     atomic_store(&node_state_writable(node)->cold, space);
@@ -164,6 +173,7 @@ bool cold_setup_apply(struct server *server, struct buffer *error) {
     if (node_cold(node) != NULL) {
         atomic_store(&node_cold(node)->size_max, (uint64_t)size_max);
     }
+    compressing_configure(node);
     return true;
 }
 

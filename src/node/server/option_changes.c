@@ -361,6 +361,7 @@ void option_changes_register(struct server *server) {
         {"activedefrag", change_activedefrag},
         {"cold-size-max", change_cold},
         {"cold-dir", change_cold},
+        {"value-compression", change_cold},
         {"save", change_save},
         {"shutdown-timeout", change_shutdown},
         {"shutdown-on-sigint", change_shutdown},

@@ -5,9 +5,11 @@
 #include "base/units.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_sweep.h"
+#include "core/store/compression/compression_sweep.h"
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/cold_reads.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
@@ -32,6 +34,7 @@ struct lane {
     /* The worker's while the lane is busy. */
     struct difference *difference;
     struct cold_batch *fetched;           /* the next cold values to compare, or NULL */
+    bool compresses;                      /* a write waits for values to be compressed */
     bool spills;                          /* a write waits for values to go to disk */
     uint64_t counts[DIFFERENCE_KINDS];    /* of this step */
     bool has_all_names[DIFFERENCE_KINDS]; /* the job takes no more keys of this kind */
@@ -138,6 +141,11 @@ static enum difference_permit ask_for_room(struct lane *lane,
     if (growth_bytes == 0 ||
         removal_has_room_for(worker, growth_bytes + spare_bytes(worker->node))) {
         return DIFFERENCE_GO;
+    }
+    compression_sweep_note_arrival(worker_store(worker));
+    if (compressing_is_possible(worker->node)) {
+        lane->compresses = true;
+        return wait_for(lane, "values are being compressed");
     }
     if (node_cold(worker->node) != NULL && spilling_is_possible(worker->node)) {
         const enum difference_permit permit = ask_for_spilling(lane, write);
@@ -413,6 +421,11 @@ static bool lane_step(struct store_task *task) {
         time_obstacle(lane, status);
     }
     end_step(lane, status == DIFFERENCE_DONE);
+    if (lane->compresses) {
+        lane->compresses = false;
+        compressing_step_all(lane->task.worker);
+        return true;
+    }
     return status == DIFFERENCE_GOES_ON || (lane->spills && spill(lane));
 }
 

@@ -430,7 +430,7 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
         executor->corrections.hits -= (int64_t)(executor->environment.hits - hits);
         executor->corrections.misses -= (int64_t)(executor->environment.misses - misses);
     }
-    if (UNLIKELY(node_cold(worker->node) != NULL)) {
+    if (UNLIKELY(node_can_shrink(worker->node))) {
         intake_bound_group(worker);
     }
     compacting_keep_up(worker->node, worker->locks.usable);

@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/store/open_reads.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
@@ -144,6 +145,10 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
         long_reads_step(worker);
     }
     removal_rebase_step(worker);
+    if (UNLIKELY(node_compresses(worker->node)) &&
+        (is_urgent || worker->ticks % COMPRESSING_TICKS == 0)) {
+        compressing_step(worker);
+    }
     if (UNLIKELY(node_cold(worker->node) != NULL)) {
         spilling_step(worker);
     }

@@ -129,6 +129,7 @@ struct node_state {
     uint64_t all_changed;          /* log position behind the last change of node scope */
 
     _Atomic(struct cold_space *) cold; /* node_cold() */
+    atomic_bool compresses;            /* node_compresses() */
 
     /* Work in all stores. */
     struct loading *loading;           /* what the node begins with, while it is loaded, or NULL */
@@ -204,7 +205,8 @@ struct node_counters {
     /* The warning that the data exceeds maxmemory is suppressed until this time. Index 1 is for a
      * replica that ignores maxmemory, and index 0 for any other node: memory_warning.h. */
     atomic_int_least64_t memory_quiet_ms[2];
-    atomic_uint_least64_t cutting_bytes; /* of images, until they are stored or sent */
+    atomic_uint_least64_t compression_ceiling; /* cold/compressing.h */
+    atomic_uint_least64_t cutting_bytes;       /* of images, until they are stored or sent */
     /* An upper bound on the bytes that forwarded requests and replies occupy: transit.h. */
     atomic_uint_least64_t transit_bound;
     atomic_uint_least64_t former_log_bytes; /* of a replaced log, until it is closed */
@@ -332,6 +334,16 @@ static inline struct node_state *node_state_writable(struct node *node) {
 /* The files of the values on disk, or NULL if cold-size-max has never been set. Any thread. */
 static inline struct cold_space *node_cold(const struct node *node) {
     return atomic_load_explicit(&node_state(node)->cold, memory_order_acquire);
+}
+
+/* Whether value-compression has ever been on, so that values may be compressed. Any thread. */
+static inline bool node_compresses(const struct node *node) {
+    return atomic_load_explicit(&node_state(node)->compresses, memory_order_acquire);
+}
+
+/* Whether the node may free memory by compressing or spilling values. Any thread. */
+static inline bool node_can_shrink(const struct node *node) {
+    return node_cold(node) != NULL || node_compresses(node);
 }
 
 static inline bool node_has_flag(const struct node *node, enum node_flag flag) {

@@ -7,6 +7,7 @@
 #include "core/commands/string/string.h"
 #include "core/commands/value_needs.h"
 #include "core/store/access.h"
+#include "core/store/compression/compression_sweep.h"
 #include "core/store/features.h"
 #include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
@@ -269,6 +270,7 @@ static void put_restored(struct call *call, struct place *place, struct restorin
                   .number = access_of(call, place->store, options),
                   .expiry_ms = expiry_ms == 0 ? ENTRY_NO_EXPIRY : expiry_ms,
               });
+    compression_sweep_note_arrival(place->store);
     types.after = arguments_type_at(place);
     arguments_notify_replaced(call, place->key, types);
 }

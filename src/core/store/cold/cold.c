@@ -5,6 +5,7 @@
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_store.h"
+#include "core/store/compression/compression.h"
 #include "core/store/slot_memory.h"
 #include "core/store/stream/stream_value.h"
 #include "core/store/value.h"
@@ -106,17 +107,33 @@ void cold_record_drop(struct cold_store *cold, const struct cold_locator *locato
 
 struct cold_record cold_record_of(const struct store *store, const struct entry *entry) {
     const struct cold_locator locator = entry_locator(entry);
+    ASSERT(!locator.is_compressed);
     return (struct cold_record){.file = store->cold->rows[locator.file].file,
                                 .offset = locator.offset,
                                 .length = locator.length};
 }
 
 bool cold_is_at(const struct place *place, const struct cold_record *record) {
-    if (!place_is_cold(place)) {
+    if (!place_is_on_disk(place)) {
         return false;
     }
     const struct cold_record now = cold_record_of(place->store, table_cell_element(*place->cell));
     return now.file == record->file && now.offset == record->offset;
+}
+
+/* Reads a cold entry's value on the store's thread. The caller frees the bytes. */
+static char *read_now(const struct store *store, const struct entry *entry) {
+    char *bytes = memory_alloc(entry_locator(entry).length);
+    if (entry_is_compressed(entry)) {
+        compression_read(store, entry, bytes);
+        return bytes;
+    }
+    const struct cold_record record = cold_record_of(store, entry);
+    if (record.offset < atomic_load(&record.file->written)) {
+        cold_count(&store->cold->space->figures.blocking_reads, 1);
+    }
+    cold_record_read(&record, bytes);
+    return bytes;
 }
 
 /* ---- counting ---- */
@@ -130,6 +147,10 @@ static void count_entry(struct store *store, uint16_t slot, const struct entry *
 }
 
 void cold_forget(struct store *store, const struct entry *entry) {
+    if (entry_is_compressed(entry)) {
+        compression_forget(store, entry);
+        return;
+    }
     const struct cold_locator locator = entry_locator(entry);
     count_entry(store, slot_of_key(entry_key(entry)), entry, -1);
     cold_record_drop(store->cold, &locator);
@@ -144,11 +165,20 @@ uint64_t cold_slot_bytes(const struct store *store, uint16_t slot) {
 /* Half of the rows of files are kept for compaction. */
 size_t cold_spillable_bytes(const struct store *store, uint32_t database,
                             const struct entry *entry) {
-    const size_t bytes = entry_is_cold(entry) ? 0 : cold_codec_bytes(entry);
-    if (bytes < store->cold->space->plan.value_bytes_min ||
-        store->cold->files_count >= ROWS_MAX / 2 || cold_arrivals_is_growing(store, entry) ||
-        (watch_table_is_used(&store->watches) &&
-         watch_is_kept_warm(&store->watches, database, entry_key(entry)))) {
+    const struct cold_space *space = store->cold->space;
+    if (store->cold->files_count >= ROWS_MAX / 2 || entry_is_on_disk(entry)) {
+        return 0;
+    }
+    if (entry_is_compressed(entry)) {
+        const size_t bytes = entry_value(entry).length;
+        return bytes > 2 * sizeof(struct cold_locator) &&
+                       cold_space_fits(space, entry_locator(entry).length)
+                   ? bytes
+                   : 0;
+    }
+    const size_t bytes = cold_codec_bytes(entry);
+    if (bytes < space->plan.value_bytes_min || cold_arrivals_is_growing(store, entry) ||
+        cold_is_kept_warm(store, database, entry)) {
         return 0;
     }
     return entry_kind_is_large(entry_kind(entry)) ? value_memory_bytes(store, entry, 1) : bytes;
@@ -185,17 +215,19 @@ void cold_put_locator(struct store *store, uint16_t slot, struct table_cell *cel
 
 void cold_spill(struct store *store, uint16_t slot, struct table_cell *cell) {
     const struct entry *entry = table_cell_element(*cell);
-    const size_t elements = value_elements(entry);
-    struct cold_locator locator = {
-        .kind = entry_kind(entry) & COLD_LOCATOR_KIND_MAX,
-        .elements = COLD_LOCATOR_ELEMENTS_MAX,
-    };
-    if (elements < COLD_LOCATOR_ELEMENTS_MAX) {
-        locator.elements = elements & COLD_LOCATOR_ELEMENTS_MAX;
+    struct cold_locator locator;
+    if (entry_is_compressed(entry)) {
+        char *bytes = read_now(store, entry);
+        locator = entry_locator(entry);
+        locator.is_compressed = false;
+        cold_record_add(store->cold, slot, span_of(bytes, locator.length), &locator);
+        memory_free(bytes);
+    } else {
+        struct buffer scratch = BUFFER_EMPTY;
+        locator = cold_codec_describe(entry);
+        cold_record_add(store->cold, slot, cold_codec_encode(entry, &scratch), &locator);
+        buffer_free(&scratch);
     }
-    struct buffer scratch = BUFFER_EMPTY;
-    cold_record_add(store->cold, slot, cold_codec_encode(entry, &scratch), &locator);
-    buffer_free(&scratch);
     cold_put_locator(store, slot, cell, &locator);
     cold_count(&store->cold->space->figures.spills, 1);
 }
@@ -225,19 +257,12 @@ void cold_warm_with(const struct place *place, struct span value) {
     cold_count(&place->store->cold->space->figures.warmings, 1);
 }
 
-/* Reads a cold entry's value on the store's thread. The caller frees the bytes. */
-static char *read_now(const struct store *store, const struct entry *entry) {
-    const struct cold_record record = cold_record_of(store, entry);
-    char *bytes = memory_alloc(record.length);
-    if (record.offset < atomic_load(&record.file->written)) {
-        cold_count(&store->cold->space->figures.blocking_reads, 1);
-    }
-    cold_record_read(&record, bytes);
-    return bytes;
-}
-
 void cold_warm(const struct place *place) {
     const struct entry *entry = table_cell_element(*place->cell);
+    if (entry_is_compressed(entry)) {
+        compression_visit_begin(place);
+        return;
+    }
     char *bytes = read_now(place->store, entry);
     cold_warm_with(place, span_of(bytes, entry_locator(entry).length));
     memory_free(bytes);

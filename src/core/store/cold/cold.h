@@ -1,4 +1,5 @@
-/* Cold values: a store's values that are on disk. README.md has the design.
+/* Cold values: a store's values that are on disk. README.md has the design. Compressed values
+ * (core/store/compression/) are cold too, but have no record.
  *
  *            cold_spill()                 cold_warm()                 the visit ends
  *   warm  ---------------->  cold  <------------------->  visiting  ----------------->  warm
@@ -28,7 +29,14 @@ void cold_detach(struct store *store);
 
 /* ---- to disk ---- */
 
-/* The bytes that spilling this entry would free, roughly. 0: the value is cold, or has to stay. */
+/* Whether MIGRATE, undo or a blocked command needs the value to stay as it is. */
+static inline bool cold_is_kept_warm(const struct store *store, uint32_t database,
+                                     const struct entry *entry) {
+    return watch_table_is_used(&store->watches) &&
+           watch_is_kept_warm(&store->watches, database, entry_key(entry));
+}
+
+/* The bytes that spilling this entry would free, roughly. 0: the value is on disk, or must stay. */
 size_t cold_spillable_bytes(const struct store *store, uint32_t database,
                             const struct entry *entry);
 /* Spills a spillable value. The caller has asked cold_space_room(). */
@@ -40,12 +48,16 @@ static inline bool place_is_cold(const struct place *place) {
     return place->cell != NULL && UNLIKELY(entry_is_cold(table_cell_element(*place->cell)));
 }
 
-/* Warms the cold value at the place. Waits for the disk. */
+static inline bool place_is_on_disk(const struct place *place) {
+    return place->cell != NULL && UNLIKELY(entry_is_on_disk(table_cell_element(*place->cell)));
+}
+
+/* Warms the cold value at the place. Waits if the value is on disk. */
 void cold_warm(const struct place *place);
 
-/* The record of a cold entry. A reader that goes on without the store has to hold the file. */
+/* The record of a value on disk. A reader that goes on without the store has to hold the file. */
 struct cold_record cold_record_of(const struct store *store, const struct entry *entry);
-/* Whether the value at the place is cold, and still has this record. */
+/* Whether the value at the place is on disk, and still has this record. */
 bool cold_is_at(const struct place *place, const struct cold_record *record);
 /* cold_warm() with the bytes of a checked read. The caller has asked cold_is_at(). */
 void cold_warm_with(const struct place *place, struct span value);
@@ -59,7 +71,7 @@ void cold_give_back(struct store *store, const struct entry *entry, const struct
 
 /* ---- counting ---- */
 
-/* For value_free() and its like: the cold entry gives up its record. */
+/* For value_free() and its like: the cold entry gives up its record or dictionary. */
 void cold_forget(struct store *store, const struct entry *entry);
 /* The bytes of the slot's cold values, in all databases. 0 for a store without a space. */
 uint64_t cold_slot_bytes(const struct store *store, uint16_t slot);

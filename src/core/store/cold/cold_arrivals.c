@@ -33,7 +33,8 @@ void cold_arrivals_continue(const struct place *place) {
     if (place_is_cold(place)) {
         cold_warm(place);
     }
-    if (place->cell != NULL && is_very_long(place->store, table_cell_element(*place->cell))) {
+    if (place->store->cold != NULL && place->cell != NULL &&
+        is_very_long(place->store, table_cell_element(*place->cell))) {
         *growing_row(place->store, place->hash) =
             (struct cold_growing){.hash = place->hash, .grown_ms = place->store->now_ms};
     }

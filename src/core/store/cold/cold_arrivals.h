@@ -40,7 +40,7 @@ struct cold_growing {
     int64_t grown_ms;
 };
 
-/* A record or an effect is about to build on the value at the place, in a store with a cold space.
+/* A record or an effect is about to build on the value at the place.
  * Warms a cold value, and notes a very long string as growing. */
 void cold_arrivals_continue(const struct place *place);
 /* Whether the warm entry is a growing string. */

@@ -49,6 +49,18 @@ size_t cold_codec_bytes(const struct entry *entry) {
     }
 }
 
+struct cold_locator cold_codec_describe(const struct entry *entry) {
+    const size_t elements = value_elements(entry);
+    struct cold_locator locator = {
+        .kind = entry_kind(entry) & COLD_LOCATOR_KIND_MAX,
+        .elements = COLD_LOCATOR_ELEMENTS_MAX,
+    };
+    if (elements < COLD_LOCATOR_ELEMENTS_MAX) {
+        locator.elements = elements & COLD_LOCATOR_ELEMENTS_MAX;
+    }
+    return locator;
+}
+
 static void encode_element(struct span name, struct span value, void *bytes) {
     image_append_element(bytes, name, value);
 }

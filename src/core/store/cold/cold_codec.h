@@ -22,6 +22,8 @@
 
 /* The bytes of a warm value's content, or 0 if the value has to stay in memory. */
 size_t cold_codec_bytes(const struct entry *entry);
+/* Returns a locator that has only the kind and the number of elements of a warm value. */
+struct cold_locator cold_codec_describe(const struct entry *entry);
 /* Encodes a value that need not stay. The bytes lie in the entry, or are appended to `scratch`,
  * which must be empty. */
 struct span cold_codec_encode(const struct entry *entry, struct buffer *scratch);

@@ -127,7 +127,7 @@ static bool list_visit(void *context, const struct cold_walk *walk, struct table
     const struct store *store = context;
     struct cold_compaction *compaction = &store->cold->compaction;
     const struct entry *entry = table_cell_element(*cell);
-    if (!entry_is_cold(entry) || !store->cold->rows[entry_locator(entry).file].is_compacted) {
+    if (!entry_is_on_disk(entry) || !store->cold->rows[entry_locator(entry).file].is_compacted) {
         return true;
     }
     const struct item item = {

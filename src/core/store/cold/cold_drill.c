@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_store.h"
+#include "core/store/compression/compression.h"
 #include "core/store/value.h"
 
 /* Values up to this size need no allowance. */
@@ -26,6 +27,19 @@ struct cold_drill {
 void cold_drill_begin(struct store *store) {
     ASSERT(TARN_CHECKS);
     store->cold->drill = memory_alloc_zeroed(sizeof(struct cold_drill));
+}
+
+void cold_drill_compress(struct store *store) {
+    compression_attach(store);
+    store->compression->is_drilled = true;
+    store->compression->dictionaries.is_restless = true;
+}
+
+/* Whether the drill compresses values now. Like spilling, that rests while the space has no
+ * room. */
+static bool compresses(const struct store *store) {
+    return store->compression != NULL && store->compression->is_drilled &&
+           cold_space_room(store->cold->space) != COLD_NO_ROOM;
 }
 
 void cold_drill_end(struct store *store) {
@@ -98,7 +112,15 @@ static bool note_spill(struct store *store, struct note *note) {
         return false;
     }
     drill->spent_bytes += cost;
-    if (cold_spillable_bytes(store, note->database, entry) == 0 ||
+    if (compresses(store) && compression_candidate_bytes(store, note->database, entry) > 0) {
+        compression_try(&(struct place){.store = store,
+                                        .cell = cell,
+                                        .database = note->database,
+                                        .slot = (uint16_t)note->slot},
+                        0);
+        return false;
+    }
+    if (entry_is_cold(entry) || cold_spillable_bytes(store, note->database, entry) == 0 ||
         cold_space_room(store->cold->space) == COLD_NO_ROOM) {
         return false;
     }
@@ -128,6 +150,9 @@ void cold_drill_step(struct store *store) {
     }
     const bool has_allowance = drill->spent_bytes < COLD_DRILL_BYTES;
     cold_visits_end(store, has_allowance ? COLD_MEMORY_IS_EXCEEDED : COLD_MEMORY_IS_FREE, 0);
+    while (compresses(store) && store->compression->visits.count > 0) {
+        compression_visit_end(store, has_allowance);
+    }
     bool has_spilled = false;
     for (size_t at = 0; at < drill->notes.length; at += sizeof(struct note)) {
         struct note note;
@@ -148,6 +173,9 @@ void cold_drill_renew(struct store *store) {
     }
     drill->spent_bytes = 0;
     drill->flushes = 0;
+    if (compresses(store)) {
+        compression_sweep_step(store, &(struct compression_progress){0}); /* Frees dictionaries. */
+    }
     if (drill->postponed.length > 0) {
         buffer_append_span(&drill->notes, buffer_span(&drill->postponed));
         buffer_free(&drill->postponed);

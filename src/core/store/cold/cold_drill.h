@@ -25,9 +25,14 @@
 #define COLD_DRILL_SIZE_MAX ((uint64_t)16 << 30)
 /* With this variable set to "yes", servers and simulations of a test build run the drill. */
 #define COLD_DRILL_VARIABLE "TARN_TEST_COLD"
+/* If this one is "yes" too, a server's drill compresses values instead, with ever new
+ * dictionaries. */
+#define COLD_DRILL_COMPRESSION_VARIABLE "TARN_TEST_COMPRESSED"
 
 /* Begins the drill in a store that has a space. */
 void cold_drill_begin(struct store *store);
+/* Makes the drill compress the values that are small enough, and spill only the others. */
+void cold_drill_compress(struct store *store);
 /* For cold_detach(). */
 void cold_drill_end(struct store *store);
 

@@ -4,11 +4,14 @@
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_store.h"
 
-/* Visits a warm entry, and collects a cold one. */
+/* Visits a value in memory, and collects one on disk. */
 static void add_entry(void *entry, void *context) {
     struct cold_pass *pass = context;
-    if (LIKELY(!entry_is_cold(entry))) {
-        pass->visit(entry, pass->context);
+    if (LIKELY(!entry_is_on_disk(entry))) {
+        struct store *store = (struct store *)pass->store; /* It ends as it began. */
+        const struct entry *warm = cold_borrow(store, entry);
+        pass->visit(warm, pass->context);
+        cold_give_back(store, entry, warm);
         return;
     }
     buffer_append(&pass->entries, &entry, sizeof(entry));

@@ -2,29 +2,23 @@
  * and spills about the idlest quarter of the warm bytes that it passes. So the values of
  * neighbouring slots lie side by side in the files, and a cut can read them in runs.
  *
- * A value's score is its idle time on a logarithmic scale, or its eviction score under the LFU and
- * adaptive policies. A histogram of the recently passed scores gives the threshold.
- *
  * One thread: the store's.
  */
 #ifndef TARN_STORE_COLD_SWEEP_H
 #define TARN_STORE_COLD_SWEEP_H
 
+#include "core/store/cold/cold_ranking.h"
 #include "core/store/cold/cold_walk.h"
 
 #include <stdatomic.h>
 
-#define COLD_SCORES 256
 /* A step of the sweep ends once it has spilled so many bytes. */
 #define COLD_STEP_BYTES ((size_t)64 * 1024)
 
 struct cold_sweep {
     struct cold_walk walk;
-    uint64_t score_bytes[COLD_SCORES]; /* halved each second and each round */
-    uint64_t samples;                  /* values in the histogram, halved with it */
-    int64_t halved_ms;
-    bool has_few_values; /* the store has too few warm values to fill the histogram */
-    unsigned threshold;  /* the lowest score that is spilled */
+    struct cold_ranking ranking;
+    unsigned threshold; /* the lowest score that is spilled */
     int64_t threshold_ms;
     atomic_int_least64_t last_use_ms; /* of a value at the threshold */
 

@@ -55,7 +55,7 @@ static bool try_return(struct store *store, const struct visit *visit) {
     struct cold_figures *figures = &store->cold->space->figures;
     /* Another key with the same hash does no harm: a value returns only to equal bytes. */
     struct table_cell *cell = cold_find_hash(store, visit->database, visit->slot, visit->hash);
-    if (cell == NULL ||
+    if (cell == NULL || entry_is_cold(table_cell_element(*cell)) ||
         cold_spillable_bytes(store, visit->database, table_cell_element(*cell)) == 0) {
         return false;
     }

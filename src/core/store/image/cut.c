@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "base/paging.h"
 #include "core/store/bucket_walk.h"
+#include "core/store/compression/compression.h"
 #include "core/store/image/cut_backlog.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
@@ -305,7 +306,7 @@ static void entry_visit(void *element, void *context) {
     struct cut *cut = visit->cut;
     const struct entry *entry = element;
     cut->keys++;
-    if (UNLIKELY(entry_is_cold(entry)) && cut_backlog_is_long(entry)) {
+    if (UNLIKELY(entry_is_on_disk(entry)) && cut_backlog_is_long(entry)) {
         chunk_give(cut);
         cut_backlog_add_long(&cut->backlog, entry, visit->database);
         cut->bytes += entry_locator(entry).length;
@@ -318,7 +319,10 @@ static void entry_visit(void *element, void *context) {
     struct image_chunk *chunk = chunk_for(cut, visit->database);
     size_t before = image_chunk_bytes(chunk);
     enum entry_kind kind = entry_kind(entry);
-    if (UNLIKELY(kind == ENTRY_COLD)) {
+    if (UNLIKELY(entry_is_compressed(entry))) {
+        char *value = image_write_compressed(chunk, entry, cut_access_owner(&cut->plan));
+        compression_read(cut->plan.store, entry, value);
+    } else if (UNLIKELY(kind == ENTRY_COLD)) {
         cut_backlog_add_hole(&cut->backlog, chunk, entry);
     } else if (entry_kind_is_large(kind) || (cut->plan.has_no_packs && kind > ENTRY_BLOCK)) {
         struct image_key key = image_key_of(entry, cut_access_owner(&cut->plan));

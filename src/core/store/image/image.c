@@ -222,8 +222,9 @@ void image_write_entry(struct image_chunk *chunk, const struct entry *entry,
     }
 }
 
-size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry,
-                        const struct store *owner) {
+/* Writes a cold entry's record up to its value. Returns the length of the value. */
+static size_t begin_cold(struct image_chunk *chunk, const struct entry *entry,
+                         const struct store *owner) {
     const struct image_key key = image_key_of(entry, owner);
     const struct cold_locator locator = entry_locator(entry);
     const bool is_large = entry_kind_is_large((enum entry_kind)locator.kind);
@@ -236,8 +237,22 @@ size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry,
     if (!is_large) {
         varint_append(&chunk->bytes, locator.length);
     }
-    chunk->blocks_bytes += locator.length;
-    return image_chunk_bytes(chunk) - locator.length;
+    return locator.length;
+}
+
+size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry,
+                        const struct store *owner) {
+    const size_t length = begin_cold(chunk, entry, owner);
+    chunk->blocks_bytes += length;
+    return image_chunk_bytes(chunk) - length;
+}
+
+char *image_write_compressed(struct image_chunk *chunk, const struct entry *entry,
+                             const struct store *owner) {
+    const size_t length = begin_cold(chunk, entry, owner);
+    char *value = buffer_reserve(&chunk->bytes, length);
+    chunk->bytes.length += length;
+    return value;
 }
 
 void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,

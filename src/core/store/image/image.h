@@ -132,6 +132,10 @@ void image_write_entry(struct image_chunk *chunk, const struct entry *entry,
  * image_chunk_bytes() counts holes, and image_chunk_join() leaves them out. */
 size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry,
                         const struct store *owner);
+/* Writes a compressed entry's record. Returns where the caller must write the decompressed
+ * value. */
+char *image_write_compressed(struct image_chunk *chunk, const struct entry *entry,
+                             const struct store *owner);
 void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,
                              struct block *block, size_t offset, size_t length);
 /* Begins a record of elements; then the elements, then the end. */

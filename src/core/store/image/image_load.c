@@ -1,6 +1,7 @@
 #include "core/store/access.h"
 #include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_arrivals.h"
+#include "core/store/compression/compression_sweep.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/image.h"
 #include "core/store/slot_memory.h"
@@ -215,7 +216,8 @@ static enum image_status load_record(struct store *store, const struct image_rec
     if (goes_on != (load.cell != NULL)) {
         return IMAGE_DAMAGED;
     }
-    if (goes_on && store->cold != NULL) {
+    compression_sweep_note_arrival(store);
+    if (goes_on) {
         cold_arrivals_continue(&(struct place){.store = store,
                                                .hash = load.hash,
                                                .cell = load.cell,

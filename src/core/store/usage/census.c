@@ -170,7 +170,7 @@ static void count_entry(struct census *census, const struct counted_entry *count
         .keys = 1,
         .keys_without_ttl = !entry_has(entry, ENTRY_FLAG_EXPIRY),
         .bytes = (double)value_memory_bytes(census->store, entry, counted->element_samples),
-        .disk_bytes = entry_is_cold(entry) ? entry_locator(entry).length : 0,
+        .disk_bytes = entry_is_on_disk(entry) ? entry_locator(entry).length : 0,
         .types = 1U << (type == VALUE_EXPIRING_HASH ? VALUE_HASH : type),
         .samples = 1,
         .database = counted->database,

@@ -136,7 +136,7 @@ void large_values_measure(const struct place *place, size_t known_bytes) {
         return;
     }
     size_t bytes =
-        entry_is_cold(entry) ? entry_locator(entry).length : value_memory_bytes(store, entry, 1);
+        entry_is_on_disk(entry) ? entry_locator(entry).length : value_memory_bytes(store, entry, 1);
     if (known_bytes == 0 && bytes < LARGE_VALUE_BYTES_MIN && !entry_is_cold(entry)) {
         /* A few elements may hold nearly all bytes, like the payload in a job's hash. */
         const bool is_stream = value_type_of(entry) == VALUE_STREAM;

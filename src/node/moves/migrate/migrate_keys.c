@@ -298,7 +298,7 @@ static void list_cold(struct migrate_job *job) {
         struct migrate_key *key = &job->keys[i];
         struct place place = place_of(job, key);
         migrate_cold_drop(key);
-        if (place_is_cold(&place)) {
+        if (place_is_on_disk(&place)) {
             key->record = cold_record_of(place.store, table_cell_element(*place.cell));
             cold_file_hold(key->record.file);
             bytes += key->record.length;
@@ -333,6 +333,13 @@ static enum next append_key(struct migrate_job *job, struct migrate_key *key, in
     }
     const struct entry *entry = table_cell_element(*place.cell);
     if (!job->is_inside && !find_ttl(entry, now_ms, job->sends_moments, &ttl_ms)) {
+        return NEXT_KEY;
+    }
+    if (entry_is_compressed(entry)) {
+        const struct entry *copy = cold_borrow(place.store, entry);
+        key->is_sent = true;
+        append_small(job, key, copy, ttl_ms);
+        cold_give_back(place.store, entry, copy);
         return NEXT_KEY;
     }
     if (entry_is_cold(entry)) {

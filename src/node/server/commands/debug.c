@@ -121,7 +121,8 @@ static struct call call_of(struct session *session) {
 /* Adds the key unless it exists. The first test keeps a cold value on disk. */
 static void populate_one(struct call *call, struct buffer *key, struct buffer *value) {
     const struct store *store = call_store(call, slot_of_key(buffer_span(key)));
-    if (store->cold != NULL && store_has(store, call->database, buffer_span(key), call->now_ms)) {
+    if ((store->cold != NULL || store->compression != NULL) &&
+        store_has(store, call->database, buffer_span(key), call->now_ms)) {
         return;
     }
     struct place place;

@@ -213,6 +213,13 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "tarn_hash_shapes", sums.shapes);
     info_unsigned(info, "tarn_hash_shapes_bytes", sums.shapes_bytes);
     info_unsigned(info, "tarn_eviction_history_bytes", sums.eviction_history_bytes);
+    info_unsigned(info, "tarn_compressed_keys", sums.compressed.keys);
+    info_unsigned(info, "tarn_compressed_bytes", sums.compressed.bytes);
+    info_unsigned(info, "tarn_compressed_original_bytes", sums.compressed.original_bytes);
+    info_unsigned(info, "tarn_compression_dictionaries", sums.dictionaries);
+    info_unsigned(info, "tarn_compressions", sums.compression.compressions);
+    info_unsigned(info, "tarn_compression_failures", sums.compression.failures);
+    info_unsigned(info, "tarn_decompressions", sums.compression.decompressions);
     memory_limit_append_info(server->memory_limit, info);
 }
 

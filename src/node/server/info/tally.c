@@ -114,6 +114,16 @@ static void add_store(struct tally *tally, const struct store *store) {
     sums->evicted_keys += statistics->evicted_keys;
     sums->avoidable_misses += statistics->avoidable_misses;
     sums->eviction_history_bytes += eviction_history_bytes(store);
+    if (store->compression != NULL) {
+        const struct compressed_sums totals = compression_totals(store);
+        sums->compressed.keys += totals.keys;
+        sums->compressed.bytes += totals.bytes;
+        sums->compressed.original_bytes += totals.original_bytes;
+        sums->compression.compressions += store->compression->statistics.compressions;
+        sums->compression.failures += store->compression->statistics.failures;
+        sums->compression.decompressions += store->compression->statistics.decompressions;
+        sums->dictionaries += store->compression->dictionaries.count;
+    }
     sums->compaction.hits += statistics->compaction.hits;
     sums->compaction.misses += statistics->compaction.misses;
     sums->compaction.key_hits += statistics->compaction.key_hits;

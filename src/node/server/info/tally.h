@@ -15,6 +15,7 @@
 #include "node/server/info/figures.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
+#include "core/store/compression/compression.h"
 
 /* Tables of slots and connections that one step looks at. */
 #define TALLY_STEP_TABLES_MAX 2048
@@ -78,6 +79,9 @@ struct tally_sums {
     uint64_t avoidable_misses;
     uint64_t eviction_history_bytes;
     struct compaction_statistics compaction;
+    struct compressed_sums compressed;
+    struct compression_statistics compression;
+    uint64_t dictionaries;
 };
 
 struct tally_database {

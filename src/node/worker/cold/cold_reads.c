@@ -137,6 +137,9 @@ const char *cold_batch_find(const struct cold_batch *batch, const struct cold_re
 }
 
 bool cold_batch_warm(const struct cold_batch *batch, const struct place *place) {
+    if (!place_is_on_disk(place)) {
+        return false;
+    }
     const struct cold_record record =
         cold_record_of(place->store, table_cell_element(*place->cell));
     const char *value = cold_batch_find(batch, &record);

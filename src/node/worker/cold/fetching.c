@@ -100,7 +100,7 @@ static inline void search_key(struct search *search, struct span key, uint16_t s
     const struct store *store = keyspace_store(worker->node->keyspace, slot);
     const struct table_cell *cell = store_find(store, search->database, slot, hash, key);
     const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
-    if (entry == NULL || !entry_is_cold(entry) ||
+    if (entry == NULL || !entry_is_on_disk(entry) ||
         (entry_has(entry, ENTRY_FLAG_EXPIRY) && entry_expiry(entry) <= worker->now_ms)) {
         return;
     }

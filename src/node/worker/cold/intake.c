@@ -3,6 +3,8 @@
 #include "core/store/cold/cold_compaction.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/cold/cold_visits.h"
+#include "core/store/compression/compression_sweep.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/slots/compacting.h"
 
@@ -19,9 +21,11 @@
 #define PAUSE_NS 200000
 
 /* Incoming values go to disk well before memory is full. Otherwise they would drive the node's own
- * warm values out. */
+ * warm values out. With compression, that begins only once the node has had to spill. */
 bool intake_goes_to_disk(const struct node *node) {
     return node_cold(node) != NULL &&
+           (!node->store_options->value_compression ||
+            cold_figure(&node_cold(node)->figures.keys) > 0) &&
            node_is_over_memory_by(node, -2 * spilling_margin(node) - IMAGE_HEADROOM_BYTES);
 }
 
@@ -30,10 +34,15 @@ bool intake_disk_is_behind(const struct node *node) {
 }
 
 bool intake_make_room(struct worker *worker, bool is_image) {
+    const enum removal_room room =
+        node_compresses(worker->node) ? compressing_make_room(worker) : REMOVAL_NO_ROOM;
+    if (room == REMOVAL_ROOM_COMES) {
+        return false;
+    }
     if (LIKELY(node_cold(worker->node) == NULL)) {
         return true;
     }
-    if (spilling_make_room(worker) == REMOVAL_ROOM_COMES) {
+    if (room == REMOVAL_NO_ROOM && spilling_make_room(worker) == REMOVAL_ROOM_COMES) {
         return false;
     }
     if (is_image && intake_goes_to_disk(worker->node) && intake_disk_is_behind(worker->node)) {
@@ -85,12 +94,17 @@ static bool free_some(struct store *store, struct cold_space *space) {
     return compaction != COLD_COMPACTION_RESTS || cold_space_room(space) == COLD_ROOM;
 }
 
-/* Spills from these stores until memory is below maxmemory, or so many bytes are freed. */
+/* Compresses, or else spills, in these stores until memory is below maxmemory, or so many bytes are
+ * freed. */
 static void free_bytes(const struct node *node, uint64_t stores, int64_t bytes) {
     int64_t freed_bytes = 0;
     for (bool goes_on = true; goes_on && freed_bytes < bytes && node_is_over_memory(node);) {
         goes_on = false;
         for (uint64_t left = stores; left != 0; left &= left - 1) {
+            goes_on |= compressing_free_some(worker_store(node->workers[locks_first(left)]));
+        }
+        const uint64_t spilling = goes_on || node_cold(node) == NULL ? 0 : stores;
+        for (uint64_t left = spilling; left != 0; left &= left - 1) {
             goes_on |= free_some(worker_store(node->workers[locks_first(left)]), node_cold(node));
         }
         freed_bytes -= publish(node, stores);
@@ -100,10 +114,10 @@ static void free_bytes(const struct node *node, uint64_t stores, int64_t bytes) 
 void intake_wait(const struct node *node) {
     ASSERT(node_is_stopped(node));
     struct cold_space *space = node_cold(node);
-    if (space == NULL) {
+    if (!node_can_shrink(node)) {
         return;
     }
-    while (atomic_load(&space->queued_buffers) > COLD_QUEUED_BUFFERS_MAX &&
+    while (space != NULL && atomic_load(&space->queued_buffers) > COLD_QUEUED_BUFFERS_MAX &&
            atomic_load(&space->write_error) == 0 && cold_space_write(space)) {
     }
     publish(node, node_all_workers(node));
@@ -113,7 +127,7 @@ void intake_wait(const struct node *node) {
 /* Memory may be far above a limit that was just lowered. Clients wait for the stores meanwhile, so
  * that excess is left to the workers' ticks. */
 void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes) {
-    if (node_cold(node) == NULL) {
+    if (!node_can_shrink(node)) {
         return;
     }
     const int64_t growth = publish(node, stores);
@@ -133,6 +147,10 @@ void intake_bound_group(const struct worker *worker) {
 }
 
 void intake_bound_import(void *context) {
+    const struct node *node = context;
+    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
+        compression_sweep_note_arrival(worker_store(node->workers[i]));
+    }
     intake_bound(context, node_all_workers(context), IMPORT_SLACK_BYTES);
     compacting_keep_up(context, node_all_workers(context));
 }

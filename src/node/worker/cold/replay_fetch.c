@@ -24,7 +24,7 @@ static bool find_cold(const struct replay_fetch *fetch, struct place *place) {
     place->store = worker_store(fetch->node->workers[keyspace->owners[place->slot]]);
     place->hash = store_hash(place->store, place->key);
     place_find(place);
-    return place_is_cold(place);
+    return place_is_on_disk(place);
 }
 
 static struct place place_of_effect(const struct effect_record *record) {

@@ -4,6 +4,7 @@
 #include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/cold/cold_visits.h"
+#include "node/worker/cold/compressing.h"
 
 /* A worker that waits for the disk looks again after this time. The queue of buffers lasts longer,
  * so the disk never runs dry. */
@@ -18,9 +19,11 @@ void spilling_look_again_soon(struct worker *worker) {
     worker_ask_chores_in(worker, &worker->cold_timer, LOOK_MS);
 }
 
-/* Whether memory is so near maxmemory that idle values should go to disk. */
+/* Whether memory is so near maxmemory that idle values should go to disk. Compression
+ * comes first. */
 static bool is_due(struct worker *worker) {
-    return removal_is_short_by(worker, -spilling_margin(worker->node));
+    return removal_is_short_by(worker, -spilling_margin(worker->node)) &&
+           !compressing_is_possible(worker->node);
 }
 
 /* Whether the worker's store may have values to spill. Any thread. */

@@ -178,10 +178,10 @@ static struct lane *lane_of(const struct worker *owner) {
     return &owner->node->compacting->lanes[owner->index];
 }
 
-/* Publishes the size of the owner's heap. Tiered storage publishes the used bytes itself, and
- * spills by their growth since then (cold/intake.h). */
+/* Publishes the size of the owner's heap. Tiered storage and compression publish the used bytes
+ * themselves, and act on their growth since then (cold/intake.h). */
 static void publish_heap(struct worker *owner) {
-    if (node_cold(owner->node) == NULL) {
+    if (!node_can_shrink(owner->node)) {
         worker_publish_heap(owner);
     } else {
         atomic_store(&owner->heap_held_bytes, worker_store(owner)->heap.held_bytes);

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/logger.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 
 #define QUIET_MS 60000
@@ -10,9 +11,11 @@
 #define LOADED_MARGIN_PART 100
 #define RUNNING_MARGIN_PART 20
 
-/* Whether memory use exceeds maxmemory by this fraction, and tiered storage cannot absorb that. */
+/* Whether memory use exceeds maxmemory by this fraction, and neither compression nor tiered
+ * storage can absorb that. */
 static bool is_oversized(const struct node *node, int64_t margin_part) {
     return node_is_over_memory_by(node, node->store_options->maxmemory / margin_part) &&
+           !compressing_is_possible(node) &&
            (node_cold(node) == NULL ||
             !(spilling_is_possible(node) || spilling_tolerates_excess(node)));
 }

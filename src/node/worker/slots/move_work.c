@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "core/commands/image_effects.h"
 #include "core/store/cold/cold_arrivals.h"
+#include "core/store/compression/compression_sweep.h"
 #include "core/store/pinned_slots.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/cluster.h"
@@ -322,6 +323,7 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
     case REMOVAL_ROOM_COMES:
         return PART_GOES_ON;
     default:
+        compression_sweep_note_arrival(worker_store(worker));
         return kind == MOVE_PAYLOAD_IMAGE ? load_image(lane) : replay_effects(lane);
     }
 }

@@ -5,9 +5,11 @@
 #include "core/store/adaptive/adaptive.h"
 #include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_sweep.h"
+#include "core/store/compression/compression_sweep.h"
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
 #include "core/store/shadow_cache.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/key_holds.h"
@@ -273,6 +275,7 @@ static bool lock_or_ask(struct worker *worker, struct worker *owner) {
 static void evict_one(struct worker *worker, struct store *store, struct eviction_victim victim) {
     memory_warning_before_eviction(worker);
     store->statistics.evicted_keys++;
+    compression_sweep_note_eviction(store);
     let_go(worker, &(struct departure){
                        .entry = victim.entry,
                        .database = victim.database,
@@ -288,10 +291,12 @@ static uint64_t tick_evictions_max(const struct store_options *options) {
     return most > TICK_EVICTIONS_MAX ? most : TICK_EVICTIONS_MAX;
 }
 
-/* Whether no key may be evicted: values can go to disk, or the excess is only clients' buffers. */
+/* Whether no key may be evicted: values can be compressed or go to disk, or the excess is only
+ * clients' buffers. */
 static bool spares_keys(const struct node *node) {
-    return node_cold(node) != NULL &&
-           (spilling_is_possible(node) || spilling_tolerates_excess(node));
+    return compressing_is_possible(node) ||
+           (node_cold(node) != NULL &&
+            (spilling_is_possible(node) || spilling_tolerates_excess(node)));
 }
 
 /* The goal and the budget of a series of evictions. */
@@ -348,7 +353,9 @@ static enum run_outcome evict_some(struct worker *worker, struct worker *owner,
 /* Like evict_some(), and then publishes the store's memory and its next offer. */
 static enum run_outcome evict_from(struct worker *worker, struct worker *owner,
                                    struct eviction_run *run) {
+    compression_sweep_review(worker_store(owner));
     const enum run_outcome outcome = evict_some(worker, owner, run);
+    compression_sweep_review(worker_store(owner));
     if (worker_store(owner)->cold != NULL) {
         /* Otherwise the evictions would hide that new, spillable values have come. */
         cold_sweep_review(worker_store(owner), false);
@@ -413,6 +420,12 @@ enum removal_room removal_make_room(struct worker *worker) {
     const struct store_options *options = worker->node->store_options;
     if (LIKELY(!is_short_of_memory_now(worker, 0))) {
         return REMOVAL_ROOM;
+    }
+    if (node_compresses(worker->node)) {
+        const enum removal_room room = compressing_make_room(worker);
+        if (room != REMOVAL_NO_ROOM) {
+            return room;
+        }
     }
     if (node_cold(worker->node) != NULL) {
         const enum removal_room room = spilling_make_room(worker);

@@ -1,0 +1,249 @@
+#include "core/store/compression/compression.h"
+
+#include "base/memory.h"
+#include "core/store/cold/cold.h"
+#include "core/store/cold/cold_codec.h"
+#include "core/store/slot_memory.h"
+#include "core/store/value.h"
+
+/* Each class needs dictionaries, so a store gets one class for so many bytes of maxmemory. */
+#define CLASS_MEMORY_BYTES ((uint64_t)4 * 1024 * 1024)
+/* The test for random data reads a few short runs. Among their 64 bytes, random data has about 57
+ * distinct ones, Base64 about 41, and text fewer. */
+#define PROBE_RUNS 4
+#define PROBE_RUN_BYTES 16
+#define PROBE_DISTINCT_MIN 49
+#define RANDOM_SKIPS_MAX 255
+/* One record batch can change more compressed values than memory could hold as plain ones. */
+#define REPLAY_VISITS_BYTES_MAX ((size_t)1024 * 1024)
+
+_Static_assert(DICTIONARIES_MAX == 1U << COMPRESSED_DICTIONARY_BITS, "a head names any dictionary");
+
+void compression_attach(struct store *store) {
+    ASSERT(store->compression == NULL);
+    store->compression = memory_alloc_zeroed(sizeof(*store->compression));
+    list_init(&store->compression->visits.queue);
+}
+
+void compression_detach(struct store *store) {
+    while (store->compression->visits.count > 0) {
+        compression_visit_end(store, false);
+    }
+    dictionaries_reset(&store->compression->dictionaries);
+    ASSERT(store->compression->dictionaries.count == 0);
+    ASSERT(compression_totals(store).bytes == 0);
+    memory_free(store->compression);
+    store->compression = NULL;
+}
+
+void compression_note_flush(struct store *store) {
+    for (uint32_t i = 0; i < store->database_count; i++) {
+        if (store_keys(store, i) > 0) {
+            return;
+        }
+    }
+    dictionaries_reset(&store->compression->dictionaries);
+}
+
+void compression_note_replay(struct store *store, bool is_eviction) {
+    if (is_eviction) {
+        compression_sweep_note_eviction(store);
+    } else {
+        compression_sweep_note_arrival(store);
+    }
+    if (store->compression->visits.added_bytes > REPLAY_VISITS_BYTES_MAX) {
+        compression_visits_repay(store);
+    }
+}
+
+/* ---- counting ---- */
+
+struct compressed_sums compression_totals(const struct store *store) {
+    struct compressed_sums totals = {0};
+    for (uint32_t i = 0; i < DICTIONARIES_MAX; i++) {
+        const struct compressed_sums *sums = &store->compression->sums[i];
+        totals.keys += sums->keys;
+        totals.bytes += sums->bytes;
+        totals.original_bytes += sums->original_bytes;
+        totals.quick_bytes += sums->quick_bytes;
+    }
+    return totals;
+}
+
+/* Adds a compressed entry to the sums, or subtracts it if `sign` is -1. */
+static void count_entry(struct store *store, const struct entry *entry, int64_t sign) {
+    const struct compressed_head head = entry_compressed_head(entry);
+    struct compressed_sums *sums = &store->compression->sums[head.dictionary];
+    const uint64_t bytes = (uint64_t)sign * entry_value(entry).length;
+    sums->keys += (uint64_t)sign;
+    sums->bytes += bytes;
+    sums->original_bytes += (uint64_t)sign * (head.last_offset + 1U);
+    sums->quick_bytes += head.is_thorough ? 0 : bytes;
+}
+
+void compression_forget(struct store *store, const struct entry *entry) {
+    count_entry(store, entry, -1);
+    dictionaries_release(&store->compression->dictionaries,
+                         entry_compressed_head(entry).dictionary);
+}
+
+/* ---- decompressing ---- */
+
+void compression_read(const struct store *store, const struct entry *entry, char *target) {
+    const struct compressed_head head = entry_compressed_head(entry);
+    const struct span content = entry_value(entry);
+    const size_t at = compressed_head_bytes(head);
+    dictionary_decompress(&store->compression->dictionaries.rows[head.dictionary],
+                          span_of(content.bytes + at, content.length - at), target,
+                          head.last_offset + 1U);
+}
+
+uint64_t compression_expand(const struct place *place) {
+    struct store *store = place->store;
+    struct entry *entry = table_cell_element(*place->cell);
+    const size_t length = entry_locator(entry).length;
+    char short_value[BLOCK_BYTES_MIN];
+    char *bytes = length <= sizeof(short_value) ? short_value : memory_alloc(length);
+    compression_read(store, entry, bytes);
+    const uint64_t checksum = store_hash(store, span_of(bytes, length));
+    store_charge(store, place->slot);
+    table_cell_move(place->cell, cold_codec_decode(store, entry, span_of(bytes, length)));
+    value_free(store, entry);
+    if (bytes != short_value) {
+        memory_free(bytes);
+    }
+    return checksum;
+}
+
+/* ---- compressing ---- */
+
+void compression_put(const struct place *place, struct span content) {
+    struct store *store = place->store;
+    struct entry *old = table_cell_element(*place->cell);
+    struct entry_plan plan = entry_plan_of(old);
+    plan.kind = ENTRY_COLD;
+    plan.value = content;
+    store_charge(store, place->slot);
+    struct entry *entry = entry_new_direct(&store->heap, &plan);
+    table_cell_move(place->cell, entry);
+    dictionaries_hold(&store->compression->dictionaries, entry_compressed_head(entry).dictionary);
+    count_entry(store, entry, 1);
+    value_free_at_once(store, old);
+}
+
+size_t compression_candidate_bytes(const struct store *store, uint32_t database,
+                                   const struct entry *entry) {
+    const size_t bytes = entry_is_cold(entry) ? 0 : cold_codec_bytes(entry);
+    if (bytes < (store->compression->is_drilled ? 1 : COMPRESSION_VALUE_BYTES_MIN) ||
+        bytes > COMPRESSION_VALUE_BYTES_MAX || cold_is_kept_warm(store, database, entry)) {
+        return 0;
+    }
+    return entry_kind_is_large(entry_kind(entry)) ? type_of(entry)->memory_bytes(store, entry, 1)
+                                                  : bytes;
+}
+
+/* Whether the value seems to be compressed or encrypted already. */
+static bool looks_random(struct span value) {
+    if (value.length < (size_t)PROBE_RUNS * PROBE_RUN_BYTES) {
+        return false;
+    }
+    bool seen[UINT8_MAX + 1] = {false};
+    unsigned distinct = 0;
+    for (size_t run = 1; run <= PROBE_RUNS; run++) {
+        const char *bytes = value.bytes + value.length / PROBE_RUNS * run - PROBE_RUN_BYTES;
+        for (size_t i = 0; i < PROBE_RUN_BYTES; i++) {
+            distinct += !seen[(uint8_t)bytes[i]];
+            seen[(uint8_t)bytes[i]] = true;
+        }
+    }
+    return distinct >= PROBE_DISTINCT_MIN;
+}
+
+static uint32_t class_of(const struct place *place, struct span key) {
+    const struct store *store = place->store;
+    const uint64_t affordable =
+        (uint64_t)store->options->maxmemory / SLOTS * store->slot_count / CLASS_MEMORY_BYTES + 1;
+    return dictionaries_classify(place->database, key) %
+           (affordable < DICTIONARY_CLASSES_MAX ? (uint32_t)affordable : DICTIONARY_CLASSES_MAX);
+}
+
+/* Compresses the encoded value of the place. Returns false if that is not worthwhile. */
+static bool compress(const struct place *place, struct span value, size_t plain_bytes) {
+    struct compression *compression = place->store->compression;
+    const struct entry *entry = table_cell_element(*place->cell);
+    struct compressed_head head = {
+        .kind = entry_kind(entry) & COLD_LOCATOR_KIND_MAX,
+        .is_compressed = true,
+        .last_offset = (value.length - 1) & (COMPRESSION_VALUE_BYTES_MAX - 1),
+    };
+    struct buffer content = BUFFER_EMPTY;
+    buffer_append(&content, &head, sizeof(head));
+    if (compressed_head_bytes(head) > sizeof(head)) {
+        const uint16_t elements = cold_codec_describe(entry).elements;
+        buffer_append(&content, &elements, sizeof(elements));
+    }
+    const uint32_t number = dictionaries_compress(
+        &compression->dictionaries, class_of(place, entry_key(entry)), value, &content);
+    head.dictionary = number & (DICTIONARIES_MAX - 1);
+    memcpy(content.bytes, &head, sizeof(head));
+    const bool is_worthwhile =
+        compression->is_drilled || compression_is_worthwhile(plain_bytes, content.length);
+    if (is_worthwhile) {
+        compression_put(place, buffer_span(&content));
+    }
+    buffer_free(&content);
+    return is_worthwhile;
+}
+
+/* Some random-looking values are tried anyway, because they may repeat themselves or each other. */
+size_t compression_try(const struct place *place, size_t plain_bytes) {
+    struct store *store = place->store;
+    struct compression *compression = store->compression;
+    struct entry *entry = table_cell_element(*place->cell);
+    struct buffer scratch = BUFFER_EMPTY;
+    const struct span value = cold_codec_encode(entry, &scratch);
+    const bool is_random = scratch.length == 0 && looks_random(value);
+    if (is_random && compression->random_skips_left > 0) {
+        compression->random_skips_left--;
+        return 0;
+    }
+    const bool is_done =
+        value.length <= COMPRESSION_VALUE_BYTES_MAX && compress(place, value, plain_bytes);
+    buffer_free(&scratch);
+    if (is_random) {
+        compression->random_skips =
+            is_done ? 0 : (2 * compression->random_skips + 1) & RANDOM_SKIPS_MAX;
+        compression->random_skips_left = compression->random_skips;
+    }
+    if (is_done) {
+        compression->statistics.compressions++;
+    } else {
+        compression->statistics.failures++;
+        store_charge(store, place->slot);
+        table_cell_move(place->cell, entry_with_mark(&store->heap, entry, true));
+    }
+    return value.length;
+}
+
+void compression_tighten(const struct place *place) {
+    struct store *store = place->store;
+    const struct entry *entry = table_cell_element(*place->cell);
+    const struct span old = entry_value(entry);
+    struct compressed_head head = entry_compressed_head(entry);
+    const size_t length = entry_locator(entry).length;
+    char *value = memory_alloc(length);
+    compression_read(store, entry, value);
+    struct buffer content = BUFFER_EMPTY;
+    buffer_append(&content, old.bytes, compressed_head_bytes(head));
+    dictionaries_compress_thoroughly(&store->compression->dictionaries, head.dictionary,
+                                     span_of(value, length), &content);
+    if (content.length > old.length) {
+        buffer_clear(&content);
+        buffer_append_span(&content, old);
+    }
+    head.is_thorough = true;
+    memcpy(content.bytes, &head, sizeof(head));
+    compression_put(place, buffer_span(&content));
+    buffer_free(&content);
+    memory_free(value);
+}

@@ -1,0 +1,335 @@
+#include "core/store/compression/compression_sweep.h"
+
+#include "base/units.h"
+#include "core/store/cold/cold_codec.h"
+#include "core/store/compression/compression.h"
+#include "core/store/value.h"
+
+#include <stdlib.h>
+
+/* A round begins when this fraction of the store is new. A smaller fraction wastes less memory, but
+ * passes more compressed keys for each plain one. That is worth it only to avoid OOM errors. */
+#define CACHE_ROUND_PART 32
+#define NO_EVICTION_ROUND_PART 128
+#define ROUND_BYTES_MIN ((size_t)16 * 1024)
+#define FRUITLESS_ROUNDS_MAX 5
+/* A round is fruitless if it frees less than this fraction of the new data. */
+#define FRUITLESS_PART 16
+/* A step is fruitful if it frees this fraction of the memory of the keys that it passes. */
+#define FRUITFUL_PART 128
+/* A round is selective if more than this fraction of the store is plain. */
+#define SELECTIVE_PART 4
+/* Data can change without growing. So a round's result holds only for a second, plus a millisecond
+ * for so many bytes of the heap. Marks hold much longer. Each costs below 1% of a core. */
+#define HEAP_BYTES_PER_MS ((size_t)16 * 1024)
+#define MARK_PERIODS 32
+/* A store that has evicted keys this recently is a full cache, in which nothing has to fit. */
+#define FULL_CACHE_MS 60000
+#define ELEMENT_WORK 8
+#define THOROUGH_SLOWDOWN 5
+#define THOROUGH_VALUE_WORK 2048
+
+/* ---- when a round is due ---- */
+
+/* Returns the pending bytes that start a round. */
+static uint64_t round_bytes(const struct store *store) {
+    const bool evicts = store->options->maxmemory_policy != MAXMEMORY_NO_EVICTION;
+    const size_t part =
+        store->heap.used_bytes / (evicts ? CACHE_ROUND_PART : NO_EVICTION_ROUND_PART);
+    return (uint64_t)(part + ROUND_BYTES_MIN) << store->compression->sweep.fruitless_rounds;
+}
+
+/* Whether so many periods have passed since then. The clock may have been set back. */
+static bool is_old(const struct store *store, int64_t then_ms, int64_t periods) {
+    return llabs(store->now_ms - then_ms) >
+           periods * (MS_PER_SECOND + (int64_t)(store->heap.used_bytes / HEAP_BYTES_PER_MS));
+}
+
+/* Whether arrived data calls for thorough compression, and enough values have not had it. */
+static bool may_tighten(const struct store *store) {
+    const struct compression_sweep *sweep = &store->compression->sweep;
+    return sweep->owed_bytes > 0 && !sweep->is_tight &&
+           compression_totals(store).quick_bytes > store->heap.used_bytes / CACHE_ROUND_PART;
+}
+
+/* Returns the heap size from which the store promises memory. */
+static size_t find_promising_heap_bytes(const struct store *store) {
+    const struct compression_sweep *sweep = &store->compression->sweep;
+    if (compression_visits_are_excessive(store)) {
+        return 0;
+    }
+    if (!store->options->value_compression) {
+        return SIZE_MAX;
+    }
+    if (sweep->round.is_expected || sweep->round.is_fruitful || may_tighten(store)) {
+        return 0;
+    }
+    if (sweep->fruitless_rounds > 0) {
+        return SIZE_MAX;
+    }
+    return sweep->pending_bytes >= round_bytes(store)
+               ? 0
+               : sweep->heap_bytes + round_bytes(store) - sweep->pending_bytes;
+}
+
+void compression_sweep_review(struct store *store) {
+    if (LIKELY(store->compression == NULL)) {
+        return;
+    }
+    struct compression_sweep *sweep = &store->compression->sweep;
+    const int64_t growth = (int64_t)(store->heap.used_bytes - sweep->heap_bytes);
+    sweep->pending_bytes += growth > 0 ? (uint64_t)growth : 0;
+    sweep->heap_bytes = store->heap.used_bytes;
+    if (sweep->round.is_thorough && sweep->owed_bytes == 0) {
+        sweep->round.is_fruitful = false;
+    }
+    atomic_store_explicit(&sweep->promising_heap_bytes, find_promising_heap_bytes(store),
+                          memory_order_relaxed);
+}
+
+void compression_sweep_ignore(struct store *store, size_t heap_bytes_before) {
+    /* The difference may wrap, which the addition undoes. */
+    store->compression->sweep.heap_bytes += store->heap.used_bytes - heap_bytes_before;
+}
+
+/* Tiered storage makes any data fit, so it needs no such effort. */
+void compression_sweep_note_arrival(struct store *store) {
+    if (UNLIKELY(store->compression != NULL) && store->options->cold_size_max == 0 &&
+        llabs(store->now_ms - store->compression->sweep.evicted_ms) > FULL_CACHE_MS) {
+        const bool was_owed = store->compression->sweep.owed_bytes > 0;
+        store->compression->sweep.owed_bytes = UINT64_MAX;
+        if (!was_owed) {
+            compression_sweep_review(store);
+        }
+    }
+}
+
+void compression_sweep_note_eviction(struct store *store) {
+    if (UNLIKELY(store->compression != NULL)) {
+        store->compression->sweep.evicted_ms = store->now_ms;
+    }
+}
+
+bool compression_sweep_promises(const struct store *store, size_t heap_bytes) {
+    return heap_bytes >= atomic_load_explicit(&store->compression->sweep.promising_heap_bytes,
+                                              memory_order_relaxed);
+}
+
+/* ---- rounds ---- */
+
+/* Returns the former dictionaries whose values should move to the current ones: those that save
+ * less than their own size, and the least used one if numbers are running out. */
+static uint32_t choose_outdated(const struct compression *compression) {
+    uint32_t outdated = 0;
+    uint32_t least_used = 0;
+    uint64_t least_bytes = UINT64_MAX;
+    for (uint32_t i = DICTIONARY_EMPTY + 1; i < DICTIONARIES_MAX; i++) {
+        const struct compressed_sums *sums = &compression->sums[i];
+        if (sums->keys == 0 || dictionaries_is_current(&compression->dictionaries, i)) {
+            continue;
+        }
+        outdated |= sums->original_bytes < sums->bytes + DICTIONARY_BYTES ? 1U << i : 0;
+        if (sums->original_bytes < least_bytes) {
+            least_bytes = sums->original_bytes;
+            least_used = 1U << i;
+        }
+    }
+    return outdated | (compression->dictionaries.count + 2 >= DICTIONARIES_MAX ? least_used : 0);
+}
+
+/* Returns the dictionary with the most to gain from thorough compression. */
+static uint32_t choose_loosest(const struct compression *compression) {
+    uint32_t best = 0;
+    for (uint32_t i = 1; i < DICTIONARIES_MAX; i++) {
+        best = compression->sums[i].quick_bytes > compression->sums[best].quick_bytes ? i : best;
+    }
+    return 1U << best;
+}
+
+/* Counts the keys that a round passes, which include those of an unfinished sync. */
+static uint64_t count_keys(const struct store *store) {
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < store_incoming(store, store->database_count); i++) {
+        keys += store_keys(store, i);
+    }
+    return keys;
+}
+
+/* Begins a round if one is due. */
+static bool round_begin(struct store *store) {
+    struct compression *compression = store->compression;
+    struct compression_sweep *sweep = &compression->sweep;
+    const bool has_grown = sweep->pending_bytes >= round_bytes(store);
+    const bool is_thorough = !has_grown && may_tighten(store);
+    if (!has_grown && !is_thorough && !is_old(store, sweep->round_ended_ms, 1)) {
+        return false;
+    }
+    sweep->round = (struct compression_round){
+        .is_running = true,
+        .is_expected = has_grown && sweep->fruitless_rounds == 0,
+        .is_selective = sweep->fruitless_rounds == 0 && !sweep->is_unselective &&
+                        sweep->pending_bytes > store->heap.used_bytes / SELECTIVE_PART,
+        .ignores_marks = sweep->adoptions != compression->dictionaries.adoptions ||
+                         is_old(store, sweep->marks_checked_ms, MARK_PERIODS),
+        .is_thorough = is_thorough,
+        .dictionaries = is_thorough ? choose_loosest(compression) : choose_outdated(compression),
+        .new_bytes = has_grown ? sweep->pending_bytes : 0,
+        .keys = count_keys(store),
+    };
+    if (sweep->round.ignores_marks && !sweep->round.is_selective) {
+        sweep->adoptions = compression->dictionaries.adoptions;
+        sweep->marks_checked_ms = store->now_ms;
+    }
+    sweep->walk = (struct cold_walk){0};
+    sweep->pending_bytes = 0;
+    return true;
+}
+
+static void round_end(struct store *store) {
+    struct compression_sweep *sweep = &store->compression->sweep;
+    const struct compression_round *round = &sweep->round;
+    const size_t heap_bytes = store->heap.used_bytes;
+    const bool is_fruitless = round->freed_bytes <= heap_bytes / FRUITFUL_PART &&
+                              round->freed_bytes < round->new_bytes / FRUITLESS_PART;
+    if (is_fruitless && round->is_selective) {
+        /* The spared values may be the only compressible ones, so the next round takes all. */
+        sweep->is_unselective = true;
+    } else if (is_fruitless) {
+        sweep->fruitless_rounds += sweep->fruitless_rounds < FRUITLESS_ROUNDS_MAX;
+    } else if (round->new_bytes > 0 || round->freed_bytes > heap_bytes / FRUITFUL_PART) {
+        sweep->fruitless_rounds = 0;
+        sweep->is_unselective = false;
+    }
+    sweep->is_tight = round->is_thorough && round->freed_bytes == 0;
+    sweep->round_ended_ms = store->now_ms;
+    sweep->round = (struct compression_round){0};
+    cold_ranking_end_round(&sweep->ranking);
+}
+
+/* ---- steps ---- */
+
+struct step {
+    struct store *store;
+    unsigned threshold; /* the lowest score that a selective round takes */
+    size_t work;
+    size_t keys;
+};
+
+static struct place place_of(const struct step *step, const struct cold_walk *walk,
+                             struct table_cell *cell) {
+    return (struct place){.store = step->store,
+                          .cell = cell,
+                          .database = walk->database,
+                          .slot = (uint16_t)walk->slot};
+}
+
+/* Tries to compress a plain value, unless it must stay plain or `may_spare` finds it too hot. */
+static void consider_plain(struct step *step, const struct place *place, bool may_spare) {
+    struct compression_sweep *sweep = &step->store->compression->sweep;
+    const struct entry *entry = table_cell_element(*place->cell);
+    if (entry_kind_is_large(entry_kind(entry)) && value_elements(entry) <= COLD_ELEMENTS_MAX) {
+        step->work += value_elements(entry) * ELEMENT_WORK;
+    }
+    const size_t bytes = compression_candidate_bytes(step->store, place->database, entry);
+    if (bytes == 0) {
+        return;
+    }
+    if (may_spare &&
+        cold_ranking_add(&sweep->ranking, step->store, entry, bytes) < step->threshold) {
+        sweep->pending_bytes += bytes;
+    } else {
+        step->work += COMPRESSION_VALUE_WORK + compression_try(place, bytes);
+    }
+}
+
+/* Compresses a value again if it uses one of the round's dictionaries. */
+static void consider_compressed(struct step *step, const struct place *place) {
+    const struct compression_sweep *sweep = &step->store->compression->sweep;
+    const struct compressed_head head = entry_compressed_head(table_cell_element(*place->cell));
+    if ((sweep->round.dictionaries & 1U << head.dictionary) == 0) {
+        return;
+    }
+    if (!sweep->round.is_thorough) {
+        compression_expand(place);
+        consider_plain(step, place, false);
+    } else if (!head.is_thorough && sweep->owed_bytes > 0) {
+        compression_tighten(place);
+        step->work += THOROUGH_VALUE_WORK + (size_t)head.last_offset * THOROUGH_SLOWDOWN;
+    }
+}
+
+static bool step_visit(void *context, const struct cold_walk *walk, struct table_cell *cell) {
+    struct step *step = context;
+    const struct compression_round *round = &step->store->compression->sweep.round;
+    const struct entry *entry = table_cell_element(*cell);
+    step->keys++;
+    if (!entry_is_cold(entry) && (round->ignores_marks || !entry_is_marked(entry))) {
+        const struct place place = place_of(step, walk, cell);
+        consider_plain(step, &place, round->is_selective);
+    } else if (round->dictionaries != 0 && entry_is_compressed(entry)) {
+        const struct place place = place_of(step, walk, cell);
+        consider_compressed(step, &place);
+    }
+    return step->work < COMPRESSION_STEP_WORK;
+}
+
+/* Returns true at the end of the store. */
+static bool walk_step(struct step *step,
+                      bool (*visit)(void *, const struct cold_walk *, struct table_cell *)) {
+    struct store *store = step->store;
+    const struct cold_walk_plan plan = {
+        .slot_min = (uint16_t)store->slot_first,
+        .slot_max = (uint16_t)(store->slot_first + store->slot_count - 1),
+        .visit = visit,
+        .context = step,
+    };
+    return cold_walk_step(&store->compression->sweep.walk, store, &plan);
+}
+
+bool compression_sweep_step(struct store *store, struct compression_progress *progress) {
+    struct compression_sweep *sweep = &store->compression->sweep;
+    struct compression_round *round = &sweep->round;
+    compression_sweep_review(store);
+    if (round->is_thorough && sweep->pending_bytes >= round_bytes(store)) {
+        round->is_running = false; /* New plain values are a much cheaper source of memory. */
+    }
+    if (!round->is_running && !round_begin(store)) {
+        return false;
+    }
+    const size_t before = store->heap.used_bytes;
+    struct step step = {.store = store};
+    if (round->is_selective) {
+        step.threshold = cold_ranking_renew(&sweep->ranking, store->now_ms);
+    }
+    const bool is_last = walk_step(&step, step_visit);
+    compression_sweep_ignore(store, before);
+    const size_t freed = before > store->heap.used_bytes ? before - store->heap.used_bytes : 0;
+    *progress = (struct compression_progress){
+        .freed_bytes = freed,
+        .expected_bytes = before / (round->keys + step.keys + 1) * step.keys / FRUITFUL_PART,
+    };
+    round->freed_bytes += freed;
+    round->is_fruitful = freed > progress->expected_bytes;
+    sweep->owed_bytes -= freed < sweep->owed_bytes ? freed : sweep->owed_bytes;
+    if (is_last) {
+        round_end(store);
+    }
+    compression_sweep_review(store);
+    return true;
+}
+
+static bool expand_visit(void *context, const struct cold_walk *walk, struct table_cell *cell) {
+    struct step *step = context;
+    const struct entry *entry = table_cell_element(*cell);
+    if (entry_is_compressed(entry)) {
+        const struct place place = place_of(step, walk, cell);
+        step->work += COMPRESSION_VALUE_WORK + entry_locator(entry).length;
+        compression_expand(&place);
+    }
+    return step->work < COMPRESSION_STEP_WORK;
+}
+
+bool compression_sweep_expand(struct store *store) {
+    store->compression->sweep.round = (struct compression_round){0};
+    return !walk_step(&(struct step){.store = store}, expand_visit);
+}

@@ -1,0 +1,161 @@
+#include "core/store/compression/compression_visits.h"
+
+#include "base/memory.h"
+#include "core/store/cold/cold_codec.h"
+#include "core/store/cold/cold_drill.h"
+#include "core/store/cold/cold_store.h"
+#include "core/store/compression/compression.h"
+#include "core/store/slot_memory.h"
+
+#include <stdlib.h>
+
+/* Checking a value is about this many times as fast as compressing it. */
+#define CHECK_SPEEDUP 8
+
+struct visit {
+    struct list link;
+    uint64_t hash;     /* of the key */
+    uint64_t checksum; /* of the value */
+    int64_t began_ms;
+    uint32_t added_bytes;
+    uint32_t database;
+    uint32_t content_length;
+    uint16_t slot;
+    char content[]; /* of the compressed entry */
+};
+
+static size_t visit_bytes(const struct visit *visit) {
+    return memory_class_bytes(sizeof(*visit) + visit->content_length);
+}
+
+static struct compressed_head visit_head(const struct visit *visit) {
+    struct compressed_head head;
+    memcpy(&head, visit->content, sizeof(head));
+    return head;
+}
+
+static void set_mark(const struct place *place, bool is_marked) {
+    struct entry *entry = table_cell_element(*place->cell);
+    table_cell_move(place->cell, entry_with_mark(&place->store->heap, entry, is_marked));
+}
+
+void compression_visit_begin(const struct place *place) {
+    struct store *store = place->store;
+    struct compression *compression = store->compression;
+    const size_t heap_bytes = store->heap.used_bytes;
+    const struct span content = entry_value(table_cell_element(*place->cell));
+    struct visit *visit = memory_alloc(sizeof(*visit) + content.length);
+    *visit = (struct visit){
+        .hash = place->hash,
+        .began_ms = store->now_ms,
+        .database = place->database,
+        .content_length = (uint32_t)content.length,
+        .slot = place->slot,
+    };
+    memcpy(visit->content, content.bytes, content.length);
+    dictionaries_hold(&compression->dictionaries, visit_head(visit).dictionary);
+    visit->checksum = compression_expand(place);
+    set_mark(place, true);
+    heap_account(&store->heap, visit_bytes(visit));
+    if (store->heap.used_bytes > heap_bytes) {
+        visit->added_bytes = (uint32_t)(store->heap.used_bytes - heap_bytes);
+    }
+    list_push_back(&compression->visits.queue, &visit->link);
+    compression->visits.count++;
+    compression->visits.bytes += visit->added_bytes;
+    compression->visits.added_bytes += visit->added_bytes;
+    compression->statistics.decompressions++;
+    compression_sweep_ignore(store, heap_bytes);
+    compression_sweep_review(store);
+    cold_drill_note(store, place->database, place->slot, place->hash);
+}
+
+/* Whether a candidate for compression has the value of the visit's copy. */
+static bool is_unchanged(const struct store *store, const struct visit *visit,
+                         const struct entry *entry) {
+    const struct compressed_head head = visit_head(visit);
+    if (entry_kind(entry) != head.kind) {
+        return false;
+    }
+    struct buffer scratch = BUFFER_EMPTY;
+    const struct span value = cold_codec_encode(entry, &scratch);
+    const bool is_equal =
+        value.length == head.last_offset + 1U && store_hash(store, value) == visit->checksum;
+    buffer_free(&scratch);
+    return is_equal;
+}
+
+/* Compresses the visiting value again, or leaves it to the sweep. Returns the work. A changed value
+ * is compressed even while the option is off, or else small changes would cause evictions. */
+static size_t settle(const struct place *place, const struct visit *visit, bool returns) {
+    struct store *store = place->store;
+    const struct entry *entry = table_cell_element(*place->cell);
+    const size_t bytes = returns ? compression_candidate_bytes(store, place->database, entry) : 0;
+    if (bytes == 0) {
+        set_mark(place, false);
+        store->compression->sweep.pending_bytes += visit->added_bytes;
+        return 0;
+    }
+    if (!is_unchanged(store, visit, entry)) {
+        return compression_try(place, bytes);
+    }
+    const size_t work = entry_kind_is_large(entry_kind(entry)) ? bytes : bytes / CHECK_SPEEDUP;
+    compression_put(place, span_of(visit->content, visit->content_length));
+    return work;
+}
+
+size_t compression_visit_end(struct store *store, bool returns) {
+    struct compression *compression = store->compression;
+    ASSERT(compression->visits.count > 0);
+    const size_t heap_bytes = store->heap.used_bytes;
+    struct visit *visit =
+        LIST_ENTRY(list_pop_front(&compression->visits.queue), struct visit, link);
+    compression->visits.count--;
+    compression->visits.bytes -= visit->added_bytes;
+    /* Another key with the same hash does no harm: a value returns only to equal bytes. */
+    const struct place place = {
+        .store = store,
+        .cell = cold_find_hash(store, visit->database, visit->slot, visit->hash),
+        .database = visit->database,
+        .slot = visit->slot,
+    };
+    size_t work = COMPRESSION_VALUE_WORK;
+    store_charge(store, visit->slot);
+    if (place.cell == NULL) {
+        compression->sweep.pending_bytes += visit->added_bytes; /* The key may have moved. */
+    } else if (!place_is_cold(&place)) {
+        work += settle(&place, visit, returns);
+    }
+    heap_unaccount(&store->heap, visit_bytes(visit));
+    dictionaries_release(&compression->dictionaries, visit_head(visit).dictionary);
+    memory_free(visit);
+    compression_sweep_ignore(store, heap_bytes);
+    return work;
+}
+
+void compression_visits_repay(struct store *store) {
+    struct compression_visits *visits = &store->compression->visits;
+    const size_t before = visits->bytes;
+    while (before - visits->bytes < visits->added_bytes &&
+           compression_visits_are_excessive(store)) {
+        compression_visit_end(store, true);
+    }
+    visits->added_bytes = 0;
+}
+
+bool compression_visit_is_due(const struct store *store) {
+    const struct compression_visits *visits = &store->compression->visits;
+    /* The clock may have been set back. */
+    return visits->count > 0 &&
+           llabs(store->now_ms - LIST_ENTRY(visits->queue.next, struct visit, link)->began_ms) >=
+               COMPRESSION_VISIT_MS;
+}
+
+/* The last visit stays, or a small store would decode one large hot value for each command. */
+bool compression_visits_are_excessive(const struct store *store) {
+    const struct compression_visits *visits = &store->compression->visits;
+    return store->options->value_compression
+               ? visits->count > 1 &&
+                     visits->bytes > store->heap.used_bytes / COMPRESSION_VISITS_PART
+               : visits->count > 0;
+}

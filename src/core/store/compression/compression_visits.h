@@ -1,0 +1,42 @@
+/* Visits: a value that a command has decompressed stays plain for a while, and keeps a copy of its
+ * compressed bytes. If the value is unchanged afterwards, it returns to that copy. So a value in
+ * steady use is rarely decompressed, and reading never causes compression.
+ *
+ * As in core/store/cold/cold_visits.h, a checksum tells whether the value is unchanged, so code
+ * that changes, moves or deletes keys need not know of visits. A visiting entry is marked
+ * (entry_with_mark()), which makes the sweep skip it. The copies count in the store's heap.
+ *
+ * One thread: the store's.
+ */
+#ifndef TARN_STORE_COMPRESSION_VISITS_H
+#define TARN_STORE_COMPRESSION_VISITS_H
+
+#include "core/store/place.h"
+
+#define COMPRESSION_VISIT_MS 2000
+/* Visits keep this fraction of a full store, even if keys must be evicted for them. */
+#define COMPRESSION_VISITS_PART 64
+
+struct compression_visits {
+    struct list queue; /* the oldest first */
+    uint64_t count;
+    size_t bytes;       /* the memory that the visits added when they began */
+    size_t added_bytes; /* the same for the recent visits that have not been repaid */
+};
+
+/* Decompresses the value at the place, and begins its visit. */
+void compression_visit_begin(const struct place *place);
+/* Ends the oldest visit, which must exist. The value is compressed again if `returns` is set.
+ * Returns the work, in the unit of COMPRESSION_STEP_WORK. Never inside a command. */
+size_t compression_visit_end(struct store *store, bool returns);
+
+/* Ends excessive visits until they make up for added_bytes, and resets that field. Reads and log
+ * records never wait for memory, so they could otherwise exceed the limit without bound. */
+void compression_visits_repay(struct store *store);
+
+/* Whether a visit has lasted for COMPRESSION_VISIT_MS. */
+bool compression_visit_is_due(const struct store *store);
+/* Whether the visits exceed their fraction of the store. They have none while the option is off. */
+bool compression_visits_are_excessive(const struct store *store);
+
+#endif

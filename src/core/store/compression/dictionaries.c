@@ -1,0 +1,268 @@
+#include "core/store/compression/dictionaries.h"
+
+#include "base/assertion.h"
+#include "base/memory.h"
+
+#include <lz4.h>
+#include <lz4hc.h>
+
+/* A long value contributes only its beginning, so that a dictionary covers several values. */
+#define SAMPLE_BYTES_MAX (DICTIONARY_BYTES / 8)
+/* Ratios are compared over windows of at least this many values and bytes. */
+#define WINDOW_VALUES 64
+#define WINDOW_BYTES ((uint64_t)64 * 1024)
+#define RESTLESS_VALUES 4
+/* A test compresses its window twice, so it is repeated only after this many windows ... */
+#define WATCHED_WINDOWS 64
+/* ... or when the compressed values have grown by this factor. */
+#define WORSE_FACTOR 1.25
+/* A candidate must shrink the window by this factor. Smaller gains are mostly chance. */
+#define BETTER_FACTOR 0.94
+#define PREFIX_BYTES_MAX 32
+
+enum stage { STAGE_SAMPLING, STAGE_TESTING, STAGE_WATCHING };
+
+struct window {
+    uint64_t values;
+    uint64_t original_bytes;
+    uint64_t current_bytes;   /* compressed with the current dictionary */
+    uint64_t candidate_bytes; /* compressed with the candidate */
+};
+
+struct dictionary_class {
+    enum stage stage;
+    uint32_t current;
+    LZ4_stream_t *index; /* of the current dictionary */
+    struct dictionary candidate;
+    LZ4_stream_t *candidate_index; /* while testing */
+    struct window window;
+    uint32_t windows_left; /* until the next sample */
+    double usual_share;    /* compressed bytes per original byte in the last test */
+};
+
+struct thorough_encoder {
+    uint32_t number;
+    LZ4_streamHC_t index;
+    LZ4_streamHC_t work;
+};
+
+/* ---- references ---- */
+
+void dictionaries_hold(struct dictionaries *dictionaries, uint32_t number) {
+    ASSERT(number == DICTIONARY_EMPTY || dictionaries->rows[number].bytes != NULL);
+    dictionaries->rows[number].references++;
+}
+
+void dictionaries_release(struct dictionaries *dictionaries, uint32_t number) {
+    struct dictionary *dictionary = &dictionaries->rows[number];
+    ASSERT(dictionary->references > 0);
+    if (--dictionary->references == 0 && number != DICTIONARY_EMPTY) {
+        dictionaries_trim(dictionaries); /* The encoder may refer to these bytes. */
+        memory_free(dictionary->bytes);
+        *dictionary = (struct dictionary){0};
+        dictionaries->count--;
+    }
+}
+
+bool dictionaries_is_current(const struct dictionaries *dictionaries, uint32_t number) {
+    for (uint32_t i = 0; i < DICTIONARY_CLASSES_MAX; i++) {
+        if (dictionaries->classes[i] != NULL && dictionaries->classes[i]->current == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- LZ4 ---- */
+
+static LZ4_stream_t *index_new(const struct dictionary *dictionary) {
+    LZ4_stream_t *index = LZ4_initStream(memory_alloc(sizeof(*index)), sizeof(*index));
+    LZ4_loadDict(index, dictionary->bytes, (int)dictionary->length);
+    return index;
+}
+
+/* Compresses into the free space of `target`, and returns the length. Compression changes the
+ * index, so it works on a copy: the shared library of LZ4 1.9 lacks LZ4_attach_dictionary(). */
+static size_t encode(const LZ4_stream_t *index, struct span value, struct buffer *target) {
+    LZ4_stream_t work;
+    memcpy(&work, index, sizeof(work));
+    const int bound = LZ4_compressBound((int)value.length);
+    const int length = LZ4_compress_fast_continue(
+        &work, value.bytes, buffer_reserve(target, (size_t)bound), (int)value.length, bound, 1);
+    ASSERT(length > 0);
+    return (size_t)length;
+}
+
+void dictionaries_compress_thoroughly(struct dictionaries *dictionaries, uint32_t number,
+                                      struct span value, struct buffer *target) {
+    struct thorough_encoder *encoder = dictionaries->thorough;
+    if (encoder == NULL || encoder->number != number) {
+        encoder = dictionaries->thorough = memory_realloc(encoder, sizeof(*encoder));
+        encoder->number = number;
+        LZ4_initStreamHC(&encoder->index, sizeof(encoder->index));
+        LZ4_resetStreamHC_fast(&encoder->index, 3);
+        if (number != DICTIONARY_EMPTY) {
+            const struct dictionary *dictionary = &dictionaries->rows[number];
+            LZ4_loadDictHC(&encoder->index, dictionary->bytes, (int)dictionary->length);
+        }
+    }
+    memcpy(&encoder->work, &encoder->index, sizeof(encoder->work));
+    const int bound = LZ4_compressBound((int)value.length);
+    const int length =
+        LZ4_compress_HC_continue(&encoder->work, value.bytes, buffer_reserve(target, (size_t)bound),
+                                 (int)value.length, bound);
+    ASSERT(length > 0);
+    target->length += (size_t)length;
+}
+
+void dictionaries_trim(struct dictionaries *dictionaries) {
+    memory_free(dictionaries->thorough);
+    dictionaries->thorough = NULL;
+}
+
+void dictionary_decompress(const struct dictionary *dictionary, struct span compressed,
+                           char *target, size_t length) {
+    ASSERT(dictionary->references > 0);
+    const int written =
+        LZ4_decompress_safe_usingDict(compressed.bytes, target, (int)compressed.length, (int)length,
+                                      dictionary->bytes, (int)dictionary->length);
+    ASSERT(written == (int)length);
+}
+
+/* ---- classes ---- */
+
+/* The prefix ends at the last colon before the first digit, which usually begins an ID. At most
+ * two parts count, as in "app:session:". */
+uint32_t dictionaries_classify(uint32_t database, struct span key) {
+    uint32_t hash = 0;
+    uint32_t prefix_hash = 0;
+    for (size_t i = 0, parts = 0; i < key.length && i < PREFIX_BYTES_MAX && parts < 2; i++) {
+        const unsigned char byte = (unsigned char)key.bytes[i];
+        if (byte >= '0' && byte <= '9') {
+            break;
+        }
+        hash = (hash + byte) * UINT32_C(2654435761);
+        if (byte == ':') {
+            prefix_hash = hash;
+            parts++;
+        }
+    }
+    return (prefix_hash >> 16) + database;
+}
+
+static void candidate_drop(struct dictionary_class *class) {
+    memory_free(class->candidate.bytes);
+    memory_free(class->candidate_index);
+    class->candidate = (struct dictionary){0};
+    class->candidate_index = NULL;
+}
+
+static void candidate_add(struct dictionary *candidate, struct span value) {
+    if (candidate->bytes == NULL) {
+        candidate->bytes = memory_alloc(DICTIONARY_BYTES);
+    }
+    const size_t space = DICTIONARY_BYTES - candidate->length;
+    const size_t most = space < SAMPLE_BYTES_MAX ? space : SAMPLE_BYTES_MAX;
+    const size_t length = value.length < most ? value.length : most;
+    memcpy(candidate->bytes + candidate->length, value.bytes, length);
+    candidate->length += length;
+}
+
+/* Makes the candidate the current dictionary, if a number is free. */
+static void candidate_adopt(struct dictionaries *dictionaries, struct dictionary_class *class) {
+    for (uint32_t number = DICTIONARY_EMPTY + 1; number < DICTIONARIES_MAX; number++) {
+        if (dictionaries->rows[number].bytes == NULL) {
+            dictionaries->rows[number] = class->candidate;
+            dictionaries->count++;
+            dictionaries->adoptions++;
+            dictionaries_hold(dictionaries, number);
+            dictionaries_release(dictionaries, class->current);
+            memcpy(class->index, class->candidate_index, sizeof(*class->index));
+            class->current = number;
+            class->candidate.bytes = NULL;
+            class->window.current_bytes = class->window.candidate_bytes;
+            return;
+        }
+    }
+}
+
+static bool window_is_complete(const struct dictionaries *dictionaries,
+                               const struct dictionary_class *class) {
+    if (dictionaries->is_restless) {
+        return class->window.values >= RESTLESS_VALUES;
+    }
+    return class->stage == STAGE_SAMPLING ? class->candidate.length == DICTIONARY_BYTES
+                                          : class->window.values >= WINDOW_VALUES &&
+                                                class->window.original_bytes >= WINDOW_BYTES;
+}
+
+static double window_share(const struct window *window) {
+    return (double)window->current_bytes / (double)window->original_bytes;
+}
+
+/* Judges a complete window, and starts the next one. */
+static void window_end(struct dictionaries *dictionaries, struct dictionary_class *class) {
+    const struct window *window = &class->window;
+    switch (class->stage) {
+    case STAGE_SAMPLING:
+        class->candidate_index = index_new(&class->candidate);
+        class->stage = STAGE_TESTING;
+        break;
+    case STAGE_TESTING:
+        if (dictionaries->is_restless ||
+            (double)window->candidate_bytes < BETTER_FACTOR * (double)window->current_bytes) {
+            candidate_adopt(dictionaries, class);
+        }
+        candidate_drop(class);
+        class->usual_share = window_share(window);
+        class->windows_left = dictionaries->is_restless ? 1 : WATCHED_WINDOWS;
+        class->stage = STAGE_WATCHING;
+        break;
+    case STAGE_WATCHING:
+        if (--class->windows_left == 0 ||
+            window_share(window) > WORSE_FACTOR * class->usual_share) {
+            class->stage = STAGE_SAMPLING;
+        }
+        break;
+    }
+    class->window = (struct window){0};
+}
+
+uint32_t dictionaries_compress(struct dictionaries *dictionaries, uint32_t class_number,
+                               struct span value, struct buffer *target) {
+    ASSERT(class_number < DICTIONARY_CLASSES_MAX);
+    struct dictionary_class *class = dictionaries->classes[class_number];
+    if (class == NULL) {
+        class = dictionaries->classes[class_number] = memory_alloc_zeroed(sizeof(*class));
+        class->index = index_new(&dictionaries->rows[DICTIONARY_EMPTY]);
+        dictionaries_hold(dictionaries, DICTIONARY_EMPTY);
+    }
+    if (window_is_complete(dictionaries, class)) {
+        window_end(dictionaries, class);
+    }
+    if (class->stage == STAGE_SAMPLING) {
+        candidate_add(&class->candidate, value);
+    } else if (class->stage == STAGE_TESTING) {
+        class->window.candidate_bytes += encode(class->candidate_index, value, target);
+    }
+    const size_t length = encode(class->index, value, target);
+    target->length += length;
+    class->window.values++;
+    class->window.original_bytes += value.length;
+    class->window.current_bytes += length;
+    return class->current;
+}
+
+void dictionaries_reset(struct dictionaries *dictionaries) {
+    for (uint32_t i = 0; i < DICTIONARY_CLASSES_MAX; i++) {
+        struct dictionary_class *class = dictionaries->classes[i];
+        if (class != NULL) {
+            candidate_drop(class);
+            dictionaries_release(dictionaries, class->current);
+            memory_free(class->index);
+            memory_free(class);
+            dictionaries->classes[i] = NULL;
+        }
+    }
+    dictionaries_trim(dictionaries);
+}

@@ -1,0 +1,68 @@
+/* Dictionaries: compresses small values with LZ4, using samples of earlier values as dictionaries.
+ *
+ * Values are grouped into classes by database and key prefix. Each class has a current dictionary,
+ * which starts empty, and looks for a better one among the values that it compresses:
+ *
+ *   SAMPLING --(candidate is full)--> TESTING --(one window; the winner is current)--> WATCHING
+ *       ^-------------------(the ratio has fallen, or many windows have passed)------------'
+ *
+ * Invariants
+ *  1. The bytes of a numbered dictionary never change.
+ *  2. A dictionary is freed with its last reference. Its class holds one while it is current.
+ *
+ * A zeroed struct dictionaries is ready for use. One thread at a time.
+ */
+#ifndef TARN_STORE_DICTIONARIES_H
+#define TARN_STORE_DICTIONARIES_H
+
+#include "base/buffer.h"
+
+#include <stdint.h>
+
+/* LZ4 cannot refer further back. */
+#define DICTIONARY_BYTES ((size_t)64 * 1024)
+#define DICTIONARIES_MAX 32U
+/* The number of the empty dictionary, which always exists. */
+#define DICTIONARY_EMPTY 0U
+#define DICTIONARY_CLASSES_MAX 8U
+
+struct dictionary {
+    char *bytes; /* NULL: the number is free, or DICTIONARY_EMPTY */
+    size_t length;
+    uint64_t references;
+};
+
+struct dictionaries {
+    struct dictionary rows[DICTIONARIES_MAX];
+    struct dictionary_class *classes[DICTIONARY_CLASSES_MAX]; /* NULL until first used */
+    struct thorough_encoder *thorough;                        /* likewise */
+    uint32_t count;                                           /* without DICTIONARY_EMPTY */
+    uint64_t adoptions;                                       /* of new dictionaries, so far */
+    bool is_restless; /* for tests: a new dictionary follows every few values */
+};
+
+/* Returns a hash of the key's class. Reduce it to a number below DICTIONARY_CLASSES_MAX. */
+uint32_t dictionaries_classify(uint32_t database, struct span key);
+
+/* Appends the compressed value to `target`. Returns the number of its dictionary, which the caller
+ * must hold before the next call if it keeps the bytes. */
+uint32_t dictionaries_compress(struct dictionaries *dictionaries, uint32_t class_number,
+                               struct span value, struct buffer *target);
+/* Appends a form that is about a quarter smaller, and takes at least five times as long to find.
+ * A change of the dictionary between two calls is expensive. */
+void dictionaries_compress_thoroughly(struct dictionaries *dictionaries, uint32_t number,
+                                      struct span value, struct buffer *target);
+/* Frees the 512 KiB that dictionaries_compress_thoroughly() keeps between calls. */
+void dictionaries_trim(struct dictionaries *dictionaries);
+/* Writes exactly `length` bytes, which must be the length of the original. */
+void dictionary_decompress(const struct dictionary *dictionary, struct span compressed,
+                           char *target, size_t length);
+
+void dictionaries_hold(struct dictionaries *dictionaries, uint32_t number);
+void dictionaries_release(struct dictionaries *dictionaries, uint32_t number);
+bool dictionaries_is_current(const struct dictionaries *dictionaries, uint32_t number);
+
+/* Forgets all samples and current dictionaries. Only the dictionaries that are held remain. */
+void dictionaries_reset(struct dictionaries *dictionaries);
+
+#endif

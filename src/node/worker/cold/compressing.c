@@ -1,0 +1,210 @@
+#include "node/worker/cold/compressing.h"
+
+#include "core/store/compression/compression.h"
+#include "node/worker/cold/spilling.h"
+
+/* Values stay or become plain only if this much memory is free, besides three margins. One step can
+ * decompress a value of the maximum size in each store. */
+#define FREE_BYTES_PER_STORE ((int64_t)COMPRESSION_VALUE_BYTES_MAX * 2)
+#define NO_CEILING UINT64_MAX
+
+void compressing_configure(struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        struct store *store = node->keyspace->stores[i];
+        if (store->compression == NULL && store->options->value_compression) {
+            compression_attach(store);
+        }
+        compression_sweep_review(store);
+    }
+    node_state_writable(node)->compresses = node->keyspace->stores[0]->compression != NULL;
+    atomic_store(&node->counters.compression_ceiling, NO_CEILING);
+}
+
+/* Whether the worker's store promises memory. Any thread. */
+static bool promises(const struct worker *owner) {
+    return compression_sweep_promises(
+        owner->node->keyspace->stores[owner->index],
+        atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed));
+}
+
+bool compressing_is_possible(const struct node *node) {
+    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
+        if (promises(node->workers[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- the ceiling ---- */
+
+/* Returns the memory use up to which writes need not wait for compression. */
+static uint64_t ceiling_of(const struct node *node) {
+    const uint64_t ceiling =
+        atomic_load_explicit(&node->counters.compression_ceiling, memory_order_relaxed);
+    const uint64_t limit = (uint64_t)node->store_options->maxmemory;
+    return ceiling > limit ? ceiling : limit;
+}
+
+/* Gives writes half of the memory that a step has freed, and a little for the keys that it passed.
+ * `used` is the node's memory before the step. An update that is lost to another worker's does no
+ * harm. */
+static void move_ceiling(struct node *node, uint64_t used,
+                         const struct compression_progress *progress) {
+    const uint64_t base = used < ceiling_of(node) ? used : ceiling_of(node);
+    const uint64_t raised = base + progress->expected_bytes;
+    const uint64_t kept = progress->freed_bytes / 2;
+    atomic_store_explicit(&node->counters.compression_ceiling, raised > kept ? raised - kept : 0,
+                          memory_order_relaxed);
+}
+
+/* ---- steps ---- */
+
+/* Limits thorough compression to what the node lacks, with half a margin to spare, and renews the
+ * store's promise. */
+static void review(const struct node *node, struct store *store) {
+    struct compression *compression = store->compression;
+    if (compression->sweep.owed_bytes > 0) {
+        const int64_t shortage = (int64_t)node_counted_memory(node) + spilling_margin(node) / 2 -
+                                 node->store_options->maxmemory;
+        const uint64_t most = shortage > 0 ? (uint64_t)shortage : 0;
+        if (most < compression->sweep.owed_bytes) {
+            compression->sweep.owed_bytes = most;
+        }
+    }
+    compression_sweep_review(store);
+}
+
+/* Ends visits while `is_due` holds, for one step. Returns whether any has ended. */
+static bool end_visits(struct store *store, bool (*is_due)(const struct store *), bool returns) {
+    size_t work = 0;
+    while (work < COMPRESSION_STEP_WORK && is_due(store)) {
+        work += compression_visit_end(store, returns);
+    }
+    return work > 0;
+}
+
+/* Takes one step toward free memory. Returns false if there is nothing to do. */
+static bool take_step(struct store *store, struct compression_progress *progress) {
+    *progress = (struct compression_progress){0};
+    if (!list_is_empty(&store->graveyard)) {
+        store_bury_step(store, TICK_BURIED_ELEMENTS_MAX);
+        return true;
+    }
+    return (store->options->value_compression && compression_sweep_step(store, progress)) ||
+           end_visits(store, compression_visits_are_excessive, true);
+}
+
+/* take_step() within the budget of the worker's tick. The published memory is up to date. */
+static bool step_in_tick(struct worker *worker, struct store *store) {
+    if (worker->work.sweeps >= TICK_SWEEPS_MAX) {
+        atomic_store(&worker->has_chores, true);
+        return false;
+    }
+    const uint64_t used = node_counted_memory(worker->node);
+    struct compression_progress progress;
+    if (!take_step(store, &progress)) {
+        return false;
+    }
+    move_ceiling(worker->node, used, &progress);
+    compression_sweep_review(store);
+    worker->work.sweeps++;
+    return true;
+}
+
+bool compressing_free_some(struct store *store) {
+    compression_sweep_review(store);
+    struct compression_progress progress;
+    return store->compression != NULL &&
+           compression_sweep_promises(store, store->heap.used_bytes) &&
+           (end_visits(store, compression_visits_are_excessive, true) ||
+            take_step(store, &progress));
+}
+
+static void free_some_of(struct worker *owner) {
+    compressing_free_some(worker_store(owner));
+    worker_publish_heap(owner);
+}
+
+void compressing_step_all(struct worker *worker) {
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        locks_visit(worker, worker->node->workers[i], free_some_of);
+    }
+}
+
+/* With plenty of free memory: forgets what was learned from earlier data, and decompresses values
+ * if the option is off. Returns whether more work is left. */
+static bool relax(struct store *store) {
+    struct compression *compression = store->compression;
+    compression->sweep.fruitless_rounds = 0;
+    compression->sweep.is_unselective = false;
+    compression->sweep.evicted_ms = 0;
+    if (compression->is_drilled) {
+        return false;
+    }
+    if (compression_totals(store).keys == 0) {
+        dictionaries_reset(&compression->dictionaries);
+        return false;
+    }
+    return !store->options->value_compression && compression_sweep_expand(store);
+}
+
+void compressing_step(struct worker *worker) {
+    struct node *node = worker->node;
+    struct store *store = worker_store(worker);
+    const int64_t margin = spilling_margin(node);
+    const bool is_free =
+        !removal_is_short_by(worker, -3 * margin - FREE_BYTES_PER_STORE * node->worker_count);
+    review(node, store);
+    bool goes_on = end_visits(store, compression_visit_is_due, !is_free);
+    store->compression->visits.added_bytes = 0;
+    if (is_free) {
+        goes_on |= (worker->cron_is_due || !store->options->value_compression) && relax(store);
+    } else if (removal_is_short_by(worker, -margin)) {
+        goes_on |= step_in_tick(worker, store);
+    }
+    if (worker->cron_is_due && store->compression->sweep.owed_bytes == 0) {
+        dictionaries_trim(&store->compression->dictionaries);
+    }
+    if (ceiling_of(node) != NO_CEILING && !removal_is_short_by(worker, 0)) {
+        atomic_store(&node->counters.compression_ceiling, NO_CEILING);
+    }
+    compression_sweep_review(store);
+    if (goes_on) {
+        atomic_store(&worker->has_chores, true);
+    }
+}
+
+enum removal_room compressing_make_room(struct worker *worker) {
+    const struct node *node = worker->node;
+    for (uint64_t left = worker->locks.usable; left != 0 && removal_is_short_by(worker, 0);
+         left &= left - 1) {
+        const struct worker *owner = node->workers[locks_first(left)];
+        compression_visits_repay(worker_store(owner));
+        review(node, worker_store(owner));
+        while (removal_is_short_by(worker, 0) && promises(owner) &&
+               step_in_tick(worker, worker_store(owner))) {
+        }
+    }
+    const bool is_possible = compressing_is_possible(node);
+    if (!removal_is_short_by(worker, 0)) {
+        return REMOVAL_ROOM;
+    }
+    if (!is_possible) {
+        return REMOVAL_NO_ROOM;
+    }
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (promises(node->workers[i])) {
+            worker_ask_chores(node->workers[i]);
+        }
+    }
+    const uint64_t used = node_counted_memory(node);
+    if (ceiling_of(node) == NO_CEILING) {
+        move_ceiling(worker->node, used, &(struct compression_progress){0});
+    }
+    if (used <= ceiling_of(node)) {
+        return REMOVAL_ROOM;
+    }
+    spilling_look_again_soon(worker);
+    return REMOVAL_ROOM_COMES;
+}

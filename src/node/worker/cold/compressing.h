@@ -1,0 +1,38 @@
+/* Compressing: keeps a node's memory below maxmemory by compressing values
+ * (core/store/compression/). It comes before spilling and eviction.
+ *
+ * A worker compresses in its own store while memory is within spilling_margin() of the limit. A
+ * command that finds memory full compresses too. Writes then wait, but never for a whole round:
+ * each step raises or lowers a ceiling up to which they may continue.
+ *
+ * Compression writes no log record, so it also runs at startup, on a replica and in a pause. Unless
+ * a function says otherwise, it needs node_compresses(). None may be called inside a data command.
+ */
+#ifndef TARN_WORKER_COMPRESSING_H
+#define TARN_WORKER_COMPRESSING_H
+
+#include "node/worker/slots/removal.h"
+
+/* Without other work, a worker looks at its memory once in so many ticks. */
+#define COMPRESSING_TICKS 8
+
+/* Applies value-compression, at startup and when it changes. Any node, under a stop. */
+void compressing_configure(struct node *node);
+
+/* The housekeeping of the worker's own store. */
+void compressing_step(struct worker *worker);
+
+/* Whether compression is expected to free memory. Any node, and any worker. */
+bool compressing_is_possible(const struct node *node);
+
+/* Compresses a bounded amount while memory exceeds maxmemory.
+ * With REMOVAL_ROOM_COMES the worker has another tick within a millisecond. */
+enum removal_room compressing_make_room(struct worker *worker);
+
+/* Takes one step in a usable store, for code that cannot return to its loop. Returns false if the
+ * store promises no more memory. Any node. */
+bool compressing_free_some(struct store *store);
+/* The same for each store that is not busy, even if memory is below the limit. */
+void compressing_step_all(struct worker *worker);
+
+#endif
