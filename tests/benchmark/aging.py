@@ -13,6 +13,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import cold_overhead
+from compression_options import compressible_text, server_options
 from peers import Bench, Program, in_turns
 from report import BAR_HEIGHT, COLORS, MARGIN, svg_bar, svg_start, svg_text
 from server import Server, store_start, tick_figures
@@ -107,9 +108,14 @@ def turnover(bench: Bench) -> None:
     maxmemory = (bench.options.maxmemory or (QUICK_MEMORY_MIB if bench.quick else MEMORY_MIB)) * MIB
     client = [bench.compile("aging_load", "program", "replies"), str(maxmemory)]
     options = ("--bind", "127.0.0.1", "--maxmemory", str(maxmemory), "--maxmemory-policy", "allkeys-lfu")
+    text_file = []
+    if bench.options.value_compression:
+        text_file = [os.path.join(bench.directory, "aging-text")]
+        Path(text_file[0]).write_bytes(compressible_text())
     with ExitStack() as stack:
         def start(name: str, binary: str, extra: tuple[str, ...] = (), load: str = "drifting") -> Cache:
-            return Cache(stack, name, store_start(binary, SERVER_CORES, extra=options + extra), [*client, load])
+            server = store_start(binary, SERVER_CORES, extra=options + extra + server_options(bench, binary))
+            return Cache(stack, name, server, [*client, load, *text_file])
 
         tarn, steady = start("Tarn", bench.tarn), start("Tarn, steady sizes", bench.tarn, load="steady")
         peers = []
@@ -126,6 +132,8 @@ def turnover(bench: Bench) -> None:
         for cache in caches:
             print(f"{cache.name:<32}{max(cache.resident):>14.3f}{cache.cpu_us():>16.2f}{cache.requests:>12}"
                   f"{cache.refused:>12}")
+        tarn.server.process.send_signal(signal.SIGCONT)
+        compression_print(bench, tarn.server)
         judged(bench, "peak resident memory, less 32 MiB, of maxmemory", max(tarn.resident),
                min(RESIDENT_TARGET, *(max(peer.resident) for peer in peers)))
         judged(bench, "CPU time with drifting sizes, of steady sizes", tarn.cpu_us() / steady.cpu_us(), CPU_TARGET)
@@ -137,6 +145,14 @@ def turnover(bench: Bench) -> None:
 
 def info_number(server: Server, section: str, name: str) -> int:
     return int(server.ask("INFO", section).partition(f"\n{name}:")[2].split()[0])
+
+
+def compression_print(bench: Bench, server: Server) -> None:
+    """With --value-compression yes, shows whether Tarn has compressed anything."""
+    if server_options(bench, bench.tarn):
+        keys, size, original = (info_number(server, "memory", f"tarn_compressed_{name}")
+                                for name in ("keys", "bytes", "original_bytes"))
+        print(f"  compressed: {keys} of {server.ask('DBSIZE')} keys, from {original / MIB:.1f} to {size / MIB:.1f} MiB")
 
 
 def longest_tick_us(server: Server, command: tuple[str, ...], is_done: Callable[[], bool]) -> float:

@@ -1,4 +1,4 @@
-/* The client of `utils/benchmark aging`: aging_load SOCKET_FD PID TURN_BYTES drifting|steady
+/* The client of `utils/benchmark aging`: aging_load SOCKET_FD PID TURN_BYTES drifting|steady [FILE]
  *
  * For each line of input, it writes one of the TURN_SLICES parts of a turn, which is TURN_BYTES of
  * new keys. It then prints the requests and OOM errors so far, and the slice's peak anonymous
@@ -7,6 +7,8 @@
  * A key's size, type and TTL depend on a phase. In a drifting load the phase advances with time. In
  * a steady load the phase is drawn at random, so both loads send the same mix of requests. Some
  * keys are popular: they are read for several turns, and keep their slabs in use.
+ *
+ * Values are cut from FILE at random offsets. Without it, they repeat the alphabet.
  */
 
 #include <errno.h>
@@ -62,6 +64,7 @@ struct load {
     uint64_t requests;
     uint64_t peak_bytes;
     struct replies replies;
+    struct mapped_file text;
     char value[BUFFER_BYTES];
     char output_buffer[BUFFER_BYTES];
     char input[BUFFER_BYTES];
@@ -98,6 +101,11 @@ static void begin(struct load *load, const char *name, struct key key, int argum
             strlen(name), name, key.number);
 }
 
+static size_t draw(size_t count) {
+    return (size_t)(drand48() * (double)count);
+}
+
+/* Queues the command that creates a key, with size_bytes in all its elements together. */
 static void write_key(struct load *load, struct key key, size_t size_bytes) {
     const int count = key.type == STRING ? 1 : ELEMENTS;
     const bool has_names = commands[key.type].has_names;
@@ -108,13 +116,12 @@ static void write_key(struct load *load, struct key key, size_t size_bytes) {
             fprintf(load->output, "$1\r\n%d\r\n", i);
         }
         fprintf(load->output, "$%zu\r\n", size_bytes / (size_t)count);
-        fwrite(load->value + i, 1, size_bytes / (size_t)count, load->output);
+        const char *value = load->text.bytes == NULL
+                                ? load->value + i
+                                : load->text.bytes + draw(load->text.size_bytes - size_bytes);
+        fwrite(value, 1, size_bytes / (size_t)count, load->output);
         fputs("\r\n", load->output);
     }
-}
-
-static size_t draw(size_t count) {
-    return (size_t)(drand48() * (double)count);
 }
 
 /* Writes a new key of a phase from 0 to 1, and reads a popular one. Returns the value's size. */
@@ -155,8 +162,8 @@ static void slice_run(struct load *load, unsigned slice, size_t slice_bytes, boo
 }
 
 int main(int count, char **arguments) {
-    if (count != 5) {
-        program_fail("usage: aging_load SOCKET_FD PID TURN_BYTES drifting|steady");
+    if (count != 5 && count != 6) {
+        program_fail("usage: aging_load SOCKET_FD PID TURN_BYTES drifting|steady [FILE]");
     }
     signal(SIGPIPE, SIG_IGN);
     const size_t turn_bytes = strtoull(arguments[3], NULL, 10);
@@ -168,6 +175,9 @@ int main(int count, char **arguments) {
     if (load->output == NULL ||
         setvbuf(load->output, load->output_buffer, _IOFBF, BUFFER_BYTES) != 0) {
         program_fail("cannot use the socket: %s", strerror(errno));
+    }
+    if (count == 6) {
+        load->text = program_map(arguments[5]);
     }
     load->replies.accepts_oom = true;
     load->popular_max = turn_bytes / TURN_BYTES_PER_POPULAR_KEY + 1;

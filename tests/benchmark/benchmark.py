@@ -21,6 +21,8 @@ import cold
 import cold_data
 import cold_scale
 import compare
+import compression_options
+import compression_rows
 import cpu
 import documents
 import elements
@@ -68,7 +70,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run, "saving": saving.run,
     "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run,
-    "aging": aging.run, "neighbors": neighbors.run}
+    "aging": aging.run, "neighbors": neighbors.run, "compression": compression_rows.run}
 
 
 class Bench:
@@ -193,7 +195,7 @@ def main():
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
                         "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, overload, "
-                        "cold or cold-scale; a name may be a pattern")
+                        "compression, cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
@@ -206,7 +208,7 @@ def main():
                         f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data, and for aging (default: "
                         f"{aging.MEMORY_MIB}mb)")
     parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
-                        help="where compare, misses, aging and neighbors write raw results and charts "
+                        help="where compare, misses, compression, aging and neighbors write raw results and charts "
                         "(default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="profile Tarn with perf during the first run of the first row, and exit")
@@ -215,9 +217,11 @@ def main():
                        help="thread counts to compare (default: 1,2,4 for threads; 1,auto for auto)")
     group.add_argument("--before", metavar="PROGRAM",
                        help="compare with this tarn-server in threads, access, undo, saving, forwarding, transactions, "
-                       "pipelines, aging, neighbors and cold")
+                       "pipelines, aging, neighbors, compression and cold")
     misses_options.add_to(parser)
+    compression_options.add_to(parser)
     options = parser.parse_args()
+    compression_options.held_out_resolve(parser, options)
     what = ["threads" if name == "workers" else name for name in options.what]
     if options.quick and what == ["all"]:
         what = ["targets", "memory", "tick", *PARTS]

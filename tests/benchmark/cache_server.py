@@ -40,6 +40,7 @@ class Cache:
 
     def __init__(self, bench: Bench, server: Server, connection: socket.socket, capacity_bytes: int) -> None:
         self.bench, self.server, self.connection, self.capacity_bytes = bench, server, connection, capacity_bytes
+        self.empty_rss_bytes = server.rss_bytes()
 
     def ask(self, *words: str) -> str:
         """Like Server.ask(), but on the shared connection."""
@@ -80,12 +81,16 @@ class Cache:
         self.ask("CONFIG", "RESETSTAT")
         return maxmemory
 
-    def replay(self, workload: Workload, start: int = 0, stop: Optional[int] = None) -> dict[str, int]:
+    def replay(self, workload: Workload, start: int = 0, stop: Optional[int] = None,
+               pipelines: bool = True) -> dict[str, int]:
         """Replays a range of requests. Returns the misses, the missed bytes, and the resident keys at the end."""
         batch_bytes = min(max(int(self.capacity_bytes * BATCH_SHARE), BATCH_BYTES_MIN), BATCH_BYTES_MAX)
+        if self.bench.options.no_pipelining or not pipelines:
+            batch_bytes = 0
+        values = [str(workload.corpus.path)] if workload.corpus else []
         fd = self.connection.fileno()
         done = subprocess.run(
-            [replay_binary(self.bench), str(fd), str(0 if self.bench.options.no_pipelining else batch_bytes)],
+            [replay_binary(self.bench), str(fd), str(batch_bytes), *values],
             input=workload.encoded(start, len(workload.requests) if stop is None else stop), pass_fds=[fd],
             capture_output=True, check=False, timeout=REPLAY_SECONDS_MAX,
             preexec_fn=lambda: os.sched_setaffinity(0, CORES))

@@ -4,6 +4,10 @@ from __future__ import annotations
 
 import hashlib
 from array import array
+from collections.abc import Sequence
+from typing import Optional
+
+from value_files import Corpus
 
 SIZES = ("mixed", "equal")
 MIXED_BYTES_MIN, MIXED_BYTES_MAX = 100, 10_000
@@ -27,13 +31,19 @@ def footprint_bytes(value_bytes: int) -> int:
 
 
 class Workload:
-    """Keys are numbered in order of first use. The number is the index into `value_bytes` and `footprints`."""
+    """Keys are numbered in order of first use. The number is the index into `value_bytes` and `footprints`.
+    With a corpus, each key has its own value of the corpus, and `sizes` applies only to a server's warm-up."""
 
-    def __init__(self, group: str, trace: str, sizes: str, keys: list[str]) -> None:
-        self.group, self.trace, self.sizes = group, trace, sizes
-        numbers: dict[str, int] = {}
+    def __init__(self, group: str, trace: str, sizes: str, keys: Sequence[object],
+                 corpus: Optional[Corpus] = None) -> None:
+        self.group, self.trace, self.sizes, self.corpus = group, trace, sizes, corpus
+        numbers: dict[object, int] = {}
         self.requests = array("I", (numbers.setdefault(key, len(numbers)) for key in keys))
-        self.value_bytes = [mixed_bytes(key) if sizes == "mixed" else EQUAL_BYTES for key in numbers]
+        if corpus:
+            assert len(numbers) <= len(corpus.value_bytes)
+            self.value_bytes = corpus.value_bytes[:len(numbers)]
+        else:
+            self.value_bytes = [mixed_bytes(str(key)) if sizes == "mixed" else EQUAL_BYTES for key in numbers]
         self.footprints = [footprint_bytes(size) for size in self.value_bytes]
         self.records = array("I", (field for key in self.requests for field in (key, self.value_bytes[key])))
 

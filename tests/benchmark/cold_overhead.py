@@ -67,8 +67,9 @@ def take_count(server: Server) -> int:
     return max(counts)
 
 
-def instructions(bench: Bench, programs: list[Program]) -> dict[str, Figures]:
-    """Each command's instructions. There is one connection, so that each tick has the same number of requests."""
+def instructions(bench: Bench, programs: list[Program], *words: object) -> dict[str, Figures]:
+    """Each command's instructions. There is one connection, so that each tick has the same number of requests.
+    The words are further options of the load generator."""
     figures: dict[str, Figures] = {command: {} for command in COMMANDS}
     keys = bench.keys or COUNTED_KEYS
     for program in programs:
@@ -78,7 +79,8 @@ def instructions(bench: Bench, programs: list[Program]) -> dict[str, Figures]:
             for command in reversed(COMMANDS):
                 counts = []
                 for _ in range(COUNTED_PASSES):
-                    bench.fill(server, "--command", command, "--keys", keys, "--connections", 1, "--pipeline", PIPELINE)
+                    bench.fill(server, "--command", command, "--keys", keys, "--connections", 1, "--pipeline", PIPELINE,
+                               *words)
                     counts.append(take_count(server))
                 figures[command][program.name] = [min(counts) / keys]
     return figures

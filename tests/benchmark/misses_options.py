@@ -55,8 +55,9 @@ def add_to(parser: argparse.ArgumentParser) -> None:
     add("--trace", metavar="FILE[:FORMAT]", type=trace_file, nargs="+", action="extend", default=[],
         help="replay these files, which may be compressed with gzip or xz. FORMAT is text (the default; the key is "
         "the first column), csv=COLUMN (with a header), be32 or be64 (binary big-endian keys)")
-    add("--held-out", metavar="FILE[:FORMAT]", type=trace_file, nargs="+", action="extend", default=[],
-        help="like --trace, but reported separately: for traces that were not used to tune the policy")
+    add("--held-out", metavar="FILE[:FORMAT]", nargs="+", action="extend", default=[],
+        help="like --trace, but reported separately: for traces that were not used to tune the policy. For "
+        "compression: like --values, but reported separately")
     add("--generated", metavar="NAME,...", type=names_among([*GENERATORS, "none"]), default=list(GENERATORS),
         help=f"generated traces to replay, or none (default: {','.join(GENERATORS)})")
     add("--seed", metavar="N", type=int, default=1, help="seed of the generated traces (default: %(default)s)")

@@ -13,7 +13,8 @@ from typing import NamedTuple
 
 import cold_overhead
 import neighbors_clients as clients
-from aging import info_number, judged
+from aging import compression_print, info_number, judged
+from compression_options import OPTION, server_options
 from neighbors_clients import KEYS, MODEST, Client, running
 from peers import Bench, in_turns
 from report import BAR_HEIGHT, MARGIN, ROW_GAP, svg_bar, svg_rule, svg_start, svg_text
@@ -24,6 +25,7 @@ SERVER_CORES = {min(ALL_CORES)}
 RUN_SECONDS = 4  # for each second of --seconds
 WARMUP_SECONDS, WAIT_SECONDS_MAX = 0.2, 120
 NOISE_MS = 5     # a lower p99 always passes
+MEMORY_SHARE = 0.8  # with --value-compression: maxmemory, of the uncompressed data
 THROUGHPUT_TARGET, INSTRUCTIONS_TARGET = 0.9, 1.02
 TARN, BEFORE = "Tarn", "Tarn, --before"
 
@@ -57,6 +59,7 @@ class Service(NamedTuple):
 
     primary: Server
     port: int
+    nodes: list[Server]
 
 
 def wait_until(condition: Callable[[], bool], what: str) -> None:
@@ -96,7 +99,21 @@ def start_cluster(stack: ExitStack, binary: str) -> Service:
     wait_until(lambda: any(map(is_primary, nodes)) and
                all("cluster_state:ok" in node.ask("CLUSTER", "INFO") for node in nodes), "the cluster")
     primary = next(filter(is_primary, nodes))
-    return Service(primary, ports[nodes.index(primary) - 1][2])
+    return Service(primary, ports[nodes.index(primary) - 1][2], nodes)
+
+
+def limit_memory(bench: Bench, binary: str, service: Service) -> None:
+    """Lowers maxmemory below the size of the data. Only the small strings have a TTL, so the other keys stay."""
+    def counted_bytes() -> int:
+        return (info_number(service.primary, "memory", "used_memory")
+                - info_number(service.primary, "memory", "mem_not_counted_for_evict"))
+
+    limit = int(counted_bytes() * MEMORY_SHARE)
+    for node in service.nodes:
+        if server_options(bench, binary):
+            node.ask("CONFIG", "SET", OPTION, "yes")
+        node.ask("CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", str(limit))
+    wait_until(lambda: counted_bytes() < limit * 1.01, "the data to fit in maxmemory")
 
 
 def start_service(stack: ExitStack, bench: Bench, binary: str, setup: str, appendonly: str = "") -> Service:
@@ -107,9 +124,11 @@ def start_service(stack: ExitStack, bench: Bench, binary: str, setup: str, appen
         options = ["--appendonly", appendonly] if appendonly else []
         options += ["--workers", str(max(2, len(ALL_CORES) - 1))] if setup else []
         server = start(stack, binary, ALL_CORES if setup else SERVER_CORES, options)
-        service = Service(server, server.port)
+        service = Service(server, server.port, [server])
     clients.fill(bench, service.primary)
     wait_until(lambda: not is_saving(service.primary), "a snapshot")
+    if bench.options.value_compression:
+        limit_memory(bench, binary, service)
     return service
 
 
@@ -156,6 +175,7 @@ def compare(bench: Bench, services: dict[str, Service], setup: str, row: Row) ->
         spread = " ".join(f"{result['p99_ms']:.1f}" for result in rounds[name])
         print(f"{setup + row.name:<20}{name:<16}{median['p50_ms']:>8.2f}{median['p99_ms']:>8.2f}"
               f"{median['max_ms']:>8.1f}{tick:>9}{median['greedy']:>11.1f}   {spread}", flush=True)
+    compression_print(bench, services[TARN].primary)
     if not setup:
         peer_ms = medians[bench.peers[0].name.capitalize()]["p99_ms"]
         judged(bench, f"  {row.name}: p99 in ms", medians[TARN]["p99_ms"], max(NOISE_MS, row.target * peer_ms))

@@ -12,12 +12,14 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from compression_options import compressible_text
 from elements import Command, encoded, many, send_encoded
 from peers import Bench
 from server import Server
 
 KEYS, FIELDS, ELEMENTS, LARGE_KEYS = 1_000_000, 500_000, 1000, 20
 MIB = 1 << 20
+COMPRESSIBLE_BYTES = 256
 CLIENT_CORE = max(os.sched_getaffinity(0))
 DRAIN_SECONDS_MAX = 120
 SCRIPT = "for i = 1, 200 do redis.call('GET', KEYS[1]) end return 1"
@@ -36,6 +38,14 @@ class Client(NamedTuple):
 
 def small_set(_number: int = 0) -> list[bytes]:
     return [b"SET", b"key:%012d" % random.randrange(KEYS), random.randbytes(64)]
+
+
+def compressible(words: list[bytes]) -> list[bytes]:
+    """The request for --value-compression. A small SET gets a compressible value, and a TTL that permits eviction."""
+    if words[0] != b"SET" or not words[1].startswith(b"key:"):
+        return words
+    start = random.randrange(len(compressible_text()) - COMPRESSIBLE_BYTES)
+    return [*words[:2], compressible_text()[start:start + COMPRESSIBLE_BYTES], b"EX", b"86400"]
 
 
 def modest_request(number: int) -> list[bytes]:
@@ -68,7 +78,11 @@ def collections() -> Iterator[Command]:
 
 def fill(bench: Bench, server: Server) -> None:
     """Creates the data of all clients."""
-    bench.fill(server, "--command", "set", "--keys", KEYS, "--size", 64, "--values", "random")
+    if bench.options.value_compression:
+        bench.fill(server, "--command", "set", "--keys", KEYS, "--size", COMPRESSIBLE_BYTES, "--values", "text",
+                   "--expiry")
+    else:
+        bench.fill(server, "--command", "set", "--keys", KEYS, "--size", 64, "--values", "random")
     bench.load(server, "--fill", "--command", "set", "--prefix", "big:", "--keys", LARGE_KEYS, "--size", MIB,
                "--connections", 1)
     if any(server.ask("EXISTS", client.request(0)[1].decode()) != "1" for client in (SETS, LARGE_GETS)):
@@ -83,9 +97,10 @@ def pipelines_file(bench: Bench, client: Client) -> Path:
     if not path.exists():
         with path.open("wb") as file:
             for first in range(0, client.distinct * client.pipeline, client.pipeline):
+                requests = map(client.request, range(first, first + client.pipeline))
                 pipeline = b"".join(
                     b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
-                    for words in map(client.request, range(first, first + client.pipeline)))
+                    for words in (map(compressible, requests) if bench.options.value_compression else requests))
                 file.write(b"%d\n%b" % (len(pipeline), pipeline))
     return path
 

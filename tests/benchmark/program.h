@@ -11,4 +11,12 @@ _Noreturn void program_fail(const char *format, ...) __attribute__((format(print
 /* Zeroed memory; fails instead of returning NULL. */
 void *program_allocate(size_t size);
 
+struct mapped_file {
+    const char *bytes;
+    size_t size_bytes;
+};
+
+/* Maps a file for reading until the program exits. Exits on failure. */
+struct mapped_file program_map(const char *path);
+
 #endif

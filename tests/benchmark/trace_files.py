@@ -9,6 +9,7 @@ Compression with gzip or xz is recognized by content. A byte order mark, CRLF an
 
 from __future__ import annotations
 
+import contextlib
 import csv
 import gzip
 import io
@@ -28,7 +29,7 @@ FIRST_COLUMN = re.compile(r"[^\s,]+")
 
 
 class TraceError(RuntimeError):
-    """A trace cannot be read. The message names the file and the cause."""
+    """A trace or a corpus cannot be read. The message names the file and the cause."""
 
 
 class TraceFile(NamedTuple):
@@ -113,23 +114,30 @@ def csv_keys(file: IO[bytes], column: str) -> Iterator[str]:
         raise ValueError(f"line {reader.line_num} is not valid CSV: {error}") from error
 
 
+@contextlib.contextmanager
+def reading(path: Path) -> Iterator[IO[bytes]]:
+    """Opens a plain or compressed file. A read error or ValueError in the block becomes a TraceError."""
+    try:
+        with decompressed(path) as file:
+            yield file
+    except (EOFError, gzip.BadGzipFile, lzma.LZMAError, zlib.error) as error:
+        raise TraceError(f"{path}: cannot decompress: {error}") from error
+    except OSError as error:
+        raise TraceError(f"{path}: {error.strerror}") from error
+    except ValueError as error:
+        raise TraceError(f"{path}: {error}") from error
+
+
 def keys_read(trace: TraceFile, requests_max: int) -> list[str]:
     """The keys of the first requests. The rest of the file is not read."""
-    try:
-        with decompressed(trace.path) as file:
-            if trace.format in KEY_BYTES:
-                source = binary_keys(file, KEY_BYTES[trace.format])
-            elif trace.format == "text":
-                source = text_keys(file)
-            else:
-                source = csv_keys(file, trace.format.removeprefix("csv="))
-            keys = list(itertools.islice(source, requests_max))
-    except (EOFError, gzip.BadGzipFile, lzma.LZMAError, zlib.error) as error:
-        raise TraceError(f"{trace.path}: cannot decompress: {error}") from error
-    except OSError as error:
-        raise TraceError(f"{trace.path}: {error.strerror}") from error
-    except ValueError as error:
-        raise TraceError(f"{trace.path}: {error}") from error
+    with reading(trace.path) as file:
+        if trace.format in KEY_BYTES:
+            source = binary_keys(file, KEY_BYTES[trace.format])
+        elif trace.format == "text":
+            source = text_keys(file)
+        else:
+            source = csv_keys(file, trace.format.removeprefix("csv="))
+        keys = list(itertools.islice(source, requests_max))
     if not keys:
         raise TraceError(f"{trace.path}: the trace has no requests")
     return keys
