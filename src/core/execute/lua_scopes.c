@@ -1,3 +1,4 @@
+#define _GNU_SOURCE 1 /* memmem() */
 #include "core/execute/lua_scopes.h"
 
 #include "core/execute/lua_tokens.h"
@@ -132,19 +133,9 @@ static bool begins_assignment(struct span rest) {
     return is_any(next, "=");
 }
 
-/* Whether the name occurs anywhere in the source. Most sources need no further analysis. */
-static bool mentions(struct span source, struct span name) {
-    for (size_t at = 0; at + name.length <= source.length; at++) {
-        if (source.bytes[at] == name.bytes[0] &&
-            span_equal(span_of(source.bytes + at, name.length), name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool lua_scopes_reads_global(struct span source, const char *name) {
-    if (!mentions(source, span_of_string(name))) {
+    /* Most sources do not contain the name, and need no further analysis. */
+    if (source.length == 0 || memmem(source.bytes, source.length, name, strlen(name)) == NULL) {
         return false;
     }
     struct walk walk = {.previous = {.kind = TOKEN_SYMBOL, .text = span_of_string(";")}};

@@ -31,7 +31,7 @@ struct waiting_read {
     struct slot_run run; /* its command is NULL until the read has been answered */
 };
 
-/* Whether the command is KEYS, the only long read of a whole database. */
+/* Whether the command is KEYS, the only long read that visits the keys of every store. */
 static bool is_keys(const struct command_entry *entry) {
     return entry != NULL && (entry->command->rules & RULE_READS_LONG) != 0 &&
            (entry->command->flags & COMMAND_GATHERS) != 0;

@@ -181,7 +181,8 @@ void long_read_detach(struct long_read *read, struct reply *reply, struct reply_
         atomic_store(&read->is_cut, true);
     }
     reply_rewind(reply, mark);
-    /* The buffer grew for the first elements, which are now in the parts. */
+    /* The first elements were written to this buffer and then copied to the read's parts. Release
+     * their space, so that a waiting client does not hold that memory twice. */
     if (reply->buffer.length < reply->buffer.capacity / 4) {
         buffer_shrink(&reply->buffer);
     }

@@ -159,7 +159,7 @@ static void rank_key(struct census_result *result, const struct key_group *key, 
 struct counted_entry {
     const struct entry *entry;
     uint32_t database;
-    size_t element_samples;
+    size_t bytes;
     double weight;
 };
 
@@ -169,13 +169,12 @@ static void count_entry(struct census *census, const struct counted_entry *count
     struct key_group key = {
         .keys = 1,
         .keys_without_ttl = !entry_has(entry, ENTRY_FLAG_EXPIRY),
-        .bytes = (double)value_memory_bytes(census->store, entry, counted->element_samples),
+        .bytes = (double)counted->bytes,
         .disk_bytes = entry_is_on_disk(entry) ? entry_locator(entry).length : 0,
         .types = 1U << (type == VALUE_EXPIRING_HASH ? VALUE_HASH : type),
         .samples = 1,
         .database = counted->database,
     };
-    census->work += entry_kind_is_large(entry_kind(entry)) ? counted->element_samples : 1;
     rank_key(&census->result, &key, entry_key(entry));
     key_pattern_of(entry_key(entry), &key.pattern);
     key_group_scale_keys(&key, counted->weight);
@@ -184,23 +183,27 @@ static void count_entry(struct census *census, const struct counted_entry *count
 
 /* ---- walking through a store ---- */
 
-/* Returns how many elements of a listed key to measure. If the estimate is far from the listed
- * size, a few elements may hold nearly all bytes, so the key is recounted. */
-static size_t choose_samples(struct census *census, const struct entry *entry,
+/* Estimates a key's memory from this many of its elements, and counts the work. */
+static size_t measure(struct census *census, const struct entry *entry, size_t samples) {
+    census->work += entry_kind_is_large(entry_kind(entry)) ? samples : 1;
+    return value_memory_bytes(census->store, entry, samples);
+}
+
+/* Estimates the memory of a listed key. If the estimate is far from the listed size, a few elements
+ * may hold nearly all bytes, so the key is recounted. */
+static size_t measure_listed(struct census *census, const struct entry *entry,
                              const struct large_value *row) {
     /* A stream would multiply its samples by those of its groups and consumers. */
     if (row->bytes < LARGE_VALUE_HUGE_BYTES || !entry_kind_is_large(entry_kind(entry)) ||
         value_type_of(entry) == VALUE_STREAM) {
-        return LARGE_ELEMENT_SAMPLES;
+        return measure(census, entry, LARGE_ELEMENT_SAMPLES);
     }
-    if (census->recounts < RECOUNTS_MAX) {
-        const size_t bytes = value_memory_bytes(census->store, entry, HUGE_ELEMENT_SAMPLES);
-        if (2 * bytes < row->bytes || bytes / 2 > row->bytes) {
-            census->recounts++;
-            return RECOUNT_ELEMENT_SAMPLES;
-        }
+    const size_t bytes = measure(census, entry, HUGE_ELEMENT_SAMPLES);
+    if (census->recounts < RECOUNTS_MAX && (2 * bytes < row->bytes || bytes / 2 > row->bytes)) {
+        census->recounts++;
+        return measure(census, entry, RECOUNT_ELEMENT_SAMPLES);
     }
-    return HUGE_ELEMENT_SAMPLES;
+    return bytes;
 }
 
 /* Counts the key of the next large value in the next few databases. */
@@ -216,7 +219,7 @@ static void count_listed(struct census *census) {
             count_entry(census, &(struct counted_entry){
                                     .entry = entry,
                                     .database = database,
-                                    .element_samples = choose_samples(census, entry, row),
+                                    .bytes = measure_listed(census, entry, row),
                                     .weight = 1,
                                 });
             break;
@@ -233,10 +236,11 @@ static void sample_bucket_visit(void *entry, void *context) {
     if (!large_value_is_possible(entry) ||
         !large_values_have(census->listed, census->listed_count,
                            store_hash(census->store, entry_key(entry)))) {
-        count_entry(census, &(struct counted_entry){.entry = entry,
-                                                    .database = census->cursor.database,
-                                                    .element_samples = ELEMENT_SAMPLES,
-                                                    .weight = census->cursor.stride});
+        count_entry(census,
+                    &(struct counted_entry){.entry = entry,
+                                            .database = census->cursor.database,
+                                            .bytes = measure(census, entry, ELEMENT_SAMPLES),
+                                            .weight = census->cursor.stride});
     }
 }
 
