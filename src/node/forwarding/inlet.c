@@ -147,6 +147,10 @@ void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, uns
     if (UNLIKELY(inlet->connection->forwarder->standing != NULL) && (mode & TUNNEL_ANY_NODE) == 0) {
         mirror_add(inlet);
     }
+    if (UNLIKELY(inlet->connection->has_departed)) {
+        const struct worker *worker = inlet->connection->home;
+        mode |= overload_is_severe(worker->node, worker->now_ms) ? TUNNEL_OVERLOADED : 0;
+    }
     if (UNLIKELY(inlet->needs_go || inlet->mode != mode)) {
         reply_bulk_integer(inlet_add_word(inlet, TUNNEL_GO, 1), mode);
         inlet->needs_go = false;
@@ -253,12 +257,23 @@ static bool take_push(struct inlet *inlet, const struct reply *push) {
     return mirror_take_push(inlet, push);
 }
 
+/* Reports the duration of a flight. Windows keep flights short under overload, while the requests
+ * wait in the client's input. Only the sum over consecutive full windows shows that backlog. */
+static void note_delay(struct inlet *inlet) {
+    const struct worker *worker = inlet->connection->home;
+    const int64_t delay_ms = worker->now_ms - inlet->sent_ms;
+    const int64_t backlog_ms = inlet->backlog_ms + delay_ms;
+    overload_note_delay(worker, delay_ms);
+    overload_note_backlog(worker, backlog_ms);
+    inlet->backlog_ms = inlet->connection->forwarder->is_window_full ? backlog_ms : 0;
+}
+
 /* Ends a flight whose last reply has come. */
 static void land(struct inlet *inlet) {
     struct forward_link_figures *figures = &inlet->to->figures;
     const struct worker *worker = inlet->connection->home;
     if (LIKELY(inlet->sent_ms != 0)) {
-        overload_note_delay(worker, worker->now_ms - inlet->sent_ms);
+        note_delay(inlet);
     }
     inlet->used_ms = worker->steady_ms;
     inlet->needs_go |= inlet->flight.refusal != FLIGHT_NOT_REFUSED;

@@ -67,7 +67,8 @@ struct inlet {
     uint64_t written_version; /* of the map under which a write was noted: written_shards.h */
     int64_t quiet_since_ms;   /* for replica_reads_check_stall(); arriving bytes reset it to 0 */
     int64_t sent_ms;          /* worker.now_ms at the departure of the flight; 0: it has blocked */
-    int64_t sent_us;          /* of a flight that is timed, else 0 */
+    int64_t backlog_ms; /* the duration of the preceding flights that all left requests waiting */
+    int64_t sent_us;    /* of a flight that is timed, else 0 */
 
     /* What the owner has been told. */
     uint32_t settings_number; /* the connection's */

@@ -14,6 +14,7 @@
 #include "node/worker/deadlines.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/mail.h"
+#include "node/worker/overload.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/waiter.h"
@@ -120,6 +121,9 @@ static bool take_go(const struct word *word) {
     struct outlet *outlet = word->connection->outlet;
     uint64_t mode = 0;
     const bool is_right = number_parse_unsigned(word->args[0], &mode);
+    if (UNLIKELY((mode & TUNNEL_OVERLOADED) != 0)) {
+        overload_declare_severe(word->connection->home);
+    }
     outlet->mode = (unsigned)mode;
     outlet->is_refusing = false;
     outlet->budget_end = 0;

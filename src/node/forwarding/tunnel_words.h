@@ -113,6 +113,9 @@ enum tunnel_mode {
     /* The owner coordinates the request: delegation.h. `expect` has delegation_digest(), and the
      * note of a wait has the last IDs of its streams. Requires FEATURES_SITES. */
     TUNNEL_DELEGATED = 1 << 25,
+    /* The client has disconnected during a severe overload (overload.h), which the owner cannot see
+     * itself. Earlier versions ignore the bit. */
+    TUNNEL_OVERLOADED = 1 << 26,
 };
 
 #endif

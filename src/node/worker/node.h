@@ -216,6 +216,9 @@ struct node_counters {
     /* Monotonic: the latest time at which this replica knows that it was up to date. */
     atomic_int_least64_t replica_current_ms;
     atomic_int_least64_t overload_ms; /* wall clock: the last overload_note_delay() that counted */
+    atomic_int_least64_t backlog_until_ms;   /* wall clock: when overload_pause_ms() reaches 0 */
+    atomic_int_least64_t severe_overload_ms; /* wall clock: overload_declare_severe() */
+    atomic_int_least64_t connecting_ms;      /* wall clock: several TLS clients were connecting */
 };
 
 /* The fields that each request reads come first, far from those that are written often. */

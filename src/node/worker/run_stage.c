@@ -346,7 +346,8 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
 /* Bytes that were read took time, too: requests make up for it, by half at most. */
 static uint64_t requests_max(const struct worker *worker) {
     uint64_t place = worker->work.read_bytes / SCHEDULE_BYTES_PER_US;
-    return TICK_REQUESTS_MAX - (place < TICK_REQUESTS_MAX / 2 ? place : TICK_REQUESTS_MAX / 2);
+    return worker->tick_requests_max -
+           (place < TICK_REQUESTS_MAX / 2 ? place : TICK_REQUESTS_MAX / 2);
 }
 
 /* False: the rest waits for the next tick. */

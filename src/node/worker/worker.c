@@ -74,7 +74,7 @@ static inline bool has_ready_connections(const struct worker *worker) {
            !list_is_empty(&worker->read_backlog);
 }
 
-/* Reports the tick's cost and its remaining work to the schedule. */
+/* Reports the tick's cost and its remaining work to the schedule, and sizes the next tick. */
 static void schedule_stage(struct worker *worker) {
     const bool has_work_left = has_ready_connections(worker);
     if (!has_work_left && schedule_is_current(&worker->schedule, worker->now_ms)) {
@@ -93,6 +93,10 @@ static void schedule_stage(struct worker *worker) {
     worker->has_write_backlog = false;
     schedule_end_tick(&worker->schedule, &tick);
     overload_note_delay(worker, worker->schedule.contended_ms);
+    overload_note_backlog(worker, worker->schedule.contended_ms);
+    worker->tick_requests_max = has_work_left && overload_is_severe(worker->node, worker->now_ms)
+                                    ? OVERLOAD_TICK_REQUESTS_MAX
+                                    : TICK_REQUESTS_MAX;
 }
 
 /* ---- stages ---- */

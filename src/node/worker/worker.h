@@ -138,9 +138,10 @@ struct worker {
     struct list connections; /* at home here */
     uint32_t connections_count;
     struct schedule schedule;
-    struct list read_backlog; /* the heavy connections of `readable` */
-    struct list run_backlog;  /* those of `runnable`, and pipelines that have had a turn */
-    bool has_write_backlog;   /* the last write stage found heavy connections */
+    uint64_t tick_requests_max; /* TICK_REQUESTS_MAX, or more under overload: overload.h */
+    struct list read_backlog;   /* the heavy connections of `readable` */
+    struct list run_backlog;    /* those of `runnable`, and pipelines that have had a turn */
+    bool has_write_backlog;     /* the last write stage found heavy connections */
     /* Queues of connections. Unless another link is named, see connection_state.h. */
     struct list readable;  /* input is there, to be read */
     struct list runnable;  /* requests may be there, to be parsed and run */

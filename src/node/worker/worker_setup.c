@@ -65,6 +65,7 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     memset(worker, 0, sizeof(*worker));
     worker->node = node;
     worker->index = index;
+    worker->tick_requests_max = TICK_REQUESTS_MAX;
     worker->private_store = node->keyspace->stores[index];
     worker_store(worker)->background = node->background;
     worker_store(worker)->watches.alarm = &worker->may_hold;

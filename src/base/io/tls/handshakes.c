@@ -15,7 +15,7 @@
 #include <sys/resource.h>
 
 #define HELPER_NICENESS 10
-#define OVERLOAD_CHECK_MS 10
+#define OVERLOAD_CHECK_MS 3
 #define PLAIN_REFUSAL                                                                              \
     "-ERR This port requires TLS, but the client connected without it. With redis-cli, add "       \
     "--tls\r\n"
@@ -42,8 +42,10 @@ struct handshake_thread {
     struct list pending; /* wait for their clients */
     struct list queue;   /* have their first input and wait for a turn, oldest first */
     uint32_t turns;
-    int64_t log_second; /* monotonic clock */
-    uint32_t log_lines; /* failures in that second */
+    int64_t turn_ms;        /* monotonic clock: the last turn */
+    int64_t oldest_turn_ms; /* the last turn that went to the oldest client */
+    int64_t log_second;     /* monotonic clock */
+    uint32_t log_lines;     /* failures in that second */
     atomic_bool is_ending;
 
     /* An unprivileged thread cannot raise its priority again, so a helper has the low priority. */
@@ -58,8 +60,8 @@ struct handshakes {
     uint32_t next_thread;
     struct tls *tls;
     uint64_t timeout_ms;
-    handshakes_overload_check is_overloaded; /* or NULL */
-    const void *overload_context;
+    handshakes_overload_check check_overload; /* or NULL */
+    void *overload_context;
     atomic_uint count;
 };
 
@@ -145,6 +147,8 @@ static void enqueue(void *context, unsigned events) {
     struct handshake *handshake = context;
     struct handshake_thread *thread = handshake->thread;
     (void)events;
+    /* The unread input would be reported on every poll. The watch is paused instead of stopped,
+     * because loop_watch_forget() needs it if the helper takes the socket. */
     loop_watch_change(thread->loop, &handshake->first_input, 0);
     loop_timer_stop(thread->loop, &handshake->timeout);
     list_remove(&handshake->link);
@@ -238,16 +242,18 @@ static void helper_main(void *context) {
     end_all(&helper->pending);
 }
 
-/* Returns the thread for the next turn: the helper under rule 4, if the system can start it. */
-static struct handshake_thread *choose_thread(struct handshake_thread *thread) {
-    struct handshakes *owner = thread->owner;
-    if (handshakes_count(owner) == 1 || owner->is_overloaded == NULL ||
-        !owner->is_overloaded(owner->overload_context)) {
-        return thread;
-    }
+/* Returns the throttle of rule 4. */
+static struct handshakes_throttle current_throttle(const struct handshakes *owner) {
+    return handshakes_count(owner) == 1 || owner->check_overload == NULL
+               ? (struct handshakes_throttle){0}
+               : owner->check_overload(owner->overload_context);
+}
+
+/* Returns the thread's helper, or the thread itself if the system cannot start a helper. */
+static struct handshake_thread *ensure_helper(struct handshake_thread *thread) {
     if (thread->helper == NULL) {
         struct handshake_thread *helper = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*helper));
-        *helper = (struct handshake_thread){.owner = owner, .parent_loop = thread->loop};
+        *helper = (struct handshake_thread){.owner = thread->owner, .parent_loop = thread->loop};
         if (!open_thread(helper, helper_main)) {
             memory_free(helper);
             return thread;
@@ -258,22 +264,28 @@ static struct handshake_thread *choose_thread(struct handshake_thread *thread) {
 }
 
 /* Starts or drops one queued handshake, in the order that the header describes. Returns false if
- * the handshake must wait for the helper. */
+ * the handshake must wait for the helper, or for the end of a pause. */
 static bool start_next(struct handshake_thread *thread) {
     struct handshake *next = LIST_ENTRY(thread->queue.next, struct handshake, link);
-    if (age_ms(next) >= HANDSHAKES_BACKLOG_MS && thread->turns % HANDSHAKES_OLDEST_EVERY != 0 &&
-        !has_left(next)) {
+    const struct handshakes_throttle throttle = current_throttle(thread->owner);
+    const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
+    const bool serves_oldest =
+        age_ms(next) < HANDSHAKES_BACKLOG_MS || thread->turns % HANDSHAKES_OLDEST_EVERY == 0 ||
+        (throttle.pause_ms != 0 && now_ms - thread->oldest_turn_ms >= HANDSHAKES_OLDEST_MS);
+    if (!serves_oldest && !has_left(next)) {
         next = LIST_ENTRY(thread->queue.previous, struct handshake, link);
     }
     if (has_left(next)) {
         abandon(next);
         return true;
     }
-    struct handshake_thread *chosen = choose_thread(thread);
-    if (atomic_load(&chosen->next) != NULL) {
+    struct handshake_thread *chosen = throttle.has_low_priority ? ensure_helper(thread) : thread;
+    if (now_ms - thread->turn_ms < throttle.pause_ms || atomic_load(&chosen->next) != NULL) {
         return false;
     }
     thread->turns++;
+    thread->turn_ms = now_ms;
+    thread->oldest_turn_ms = serves_oldest ? now_ms : thread->oldest_turn_ms;
     list_remove(&next->link);
     next->thread = chosen;
     if (chosen == thread) {
@@ -336,9 +348,9 @@ void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms) 
 }
 
 void handshakes_set_overload_check(struct handshakes *handshakes, handshakes_overload_check check,
-                                   const void *context) {
+                                   void *context) {
     ASSERT(handshakes->next_thread == 0);
-    handshakes->is_overloaded = check;
+    handshakes->check_overload = check;
     handshakes->overload_context = context;
 }
 

@@ -9,9 +9,9 @@
  *  2. Handshakes in progress continue before another one starts.
  *  3. Once a client has waited HANDSHAKES_BACKLOG_MS, the newest clients go first ("adaptive LIFO":
  *     Maurer, Fail at Scale, 2015). Every HANDSHAKES_OLDEST_EVERY-th turn still goes to the oldest,
- *     so no client starves.
+ *     so no client starves. With pauses, so does a turn in each HANDSHAKES_OLDEST_MS.
  *  4. While the server is overloaded and several clients are connecting, their turns run with a
- *     low priority. Established clients then keep most of the CPU time, and do not time out too.
+ *     low priority or with pauses. Established clients then do not time out too.
  *  5. The timeout applies to the wait for the first input, and again from the client's turn.
  *
  * A client that does not speak TLS gets an error in plain text. Each failure is logged with the
@@ -29,6 +29,7 @@
 #define HANDSHAKES_LOG_LINES_MAX 10
 #define HANDSHAKES_BACKLOG_MS 100
 #define HANDSHAKES_OLDEST_EVERY 8
+#define HANDSHAKES_OLDEST_MS 300
 
 struct handshakes;
 
@@ -36,8 +37,15 @@ struct handshakes;
  * watches. NULL: the handshake has failed, and the socket is closed. */
 typedef void (*handshake_done)(void *context, struct transport *transport);
 
-/* Whether established clients are being served late. Called on the threads of the handshakes. */
-typedef bool (*handshakes_overload_check)(const void *context);
+/* How new clients yield to established ones. */
+struct handshakes_throttle {
+    bool has_low_priority;
+    int64_t pause_ms; /* between the turns of one thread */
+};
+
+/* Returns the throttle for the server's current load. Called on the threads of the handshakes,
+ * and only while several clients are connecting. */
+typedef struct handshakes_throttle (*handshakes_overload_check)(void *context);
 
 /* Starts a thread for each processor, up to the maximum. A handshake fails after timeout_ms. NULL
  * with errno: the system gives no thread or descriptor. */
@@ -48,7 +56,7 @@ void handshakes_free(struct handshakes *handshakes);
 void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms);
 /* Enables rule 4. Call it before the first handshakes_add(). */
 void handshakes_set_overload_check(struct handshakes *handshakes, handshakes_overload_check check,
-                                   const void *context);
+                                   void *context);
 /* Takes the socket. */
 void handshakes_add(struct handshakes *handshakes, int fd, handshake_done done, void *context);
 /* The handshakes that have not ended yet. */

@@ -7,6 +7,7 @@
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/overload.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/worker.h"
 
@@ -203,6 +204,9 @@ static void fail_output(struct connection *connection) {
         !transport_peer_has_left(&connection->transport)) {
         connection_close(connection);
     } else {
+        if (!connection->has_departed) {
+            overload_note_departure(connection->home);
+        }
         connection->has_departed = true;
         output_finished(connection);
     }

@@ -307,7 +307,7 @@ bool listeners_add_tls(struct worker *worker, struct listener_face face, const i
     if (listeners->handshakes == NULL) {
         listeners->handshakes = handshakes_new(worker->node->tls, LISTENERS_HANDSHAKE_MS);
         if (listeners->handshakes != NULL) {
-            handshakes_set_overload_check(listeners->handshakes, overload_is_recent, worker->node);
+            handshakes_set_overload_check(listeners->handshakes, overload_throttle, worker->node);
         }
     }
     for (size_t i = 0; i < count; i++) {

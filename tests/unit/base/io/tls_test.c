@@ -350,8 +350,9 @@ static void keep_priority(void *context, struct transport *transport) {
     atomic_store((atomic_int *)context, getpriority(PRIO_PROCESS, 0));
 }
 
-static bool read_flag(const void *context) {
-    return atomic_load((const atomic_bool *)context);
+static struct handshakes_throttle read_flag(void *context) {
+    return (struct handshakes_throttle){.has_low_priority =
+                                            atomic_load((const atomic_bool *)context)};
 }
 
 /* Returns the nice value of the thread that serves a plaintext client. */
@@ -383,6 +384,33 @@ START_TEST(concurrent_handshakes_have_a_low_priority_only_under_overload) {
     ck_assert(probe_priority(handshakes) > normal || normal == PRIO_MAX - 1);
     is_overloaded = false;
     ck_assert_int_eq(probe_priority(handshakes), normal);
+    handshakes_free(handshakes);
+    close(silent[1]);
+    tls_free(tls);
+    end();
+}
+END_TEST
+
+#define PAUSED_CHECKS 3
+
+/* Demands an endless pause for the first PAUSED_CHECKS calls, which it counts. */
+static struct handshakes_throttle pause_at_first(void *context) {
+    const int calls = atomic_fetch_add((atomic_int *)context, 1);
+    return (struct handshakes_throttle){.pause_ms = calls < PAUSED_CHECKS ? INT64_MAX : 0};
+}
+
+START_TEST(concurrent_handshakes_wait_until_the_pause_is_lifted) {
+    atomic_int calls = 0;
+    atomic_int unused;
+    int silent[2];
+    begin();
+    struct tls *tls = configured();
+    struct handshakes *handshakes = handshakes_new(tls, PATIENCE_MS);
+    handshakes_set_overload_check(handshakes, pause_at_first, &calls);
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, silent), 0);
+    handshakes_add(handshakes, silent[0], keep_priority, &unused);
+    probe_priority(handshakes);
+    ck_assert_int_gt(atomic_load(&calls), PAUSED_CHECKS);
     handshakes_free(handshakes);
     close(silent[1]);
     tls_free(tls);
@@ -648,6 +676,7 @@ int main(void) {
         a_client_that_has_left_gets_no_handshake,
         a_backlog_is_served_newest_first_without_starving_the_oldest,
         concurrent_handshakes_have_a_low_priority_only_under_overload,
+        concurrent_handshakes_wait_until_the_pause_is_lifted,
         a_wrong_option_is_refused_with_its_value_and_the_reason,
         files_that_were_saved_on_windows_load,
         changed_files_are_loaded_once_they_stand_still_and_fit_together,

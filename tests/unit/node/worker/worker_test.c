@@ -1,5 +1,6 @@
 #include "node/worker/worker.h"
 
+#include "node/worker/overload.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <arpa/inet.h>
@@ -60,6 +61,33 @@ START_TEST(a_tick_runs_a_bounded_number_of_requests) {
         drain();
     }
     ck_assert_uint_ge(worker->work_max.requests, TICK_REQUESTS_MAX);
+    close_peers(workers);
+}
+END_TEST
+
+START_TEST(a_disconnect_during_a_backlog_makes_ticks_longer) {
+    struct workers *workers = workers_new(1);
+    struct worker *worker = workers_at(workers, 0);
+    open_peers(workers);
+    workers_tick(workers, 0);
+    overload_note_backlog(worker, OVERLOAD_BACKLOG_MS);
+    ck_assert_int_eq(overload_pause_ms(worker->node, worker->now_ms), 0);
+    overload_note_backlog(worker, INT32_MAX);
+    overload_note_departure(worker); /* No client is connecting. */
+    ck_assert(!overload_is_severe(worker->node, worker->now_ms));
+    ck_assert_int_eq(overload_pause_ms(worker->node, worker->now_ms), OVERLOAD_PAUSE_MS_MAX);
+    ck_assert_int_eq(overload_pause_ms(worker->node, worker->now_ms + OVERLOAD_PAUSE_MS_MAX), 0);
+    ck_assert_int_eq(overload_pause_ms(worker->node, worker->now_ms - OVERLOAD_SEVERE_MS), 0);
+    flood("PING\r\n", 6, 4096);
+    while (worker->executor.commands_processed < (uint64_t)PEERS * 600) {
+        overload_note_backlog(worker, INT32_MAX);
+        atomic_store(&worker->node->counters.connecting_ms, worker->now_ms);
+        overload_note_departure(worker);
+        workers_tick(workers, 0);
+        drain();
+    }
+    ck_assert_uint_gt(worker->work_max.requests, OVERLOAD_TICK_REQUESTS_MAX / 2);
+    ck_assert(!overload_is_severe(worker->node, worker->now_ms + OVERLOAD_SEVERE_MS));
     close_peers(workers);
 }
 END_TEST
@@ -615,6 +643,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         a_tick_runs_a_bounded_number_of_requests,
+        a_disconnect_during_a_backlog_makes_ticks_longer,
         a_connection_goes_on_until_others_have_their_turn,
         requests_run_in_the_order_in_which_they_arrived,
         a_pipeline_runs_before_what_arrived_later,
