@@ -1,5 +1,5 @@
-/* The drill of cold values works in a server, or else the stage "cold" would prove nothing. DEBUG
- * reads values without a call, so it is tested here, too. */
+/* The drill of cold values works in a server, or else the stages "cold" and "compressed" would
+ * prove nothing. DEBUG reads values without a call, so it is tested here, too. */
 #include "tests/integration/replicas.h"
 
 #define OPTIONS "--enable-debug-command yes"
@@ -26,6 +26,34 @@ START_TEST(the_variable_spills_values_on_a_primary_on_a_replica_and_after_a_star
     expect_info(client, "tarn_cold_keys", 3);
     EXPECT(client, "[x y]", "MGET a b");
     redisFree(client);
+    server_stop(&primary);
+}
+END_TEST
+
+START_TEST(the_second_variable_compresses_every_value_with_changing_dictionaries) {
+    setenv("TARN_TEST_COLD", "yes", 1);
+    setenv("TARN_TEST_COMPRESSED", "yes", 1);
+    struct server primary = server_start(OPTIONS, "--appendonly no --workers 3", NULL);
+    struct server replica =
+        server_start(OPTIONS, "--appendonly no --maxmemory 1gb --value-compression yes", NULL);
+    redisContext *client = server_connect(&primary);
+    redisContext *copy = server_connect(&replica);
+    EXPECT(client, "+OK", "DEBUG POPULATE 300");
+    ck_assert_int_eq(info(client, "tarn_compressed_keys"), 300);
+    ck_assert_int_gt(info(client, "tarn_compression_dictionaries"), 10);
+    follow(copy, primary.port);
+    wait_for_link(copy, true);
+    EXPECT(client, ":1", "RPUSH list y");
+    EXPECT(client, ":2", "RPUSH list z");
+    EXPECT(client, "[y z]", "LRANGE list 0 -1");
+    ck_assert_int_eq(info(client, "tarn_decompressions"), 2);
+    ck_assert_int_eq(info(client, "tarn_compressed_keys"), 301);
+    ck_assert_int_eq(info(client, "tarn_cold_keys"), 0);
+    expect_info(copy, "tarn_compressed_keys", 301);
+    expect_same(client, copy);
+    redisFree(copy);
+    redisFree(client);
+    server_stop(&replica);
     server_stop(&primary);
 }
 END_TEST
@@ -69,6 +97,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_variable_spills_values_on_a_primary_on_a_replica_and_after_a_start,
+        the_second_variable_compresses_every_value_with_changing_dictionaries,
         debug_and_memory_see_a_cold_value_like_a_warm_one,
         values_that_compaction_brings_back_count_against_maxmemory,
     };

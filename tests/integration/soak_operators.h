@@ -219,7 +219,7 @@ static inline void soak_tuner_change_one(struct soak_actor *actor) {
         {"notify-keyspace-events", {"KEA", "\"\""}},
         {"list-max-listpack-size", {"4", "-2"}},
         {"maxmemory-policy", {"allkeys-adaptive", "noeviction"}},
-        {"maxmemory", {"1gb", "0"}},
+        {"maxmemory", {"1gb value-compression yes", "0 value-compression no"}},
         {"repl-backlog-size", {"16kb", "1mb"}},
         {"slowlog-log-slower-than", {"0", "10000"}},
         {"undo-window", {"1h", "0"}},

@@ -53,8 +53,10 @@ def environment_of(run: Run) -> dict[str, str]:
         variables["TARN_CRASH_ROUNDS"] = os.environ.get("TARN_CRASH_ROUNDS", "6")
     if run.stage == "thread-all":
         variables["TARN_TEST_WORKERS"] = os.environ.get("TARN_TEST_WORKERS", "4")
-    if run.stage in ("cold", "cold-all"):
+    if run.stage in ("cold", "cold-all", "compressed"):
         variables.update(TARN_TEST_COLD="yes", TARN_TEST_WARM=" ".join(cold_exemptions()))
+    if run.stage == "compressed":
+        variables["TARN_TEST_COMPRESSED"] = "yes"
     if run.stage == "moving":
         variables["TARN_TEST_MOVING"] = "yes"
     if run.row.stage not in COMPILING_STAGES:
@@ -121,7 +123,7 @@ class Plan:
         row = run.row
         is_listed_form = run.build == row.build and run.stage in (row.stage, row.build)
         variants = [word for word in (run.build, run.stage) if word in (*SANITIZERS, *NEWER_SERVERS, "cold", "cold-all")]
-        variants = [run.stage] if run.stage == "moving" else variants
+        variants = [run.stage] if run.stage in ("moving", "compressed") else variants
         job = Job(run.stage, " ".join(row.command) + (f" [{variants[0]}]" if variants else ""), arguments_of(run),
                   row.cost, environment=environment_of(run), compiles=row.stage in COMPILING_STAGES,
                   is_one_check=row.stage == "fuzz", row=row if is_listed_form else None,

@@ -23,8 +23,9 @@ class Run:
 
 
 def plain(row: Row) -> Run:
-    """The run without a sanitizer. Two stages keep theirs, because they find little without it."""
-    return Run(row, "test" if row.build in SANITIZERS and row.stage not in ("fuzz", "moving") else row.build, row.stage)
+    """The run without a sanitizer. Three stages keep theirs, because they find little without it."""
+    keeps_build = row.build not in SANITIZERS or row.stage in ("fuzz", "moving", "compressed")
+    return Run(row, row.build if keeps_build else "test", row.stage)
 
 
 def of_tier(rows: list[Row], tier: str) -> list[Run]:

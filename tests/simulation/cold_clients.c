@@ -113,6 +113,7 @@ struct census {
     uint64_t keys;
     uint64_t cold_keys;
     uint64_t cold_bytes;
+    struct compressed_sums compressed;
 };
 
 /* Compares one key with the plain side, and counts its record. */
@@ -135,7 +136,11 @@ static bool census_visit(void *context, const struct cold_walk *walk, struct tab
                 "an encoding is the same");
     cold_give_back(census->store, entry, warm);
     census->keys++;
-    if (entry_is_cold(entry)) {
+    if (entry_is_compressed(entry)) {
+        census->compressed.keys++;
+        census->compressed.bytes += entry_value(entry).length;
+        census->compressed.original_bytes += entry_locator(entry).length;
+    } else if (entry_is_cold(entry)) {
         const struct cold_locator locator = entry_locator(entry);
         census->file_bytes[locator.file] += locator.length + COLD_CHECKSUM_BYTES;
         census->cold_bytes += locator.length;
@@ -157,6 +162,14 @@ static void check_counts(const struct census *census) {
     }
     world_check(census->world, slot_bytes == census->cold_bytes, "the slots count their bytes");
     world_check(census->world, cold->keys == census->cold_keys, "the cold keys are counted");
+    if (census->store->compression != NULL) {
+        const struct compressed_sums totals = compression_totals(census->store);
+        world_check(census->world,
+                    totals.keys == census->compressed.keys &&
+                        totals.bytes == census->compressed.bytes &&
+                        totals.original_bytes == census->compressed.original_bytes,
+                    "the compressed values are counted");
+    }
 }
 
 /* Takes the census of one spilling store. */

@@ -1,6 +1,7 @@
 /* Cold values. Two stores run the same random commands, and each has a twin that replays its log.
  * One pair spills, warms, sweeps, compacts and is cut at random moments. Its buffers are small, its
- * jobs and reads end late, its limit changes, and its disk fails.
+ * jobs and reads end late, its limit changes, and its disk fails. With two seeds in three, it also
+ * compresses values, and moves its objects in memory.
  *
  *  1. Replies, events, log, values, encodings and images equal those of the plain store.
  *  2. A file's live bytes are the sum of the locators that point into the file. No file goes while
@@ -8,7 +9,7 @@
  *  3. A read that ends after its key was changed, deleted, swapped or compacted changes nothing.
  *  4. The queue of buffers is bounded. A wait for room ends once the disk works.
  *  5. A failed write loses no value. A flipped bit never reaches a reader. After FLUSHALL all files
- *     go.
+ *     and dictionaries go.
  */
 #include "base/memory.h"
 #include "tests/simulation/cold_world.h"
@@ -120,9 +121,65 @@ static void fetch_step(struct world *world) {
         return;
     }
     fetch->place = any_place(world, fetch->key);
-    if (place_is_cold(&fetch->place)) {
+    if (place_is_on_disk(&fetch->place)) {
         fetch->record = cold_record_of(fetch->place.store, place_entry(&fetch->place));
         cold_file_hold(fetch->record.file);
+    }
+}
+
+/* ---- compression ---- */
+
+/* Compresses a random value, or tightens it if it is compressed. */
+static void compress(struct world *world) {
+    char key[WORLD_KEY_BYTES];
+    struct place place = any_place(world, key);
+    if (place.cell == NULL) {
+        return;
+    }
+    const struct entry *entry = place_entry(&place);
+    const size_t bytes = compression_candidate_bytes(place.store, place.database, entry);
+    if (bytes > 0) {
+        compression_try(&place, bytes);
+    } else if (entry_is_compressed(entry) && world_below(world, 16) == 0) {
+        compression_tighten(&place);
+    }
+}
+
+/* One of the things that a compressing worker does between commands. */
+static void compression_step(struct world *world) {
+    struct store *store = any_store(world);
+    const uint64_t dice = world_below(world, 100);
+    if (dice < 65) {
+        compress(world);
+    } else if (dice < 75) {
+        compression_sweep_step(store, &(struct compression_progress){0});
+    } else if (dice < 76) {
+        compression_sweep_expand(store);
+    } else if (dice < 78) {
+        compression_visits_repay(store);
+    } else if (dice < 83) {
+        compaction_drill(&world->compaction);
+    } else if (store->compression->visits.count > 0) {
+        compression_visit_end(store, dice < 97);
+    }
+}
+
+/* Without the drill, the values that do not shrink get marks. */
+static void compression_begin(struct store *store, bool is_drilled) {
+    compression_attach(store);
+    store->compression->is_drilled = is_drilled;
+    store->compression->dictionaries.is_restless = true;
+}
+
+/* Ends the visits of a flushed store, which must then have no dictionary. */
+static void compression_finish(struct world *world, struct store *store) {
+    const struct compression *compression = store->compression;
+    if (compression != NULL) {
+        while (compression->visits.count > 0) {
+            compression_visit_end(store, true);
+        }
+        world_check(world, compression->dictionaries.count == 0, "FLUSHALL frees all dictionaries");
+        world->totals->compressions += compression->statistics.compressions;
     }
 }
 
@@ -156,7 +213,7 @@ static bool is_lost(struct world *world, const struct cold_record *record, char 
 static void damage(struct world *world) {
     char key[WORLD_KEY_BYTES];
     struct place place = any_place(world, key);
-    if (!place_is_cold(&place)) {
+    if (!place_is_on_disk(&place)) {
         return;
     }
     const struct cold_record record = cold_record_of(place.store, place_entry(&place));
@@ -221,6 +278,9 @@ static void step(struct world *world) {
     }
     pass_time(world, (int64_t)world_below(world, 4));
     actions[i].run(world);
+    if (world->spilling.harness.options.value_compression) {
+        compression_step(world);
+    }
     if (world_below(world, 2) == 0) {
         cold_space_write(world->space);
     }
@@ -287,6 +347,12 @@ static struct world *world_open(uint64_t seed, struct totals *totals) {
     side_open(&world->spilling);
     cold_attach(side_store(&world->spilling), world->space);
     cold_attach(world->spilling.harness.twin->stores[0], world->space);
+    compaction_init(&world->compaction, side_store(&world->spilling));
+    if (seed % 3 != 0) {
+        world->spilling.harness.options.value_compression = true;
+        compression_begin(side_store(&world->spilling), seed % 3 == 1);
+        compression_begin(world->spilling.harness.twin->stores[0], seed % 3 == 2);
+    }
     return world;
 }
 
@@ -296,6 +362,7 @@ static void world_close(struct world *world) {
     world->totals->returns += cold_figure(&figures->returns);
     world->totals->compacted_bytes += cold_figure(&figures->compacted_bytes);
     world->totals->write_errors += cold_figure(&figures->write_errors);
+    compaction_free(&world->compaction);
     call_harness_close(&world->plain.harness);
     call_harness_close(&world->spilling.harness);
     cold_space_free(world->space);
@@ -316,6 +383,8 @@ static bool run_seed(uint64_t seed, void *totals) {
     clients_compare(world);
     call_harness_line(&world->spilling.harness, "FLUSHALL");
     settle(world);
+    compression_finish(world, side_store(&world->spilling));
+    compression_finish(world, world->spilling.harness.twin->stores[0]);
     world_check(world, cold_figure(&figures->files) == 0, "all files go after FLUSHALL");
     world_check(world, cold_figure(&figures->file_bytes) + cold_figure(&figures->live_bytes) == 0,
                 "no bytes are counted after FLUSHALL");
@@ -329,6 +398,7 @@ static bool run_seed(uint64_t seed, void *totals) {
 
 static void totals_print(const void *context) {
     const struct totals *totals = context;
+    printf("%" PRIu64 " compressions, ", totals->compressions);
     printf("%" PRIu64 " spills, %" PRIu64 " returns, %" PRIu64 " bytes compacted, %" PRIu64
            " stale reads, %" PRIu64 " images, %" PRIu64 " failed writes, %" PRIu64
            " repeated reads, %" PRIu64 " damaged records\n",
@@ -341,5 +411,5 @@ int main(int count, char **arguments) {
     return seeds_main(
         count, arguments,
         &(struct seeds_plan){
-            .count = SEEDS_OF(8), .run = run_seed, .print = totals_print, .totals = &totals});
+            .count = SEEDS_OF(12), .run = run_seed, .print = totals_print, .totals = &totals});
 }

@@ -3,6 +3,8 @@
 #define TARN_TESTS_SIMULATION_COLD_WORLD_H
 
 #include "core/store/cold/cold_store.h"
+#include "core/store/compaction/compaction.h"
+#include "core/store/compression/compression.h"
 #include "core/store/image/cut.h"
 #include "tests/simulation/disk.h"
 #include "tests/unit/core/commands/call_harness.h"
@@ -29,6 +31,7 @@ struct world_fetch {
 
 struct totals {
     uint64_t spills;
+    uint64_t compressions;
     uint64_t returns;
     uint64_t compacted_bytes;
     uint64_t stale_fetches;
@@ -44,6 +47,7 @@ struct world {
     const char *failure; /* the first one */
     struct side plain;
     struct side spilling;
+    struct compaction compaction; /* of the spilling store's memory */
 
     struct simulated_disk *simulated;
     struct disk disk;

@@ -19,9 +19,13 @@ static void lose(void *context, const char *report) {
     abort();
 }
 
+static bool is_requested(const char *variable) {
+    const char *wanted = getenv(variable);
+    return wanted != NULL && strcmp(wanted, "yes") == 0;
+}
+
 struct store *drill_attach(struct store *store) {
-    const char *wanted = getenv(COLD_DRILL_VARIABLE);
-    if (wanted == NULL || strcmp(wanted, "yes") != 0) {
+    if (!is_requested(COLD_DRILL_VARIABLE)) {
         return store;
     }
     struct drill_disk *disk = memory_alloc(sizeof(*disk));
@@ -37,6 +41,9 @@ struct store *drill_attach(struct store *store) {
     atomic_store(&space->size_max, COLD_DRILL_SIZE_MAX);
     cold_attach(store, space);
     cold_drill_begin(store);
+    if (is_requested(COLD_DRILL_COMPRESSION_VARIABLE)) {
+        cold_drill_compress(store);
+    }
     return store;
 }
 

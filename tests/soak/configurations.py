@@ -175,9 +175,10 @@ class Variant:
     def __init__(self, text: str) -> None:
         self.text = text
         self.source, *words = text.split("+")
-        if self.source not in sources() or not all(re.fullmatch("standby|tls|workers|x[1-6]", word) for word in words):
+        if self.source not in sources() or not all(re.fullmatch("standby|tls|workers|compression|x[1-6]", word) for word in words):
             raise ValueError(text)
         self.has_standby, self.has_tls, self.has_workers = (word in words for word in ("standby", "tls", "workers"))
+        self.has_compression = "compression" in words
         self.scale = next((int(word[1:]) for word in words if word.startswith("x")), 1)
 
     def read(self) -> Documented | Chart:

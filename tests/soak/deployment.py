@@ -43,7 +43,9 @@ class Deployment:
         self.members: list[Machine] = []
         self.strangers: list[Machine] = []
         lines = ("enable-debug-command yes", f"user {FILE_USER[0]} on >{FILE_USER[1]} ~* +@all",
-                 *(["workers 3"] if variant.has_workers else []))
+                 *(["workers 3"] if variant.has_workers else []),
+                 *(["maxmemory 32mb"] if variant.has_compression else []),
+                 *(["value-compression yes"] if variant.has_compression or os.environ.get("TARN_TEST_COMPRESSED") else []))
         for site, remote in (("east", "west"), ("west", "east")) if variant.has_standby else (("east", ""),):
             for index in range(self.configuration.nodes):
                 settings = Settings(site, index, remote, is_first_start=site == self.home, lines=lines)

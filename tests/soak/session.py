@@ -66,9 +66,22 @@ class Session:
         self.has_quorum = int(deployment.ask(deployment.members[0], "CONFIG", "GET", "write-quorum")[1]) > 1
         self.has_wal = deployment.ask(deployment.members[0], "CONFIG", "GET", "appendonly")[1] == b"yes"
         self.revoke(FILE_USER)
+        if deployment.variant.has_compression:
+            self._overfill()
         self.workload.begin()
         self.workload.await_progress(deployment.members, "to the new cluster")
         self.workload.verify()
+
+    def _overfill(self) -> None:
+        """Writes more data than the nodes could hold uncompressed, so that they stay near maxmemory."""
+        deployment = self.deployment
+
+        def is_overfilled() -> bool:
+            for number in itertools.islice(self.numbers, 20):
+                deployment.ask(deployment.site()[0], "SETRANGE", f"filler:{number}", 200000, number, port=STANDALONE_PORT)
+            return all(int(fields["tarn_compressed_original_bytes"]) > int(fields["maxmemory"]) // 2
+                       for fields in (deployment.info(machine, "memory") for machine in deployment.members))
+        deployment.wait("all nodes compress values", is_overfilled)
 
     def play(self, mistake: Callable[[Session], None]) -> None:
         """Runs one round."""

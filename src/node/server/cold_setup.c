@@ -105,6 +105,14 @@ static bool drills(const struct node *node) {
     return node->store_options->cold_spills_all || is_requested(COLD_DRILL_VARIABLE);
 }
 
+/* maxmemory suspends the drill, so that tests of eviction and OOM keep their subject. The drill of
+ * compression continues if value-compression is on. */
+static bool drill_is_suspended(const struct node *node) {
+    const struct store_options *options = node->store_options;
+    return options->maxmemory_setting != 0 &&
+           !(options->value_compression && is_requested(COLD_DRILL_COMPRESSION_VARIABLE));
+}
+
 /* Makes the node's space. False: `error` says why not. */
 static bool open_space(struct server *server, struct buffer *error) {
     struct node *node = &server->node;
@@ -163,8 +171,7 @@ bool cold_setup_apply(struct server *server, struct buffer *error) {
         buffer_append_string(error, "cold-spills-all needs a build with --enable-checks");
         return false;
     }
-    /* The drill rests while maxmemory is set, so tests of eviction and OOM keep their subject. */
-    if (drills(node) && size_max == 0 && node->store_options->maxmemory_setting == 0) {
+    if (drills(node) && size_max == 0 && !drill_is_suspended(node)) {
         size_max = COLD_DRILL_SIZE_MAX;
     }
     if (size_max != 0 && node_cold(node) == NULL && !open_space(server, error)) {

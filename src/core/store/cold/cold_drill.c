@@ -30,7 +30,9 @@ void cold_drill_begin(struct store *store) {
 }
 
 void cold_drill_compress(struct store *store) {
-    compression_attach(store);
+    if (store->compression == NULL) {
+        compression_attach(store);
+    }
     store->compression->is_drilled = true;
     store->compression->dictionaries.is_restless = true;
 }

@@ -25,8 +25,7 @@
 #define COLD_DRILL_SIZE_MAX ((uint64_t)16 << 30)
 /* With this variable set to "yes", servers and simulations of a test build run the drill. */
 #define COLD_DRILL_VARIABLE "TARN_TEST_COLD"
-/* If this one is "yes" too, a server's drill compresses values instead, with ever new
- * dictionaries. */
+/* If this one is "yes" too, the drill compresses values instead, with ever new dictionaries. */
 #define COLD_DRILL_COMPRESSION_VARIABLE "TARN_TEST_COMPRESSED"
 
 /* Begins the drill in a store that has a space. */

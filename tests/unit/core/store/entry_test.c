@@ -287,6 +287,41 @@ START_TEST(entry_fields_of_fixed_size_are_set_in_place) {
 }
 END_TEST
 
+START_TEST(entry_keeps_its_content_with_a_mark_and_can_still_be_changed) {
+    struct fixture fixture;
+    fixture_open(&fixture);
+    struct heap *heap = &fixture.heap;
+    unsigned marked = 0;
+    for (unsigned i = 0; i < 3000; i++) {
+        struct entry_plan plan = plan_draw(&fixture, key_lengths[i % UNIT_COUNT(key_lengths)]);
+        const struct entry_plan other = plan_draw(&fixture, plan.key.length);
+        struct entry *entry = entry_new(heap, &plan);
+        const size_t bytes = heap->used_bytes;
+        ck_assert(!entry_is_marked(entry));
+        entry = entry_with_mark(heap, entry_with_mark(heap, entry, true), true);
+        check(entry, &plan);
+        marked += entry_is_marked(entry);
+        ck_assert_uint_le(heap->used_bytes, bytes + bytes / 8 + HEAP_FINE_STEP_BYTES);
+        const uint64_t dice = random_below(&fixture.random, 3);
+        if (dice == 0) {
+            entry = entry_with_mark(heap, entry, false);
+            ck_assert(!entry_is_marked(entry));
+            ck_assert_uint_eq(heap->used_bytes, bytes);
+        } else if (dice == 1) {
+            plan.expiry_ms = other.expiry_ms;
+            entry = entry_with_expiry(heap, entry, plan.expiry_ms);
+        } else {
+            plan = other;
+            entry = entry_rewrite(heap, entry, &plan);
+        }
+        check(entry, &plan);
+        entry_free(heap, entry);
+    }
+    ck_assert_uint_gt(marked, 500);
+    fixture_close(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         entry_holds_what_was_planned_in_every_layout,
@@ -299,6 +334,7 @@ int main(void) {
         entry_is_made_again_by_its_own_plan,
         entry_keeps_what_fits_of_its_content_when_it_is_resized,
         entry_fields_of_fixed_size_are_set_in_place,
+        entry_keeps_its_content_with_a_mark_and_can_still_be_changed,
     };
     return unit_run(unit_suite("entry", tests, UNIT_COUNT(tests)));
 }

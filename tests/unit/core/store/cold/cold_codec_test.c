@@ -1,4 +1,4 @@
-/* Which values go to disk, and that each comes back as it was. */
+/* Which values go to disk or are compressed, and that each comes back as it was. */
 #include "core/store/cold/cold_codec.h"
 #include "core/store/value.h"
 #include "tests/unit/core/store/cold/cold_fixture.h"
@@ -93,6 +93,33 @@ START_TEST(each_form_keeps_its_encoding_and_order_and_returns_to_its_record) {
 }
 END_TEST
 
+START_TEST(each_form_survives_compression_and_then_spilling) {
+    for (size_t i = 0; i < UNIT_COUNT(forms); i++) {
+        struct cold_fixture fixture;
+        fixture_open(&fixture);
+        compression_attach(fixture.store);
+        fixture.store->compression->is_drilled = true;
+        repeat(&fixture, forms[i].commands[0]);
+        repeat(&fixture, forms[i].commands[1]);
+        const uint64_t before = look(&fixture, &forms[i]);
+        const size_t bytes = cold_codec_bytes(call_harness_entry(&fixture.harness, "k"));
+        ck_assert_int_eq(fixture_compress(&fixture, "k"), bytes <= COMPRESSION_VALUE_BYTES_MAX);
+        const struct place place = fixture_place(&fixture, span_of_string("k"));
+        for (int pass = 0; pass < 2 && bytes <= COMPRESSION_VALUE_BYTES_MAX; pass++) {
+            ck_assert_msg(look(&fixture, &forms[i]) == before, "form %zu has changed", i);
+            compression_visit_end(fixture.store, true);
+            ck_assert_msg(fixture_is_cold(&fixture, "k"), "form %zu has not returned", i);
+            ck_assert_uint_eq(fixture.store->compression->statistics.compressions, 1);
+            compression_tighten(&place);
+        }
+        ck_assert(fixture_spill(&fixture, "k"));
+        ck_assert_uint_eq(compression_totals(fixture.store).keys, 0);
+        ck_assert_msg(look(&fixture, &forms[i]) == before, "form %zu has changed on disk", i);
+        fixture_close(&fixture);
+    }
+}
+END_TEST
+
 START_TEST(values_outside_the_limits_stay_in_memory) {
     static const struct repeated staying[] = {
         {"APPEND k x", COLD_VALUE_BYTES_MIN - 1},
@@ -105,9 +132,11 @@ START_TEST(values_outside_the_limits_stay_in_memory) {
     };
     struct cold_fixture fixture;
     fixture_open(&fixture);
+    compression_attach(fixture.store);
     for (size_t i = 0; i < UNIT_COUNT(staying); i++) {
         repeat(&fixture, staying[i]);
         ck_assert_msg(!fixture_spill(&fixture, "k"), "%s went to disk", staying[i].line);
+        ck_assert_msg(!fixture_compress(&fixture, "k"), "%s was compressed", staying[i].line);
         fixture_run(&fixture, "DEL k");
     }
     repeat(&fixture, (struct repeated){"APPEND k x", COLD_VALUE_BYTES_MIN});
@@ -123,6 +152,8 @@ START_TEST(a_watcher_can_keep_a_value_in_memory) {
     watch_add(&fixture.store->watches, &fixture.store->heap, 0, span_of_string("k"));
     watch_keep_warm(&fixture.store->watches, 0, span_of_string("k"));
     ck_assert(!fixture_spill(&fixture, "k"));
+    compression_attach(fixture.store);
+    ck_assert(!fixture_compress(&fixture, "k"));
     watch_drop(&fixture.store->watches, &fixture.store->heap, 0, span_of_string("k"));
     ck_assert(fixture_spill(&fixture, "k"));
     fixture_close(&fixture);
@@ -145,6 +176,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         each_form_keeps_its_encoding_and_order_and_returns_to_its_record,
+        each_form_survives_compression_and_then_spilling,
         values_outside_the_limits_stay_in_memory,
         a_watcher_can_keep_a_value_in_memory,
         a_value_that_changed_but_kept_its_length_does_not_return,

@@ -4,6 +4,7 @@
 
 #include "core/commands/families.h"
 #include "core/store/cold/cold_store.h"
+#include "core/store/compression/compression.h"
 #include "tests/simulation/disk.h"
 #include "tests/unit/core/commands/call_harness.h"
 #include "tests/unit/unit.h"
@@ -88,10 +89,27 @@ static inline bool fixture_is_cold(const struct cold_fixture *fixture, const cha
     return entry_is_cold(call_harness_entry(&fixture->harness, key));
 }
 
-static inline bool fixture_warm(void *fixture, const struct cold_walk *walk,
+/* Tries to compress the key's value, and returns whether it is compressed. The test has called
+ * compression_attach(). */
+static inline bool fixture_compress(struct cold_fixture *fixture, const char *key) {
+    struct place place = fixture_place(fixture, span_of_string(key));
+    const size_t bytes = compression_candidate_bytes(fixture->store, 0, place_entry(&place));
+    if (bytes > 0) {
+        compression_try(&place, bytes);
+    }
+    return entry_is_compressed(call_harness_entry(&fixture->harness, key));
+}
+
+/* Warms one value of a walk over the store. */
+static inline bool fixture_warm(void *store, const struct cold_walk *walk,
                                 struct table_cell *cell) {
-    ck_assert_uint_eq(walk->database, 0);
-    const struct place place = fixture_place(fixture, entry_key(table_cell_element(*cell)));
+    const struct span key = entry_key(table_cell_element(*cell));
+    const struct place place = {.store = store,
+                                .key = key,
+                                .hash = store_hash(store, key),
+                                .cell = cell,
+                                .database = walk->database,
+                                .slot = (uint16_t)walk->slot};
     if (place_is_cold(&place)) {
         cold_warm(&place);
     }
@@ -101,7 +119,7 @@ static inline bool fixture_warm(void *fixture, const struct cold_walk *walk,
 /* Warms all values, so that the harness can compare each with its twin, which never spilled. */
 static inline void fixture_close(struct cold_fixture *fixture) {
     const struct cold_walk_plan plan = {
-        .slot_max = SLOTS - 1, .visit = fixture_warm, .context = fixture};
+        .slot_max = SLOTS - 1, .visit = fixture_warm, .context = fixture->store};
     struct cold_walk walk = {0};
     while (!cold_walk_step(&walk, fixture->store, &plan)) {
     }
