@@ -37,6 +37,7 @@ nav:
       - What is in the cache?: memory-usage.md
       - Eviction: eviction.md
       - Buffers and tables: buffers.md
+      - Value compression: compression.md
       - Tiered storage: cold.md
   - Using:
       - Standalone port: one-server.md

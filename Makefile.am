@@ -208,7 +208,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/revocation.py utils/tarn_cluster/sentinel_move.py \
 	utils/tarn_cluster/screen.py utils/tarn_cluster/server_move.py utils/tarn_cluster/tls.py \
 	utils/tarn_cluster/footprint.py utils/tarn_cluster/sizing.py utils/tarn_cluster/verbs.py \
-	utils/tarn_cluster/memory.py \
+	utils/tarn_cluster/memory.py utils/tarn_cluster/compression.py \
 	utils/tarn_cluster/key_history.py utils/tarn_cluster/undo_functions.py \
 	utils/tarn_cluster/backup_moment.py utils/tarn_cluster/key_file.py utils/tarn_cluster/times.py \
 	utils/tarn_cluster/undo_logs.py utils/tarn_cluster/undo_marks.py \
@@ -238,7 +238,7 @@ nobase_dist_doc_DATA = \
 	docs/peers.md docs/sites.md \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/health.md docs/helm.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
-	docs/access.md docs/buffers.md docs/cold.md docs/containers.md docs/eviction.md docs/notifications.md docs/tracking.md \
+	docs/access.md docs/buffers.md docs/cold.md docs/compression.md docs/containers.md docs/eviction.md docs/notifications.md docs/tracking.md \
 	docs/one-server.md docs/pipelines.md docs/sentinel.md docs/databases.md docs/differences.md \
 	docs/commands.md docs/options.md docs/info.md docs/undo-command.md \
 	docs/operations.md docs/page.md docs/production.md \

@@ -122,6 +122,7 @@ class Backup:
                            "spread_databases": threshold_of(sharded),
                            "sharded_databases": None if sharded is None else databases_text(sharded),
                            "used_databases": self.cluster.used_databases,
+                           "compression_saved_bytes": sum(source.nodes[-1].saved_bytes for source in self.sources),
                            "nodes": len(self.cluster.nodes), "origin": self.origin, "shards": shards}, indent=2)
         if self._config:
             draft.write(CONFIG, json.dumps(asdict(self._config), indent=2), 0o600)
@@ -229,6 +230,7 @@ class Shard(NamedTuple):
     is_stale: bool = False      # the shard had no primary
     is_in_sync: bool = True     # False: a stale copy may lack more than the latest writes
     origin: Tuple[str, ...] = ()    # of the whole backup; earlier versions did not record it
+    saved_bytes: int = 0            # by value-compression on the source; likewise
 
 
 def read_backup(folder: str) -> Tuple[str, List[Shard]]:
@@ -263,7 +265,8 @@ def parse_description(folder: str, content: bytes) -> Tuple[str, List[Shard]]:
         shards = [Shard(os.path.join(base, os.path.basename(row["file"])), int(row["bytes"]),
                         str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
                         parse_slots(row["slots"]), sharded, int(facts.get("used_databases", 1)),
-                        bool(row.get("stale")), bool(row.get("in_sync", True)), tuple(map(str, facts.get("origin", ()))))
+                        bool(row.get("stale")), bool(row.get("in_sync", True)), tuple(map(str, facts.get("origin", ()))),
+                        int(facts.get("compression_saved_bytes", 0)))
                   for row in facts["shards"]]
         return f"{facts['moment']} (point-in-time backup)" if "moment" in facts else str(facts["started"]), shards
     except (ValueError, KeyError, TypeError, AttributeError):

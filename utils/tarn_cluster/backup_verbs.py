@@ -17,6 +17,7 @@ from .backup_series import Series
 from .backup_session import BackupSession
 from .cluster import Cluster
 from .command_line import NOT_FINISHED, agreed
+from .compression import target_warnings
 from .effort import Amount, measure_echo, plan_text, size_text
 from .link import Access, NodeError
 from .local_server import find_program, find_snapshot_tool
@@ -98,6 +99,7 @@ class BackupRun:
                  f"The {target} has {count_text(keys, 'key')}. Keys that are also in the backup "
                  + ("are overwritten." if self.args.replace else "keep their current values; use --replace to "
                     "overwrite them."), *config_lines)
+        self.say(*target_warnings("the source of the backup", shards[0].saved_bytes, cluster.nodes.values()))
         if wishes.slots != ALL_SLOTS:
             self.say(f"Only the keys of slots {brief_ranges(wishes.slots)} are restored, and no functions.")
         is_agreed = agreed(self.args)

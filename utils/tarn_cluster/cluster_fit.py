@@ -12,6 +12,7 @@ from .link import NodeError
 from .node import Node, printable
 from .server import can_follow, program_of
 from .side import Side
+from .writability import COMPRESSION_EXCESS
 
 
 def check_at_rest(side: Side) -> None:
@@ -81,10 +82,12 @@ def check_memory(target: Side) -> None:
     def check(node: Node) -> None:
         info = {**target.info(node, "memory"), **target.info(node, "stats"), **target.info(node, "cold")}
         limit, used = int(info["maxmemory"]), int(info["used_memory"]) - int(info.get("mem_not_counted_for_evict", 0))
-        is_over = 0 < limit < used and info.get("tarn_cold_status") != "ok"
+        excess = COMPRESSION_EXCESS if info.get("tarn_compression_enabled") == "1" else 1
+        is_over = 0 < limit * excess < used and info.get("tarn_cold_status") != "ok"
         if is_over or int(info["evicted_keys"]) > node.number("evicted_keys"):
             raise OverMemory(f"The data does not fit on {node.address}: raise its maxmemory (currently {size_text(limit)})"
-                             + (" or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else ""))
+                             + (" or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else "")
+                             + (", or enable value-compression" if info.get("tarn_compression_enabled") == "0" else ""))
     target.each(target.primaries, check)
 
 

@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Dict, Iterator, List, Optional, Tuple
 
 from .cluster import Cluster, living_shards, local_nodes
+from .compression import of_compression
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
 from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership, restart_empty
@@ -21,6 +22,7 @@ from .settings import USER, Setting, differences, is_secret
 from .sites import is_standby_down
 from .suggestion import suggest
 from .trouble import Finding, Trouble, either
+from .writability import memory_shortage
 
 CLOCK_SECONDS_MAX = 0.5
 MEMORY_PART_MAX = 0.9
@@ -38,7 +40,7 @@ ADVISED_HERE = ("The node is joining a cluster", "The cluster was re-created", "
                 FOUND_IN_SETTINGS, CANNOT_RECONNECT, *SITE_WARNINGS)
 LINK_SECONDS_MAX = 10           # a replica that is new, or moves to another primary, needs a moment
 # The values of the options that decide what survives a crash, the safest first.
-DURABLE_VALUES = {"appendonly": ("yes", "no"), "appendfsync": ("always", "everysec", "no")}
+DURABLE_VALUES = {"appendonly": ("yes", "no"), "appendfsync": ("always", "everysec", "no"), "value-compression": ("yes", "no")}
 CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
 
 
@@ -313,6 +315,7 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
             yield Finding(Trouble.SYNC_UNSAVED, f"{node.address} cannot finish its full sync: it could not save the data",
                           "check its server log and its disk")
     yield from _of_cold_copies(cluster)
+    yield from of_compression(cluster)
 
 
 def _more_capacity(cluster: Cluster, option: str) -> str:
@@ -354,7 +357,10 @@ def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
     """Replicas that have too little memory for the values that their primary keeps on disk."""
     for primary, *replicas in cluster.shards:
         for node in replicas if primary.number("tarn_cold_bytes") else []:
-            if not node.number("tarn_cold_enabled") and 0 < node.number("maxmemory") < primary.data_bytes():
+            # Only the replica itself shows how well the values on disk compress.
+            is_short = (memory_shortage(node) if node.number("tarn_compression_enabled")
+                        else 0 < node.number("maxmemory") < primary.data_bytes())
+            if is_short and not node.number("tarn_cold_enabled"):
                 yield Finding(Trouble.COLD_MISSING,
                               f"{node.address} has no cold-size-max (tiered storage is off), and its maxmemory is too "
                               "low for its primary's data",

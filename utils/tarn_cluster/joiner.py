@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Callable, Optional
 
 from .cluster import Cluster
+from .compression import OPTION as COMPRESSION
 from .link import Address, Link, NodeError, PasswordError
 from .members import Newcomer, join
 from .node import own_row
@@ -36,6 +37,9 @@ class Joiner:
             say(line)
         if copies_config and member.options:
             member.options.update(self._alignment.usual_options)
+        elif member.options and COMPRESSION in self._alignment.usual_options \
+                and all(setting.name != COMPRESSION for setting in self._alignment.settings):
+            member.options[COMPRESSION] = self._alignment.usual_options[COMPRESSION]    # An override will set it.
 
     @property
     def is_new(self) -> bool:

@@ -24,6 +24,7 @@ from .versions import version_of
 ANSWER_SECONDS_MAX = 60
 LARGEST_KEYS_SHOWN = 10
 NOTABLE_SHARE = 0.01
+SAVABLE_BYTES_MIN = 1 << 20     # dictionaries would use up a smaller saving
 LOW_HIT_RATIO = 0.2
 WORD_COLUMNS = ("type", "TTL", "node", "pattern", "key")
 
@@ -38,6 +39,8 @@ class Group:  # pylint: disable=too-many-instance-attributes
     keys: int = 0
     bytes: int = 0
     disk_bytes: int = 0
+    saved_bytes: int = 0        # by value-compression
+    savable_bytes: int = 0      # an estimate for the values that are not compressed
     keys_without_ttl: int = 0
     requests_per_second: float = 0
     hits_per_second: float = 0
@@ -49,6 +52,8 @@ class Group:  # pylint: disable=too-many-instance-attributes
         self.keys += other.keys
         self.bytes += other.bytes
         self.disk_bytes += other.disk_bytes
+        self.saved_bytes += other.saved_bytes
+        self.savable_bytes += other.savable_bytes
         self.keys_without_ttl += other.keys_without_ttl
         self.requests_per_second += other.requests_per_second
         self.hits_per_second += other.hits_per_second
@@ -92,7 +97,8 @@ class Report:
                          misses_per_second=row["misses"] / seconds)
             if counts_keys:
                 part.add(Group(types=[name.decode() for name in row["types"]], keys=row["keys"], bytes=row["bytes"],
-                               disk_bytes=row["disk-bytes"], keys_without_ttl=row["keys-without-ttl"]))
+                               disk_bytes=row["disk-bytes"], keys_without_ttl=row["keys-without-ttl"],
+                               saved_bytes=row.get("saved-bytes", 0), savable_bytes=row.get("savable-bytes", 0)))
             if "pattern" not in row:
                 self.other.add(part)
             elif part.keys or part.requests_per_second:
@@ -176,7 +182,8 @@ def _group_row(group: Group, total: Group, is_exact: bool) -> Dict[str, str]:
     """Formats a group. Hits show that it has keys, even if the sample has none of them."""
     keys = f"{group.keys:,}" if group.keys or is_exact or not group.hits_per_second else "few"
     return {"memory": size_text(group.bytes), "share": _percent(group.bytes, total.bytes),
-            "on disk": size_text(group.disk_bytes), "keys": keys,
+            "on disk": size_text(group.disk_bytes), "saved": size_text(group.saved_bytes),
+            "savable": _percent(group.savable_bytes, group.bytes), "keys": keys,
             "no TTL": _percent(group.keys_without_ttl, group.keys), "requests/s": _rate(group.requests_per_second),
             "hit ratio": _percent(group.hits_per_second, group.hits_per_second + group.misses_per_second),
             "type": "mixed" if len(group.types) > 2 else ",".join(group.types) or "-",
@@ -198,10 +205,17 @@ def report_lines(report: Report, top: int, is_single: bool) -> List[str]:
             shown.append(group)
         else:
             rest.add(group)
-    hidden = ["on disk"] * (not total.disk_bytes) + ["node"] * is_single
+    hidden = ["on disk"] * (not total.disk_bytes) + ["saved"] * (not total.saved_bytes) + ["node"] * is_single
+    if total.savable_bytes < max(SAVABLE_BYTES_MIN, NOTABLE_SHARE * total.bytes):
+        hidden.append("savable")
     lines = [f"{'' if report.is_exact else 'About '}{count_text(total.keys, 'key')}, {size_text(total.bytes)} in memory"
              + (f" and {size_text(total.disk_bytes)} on disk" if total.disk_bytes else "")
              + f". Requests are averaged over {count_text(report.seconds, 'second')}."]
+    if total.saved_bytes:
+        lines.append(f"Value compression saves {size_text(total.saved_bytes)}.")
+    if "savable" not in hidden:
+        lines.append(f"Near maxmemory, value-compression could save about {size_text(total.savable_bytes)}"
+                     f"{' more' if total.saved_bytes else ''} ({_percent(total.savable_bytes, total.bytes)}).")
     lines += _table([_group_row(group, total, report.is_exact) for group in (*shown, rest)
                      if group.keys or group.requests_per_second], hidden)
     if omitted := len(report.patterns) - len(shown):

@@ -114,9 +114,14 @@ class Node:  # pylint: disable=too-many-instance-attributes
         text = self.info.get(name, "")
         return int(text) if text.lstrip("-").isdigit() else 0
 
+    @property
+    def saved_bytes(self) -> int:
+        """How much larger the compressed values are without value-compression."""
+        return self.number("tarn_compression_saved_bytes")
+
     def data_bytes(self, memory: str = "used_memory") -> int:
-        """That field of INFO, and the values on disk."""
-        return self.number(memory) + self.number("tarn_cold_bytes")
+        """That field of INFO, as it would be without tiered storage and compression."""
+        return self.number(memory) + self.number("tarn_cold_bytes") + self.saved_bytes
 
     def lines(self, prefix: str) -> List[Dict[str, str]]:
         """The pairs of each line of INFO whose name is the prefix and a number."""

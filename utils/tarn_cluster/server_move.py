@@ -100,7 +100,7 @@ class ServerMove:
     def plan_text(self) -> str:
         """What it will do."""
         source, target = self.source.info(), self.target.info()
-        size = int(source["used_memory"]) + int(source.get("tarn_cold_bytes", 0))
+        size = sum(int(source.get(name, 0)) for name in ("used_memory", "tarn_cold_bytes", "tarn_compression_saved_bytes"))
         text = (f"{program_of(target)} at {self.target.address} will replace {program_of(source)} at "
                 f"{self.source.address}:\n  It copies {count_text(keys_of(source), 'key')} ({size_text(size)}) and verifies "
                 f"{'them' if self._sample is None or keys_of(source) <= self._sample else 'a sample (see --sample)'}. "

@@ -18,7 +18,7 @@ USER, OPTION = "user", "option"
 VITAL_OPTIONS = ("appendonly", "appendfsync", "write-quorum", "min-replicas-to-write", "undo-window",
                  "maxmemory-policy", "databases", "notify-keyspace-events", "proto-max-bulk-len", "sentinel-name",
                  "cluster-node-timeout", "cluster-require-full-coverage", "cluster-allow-cross-slot",
-                 "cluster-relaxed", "cluster-rebalance", "cluster-unsafe-scripts-window", "cluster-secret")
+                 "cluster-relaxed", "cluster-rebalance", "cluster-unsafe-scripts-window", "value-compression", "cluster-secret")
 # These options are neither compared nor copied.
 _OWN_OPTION = re.compile(r"""
     (.*-)?port | bind.* | .*announce.* | unixsocket.* | rdma-.* | metrics-hosts | availability-zone   # its place

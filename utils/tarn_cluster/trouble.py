@@ -51,6 +51,7 @@ class Trouble(str, enum.Enum):
     COLD_FAILS = "cold_fails"
     COLD_LOW = "cold_low"
     COLD_MISSING = "cold_missing"
+    COMPRESSION_MISSING = "compression_missing"
     # Redundancy
     NO_REPLICA = "no_replica"
     QUORUM_NEEDS_ALL = "quorum_needs_all"

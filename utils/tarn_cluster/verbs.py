@@ -10,7 +10,7 @@ from typing import List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
-from . import heal, plan, quorums, site_layout, unsafe_scripts
+from . import compression, heal, plan, quorums, site_layout, unsafe_scripts
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
@@ -117,7 +117,7 @@ class Run:
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
                      *incident_notes(cluster), *intended_quorum_notes(cluster),
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                     *divergence_notes(cluster), *user_notes(cluster), *script_notes):
+                     *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster), *script_notes):
             self.say(note)
         rescued = list(rescue_notes(cluster))
         for note in (*setup_notes(cluster), *rescued):
@@ -340,7 +340,7 @@ class Run:
             raise NodeError(f"{node.address} has slots: drain it first")
         self.say(f"{node.address} becomes a replica of {primary.address}.")
         if node.primary_id != primary.id:
-            for line in quorums.removal_warnings(cluster, node):
+            for line in (*quorums.removal_warnings(cluster, node), *compression.copy_warnings(primary, node)):
                 self.say(line)
         node.primary_id = primary.id
 
@@ -404,6 +404,8 @@ class Run:
                      "empty, because no other node has their keys.")
         else:
             self.say(f"{member.address} becomes a replica of {cluster.nodes[primary_id].address}.")
+            for line in compression.copy_warnings(cluster.nodes[primary_id], member):
+                self.say(line)
         if not agreed(self.args):
             return 0
         cluster = joiner.admit(cluster)
@@ -550,6 +552,8 @@ class Run:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
             for line in unsharded_notes(cluster):
                 self.say(line)
+        for line in compression.move_warnings(cluster, moves):
+            self.say(line)
         for line in quorums.move_warnings(cluster, moves):
             self.say(line + (" Use --with-replica HOST:PORT to add a replica first." if self.args.verb == "add" else ""))
         # A joining node is already part of `cluster`, but the remedy must name only current members.

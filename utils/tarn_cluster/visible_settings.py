@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Dict, List
 
 from .cluster_fit import missing_users
+from .compression import target_warnings
 from .fence import COUNT_OPTION, LAG_UNIT, Stage, stage_of
 from .node import Node, printable
 from .server import FILTER_OPTIONS
@@ -52,6 +53,7 @@ def settings_lines(source: Side, target: Side) -> List[str]:
     users = missing_users(source, target)
     lines = [f"ACL users are not copied. These users are missing on {'' if target.cluster.is_single else 'nodes of '}"
              f"the new {target.noun}: {', '.join(users)}."] if users else []
+    lines += target_warnings(f"the {source.title}", sum(node.saved_bytes for node in source.primaries), target.nodes)
     # Any replica of the target can become a primary.
     old, new = _read_options(source, source.primaries), _read_options(target, target.nodes)
     if not old or not new:

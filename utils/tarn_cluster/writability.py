@@ -16,6 +16,7 @@ SAVE_ERROR = "error saving the cluster node config: "
 TIMEOUT_ERROR = "The disk is not responding"
 WAL_BYTES_MIN = 64 << 20        # as in the health warning disk_low
 MEMORY_PART_MAX = 0.9
+COMPRESSION_EXCESS = 1 + 1 / 128    # of maxmemory, while a node looks for values to compress
 MEMORY_TOLERANCE = 1.05         # equal machines differ slightly in their limits, and equal data in its size
 
 
@@ -65,10 +66,14 @@ def memory_shortage(node: Node, primary: Optional[Node] = None) -> str:
     used, limit = _counted_memory(node), node.number("maxmemory")
     is_smaller = (primary is not None and not 0 < primary.number("maxmemory") <= limit * MEMORY_TOLERANCE
                   and node.info.get("tarn_cold_status") != "ok")
-    if not limit or used <= limit * (MEMORY_PART_MAX if is_smaller else MEMORY_TOLERANCE):
+    # A node compresses only as much as it must, so it is nearly full even if much more would fit.
+    part_max = COMPRESSION_EXCESS if node.number("tarn_compression_enabled") and node.saved_bytes else MEMORY_PART_MAX
+    if not limit or used <= limit * (part_max if is_smaller else MEMORY_TOLERANCE):
         return ""
     return (f"{node.address} lacks memory: it uses {size_text(used)}, and its maxmemory is {size_text(limit)}. As a primary, "
-            f"it would {'soon ' if used <= limit else ''}{'evict keys' if _evicts(node) else 'reject writes'}")
+            f"it would {'soon ' if used <= limit else ''}{'evict keys' if _evicts(node) else 'reject writes'}"
+            + (". Unlike its primary, it has no value-compression"
+               if primary and primary.saved_bytes and not node.number("tarn_compression_enabled") else ""))
 
 
 def shortages(node: Node, primary: Node) -> Iterator[str]:
@@ -80,7 +85,7 @@ def shortages(node: Node, primary: Node) -> Iterator[str]:
     if node.info.get("tarn_cold_status") in ("share_full", "disk_full", "write_error"):
         yield f"{node.address} cannot move more values to disk: its tiered storage is full or failing"
     free = int(node.info.get("tarn_disk_free_bytes", -1))
-    needed = WAL_BYTES_MIN + _counted_memory(node) + node.number("tarn_cold_bytes")
+    needed = WAL_BYTES_MIN + _counted_memory(node) + node.number("tarn_cold_bytes") + node.saved_bytes
     saves = node.number("aof_enabled") or (node.options or {}).get("save")
     if text := disk_problem(node):
         yield text

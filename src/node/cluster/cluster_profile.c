@@ -23,6 +23,7 @@ static const char *const vital_options[] = {
     "cluster-relaxed",
     "cluster-rebalance",
     "cluster-unsafe-scripts-window",
+    "value-compression",
 };
 
 #define VITAL_OPTIONS (sizeof(vital_options) / sizeof(vital_options[0]))

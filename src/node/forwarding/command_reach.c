@@ -12,7 +12,7 @@ static const char *const shared_options[] = {
     /* Memory, expiry and encodings. */
     "maxmemory*", "lfu-*", "active-expire-effort", "*-max-listpack-*", "*-max-ziplist-*",
     "set-max-intset-entries", "list-compress-depth", "hll-sparse-max-bytes", "stream-*",
-    "lazyfree-*", "cold-size-max",
+    "lazyfree-*", "cold-size-max", "value-compression",
     /* Clients. */
     "maxclients", "timeout", "tcp-keepalive", "proto-max-bulk-len", "client-*-buffer-limit",
     "tracking-table-max-keys", "notify-keyspace-events", "busy-reply-threshold", "lua-time-limit",

@@ -181,6 +181,9 @@ bool cold_setup_apply(struct server *server, struct buffer *error) {
         atomic_store(&node_cold(node)->size_max, (uint64_t)size_max);
     }
     compressing_configure(node);
+    if (node->store_options->value_compression) {
+        atomic_store(&server->cold_setup->compression.was_enabled, true);
+    }
     return true;
 }
 

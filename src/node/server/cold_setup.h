@@ -7,6 +7,7 @@
 
 #include "node/config/parts.h"
 #include "node/server/cold_folder.h"
+#include "node/server/compression_notes.h"
 
 /* The least cold-size-max for each worker: a store needs a few files to compact them. */
 #define COLD_SETUP_WORKER_BYTES_MIN ((int64_t)1 << 20)
@@ -27,6 +28,8 @@ struct cold_setup {
     bool has_told_no_maxmemory;
     bool has_told_save;
     uint64_t told_size_max; /* the disk is too small for this cold-size-max */
+
+    struct compression_notes compression;
 };
 
 /* For --check-config, in `dir`: appends a line for each warning and each refusal. */

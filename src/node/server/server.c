@@ -92,6 +92,7 @@ static void cron(struct node *node) {
     const int64_t now_us = clock_monotonic_us();
     figures_sample(node->server->samples, node, now_us);
     cold_setup_cron(node->server, now_us);
+    compression_notes_cron(node->server);
     memory_warning_cron(node);
 }
 
@@ -640,6 +641,9 @@ static int open_all(struct server *server) {
     }
     server->pid_file = process_write_pid_file(options);
     code = open_replicator_and_cluster(server);
+    if (code == 0) {
+        compression_notes_begin(server);
+    }
     return code != 0 || web_configure(server->web) ? code : EX_UNAVAILABLE;
 }
 
@@ -718,6 +722,7 @@ int server_start(struct server *server) {
         goto fail_after_workers;
     }
     cold_setup_watch(server);
+    compression_notes_watch(server);
     cluster_loaded(server);
     web_set_phase(server->web, WEB_RUNNING);
     if (has_port) {
@@ -785,6 +790,7 @@ static void reload(struct server *server) {
 void server_wait(struct server *server) {
     for (;;) {
         int signal_number = signals_wait(TLS_CHECK_MS);
+        compression_notes_watch(server);
         if (signal_number == 0) {
             tls_check_files(server->node.tls, clock_wall_ms());
             memory_limit_watch(server->memory_limit);

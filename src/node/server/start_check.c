@@ -174,6 +174,7 @@ bool start_check(const struct config *config, const struct options *options, str
     folders_check(&options->server, error);
     paths_check(&options->server, notes, error);
     cold_setup_check(options, notes, error);
+    compression_notes_check(options, notes);
     network_check(options, error);
     client_ports_check(options, cluster_bus_port(options), error);
     tls_check(&options->tls, error);

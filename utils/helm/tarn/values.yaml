@@ -93,6 +93,7 @@ sentinel:
 
 # Lines in redis.conf format, which override the chart's own. They are stored in a ConfigMap.
 # For a cache, add "maxmemory-policy allkeys-adaptive".
+# To compress idle values near maxmemory, add "value-compression yes".
 commonConfiguration: ""
 # Additional arguments of tarn-server.
 extraFlags: []

@@ -6,12 +6,13 @@
 #include "core/store/hidden_slots.h"
 #include "core/store/usage/large_values.h"
 #include "core/store/usage/pattern_folding.h"
+#include "core/store/usage/value_sample.h"
 #include "core/store/value.h"
 
 #include <math.h>
 #include <stdlib.h>
 
-#define MAPPED_BYTES ((size_t)8 * 1024 * 1024)
+#define MAPPED_BYTES ((size_t)16 * 1024 * 1024)
 /* The first patterns always get a group. Later ones get it by chance, which adds at most about
  * GROUPS_BY_KEYS + GROUPS_BY_BYTES groups. */
 #define GROUPS_CERTAIN 4096
@@ -23,6 +24,7 @@
 /* In units of about one key or element. */
 #define STEP_WORK 64
 #define DATABASES_PER_WORK 16
+#define COPIED_BYTES_PER_WORK 256
 /* Small databases share one part in this many of the sample, in addition to their own share. */
 #define SMALL_DATABASES_PART 8
 /* The elements from which the size of a collection is extrapolated. */
@@ -61,6 +63,7 @@ struct census {
     struct large_value listed[LARGE_VALUES_MAX]; /* a copy, so that no key counts twice */
 
     struct census_result result;
+    struct value_sample values;
     struct pattern_traffic traffic;
     uint32_t groups_count;
     uint16_t index[INDEX_CELLS]; /* open addressing: a group's number plus 1 */
@@ -82,6 +85,7 @@ struct census *census_new(const struct census_plan *plan) {
 }
 
 void census_free(struct census *census) {
+    value_sample_free(&census->values);
     memory_unmap(census, MAPPED_BYTES);
 }
 
@@ -99,14 +103,15 @@ void census_count(struct census *census, const struct store *store) {
 /* ---- counting a key ---- */
 
 /* Adds a key to its group. Once there are many groups, a key opens a new one only with a chance
- * that grows with its size, and its amounts are divided by that chance. */
-static void add_to_group(struct census *census, struct key_group *key) {
+ * that grows with its size, and its amounts are divided by that chance. Returns the group, or NULL
+ * if the key is left out. */
+static struct key_group *add_to_group(struct census *census, struct key_group *key) {
     uint64_t at = hash_bytes(key_pattern_text(&key->pattern), census->secret + key->database);
     for (at %= INDEX_CELLS; census->index[at] != 0; at = (at + 1) % INDEX_CELLS) {
         struct key_group *group = &census->groups[census->index[at] - 1];
         if (key_group_compare(group, key) == 0) {
             key_group_add(group, key);
-            return;
+            return group;
         }
     }
     const double chance = GROUPS_BY_KEYS * key->keys / census->total_keys +
@@ -114,13 +119,13 @@ static void add_to_group(struct census *census, struct key_group *key) {
     if (census->groups_count >= GROUPS_CERTAIN && chance < 1) {
         census->result.is_exact = false;
         if (random_fraction(&census->random) >= chance) {
-            return;
+            return NULL;
         }
         key_group_scale_keys(key, 1 / chance);
     }
     if (census->groups_count == GROUPS_MAX) {
         key_group_add(&census->result.other, key);
-        return;
+        return &census->result.other;
     }
     key->weight = (float)key->keys;
     if (store_is_sharded(census->store, key->database) &&
@@ -129,6 +134,7 @@ static void add_to_group(struct census *census, struct key_group *key) {
     }
     census->groups[census->groups_count++] = *key;
     census->index[at] = (uint16_t)census->groups_count;
+    return &census->groups[census->groups_count - 1];
 }
 
 /* Inserts a key into the list of the largest keys, if it belongs there. */
@@ -163,6 +169,7 @@ struct counted_entry {
     double weight;
 };
 
+/* Adds a key to its group, to the largest keys and to the sample of values. */
 static void count_entry(struct census *census, const struct counted_entry *counted) {
     const struct entry *entry = counted->entry;
     const enum value_type type = value_type_of(entry);
@@ -175,10 +182,24 @@ static void count_entry(struct census *census, const struct counted_entry *count
         .samples = 1,
         .database = counted->database,
     };
+    if (entry_is_compressed(entry)) {
+        key.saved_bytes = fmax(0, entry_locator(entry).length - (double)entry_value(entry).length);
+    }
     rank_key(&census->result, &key, entry_key(entry));
     key_pattern_of(entry_key(entry), &key.pattern);
     key_group_scale_keys(&key, counted->weight);
-    add_to_group(census, &key);
+    struct key_group *group = add_to_group(census, &key);
+    if (group != NULL) {
+        const struct value_offer offer = {
+            .entry = entry,
+            .database = counted->database,
+            .memory_bytes = counted->bytes,
+            .weight = key.keys,
+            .total_bytes = census->total_bytes,
+            .group = group,
+        };
+        census->work += value_sample_offer(&census->values, &offer) / COPIED_BYTES_PER_WORK;
+    }
 }
 
 /* ---- walking through a store ---- */
@@ -345,6 +366,8 @@ static void limit_to_one_key(struct key_group *group, struct key_group *other) {
 }
 
 void census_finish(struct census *census, struct census_result *result) {
+    value_sample_compress(&census->values);
+    value_sample_conclude(&census->result.other);
     size_t count = census->groups_count;
     for (size_t i = 0; i < PATTERN_TRAFFIC_ROWS; i++) {
         count += pattern_traffic_read(&census->traffic, i, &census->groups[count]);
@@ -359,6 +382,7 @@ void census_finish(struct census *census, struct census_result *result) {
     *result = census->result;
     result->seconds = fmax(1, census->traffic.seconds);
     for (size_t i = 0; i < count; i++) {
+        value_sample_conclude(order[i]);
         limit_to_one_key(order[i], &result->other);
         order[i]->weight = (float)pattern_share(order[i], &total); /* now the sort key */
     }

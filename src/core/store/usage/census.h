@@ -60,7 +60,7 @@ void census_count(struct census *census, const struct store *store);
 bool census_step(struct census *census, const struct store *store);
 /* Returns the place to which the caller copies the node's traffic. */
 struct pattern_traffic *census_traffic(struct census *census);
-/* Folds the patterns, which can take tens of milliseconds. */
+/* Compresses the sampled values and folds the patterns, which can take tens of milliseconds. */
 void census_finish(struct census *census, struct census_result *result);
 
 #endif

@@ -241,6 +241,10 @@ void key_group_add(struct key_group *target, const struct key_group *source) {
     target->keys_without_ttl += source->keys_without_ttl;
     target->bytes += source->bytes;
     target->disk_bytes += source->disk_bytes;
+    target->saved_bytes += source->saved_bytes;
+    target->savable_bytes += source->savable_bytes;
+    target->tried_bytes += source->tried_bytes;
+    target->tried_saving_bytes += source->tried_saving_bytes;
     target->requests += source->requests;
     target->hits += source->hits;
     target->misses += source->misses;
@@ -255,4 +259,6 @@ void key_group_scale_keys(struct key_group *group, double factor) {
     group->keys_without_ttl *= factor;
     group->bytes *= factor;
     group->disk_bytes *= factor;
+    group->saved_bytes *= factor;
+    group->savable_bytes *= factor;
 }

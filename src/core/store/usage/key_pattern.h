@@ -27,8 +27,12 @@ struct key_pattern {
 struct key_group {
     double keys;
     double keys_without_ttl;
-    double bytes;      /* in memory */
-    double disk_bytes; /* in tiered storage */
+    double bytes;         /* in memory */
+    double disk_bytes;    /* in tiered storage */
+    double saved_bytes;   /* by values that are compressed now */
+    double savable_bytes; /* by compressing the others: value_sample.h */
+    float tried_bytes;    /* the weighted memory of the keys in that sample */
+    float tried_saving_bytes;
     double requests;
     double hits;
     double misses;

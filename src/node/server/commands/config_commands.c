@@ -1,6 +1,7 @@
 /* CONFIG: the configuration at run time. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/store/compression/compression.h"
 #include "node/cluster/cluster_profile.h"
 #include "node/config/client_ports.h"
 #include "node/config/config_overrides.h"
@@ -179,6 +180,9 @@ static void reset_worker(struct worker *worker) {
     executor_reset_statistics(&worker->executor);
     forward_tally_reset(worker);
     worker_store(worker)->statistics = (struct store_statistics){0};
+    if (worker_store(worker)->compression != NULL) {
+        worker_store(worker)->compression->statistics = (struct compression_statistics){0};
+    }
     worker->work_max = (struct tick_work){0};
     worker->tick_cpu_ns = (struct histogram){0};
     worker->ticks = 0;

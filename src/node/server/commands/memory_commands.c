@@ -136,11 +136,26 @@ static void stats_command(struct session *session) {
 #define DOCTOR_BYTES_MIN (5 * MIB)
 #define DOCTOR_PEAK_RATIO 1.5
 #define DOCTOR_RATIO 1.4
+#define DOCTOR_FREE_PART 10
 #define DOCTOR_WASTE_BYTES_MIN (10 * MIB)
 #define DOCTOR_CLIENT_BYTES ((uint64_t)200 * 1024)
 
 static bool is_waste(uint64_t more, uint64_t less) {
     return more > less + DOCTOR_WASTE_BYTES_MIN && memory_figures_ratio(more, less) > DOCTOR_RATIO;
+}
+
+/* Appends advice if value-compression could help, or has no effect. */
+static void advise_compression(const struct node *node, struct buffer *text) {
+    const struct store_options *options = node->store_options;
+    if (options->value_compression && options->maxmemory == 0) {
+        buffer_append_string(
+            text, " * Compression: value-compression has no effect without maxmemory.\n");
+    } else if (!options->value_compression && options->cold_size_max == 0 &&
+               node_is_over_memory_by(node, -options->maxmemory / DOCTOR_FREE_PART)) {
+        buffer_append_string(text,
+                             " * Compression: memory is nearly full, and value-compression is off. "
+                             "Run tarn-cluster memory to estimate what it would save.\n");
+    }
 }
 
 /* MEMORY DOCTOR. */
@@ -176,6 +191,7 @@ static void doctor_command(struct session *session) {
             &text, " * Clients: client buffers are large. Some clients read replies too slowly or "
                    "request very large replies. Use CLIENT LIST to find them.\n");
     }
+    advise_compression(session_node(session), &text);
     const char *cold_advice = cold_status_advice(cold_status_of(session_node(session)));
     if (cold_advice != NULL) {
         buffer_format(&text, " * Tiered storage: %s\n", cold_advice);
@@ -234,7 +250,7 @@ static void reply_amount(struct reply *reply, const char *name, double amount) {
 }
 
 static void reply_group(struct reply *reply, const struct key_group *group, bool has_name) {
-    reply_map(reply, has_name ? 10 : 8);
+    reply_map(reply, has_name ? 12 : 10);
     if (has_name) {
         reply_number(reply, "db", group->database);
         reply_bulk_string(reply, "pattern");
@@ -252,6 +268,8 @@ static void reply_group(struct reply *reply, const struct key_group *group, bool
     reply_amount(reply, "requests", group->requests);
     reply_amount(reply, "hits", group->hits);
     reply_amount(reply, "misses", group->misses);
+    reply_amount(reply, "saved-bytes", group->saved_bytes);
+    reply_amount(reply, "savable-bytes", group->savable_bytes);
 }
 
 static void reply_largest(struct reply *reply, const struct largest_key *key, bool has_name) {

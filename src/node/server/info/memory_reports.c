@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 /* Reports are mapped, like a census, so that they evict no keys. */
-#define REPORT_MAPPED_BYTES ((size_t)64 * 1024)
+#define REPORT_MAPPED_BYTES ((size_t)128 * 1024)
 _Static_assert(sizeof(struct memory_report) <= REPORT_MAPPED_BYTES, "a report fits its mapping");
 
 struct memory_reports {
@@ -44,6 +44,8 @@ static void finish(void *context) {
     struct pattern_traffic *traffic = census_traffic(reports->census);
     memset(traffic, 0, sizeof(*traffic)); /* Workers must not wait for these page faults. */
     hot_keys_copy_traffic(node->hot_keys, traffic);
+    /* Compressing the sampled values must evict no keys. No later job allocates data either. */
+    memory_allocate_apart();
     census_finish(reports->census, &report->census);
     census_free(reports->census);
     reports->census = NULL;
@@ -183,6 +185,21 @@ static bool is_readable(const struct key_group *group, const struct user *user) 
                : permit_key_name(user, group->database, text, false);
 }
 
+/* Compressed sizes depend on the values of other keys. So only a user who may read all keys gets
+ * the estimate, which exists even if value-compression is off. */
+static void restrict_estimate(struct census_result *census, const struct node *node,
+                              const struct user *user) {
+    for (uint32_t database = 0; database < node->keyspace->database_count; database++) {
+        if (!permit_key_prefix(user, database, span_of("", 0))) {
+            for (size_t i = 0; i < census->groups_count; i++) {
+                census->groups[i].savable_bytes = 0;
+            }
+            census->other.savable_bytes = 0;
+            return;
+        }
+    }
+}
+
 struct memory_report *memory_reports_copy(struct memory_reports *reports, const struct user *user) {
     mutex_lock(&reports->mutex);
     struct memory_report *report = reports->last == NULL ? NULL
@@ -193,6 +210,7 @@ struct memory_report *memory_reports_copy(struct memory_reports *reports, const 
         return NULL;
     }
     struct census_result *census = &report->census;
+    restrict_estimate(census, reports->node, user);
     size_t kept = 0;
     for (size_t i = 0; i < census->groups_count; i++) {
         if (is_readable(&census->groups[i], user)) {

@@ -10,12 +10,12 @@
 #ifndef TARN_SERVER_TALLY_H
 #define TARN_SERVER_TALLY_H
 
+#include "core/store/compression/compression.h"
 #include "node/forwarding/forward_tally.h"
 #include "node/scripts/scripts.h"
 #include "node/server/info/figures.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
-#include "core/store/compression/compression.h"
 
 /* Tables of slots and connections that one step looks at. */
 #define TALLY_STEP_TABLES_MAX 2048

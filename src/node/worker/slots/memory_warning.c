@@ -29,12 +29,13 @@ static void warn(struct node *node, int64_t now_ms) {
         return;
     }
     log_warning("The data does not fit in maxmemory: %.1f MiB used, limit %.1f MiB. %s will %s. "
-                "Raise maxmemory, or %s.",
+                "Raise maxmemory, %sor %s.",
                 (double)node_counted_memory(node) / MIB, (double)options->maxmemory / MIB,
                 is_deferred ? "If this replica is promoted, it" : "This node",
                 options->maxmemory_policy == MAXMEMORY_NO_EVICTION
                     ? "reject writes"
                     : "evict keys according to maxmemory-policy until the rest fits",
+                options->value_compression ? "" : "set value-compression yes, ",
                 options->cold_size_max == 0 ? "set cold-size-max to keep values on disk"
                                             : "check cold-size-max and the free disk space");
 }

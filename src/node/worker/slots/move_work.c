@@ -278,8 +278,13 @@ static enum outcome replay_effects(struct lane *lane) {
     return PART_GOES_ON;
 }
 
-/* Whether the node could not hold so many bytes even without any key of its own. */
+/* Whether the node could not hold so many bytes even without any key of its own. Only an attempt
+ * shows how well the data compresses, so a node that evicts nothing makes one. */
 static bool is_too_small(const struct node *node, uint64_t bytes) {
+    if (node->store_options->value_compression &&
+        node->store_options->maxmemory_policy == MAXMEMORY_NO_EVICTION) {
+        return false;
+    }
     const uint64_t limit = (uint64_t)node->store_options->maxmemory;
     const uint64_t share = node_cold(node) == NULL ? 0 : cold_space_share(node_cold(node));
     return limit != 0 && bytes > limit + share;

@@ -11,7 +11,7 @@ import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
 import { sitesSection } from "./sites.js";
 import { slotsSection } from "./slots.js";
-import { cacheSection, coldSection, storageSection } from "./storage.js";
+import { cacheSection, coldSection, compressionSection, storageSection } from "./storage.js";
 import { largestSection, patternsSection } from "./usage.js";
 import { mergeUsage, UsageSource } from "./usage_model.js";
 
@@ -70,6 +70,7 @@ function sections(shown) {
         element("div", {}, cluster && movesSection(shown, view, cluster)),
         element("div", {}, storageSection(shown, members)),
         element("div", {}, cacheSection(shown, members)),
+        element("div", {}, compressionSection(shown, members)),
         element("div", {}, coldSection(shown, members)),
         element("div", {}, forwardingSection(shown, members)),
         element("div", {}, orderingSection(members)),

@@ -1,4 +1,4 @@
-// The tables of each node's memory, disk, snapshot and undo window, of its hit ratio, and of its values on disk.
+// The tables of each node's memory, disk, snapshot and undo window, of its hit ratio, and of its compressed values and values on disk.
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
@@ -102,6 +102,17 @@ const COLD_CELLS = {
         `${format.duration(sample.wait_memory_us)}/s for memory`),
 };
 
+/** @type {typeof CELLS} */
+const COMPRESSION_CELLS = {
+    "Saved": ({ info }) => format.bytes(Number(info.tarn_compression_saved_bytes)),
+    "Ratio": ({ info }) => Number(info.tarn_compressed_bytes) > 0 &&
+        cell(`${(Number(info.tarn_compressed_original_bytes) / Number(info.tarn_compressed_bytes)).toFixed(1)} : 1`,
+            `${format.bytes(Number(info.tarn_compressed_original_bytes))} in ${format.bytes(Number(info.tarn_compressed_bytes))}`),
+    "Compressed keys": ({ info, sample }) => cell(format.count(Number(info.tarn_compressed_keys)), sample ? `of ${format.count(sample.keys)}` : ""),
+    "Status": ({ info }) => (info.tarn_compression_enabled === "1" ?
+        cell("on", info.maxmemory === "0" ? "needs maxmemory" : "compresses near maxmemory") : cell("off", "decompresses as memory allows")),
+};
+
 /** @param {Info} info */
 const readsOf = (info) => Number(info.keyspace_hits) + Number(info.keyspace_misses);
 
@@ -148,6 +159,16 @@ export const storageSection = (model, members) =>
  */
 export const coldSection = (model, members) => figuresSection(model, members,
     { id: "cold", title: "Tiered storage", cells: COLD_CELLS, shows: (info) => (info.tarn_cold_status ?? "off") !== "off" });
+
+/**
+ * Lists the nodes that have value-compression, or still have compressed values.
+ * @param {Model} model
+ * @param {Member[]} members
+ */
+export const compressionSection = (model, members) => figuresSection(model, members, {
+    id: "compression", title: "Value compression", cells: COMPRESSION_CELLS,
+    shows: (info) => info.tarn_compression_enabled === "1" || Number(info.tarn_compressed_keys) > 0,
+});
 
 /**
  * Lists the nodes that have evicted keys and served reads.
