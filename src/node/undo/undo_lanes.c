@@ -33,9 +33,10 @@ struct lane {
 
     /* The worker's while the lane is busy. */
     struct difference *difference;
-    struct cold_batch *fetched;           /* the next cold values to compare, or NULL */
-    bool compresses;                      /* a write waits for values to be compressed */
-    bool spills;                          /* a write waits for values to go to disk */
+    struct cold_batch *fetched; /* the next cold values to compare, or NULL */
+    bool compresses;            /* a write waits for values to be compressed */
+    uint64_t asked_stores;      /* for thorough compression, since memory was last promised */
+    bool spills;                /* a write waits for values to go to disk */
     uint64_t counts[DIFFERENCE_KINDS];    /* of this step */
     bool has_all_names[DIFFERENCE_KINDS]; /* the job takes no more keys of this kind */
     const char *obstacle;                 /* why this step had to wait */
@@ -144,6 +145,9 @@ static enum difference_permit ask_for_room(struct lane *lane,
     }
     compression_sweep_note_arrival(worker_store(worker));
     if (compressing_is_possible(worker->node)) {
+        lane->asked_stores = 0;
+    }
+    if (node_compresses(worker->node) && lane->asked_stores != node_all_workers(worker->node)) {
         lane->compresses = true;
         return wait_for(lane, "values are being compressed");
     }
@@ -404,6 +408,24 @@ static bool is_busy(const struct lane *lane) {
     return is_busy;
 }
 
+/* Takes a step of compression in each store. Lanes that have finished may have taken this lane's
+ * share of memory, so their stores must compress thoroughly too. */
+static void compress(struct lane *lane) {
+    struct worker *worker = lane->task.worker;
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        struct worker *owner = worker->node->workers[i];
+        const bool is_usable = (worker->locks.usable & worker_bit(owner)) != 0;
+        if (is_usable || locks_begin_visit(worker, owner)) {
+            compression_sweep_note_arrival(worker_store(owner));
+            lane->asked_stores |= worker_bit(owner);
+            if (!is_usable) {
+                locks_end_visit(worker, owner);
+            }
+        }
+    }
+    compressing_step_all(worker);
+}
+
 /* The lane's part of a tick. True: the next tick is to take another step. */
 static bool lane_step(struct store_task *task) {
     struct lane *lane = (struct lane *)task;
@@ -423,7 +445,7 @@ static bool lane_step(struct store_task *task) {
     end_step(lane, status == DIFFERENCE_DONE);
     if (lane->compresses) {
         lane->compresses = false;
-        compressing_step_all(lane->task.worker);
+        compress(lane);
         return true;
     }
     return status == DIFFERENCE_GOES_ON || (lane->spills && spill(lane));
