@@ -143,6 +143,7 @@ static int64_t key_move(struct place *place, const struct effect *effect) {
     }
     place_find(place);
     struct entry *entry = store_take(store, place->database, place->slot, place->hash, place->cell);
+    /* Copying clears the mark of a visit, which cannot follow the key (compression_visits.h). */
     if (!span_equal(place->key, target.key) || entry_is_marked(entry)) {
         struct entry_plan plan = entry_plan_of(entry);
         plan.key = target.key;

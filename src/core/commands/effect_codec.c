@@ -3,7 +3,6 @@
 #include "base/bytes.h"
 #include "base/varint.h"
 #include "core/store/cold/cold_arrivals.h"
-#include "core/store/compression/compression.h"
 #include "core/store/features.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
@@ -328,9 +327,6 @@ enum effect_replay_status effect_replay_to_store(struct store *store,
         .database = record->database,
         .slot = record->slot,
     };
-    if (UNLIKELY(store->compression != NULL)) {
-        compression_note_replay(store, effect->event == EVENT_EVICTED_ID);
-    }
     store_charge(store, record->slot);
     place_find(&place);
     if (UNLIKELY(store->cold != NULL || store->compression != NULL) &&

@@ -119,6 +119,21 @@ uint8_t entry_escape_byte(const struct entry *entry) {
     return ((const uint8_t *)entry)[entry_bytes(entry) - 1];
 }
 
+/* Returns the sizes of a compressed value. A string counts as one element. */
+static struct compressed_collection collection_of(const struct entry *entry) {
+    const struct compressed_head head = entry_compressed_head(entry);
+    struct compressed_collection collection = {
+        .elements = 1, .plain_bytes = (head.last_offset + 1U) & COMPRESSED_PLAIN_BYTES_MAX};
+    if (compressed_head_bytes(head) > sizeof(head)) {
+        memcpy(&collection, entry_value(entry).bytes + sizeof(head), sizeof(collection));
+    }
+    return collection;
+}
+
+size_t entry_plain_bytes(const struct entry *entry) {
+    return collection_of(entry).plain_bytes;
+}
+
 struct cold_locator entry_locator(const struct entry *entry) {
     ASSERT(entry_is_cold(entry));
     const char *content = entry_value(entry).bytes;
@@ -128,13 +143,9 @@ struct cold_locator entry_locator(const struct entry *entry) {
         memcpy(&locator, content, sizeof(locator));
         return locator;
     }
-    uint16_t elements = 1;
-    if (compressed_head_bytes(head) > sizeof(head)) {
-        memcpy(&elements, content + sizeof(head), sizeof(elements));
-    }
     return (struct cold_locator){.kind = head.kind,
                                  .is_compressed = true,
-                                 .elements = elements & COLD_LOCATOR_ELEMENTS_MAX,
+                                 .elements = collection_of(entry).elements,
                                  .length = head.last_offset + 1U};
 }
 

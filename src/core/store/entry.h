@@ -374,7 +374,7 @@ _Static_assert(ENTRY_KINDS <= COLD_LOCATOR_KIND_MAX, "all kinds fit a locator");
 #define COMPRESSED_LENGTH_BITS 18
 
 /* The start of a compressed entry's content (core/store/compression/compression.h). Its first two
- * fields are those of a locator. Except for a string, cold_locator.elements follows as a uint16_t.
+ * fields are those of a locator. Except for a string, a struct compressed_collection follows.
  * The rest is an LZ4 block. */
 struct compressed_head {
     uint32_t kind : 7;
@@ -385,9 +385,16 @@ struct compressed_head {
 };
 _Static_assert(sizeof(struct compressed_head) == 4, "a head has no padding");
 
+#define COMPRESSED_PLAIN_BYTES_MAX ((1U << 21) - 1)
+
+struct compressed_collection {
+    uint32_t elements : 11;    /* as in a locator */
+    uint32_t plain_bytes : 21; /* entry_plain_bytes(), up to COMPRESSED_PLAIN_BYTES_MAX */
+};
+
 /* Returns the offset of the LZ4 block in the content. */
 static inline size_t compressed_head_bytes(struct compressed_head head) {
-    return sizeof(head) + (head.kind > ENTRY_BLOCK ? sizeof(uint16_t) : 0);
+    return sizeof(head) + (head.kind > ENTRY_BLOCK ? sizeof(struct compressed_collection) : 0);
 }
 
 static inline struct compressed_head entry_compressed_head(const struct entry *entry) {
@@ -407,6 +414,9 @@ static inline bool entry_is_on_disk(const struct entry *entry) {
 
 /* Describes a cold value. A compressed one has its original length, but no file and no offset. */
 struct cold_locator entry_locator(const struct entry *entry);
+/* Returns the memory that a compressed value took before. For a collection, that differs from its
+ * length. */
+size_t entry_plain_bytes(const struct entry *entry);
 
 /* The type of a cold entry's value. */
 __attribute__((pure)) enum value_type entry_cold_type(const struct entry *entry);

@@ -412,18 +412,23 @@ static bool is_busy(const struct lane *lane) {
  * share of memory, so their stores must compress thoroughly too. */
 static void compress(struct lane *lane) {
     struct worker *worker = lane->task.worker;
+    const uint64_t before = node_heap_bytes(worker->node);
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
         struct worker *owner = worker->node->workers[i];
         const bool is_usable = (worker->locks.usable & worker_bit(owner)) != 0;
         if (is_usable || locks_begin_visit(worker, owner)) {
             compression_sweep_note_arrival(worker_store(owner));
+            compressing_free_some(worker_store(owner));
+            worker_publish_heap(owner);
             lane->asked_stores |= worker_bit(owner);
             if (!is_usable) {
                 locks_end_visit(worker, owner);
             }
         }
     }
-    compressing_step_all(worker);
+    if (node_heap_bytes(worker->node) < before) {
+        lane->obstacle_since_us = 0;
+    }
 }
 
 /* The lane's part of a tick. True: the next tick is to take another step. */

@@ -7,6 +7,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/client_counts.h"
 #include "node/worker/cluster.h"
+#include "node/worker/cold/expansion.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
@@ -424,7 +425,9 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
     notes_watch_group(worker);
     struct crash_context context;
     crash_context_enter(&context, crash_details_nested, queued);
-    run(worker, connection, queued, NULL);
+    if (LIKELY(!worker->may_expand) || expansion_admit(worker, connection, queued)) {
+        run(worker, connection, queued, NULL);
+    }
     crash_context_leave(&context);
     if (client_counts_are_remote(connection) && client_counts_is_helper(connection, queued)) {
         executor->corrections.hits -= (int64_t)(executor->environment.hits - hits);
@@ -432,6 +435,9 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
     }
     if (UNLIKELY(node_can_shrink(worker->node))) {
         intake_bound_group(worker);
+        if (worker->may_expand) {
+            expansion_note_output(connection);
+        }
     }
     compacting_keep_up(worker->node, worker->locks.usable);
     if ((queued->command->command->rules & RULE_FLUSHES_ALL) != 0) {
@@ -957,6 +963,12 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     if (route->kind != ROUTE_IN_STEPS && !has_values(worker, connection, is_stopped, &outcome)) {
         return outcome;
     }
+    if (UNLIKELY(worker->may_expand)) {
+        const struct queued_command command = command_of(connection, request);
+        if (!expansion_admit(worker, connection, &command)) {
+            return DISPATCH_DONE;
+        }
+    }
     if (LIKELY(connection->gather.store_count == 0)) { /* A gather's parts are one command. */
         connection_count_command(connection, request->command);
     }
@@ -968,6 +980,9 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
         /* A gather has moved the mark back to where its first part wrote. */
         note_sizes(worker, connection, &command, request->bytes,
                    reply_bytes(&connection->reply) - bytes_before + (text_before - mark->at));
+        if (UNLIKELY(worker->may_expand)) {
+            expansion_note_output(connection);
+        }
     }
     return outcome;
 }

@@ -168,6 +168,7 @@ struct worker {
     int64_t clients_due_bytes;     /* memory_thread_bytes() at which clients are measured early */
     int64_t clients_step_bytes;    /* the growth between two such measurements */
     bool may_hold;                 /* log or image may have no room in this tick */
+    bool may_expand;               /* the node has had compressed values lately: cold/expansion.h */
     bool may_fetch;                /* the node had cold values at the tick's begin */
     bool log_has_failed;           /* at the tick's begin: nothing new can be appended for now */
     bool private_may_refuse;       /* admission_may_refuse() */

@@ -303,7 +303,8 @@ struct member_replication {
     struct member_capacity capacity;
     struct disk_stall disk_stall;
     enum member_disk disk;
-    bool is_disk_low;                        /* weakness_disk_is_low(): only people act on it */
+    uint32_t compressed_mib; /* the part of capacity.data_mib that takes no memory */
+    bool is_disk_low;        /* weakness_disk_is_low(): only people act on it */
     const struct member_follower *followers; /* linked, following the log, without missing images */
     size_t follower_count;
     bool is_copying;        /* a replica of this site is linked, and still lacks images */

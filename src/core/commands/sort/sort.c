@@ -244,6 +244,14 @@ static bool put_in_order(struct sort *sort, const struct entry *entry) {
 
 /* ---- the result ---- */
 
+/* Returns false, with an error reply, if the keys that the patterns name did not fit in memory. */
+static bool has_read_all(const struct sort *sort) {
+    if (sort->reading.lacks_memory) {
+        reply_error(sort->call->reply, "OOM command not allowed: not enough memory for its values");
+    }
+    return !sort->reading.lacks_memory;
+}
+
 static struct span result_element(const struct sort *sort, uint64_t i) {
     const struct sort_range *result = &sort->result;
     uint64_t index = result->goes_back ? result->count - 1 - i : i;
@@ -262,9 +270,11 @@ static void answer_value(struct sort *sort, const struct sort_pattern *get, stru
     }
 }
 
+/* Replies with the elements, or with the values of their GET patterns. */
 static void answer(struct sort *sort) {
     const struct options *options = &sort->options;
     struct reply *reply = sort->call->reply;
+    const struct reply_mark mark = reply_mark_here(reply);
     reply_array(reply, sort->result.count * (options->gets_count == 0 ? 1 : options->gets_count));
     for (uint64_t i = 0; i < sort->result.count && !reply_is_full(reply); i++) {
         struct span element = result_element(sort, i);
@@ -274,6 +284,10 @@ static void answer(struct sort *sort) {
         if (options->gets_count == 0) {
             reply_bulk(reply, element);
         }
+    }
+    if (sort->reading.lacks_memory) {
+        reply_rewind(reply, mark);
+        has_read_all(sort);
     }
 }
 
@@ -289,7 +303,7 @@ static bool store_element(struct sort *sort, struct span element, struct builder
             !sort_pattern_read(&sort->reading, &options->gets[i], element, scratch, &value)) {
             value.text = span_of("", 0);
         }
-        if (!result_size_add(size, sort->call, value.text, 0)) {
+        if (!has_read_all(sort) || !result_size_add(size, sort->call, value.text, 0)) {
             return false;
         }
         builder_add(builder, span_of(NULL, 0), value.text);

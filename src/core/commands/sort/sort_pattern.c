@@ -1,5 +1,6 @@
 #include "core/commands/sort/sort_pattern.h"
 
+#include "base/headroom.h"
 #include "core/commands/hash/hash.h"
 #include "core/commands/keyspace/keys.h"
 
@@ -37,12 +38,21 @@ bool sort_pattern_find_slot(const struct sort_pattern *pattern, uint16_t *slot) 
     return slot_key_has_tag(pattern->before);
 }
 
-/* Reads a key that a pattern names. An expired key stays if its slot is pinned. */
-static const struct entry *read_named_key(struct call *call, struct span key) {
+/* Reads a key that a pattern names. An expired key stays if its slot is pinned. Cold values stay in
+ * memory until the command ends, so their memory is checked. */
+static const struct entry *read_named_key(struct sort_reading *reading, struct span key) {
+    struct call *call = reading->call;
+    const struct heap *heap = &call_store(call, slot_of_key(key))->heap;
+    const size_t before = heap->used_bytes;
     const bool keeps_expired = call->keeps_expired;
     call->keeps_expired = keeps_expired || keys_is_pinned(call, key);
     const struct entry *entry = call_read(call, key);
     call->keeps_expired = keeps_expired;
+    reading->warmed_bytes += heap->used_bytes > before ? heap->used_bytes - before : 0;
+    if (reading->warmed_bytes > HEADROOM_SMALL_BYTES && !call->is_of_primary) {
+        reading->lacks_memory = !headroom_fits(reading->warmed_bytes);
+        reading->warmed_bytes = 0;
+    }
     return entry;
 }
 
@@ -58,7 +68,7 @@ bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *
     buffer_append_span(&reading->key, pattern->behind);
     /* An unused buffer has a null address, which memchr() does not accept. */
     struct span key = reading->key.length == 0 ? span_of_string("") : buffer_span(&reading->key);
-    const struct entry *entry = read_named_key(reading->call, key);
+    const struct entry *entry = reading->lacks_memory ? NULL : read_named_key(reading, key);
     if (entry == NULL) {
         return false;
     }

@@ -29,7 +29,9 @@ bool sort_pattern_find_slot(const struct sort_pattern *pattern, uint16_t *slot);
 /* For any number of reads; the key is freed by who made it. */
 struct sort_reading {
     struct call *call;
-    struct buffer key; /* BUFFER_EMPTY at first */
+    struct buffer key;   /* BUFFER_EMPTY at first */
+    size_t warmed_bytes; /* memory that cold values have taken since the last check */
+    bool lacks_memory;   /* for more of them; no further key is read */
 };
 
 struct sort_value {

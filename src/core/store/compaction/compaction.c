@@ -2,6 +2,7 @@
 
 #include "core/store/compaction/sweep.h"
 #include "core/store/compaction/waste_budget.h"
+#include "core/store/compression/compression.h"
 #include "core/store/open_reads.h"
 
 /* A run ends when the waste has fallen to this fraction of the threshold. */
@@ -26,10 +27,23 @@
 /* The slack of all heaps together. Up to two workers never need short slabs. */
 #define SLACK_BYTES (2 * HEAP_SLACK_BYTES_MAX)
 
+/* Returns the slots by which the store shares in the node's fixed allowances. */
+static uint32_t share_of(const struct store *store) {
+    const bool is_thrifty =
+        store->compression != NULL && store->compression->dictionaries.count > 0;
+    return is_thrifty ? store->slot_count / WASTE_THRIFT : store->slot_count;
+}
+
+/* Sets how much unused memory the store's heap may keep. */
+static void set_slack(struct store *store) {
+    store->heap.slack_bytes = SLACK_BYTES * share_of(store) / SLOTS;
+    store->heap.regions.spare_pieces = (REGION_PIECES * share_of(store) + SLOTS - 1) / SLOTS;
+}
+
 void compaction_init(struct compaction *compaction, struct store *store) {
     *compaction = (struct compaction){.store = store, .tolerance_ms = TOLERANCE_MIN_MS};
     relocation_init(&compaction->relocation, &store->heap);
-    store->heap.slack_bytes = SLACK_BYTES * store->slot_count / SLOTS;
+    set_slack(store);
 }
 
 void compaction_free(struct compaction *compaction) {
@@ -41,8 +55,7 @@ static uint64_t smaller(uint64_t one, uint64_t other) {
 }
 
 static uint64_t threshold_of(const struct compaction *compaction) {
-    return waste_budget_threshold(compaction->store->heap.used_bytes,
-                                  compaction->store->slot_count);
+    return waste_budget_threshold(compaction->store->heap.used_bytes, share_of(compaction->store));
 }
 
 static void end_run(struct compaction *compaction) {
@@ -53,6 +66,9 @@ static void end_run(struct compaction *compaction) {
 }
 
 void compaction_review(struct compaction *compaction, double allocator_waste, int64_t now_ms) {
+    if (compaction->store->compression != NULL) {
+        set_slack(compaction->store);
+    }
     const struct heap *heap = &compaction->store->heap;
     const uint64_t in_slabs = heap_reclaimable_bytes(heap);
     const uint64_t in_allocator = (uint64_t)(allocator_waste * (double)heap->used_bytes);

@@ -24,6 +24,11 @@ static uint64_t allowed(struct allowance allowance, uint64_t data_bytes) {
     return data_bytes / 1000 * allowance.thousandths + allowance.bytes;
 }
 
+static struct allowance scaled(struct allowance allowance, const struct waste_figures *figures) {
+    allowance.bytes /= figures->is_thrifty ? WASTE_THRIFT : 1;
+    return allowance;
+}
+
 static uint64_t larger(uint64_t one, uint64_t other) {
     return one > other ? one : other;
 }
@@ -45,19 +50,20 @@ struct waste_budget waste_budget_of(const struct waste_figures *figures) {
     const uint64_t limit = larger(figures->maxmemory, figures->used);
     const uint64_t unused =
         excess(limit, figures->held + figures->allocator_waste + figures->counted);
-    const uint64_t free_max = allowed(free_pages, limit) + unused + figures->resting_buffers;
+    const uint64_t free_max =
+        allowed(scaled(free_pages, figures), limit) + unused + figures->resting_buffers;
     const bool has_too_much_free = figures->cached + figures->dirty > free_max;
-    const uint64_t allocator_waste =
-        excess(figures->allocator_waste, allowed(allocator_ignored, figures->used));
+    const uint64_t allocator_waste = excess(
+        figures->allocator_waste, allowed(scaled(allocator_ignored, figures), figures->used));
     const uint64_t footprint = excess(figures->held, figures->slab_overhead) + allocator_waste;
     const uint64_t entitled = larger(excess(figures->maxmemory, figures->counted),
                                      larger(figures->used, figures->recently_used));
     const uint64_t overhead = figures->slab_overhead + figures->metadata;
-    const uint64_t headroom =
-        larger(excess(allowed(during_pass, limit), overhead), allowed(during_pass_min, limit));
+    const uint64_t headroom = larger(excess(allowed(scaled(during_pass, figures), limit), overhead),
+                                     allowed(during_pass_min, limit));
     return (struct waste_budget){
-        .passes_per_byte =
-            price_of(excess(footprint, entitled + allowed(before_pass, limit)), headroom),
+        .passes_per_byte = price_of(
+            excess(footprint, entitled + allowed(scaled(before_pass, figures), limit)), headroom),
         .review_growth_bytes = allowed(between_reviews, limit),
         .allocator_waste = (double)allocator_waste / (double)larger(figures->used, 1),
         .flushes_caches = has_too_much_free && figures->cached > free_max / 2,

@@ -8,6 +8,10 @@
 #include <stdint.h>
 
 /* The memory of a whole node, in bytes. */
+/* A store that compresses has chosen memory over CPU time, and its sizes change all the time. Its
+ * fixed allowances are divided by this number. */
+#define WASTE_THRIFT 8
+
 struct waste_figures {
     uint64_t maxmemory;       /* 0: no limit */
     uint64_t used;            /* by the objects of all stores */
@@ -20,6 +24,7 @@ struct waste_figures {
     uint64_t cached;          /* freed blocks that threads keep for reuse */
     uint64_t dirty;           /* free pages that the allocator keeps for reuse */
     uint64_t resting_buffers; /* recently freed buffers, which are likely to be needed again */
+    bool is_thrifty;          /* WASTE_THRIFT applies */
 };
 
 struct waste_budget {

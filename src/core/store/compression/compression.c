@@ -14,8 +14,6 @@
 #define PROBE_RUN_BYTES 16
 #define PROBE_DISTINCT_MIN 49
 #define RANDOM_SKIPS_MAX 255
-/* One record batch can change more compressed values than memory could hold as plain ones. */
-#define REPLAY_VISITS_BYTES_MAX ((size_t)1024 * 1024)
 
 _Static_assert(DICTIONARIES_MAX == 1U << COMPRESSED_DICTIONARY_BITS, "a head names any dictionary");
 
@@ -45,17 +43,6 @@ void compression_note_flush(struct store *store) {
     dictionaries_reset(&store->compression->dictionaries);
 }
 
-void compression_note_replay(struct store *store, bool is_eviction) {
-    if (is_eviction) {
-        compression_sweep_note_eviction(store);
-    } else {
-        compression_sweep_note_arrival(store);
-    }
-    if (store->compression->visits.added_bytes > REPLAY_VISITS_BYTES_MAX) {
-        compression_visits_repay(store);
-    }
-}
-
 /* ---- counting ---- */
 
 struct compressed_sums compression_totals(const struct store *store) {
@@ -65,6 +52,7 @@ struct compressed_sums compression_totals(const struct store *store) {
         totals.keys += sums->keys;
         totals.bytes += sums->bytes;
         totals.original_bytes += sums->original_bytes;
+        totals.plain_bytes += sums->plain_bytes;
         totals.quick_bytes += sums->quick_bytes;
     }
     return totals;
@@ -78,6 +66,7 @@ static void count_entry(struct store *store, const struct entry *entry, int64_t 
     sums->keys += (uint64_t)sign;
     sums->bytes += bytes;
     sums->original_bytes += (uint64_t)sign * (head.last_offset + 1U);
+    sums->plain_bytes += (uint64_t)sign * entry_plain_bytes(entry);
     sums->quick_bytes += head.is_thorough ? 0 : bytes;
 }
 
@@ -159,12 +148,12 @@ static bool looks_random(struct span value) {
     return distinct >= PROBE_DISTINCT_MIN;
 }
 
-static uint32_t class_of(const struct place *place, struct span key) {
+static uint32_t class_of(const struct place *place, struct span key, struct span value) {
     const struct store *store = place->store;
     const uint64_t affordable =
         (uint64_t)store->options->maxmemory / SLOTS * store->slot_count / CLASS_MEMORY_BYTES + 1;
-    return dictionaries_classify(place->database, key) %
-           (affordable < DICTIONARY_CLASSES_MAX ? (uint32_t)affordable : DICTIONARY_CLASSES_MAX);
+    return dictionaries_route(&store->compression->dictionaries,
+                              dictionaries_classify(place->database, key), value, affordable);
 }
 
 /* Compresses the encoded value of the place. Returns false if that is not worthwhile. */
@@ -179,11 +168,16 @@ static bool compress(const struct place *place, struct span value, size_t plain_
     struct buffer content = BUFFER_EMPTY;
     buffer_append(&content, &head, sizeof(head));
     if (compressed_head_bytes(head) > sizeof(head)) {
-        const uint16_t elements = cold_codec_describe(entry).elements;
-        buffer_append(&content, &elements, sizeof(elements));
+        const size_t bytes =
+            plain_bytes < COMPRESSED_PLAIN_BYTES_MAX ? plain_bytes : COMPRESSED_PLAIN_BYTES_MAX;
+        const struct compressed_collection collection = {
+            .elements = cold_codec_describe(entry).elements,
+            .plain_bytes = bytes & COMPRESSED_PLAIN_BYTES_MAX,
+        };
+        buffer_append(&content, &collection, sizeof(collection));
     }
     const uint32_t number = dictionaries_compress(
-        &compression->dictionaries, class_of(place, entry_key(entry)), value, &content);
+        &compression->dictionaries, class_of(place, entry_key(entry), value), value, &content);
     head.dictionary = number & (DICTIONARIES_MAX - 1);
     memcpy(content.bytes, &head, sizeof(head));
     const bool is_worthwhile =

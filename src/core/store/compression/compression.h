@@ -25,8 +25,9 @@
 struct compressed_sums {
     uint64_t keys;
     uint64_t bytes;
-    uint64_t original_bytes;
-    uint64_t quick_bytes; /* the part of `bytes` that was not compressed thoroughly */
+    uint64_t original_bytes; /* serialized */
+    uint64_t plain_bytes;    /* in memory */
+    uint64_t quick_bytes;    /* the part of `bytes` that was not compressed thoroughly */
 };
 
 struct compression_statistics {
@@ -41,6 +42,7 @@ struct compression {
     struct compression_statistics statistics;
     struct compression_visits visits;
     struct compression_sweep sweep;
+    atomic_uint_least64_t hidden_bytes; /* published by the node: compressing_hidden_bytes() */
     /* After each failure with a value that looks random, more such values are skipped. */
     uint32_t random_skips;
     uint32_t random_skips_left;
@@ -54,8 +56,6 @@ void compression_detach(struct store *store);
 struct compressed_sums compression_totals(const struct store *store);
 /* A database has been flushed. Forgets the samples of its values if no key is left. */
 void compression_note_flush(struct store *store);
-/* A log record is about to be replayed, outside of any command. */
-void compression_note_replay(struct store *store, bool is_eviction);
 
 /* ---- compressing ---- */
 

@@ -15,6 +15,8 @@
 #define FRUITLESS_ROUNDS_MAX 5
 /* A round is fruitless if it frees less than this fraction of the new data. */
 #define FRUITLESS_PART 16
+/* Rounds are excused until they have seen enough new data to find a dictionary for it. */
+#define LEARNING_BYTES (8 * DICTIONARY_BYTES)
 /* A step is fruitful if it frees this fraction of the memory of the keys that it passes. */
 #define FRUITFUL_PART 128
 /* A round is selective if more than this fraction of the store is plain. */
@@ -195,9 +197,12 @@ static void round_end(struct store *store) {
         /* The spared values may be the only compressible ones, so the next round takes all. */
         sweep->is_unselective = true;
     } else if (is_fruitless) {
-        sweep->fruitless_rounds += sweep->fruitless_rounds < FRUITLESS_ROUNDS_MAX;
+        sweep->fruitless_bytes += round->new_bytes;
+        sweep->fruitless_rounds += sweep->fruitless_bytes > LEARNING_BYTES &&
+                                   sweep->fruitless_rounds < FRUITLESS_ROUNDS_MAX;
     } else if (round->new_bytes > 0 || round->freed_bytes > heap_bytes / FRUITFUL_PART) {
         sweep->fruitless_rounds = 0;
+        sweep->fruitless_bytes = 0;
         sweep->is_unselective = false;
     }
     sweep->is_tight = round->is_thorough && round->freed_bytes == 0;
@@ -316,6 +321,22 @@ bool compression_sweep_step(struct store *store, struct compression_progress *pr
     }
     compression_sweep_review(store);
     return true;
+}
+
+void compression_sweep_probe(struct store *store) {
+    struct compression_sweep *sweep = &store->compression->sweep;
+    if (sweep->round.is_running) {
+        return;
+    }
+    const size_t before = store->heap.used_bytes;
+    struct step step = {.store = store};
+    walk_step(&step, step_visit);
+    compression_sweep_ignore(store, before);
+    const size_t passed_bytes = before / (count_keys(store) + 1) * step.keys;
+    if (store->heap.used_bytes + passed_bytes / FRUITLESS_PART < before) {
+        sweep->fruitless_rounds = 0;
+        sweep->pending_bytes += round_bytes(store);
+    }
 }
 
 static bool expand_visit(void *context, const struct cold_walk *walk, struct table_cell *cell) {

@@ -22,12 +22,12 @@
 
 struct compression_round {
     bool is_running;
-    bool is_expected;   /* it began because of new data, and recent rounds were fruitful */
-    bool is_fruitful;   /* its last step freed enough memory */
-    bool is_selective;  /* it takes only the idlest values */
-    bool ignores_marks; /* it tries values again that failed before */
-    bool is_thorough;   /* it tightens the values of `dictionaries`, instead of replacing those */
-    uint32_t dictionaries; /* a bit for each number */
+    bool is_expected;      /* it began because of new data, and recent rounds were fruitful */
+    bool is_fruitful;      /* its last step freed enough memory */
+    bool is_selective;     /* it takes only the idlest values */
+    bool ignores_marks;    /* it tries values again that failed before */
+    bool is_thorough;      /* it uses compression_tighten() */
+    uint32_t dictionaries; /* a bit for each one whose values it compresses again */
     uint64_t new_bytes;    /* the pending bytes that caused the round, or 0 */
     uint64_t freed_bytes;
     uint64_t keys; /* of the store */
@@ -42,6 +42,7 @@ struct compression_sweep {
     uint64_t pending_bytes;
     size_t heap_bytes;         /* at the last review */
     unsigned fruitless_rounds; /* in a row; each doubles the growth that starts a round */
+    uint64_t fruitless_bytes;  /* the new data of those rounds, and of the excused ones */
     bool is_unselective;       /* a selective round was fruitless */
     int64_t round_ended_ms;
     int64_t marks_checked_ms; /* when a round last ignored marks; 0 makes the next one do so */
@@ -77,6 +78,9 @@ bool compression_sweep_promises(const struct store *store, size_t heap_bytes);
 
 /* Takes one bounded step. Returns false if no round is running or due. */
 bool compression_sweep_step(struct store *store, struct compression_progress *progress);
+/* Between rounds: tries a few values, and makes a round due if they compress. This notices data
+ * that has changed without growing. */
+void compression_sweep_probe(struct store *store);
 /* The reverse, after the option was turned off: decompresses some values. Returns false at the end
  * of a round. */
 bool compression_sweep_expand(struct store *store);

@@ -21,7 +21,7 @@ struct compression_visits {
     struct list queue; /* the oldest first */
     uint64_t count;
     size_t bytes;       /* the memory that the visits added when they began */
-    size_t added_bytes; /* the same for the recent visits that have not been repaid */
+    size_t added_bytes; /* the part since the last housekeeping or repayment */
 };
 
 /* Decompresses the value at the place, and begins its visit. */
@@ -30,8 +30,8 @@ void compression_visit_begin(const struct place *place);
  * Returns the work, in the unit of COMPRESSION_STEP_WORK. Never inside a command. */
 size_t compression_visit_end(struct store *store, bool returns);
 
-/* Ends excessive visits until they make up for added_bytes, and resets that field. Reads and log
- * records never wait for memory, so they could otherwise exceed the limit without bound. */
+/* Ends excessive visits until they make up for added_bytes, and resets that field. Reads never wait
+ * for memory, so they could otherwise exceed the limit without bound. */
 void compression_visits_repay(struct store *store);
 
 /* Whether a visit has lasted for COMPRESSION_VISIT_MS. */

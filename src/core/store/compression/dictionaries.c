@@ -19,6 +19,9 @@
 /* A candidate must shrink the window by this factor. Smaller gains are mostly chance. */
 #define BETTER_FACTOR 0.94
 #define PREFIX_BYTES_MAX 32
+#define SIGNATURE_BYTES 8
+#define HASH_FACTOR 2654435761U
+#define THOROUGH_LEVEL 6
 
 enum stage { STAGE_SAMPLING, STAGE_TESTING, STAGE_WATCHING };
 
@@ -45,6 +48,9 @@ struct thorough_encoder {
     LZ4_streamHC_t index;
     LZ4_streamHC_t work;
 };
+/* The encoder is mapped, so that it does not count toward the limit that it helps to keep. */
+#define ENCODER_BYTES ((size_t)1024 * 1024)
+_Static_assert(sizeof(struct thorough_encoder) <= ENCODER_BYTES, "the encoder fits its mapping");
 
 /* ---- references ---- */
 
@@ -97,10 +103,10 @@ void dictionaries_compress_thoroughly(struct dictionaries *dictionaries, uint32_
                                       struct span value, struct buffer *target) {
     struct thorough_encoder *encoder = dictionaries->thorough;
     if (encoder == NULL || encoder->number != number) {
-        encoder = dictionaries->thorough = memory_realloc(encoder, sizeof(*encoder));
+        encoder = dictionaries->thorough = encoder != NULL ? encoder : memory_map(ENCODER_BYTES);
         encoder->number = number;
         LZ4_initStreamHC(&encoder->index, sizeof(encoder->index));
-        LZ4_resetStreamHC_fast(&encoder->index, 3);
+        LZ4_resetStreamHC_fast(&encoder->index, THOROUGH_LEVEL);
         if (number != DICTIONARY_EMPTY) {
             const struct dictionary *dictionary = &dictionaries->rows[number];
             LZ4_loadDictHC(&encoder->index, dictionary->bytes, (int)dictionary->length);
@@ -116,7 +122,9 @@ void dictionaries_compress_thoroughly(struct dictionaries *dictionaries, uint32_
 }
 
 void dictionaries_trim(struct dictionaries *dictionaries) {
-    memory_free(dictionaries->thorough);
+    if (dictionaries->thorough != NULL) {
+        memory_unmap(dictionaries->thorough, ENCODER_BYTES);
+    }
     dictionaries->thorough = NULL;
 }
 
@@ -131,6 +139,10 @@ void dictionary_decompress(const struct dictionary *dictionary, struct span comp
 
 /* ---- classes ---- */
 
+static bool is_digit(char byte) {
+    return byte >= '0' && byte <= '9';
+}
+
 /* The prefix ends at the last colon before the first digit, which usually begins an ID. At most
  * two parts count, as in "app:session:". */
 uint32_t dictionaries_classify(uint32_t database, struct span key) {
@@ -138,16 +150,35 @@ uint32_t dictionaries_classify(uint32_t database, struct span key) {
     uint32_t prefix_hash = 0;
     for (size_t i = 0, parts = 0; i < key.length && i < PREFIX_BYTES_MAX && parts < 2; i++) {
         const unsigned char byte = (unsigned char)key.bytes[i];
-        if (byte >= '0' && byte <= '9') {
+        if (is_digit(key.bytes[i])) {
             break;
         }
-        hash = (hash + byte) * UINT32_C(2654435761);
+        hash = (hash + byte) * HASH_FACTOR;
         if (byte == ':') {
             prefix_hash = hash;
             parts++;
         }
     }
     return (prefix_hash >> 16) + database;
+}
+
+/* A document begins alike up to its first value, as in {"name":. Other data can begin with
+ * anything, and would occupy all classes. */
+uint32_t dictionaries_route(struct dictionaries *dictionaries, uint32_t key_hash, struct span value,
+                            uint64_t classes_max) {
+    const bool is_document =
+        value.length >= SIGNATURE_BYTES && (value.bytes[0] == '{' || value.bytes[0] == '<' ||
+                                            value.bytes[1] == '{' || value.bytes[1] == ':');
+    const size_t length = is_document && value.bytes[0] != '<' ? SIGNATURE_BYTES : is_document;
+    uint32_t hash = key_hash * HASH_FACTOR;
+    for (size_t i = 0; i < length && value.bytes[i] != ':' && !is_digit(value.bytes[i]); i++) {
+        hash = (hash + (uint8_t)value.bytes[i]) * HASH_FACTOR;
+    }
+    uint8_t *route = &dictionaries->routes[(hash >> 24) % DICTIONARY_ROUTES];
+    if (*route == 0) {
+        *route = (uint8_t)(dictionaries->routes_count++ % classes_max % DICTIONARY_CLASSES_MAX + 1);
+    }
+    return *route - 1U;
 }
 
 static void candidate_drop(struct dictionary_class *class) {
@@ -264,5 +295,7 @@ void dictionaries_reset(struct dictionaries *dictionaries) {
             dictionaries->classes[i] = NULL;
         }
     }
+    memset(dictionaries->routes, 0, sizeof(dictionaries->routes));
+    dictionaries->routes_count = 0;
     dictionaries_trim(dictionaries);
 }

@@ -1,7 +1,7 @@
 /* Dictionaries: compresses small values with LZ4, using samples of earlier values as dictionaries.
  *
- * Values are grouped into classes by database and key prefix. Each class has a current dictionary,
- * which starts empty, and looks for a better one among the values that it compresses:
+ * Values are grouped into classes by database, key prefix and first bytes. Each class has a current
+ * dictionary, which starts empty, and looks for a better one among the values that it compresses:
  *
  *   SAMPLING --(candidate is full)--> TESTING --(one window; the winner is current)--> WATCHING
  *       ^-------------------(the ratio has fallen, or many windows have passed)------------'
@@ -25,6 +25,7 @@
 /* The number of the empty dictionary, which always exists. */
 #define DICTIONARY_EMPTY 0U
 #define DICTIONARY_CLASSES_MAX 8U
+#define DICTIONARY_ROUTES 256U
 
 struct dictionary {
     char *bytes; /* NULL: the number is free, or DICTIONARY_EMPTY */
@@ -38,11 +39,17 @@ struct dictionaries {
     struct thorough_encoder *thorough;                        /* likewise */
     uint32_t count;                                           /* without DICTIONARY_EMPTY */
     uint64_t adoptions;                                       /* of new dictionaries, so far */
+    uint8_t routes[DICTIONARY_ROUTES]; /* by signature: a class plus 1, or 0 */
+    uint32_t routes_count;
     bool is_restless; /* for tests: a new dictionary follows every few values */
 };
 
-/* Returns a hash of the key's class. Reduce it to a number below DICTIONARY_CLASSES_MAX. */
+/* Returns a hash of the database and of the key's prefix. */
 uint32_t dictionaries_classify(uint32_t database, struct span key);
+/* Returns the class of a value whose key has that hash. New kinds of values get the classes in
+ * turn, but only the first classes_max. */
+uint32_t dictionaries_route(struct dictionaries *dictionaries, uint32_t key_hash, struct span value,
+                            uint64_t classes_max);
 
 /* Appends the compressed value to `target`. Returns the number of its dictionary, which the caller
  * must hold before the next call if it keeps the bytes. */

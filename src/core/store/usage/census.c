@@ -183,7 +183,8 @@ static void count_entry(struct census *census, const struct counted_entry *count
         .database = counted->database,
     };
     if (entry_is_compressed(entry)) {
-        key.saved_bytes = fmax(0, entry_locator(entry).length - (double)entry_value(entry).length);
+        key.saved_bytes =
+            fmax(0, (double)entry_plain_bytes(entry) - (double)entry_value(entry).length);
     }
     rank_key(&census->result, &key, entry_key(entry));
     key_pattern_of(entry_key(entry), &key.pattern);

@@ -15,7 +15,7 @@
 struct value_record {
     struct key_group *group;
     float weight;
-    uint32_t class_number;
+    uint32_t key_hash; /* dictionaries_classify() */
     uint32_t memory_bytes;
     uint32_t plain_bytes; /* of the value alone */
     uint32_t key_bytes;   /* of the entry without its value */
@@ -47,8 +47,7 @@ static void copy_value(struct value_sample *sample, const struct value_offer *of
     const struct value_record record = {
         .group = offer->group,
         .weight = (float)weight,
-        .class_number =
-            dictionaries_classify(offer->database, entry_key(entry)) % DICTIONARY_CLASSES_MAX,
+        .key_hash = dictionaries_classify(offer->database, entry_key(entry)),
         .memory_bytes = (uint32_t)offer->memory_bytes,
         .plain_bytes = (uint32_t)(entry_kind_is_large(entry_kind(entry)) ? offer->memory_bytes
                                                                          : cold_codec_bytes(entry)),
@@ -100,15 +99,16 @@ void value_sample_compress(const struct value_sample *sample) {
         memcpy(&record, sample->records + at, sizeof(record));
         const struct span value = span_of(sample->records + at + sizeof(record), record.length);
         at += sizeof(record) + value.length;
+        const uint32_t class =
+            dictionaries_route(&dictionaries, record.key_hash, value, DICTIONARY_CLASSES_MAX);
         size_t saving = 0;
         if (value.length > 0) {
             buffer_clear(&block);
-            current[record.class_number] =
-                dictionaries_compress(&dictionaries, record.class_number, value, &block);
+            current[class] = dictionaries_compress(&dictionaries, class, value, &block);
             saving = saving_of(&record, block.length);
         }
         /* A store trains on as few values as the sample does, so these stand for no others. */
-        const float weight = current[record.class_number] == DICTIONARY_EMPTY ? 1 : record.weight;
+        const float weight = current[class] == DICTIONARY_EMPTY ? 1 : record.weight;
         record.group->tried_bytes += weight * (float)record.memory_bytes;
         record.group->tried_saving_bytes += weight * (float)saving;
     }

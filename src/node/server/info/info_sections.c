@@ -215,12 +215,12 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "tarn_eviction_history_bytes", sums.eviction_history_bytes);
     info_bool(info, "tarn_compression_enabled", server->options->store.value_compression);
     info_unsigned(info, "tarn_compression_saved_bytes",
-                  sums.compressed.original_bytes > sums.compressed.bytes
-                      ? sums.compressed.original_bytes - sums.compressed.bytes
+                  sums.compressed.plain_bytes > sums.compressed.bytes
+                      ? sums.compressed.plain_bytes - sums.compressed.bytes
                       : 0);
     info_unsigned(info, "tarn_compressed_keys", sums.compressed.keys);
     info_unsigned(info, "tarn_compressed_bytes", sums.compressed.bytes);
-    info_unsigned(info, "tarn_compressed_original_bytes", sums.compressed.original_bytes);
+    info_unsigned(info, "tarn_compressed_original_bytes", sums.compressed.plain_bytes);
     info_unsigned(info, "tarn_compression_dictionaries", sums.dictionaries);
     info_unsigned(info, "tarn_compressions", sums.compression.compressions);
     info_unsigned(info, "tarn_compression_failures", sums.compression.failures);

@@ -118,7 +118,7 @@ static void add_store(struct tally *tally, const struct store *store) {
         const struct compressed_sums totals = compression_totals(store);
         sums->compressed.keys += totals.keys;
         sums->compressed.bytes += totals.bytes;
-        sums->compressed.original_bytes += totals.original_bytes;
+        sums->compressed.plain_bytes += totals.plain_bytes;
         sums->compression.compressions += store->compression->statistics.compressions;
         sums->compression.failures += store->compression->statistics.failures;
         sums->compression.decompressions += store->compression->statistics.decompressions;

@@ -2,6 +2,7 @@
 
 #include "core/store/cold/cold_space.h"
 #include "core/store/cold/cold_sweep.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 
 /* Memory is nearly full when less than this part of maxmemory is free. */
@@ -66,5 +67,5 @@ uint64_t cold_status_live_bytes(const struct node *node) {
 }
 
 uint64_t cold_status_data_bytes(const struct node *node) {
-    return node_heap_bytes(node) + cold_status_live_bytes(node);
+    return node_heap_bytes(node) + compressing_hidden_bytes(node) + cold_status_live_bytes(node);
 }

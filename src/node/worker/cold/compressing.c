@@ -6,6 +6,11 @@
 /* Values stay or become plain only if this much memory is free, besides three margins. One step can
  * decompress a value of the maximum size in each store. */
 #define FREE_BYTES_PER_STORE ((int64_t)COMPRESSION_VALUE_BYTES_MAX * 2)
+/* After data has arrived, thorough compression also pays for this much growth of other memory. */
+#define ALLOWANCE_PART 32
+#define ALLOWANCE_BYTES ((int64_t)4 * 1024 * 1024)
+/* Without eviction, alerts fire at 90% of maxmemory. They must mean that little more will fit. */
+#define NO_EVICTION_MARGIN_PART 8
 #define NO_CEILING UINT64_MAX
 
 void compressing_configure(struct node *node) {
@@ -46,6 +51,13 @@ static uint64_t ceiling_of(const struct node *node) {
     return ceiling > limit ? ceiling : limit;
 }
 
+/* Makes the next step start from the memory use of that time. */
+static void lift_ceiling(struct node *node) {
+    if (ceiling_of(node) != NO_CEILING) {
+        atomic_store(&node->counters.compression_ceiling, NO_CEILING);
+    }
+}
+
 /* Gives writes half of the memory that a step has freed, and a little for the keys that it passed.
  * `used` is the node's memory before the step. An update that is lost to another worker's does no
  * harm. */
@@ -60,14 +72,16 @@ static void move_ceiling(struct node *node, uint64_t used,
 
 /* ---- steps ---- */
 
-/* Limits thorough compression to what the node lacks, with half a margin to spare, and renews the
- * store's promise. */
+/* Limits thorough compression to what the node lacks, plus an allowance for visits and for a
+ * promotion, and renews the store's promise. */
 static void review(const struct node *node, struct store *store) {
     struct compression *compression = store->compression;
     if (compression->sweep.owed_bytes > 0) {
-        const int64_t shortage = (int64_t)node_counted_memory(node) + spilling_margin(node) / 2 -
+        const int64_t shortage = (int64_t)node_counted_memory(node) + ALLOWANCE_BYTES +
+                                 node->store_options->maxmemory / ALLOWANCE_PART -
                                  node->store_options->maxmemory;
-        const uint64_t most = shortage > 0 ? (uint64_t)shortage : 0;
+        const bool is_hopeless = node_is_over_memory_by(node, node->store_options->maxmemory / 2);
+        const uint64_t most = shortage > 0 && !is_hopeless ? (uint64_t)shortage : 0;
         if (most < compression->sweep.owed_bytes) {
             compression->sweep.owed_bytes = most;
         }
@@ -84,15 +98,22 @@ static bool end_visits(struct store *store, bool (*is_due)(const struct store *)
     return work > 0;
 }
 
-/* Takes one step toward free memory. Returns false if there is nothing to do. */
-static bool take_step(struct store *store, struct compression_progress *progress) {
-    *progress = (struct compression_progress){0};
+/* Takes one step toward free memory. Returns false if there is nothing to do. Ending visits is the
+ * quicker way, but their values are in use, so it comes first only above the limit. */
+static bool take_step(struct store *store, bool is_over, struct compression_progress *progress) {
+    const size_t before = store->heap.used_bytes;
+    const bool sweeps =
+        store->options->value_compression && !(is_over && compression_visits_are_excessive(store));
     if (!list_is_empty(&store->graveyard)) {
         store_bury_step(store, TICK_BURIED_ELEMENTS_MAX);
+    } else if (sweeps && compression_sweep_step(store, progress)) {
         return true;
+    } else if (!end_visits(store, compression_visits_are_excessive, true)) {
+        return false;
     }
-    return (store->options->value_compression && compression_sweep_step(store, progress)) ||
-           end_visits(store, compression_visits_are_excessive, true);
+    *progress = (struct compression_progress){
+        .freed_bytes = before > store->heap.used_bytes ? before - store->heap.used_bytes : 0};
+    return true;
 }
 
 /* take_step() within the budget of the worker's tick. The published memory is up to date. */
@@ -103,33 +124,23 @@ static bool step_in_tick(struct worker *worker, struct store *store) {
     }
     const uint64_t used = node_counted_memory(worker->node);
     struct compression_progress progress;
-    if (!take_step(store, &progress)) {
+    if (!take_step(store, node_is_over_memory(worker->node), &progress)) {
         return false;
     }
     move_ceiling(worker->node, used, &progress);
     compression_sweep_review(store);
     worker->work.sweeps++;
+    worker->may_expand = true;
     return true;
 }
 
-bool compressing_free_some(struct store *store) {
+size_t compressing_free_some(struct store *store) {
     compression_sweep_review(store);
     struct compression_progress progress;
-    return store->compression != NULL &&
-           compression_sweep_promises(store, store->heap.used_bytes) &&
-           (end_visits(store, compression_visits_are_excessive, true) ||
-            take_step(store, &progress));
-}
-
-static void free_some_of(struct worker *owner) {
-    compressing_free_some(worker_store(owner));
-    worker_publish_heap(owner);
-}
-
-void compressing_step_all(struct worker *worker) {
-    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
-        locks_visit(worker, worker->node->workers[i], free_some_of);
-    }
+    const bool has_stepped = store->compression != NULL &&
+                             compression_sweep_promises(store, store->heap.used_bytes) &&
+                             take_step(store, true, &progress);
+    return has_stepped ? progress.expected_bytes + 1 : 0;
 }
 
 /* With plenty of free memory: forgets what was learned from earlier data, and decompresses values
@@ -137,6 +148,7 @@ void compressing_step_all(struct worker *worker) {
 static bool relax(struct store *store) {
     struct compression *compression = store->compression;
     compression->sweep.fruitless_rounds = 0;
+    compression->sweep.fruitless_bytes = 0;
     compression->sweep.is_unselective = false;
     compression->sweep.evicted_ms = 0;
     if (compression->is_drilled) {
@@ -149,12 +161,36 @@ static bool relax(struct store *store) {
     return !store->options->value_compression && compression_sweep_expand(store);
 }
 
+/* Returns how far below maxmemory compression begins. */
+static int64_t margin_of(const struct node *node) {
+    const struct store_options *options = node->store_options;
+    return options->value_compression && options->maxmemory_policy == MAXMEMORY_NO_EVICTION &&
+                   options->cold_size_max == 0
+               ? options->maxmemory / NO_EVICTION_MARGIN_PART
+               : spilling_margin(node);
+}
+
+/* Renews the store's part of compressing_hidden_bytes(). */
+static void publish(struct store *store) {
+    const struct compressed_sums totals = compression_totals(store);
+    atomic_store(&store->compression->hidden_bytes,
+                 totals.original_bytes > totals.bytes ? totals.original_bytes - totals.bytes : 0);
+}
+
+uint64_t compressing_hidden_bytes(const struct node *node) {
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
+        bytes += atomic_load(&node->keyspace->stores[i]->compression->hidden_bytes);
+    }
+    return bytes;
+}
+
 void compressing_step(struct worker *worker) {
     struct node *node = worker->node;
     struct store *store = worker_store(worker);
-    const int64_t margin = spilling_margin(node);
-    const bool is_free =
-        !removal_is_short_by(worker, -3 * margin - FREE_BYTES_PER_STORE * node->worker_count);
+    const int64_t margin = margin_of(node);
+    const bool is_free = !removal_is_short_by(
+        worker, -margin - 2 * spilling_margin(node) - FREE_BYTES_PER_STORE * node->worker_count);
     review(node, store);
     bool goes_on = end_visits(store, compression_visit_is_due, !is_free);
     store->compression->visits.added_bytes = 0;
@@ -162,12 +198,19 @@ void compressing_step(struct worker *worker) {
         goes_on |= (worker->cron_is_due || !store->options->value_compression) && relax(store);
     } else if (removal_is_short_by(worker, -margin)) {
         goes_on |= step_in_tick(worker, store);
+        if (worker->cron_is_due && !goes_on && store->options->value_compression) {
+            compression_sweep_probe(store);
+        }
     }
-    if (worker->cron_is_due && store->compression->sweep.owed_bytes == 0) {
+    if (worker->cron_is_due) {
+        publish(store);
+    }
+    worker->may_expand = !is_free || compressing_hidden_bytes(node) > 0;
+    if (worker->cron_is_due && !goes_on) {
         dictionaries_trim(&store->compression->dictionaries);
     }
-    if (ceiling_of(node) != NO_CEILING && !removal_is_short_by(worker, 0)) {
-        atomic_store(&node->counters.compression_ceiling, NO_CEILING);
+    if (!removal_is_short_by(worker, 0)) {
+        lift_ceiling(node);
     }
     compression_sweep_review(store);
     if (goes_on) {
@@ -191,6 +234,7 @@ enum removal_room compressing_make_room(struct worker *worker) {
         return REMOVAL_ROOM;
     }
     if (!is_possible) {
+        lift_ceiling(worker->node);
         return REMOVAL_NO_ROOM;
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {

@@ -1,7 +1,7 @@
 /* Compressing: keeps a node's memory below maxmemory by compressing values
  * (core/store/compression/). It comes before spilling and eviction.
  *
- * A worker compresses in its own store while memory is within spilling_margin() of the limit. A
+ * A worker compresses in its own store while memory is near the limit. A
  * command that finds memory full compresses too. Writes then wait, but never for a whole round:
  * each step raises or lowers a ceiling up to which they may continue.
  *
@@ -29,10 +29,11 @@ bool compressing_is_possible(const struct node *node);
  * With REMOVAL_ROOM_COMES the worker has another tick within a millisecond. */
 enum removal_room compressing_make_room(struct worker *worker);
 
-/* Takes one step in a usable store, for code that cannot return to its loop. Returns false if the
- * store promises no more memory. Any node. */
-bool compressing_free_some(struct store *store);
-/* The same for each store that is not busy, even if memory is below the limit. */
-void compressing_step_all(struct worker *worker);
+/* Takes one step in a usable store, for code that cannot return to its loop. Returns how far the
+ * step lets memory exceed the limit, or 0 if the store promises no more memory. Any node. */
+size_t compressing_free_some(struct store *store);
+
+/* Returns by how much the data is larger in a snapshot than in memory. Any node, and any thread. */
+uint64_t compressing_hidden_bytes(const struct node *node);
 
 #endif

@@ -21,7 +21,7 @@
 #define PAUSE_NS 200000
 
 /* Incoming values go to disk well before memory is full. Otherwise they would drive the node's own
- * warm values out. With compression, that begins only once the node has had to spill. */
+ * warm values out. With compression, they do so only if some values are on disk already. */
 bool intake_goes_to_disk(const struct node *node) {
     return node_cold(node) != NULL &&
            (!node->store_options->value_compression ||
@@ -101,7 +101,10 @@ static void free_bytes(const struct node *node, uint64_t stores, int64_t bytes) 
     for (bool goes_on = true; goes_on && freed_bytes < bytes && node_is_over_memory(node);) {
         goes_on = false;
         for (uint64_t left = stores; left != 0; left &= left - 1) {
-            goes_on |= compressing_free_some(worker_store(node->workers[locks_first(left)]));
+            const size_t granted =
+                compressing_free_some(worker_store(node->workers[locks_first(left)]));
+            goes_on |= granted > 0;
+            freed_bytes += (int64_t)granted;
         }
         const uint64_t spilling = goes_on || node_cold(node) == NULL ? 0 : stores;
         for (uint64_t left = spilling; left != 0; left &= left - 1) {
@@ -143,6 +146,20 @@ void intake_bound_group(const struct worker *worker) {
     if (growth > 0 &&
         node_is_over_memory_by(node, GROUP_SLACK_BYTES + spilling_margin(node) + growth)) {
         free_bytes(node, worker->locks.usable, 2 * growth);
+    }
+}
+
+void intake_prepare_effect(void *context, const struct effect_record *record) {
+    const struct node *node = context;
+    const struct worker *owner = node->workers[node->keyspace->owners[record->slot]];
+    struct store *store = worker_store(owner);
+    if (record->effect.event == EVENT_EVICTED_ID) {
+        compression_sweep_note_eviction(store);
+    } else {
+        compression_sweep_note_arrival(store);
+    }
+    if (store->heap.used_bytes > atomic_load(&owner->heap_bytes) + IMPORT_SLACK_BYTES) {
+        intake_bound(node, worker_bit(owner), IMPORT_SLACK_BYTES + (size_t)spilling_margin(node));
     }
 }
 

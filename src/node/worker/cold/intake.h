@@ -8,6 +8,7 @@
 #ifndef TARN_WORKER_INTAKE_H
 #define TARN_WORKER_INTAKE_H
 
+#include "core/commands/effect_codec.h"
 #include "node/worker/worker.h"
 
 /* Whether the values of an image should go straight to disk (core/store/cold/cold_arrivals.h). */
@@ -29,6 +30,9 @@ void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes);
 /* intake_bound() after a command of a script or of EXEC, if node_can_shrink(). One script
  * may use more values than memory holds. */
 void intake_bound_group(const struct worker *worker);
+/* For replay.prepare, if node_compresses(). A small log record can create or decompress a large
+ * value. The context is the node. */
+void intake_prepare_effect(void *context, const struct effect_record *record);
 /* intake_bound() and compaction for struct import_room, under a stop. The context is the node. */
 void intake_bound_import(void *context);
 

@@ -4,8 +4,9 @@
  * find room. A command that finds none sweeps itself, or waits for the disk. Spilling writes no
  * effect, so it goes on at a start, on a replica, in a pause, and while the log fails.
  *
- * All functions but the first two need a node with a cold space (node_cold()). None may be called
- * inside a data command. Between the commands of a script they may.
+ * All functions but spilling_margin() and spilling_look_again_soon() need a node with a cold space
+ * (node_cold()). None may be called inside a data command. Between the commands of a script they
+ * may.
  */
 #ifndef TARN_WORKER_SPILLING_H
 #define TARN_WORKER_SPILLING_H

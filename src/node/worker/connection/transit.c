@@ -47,12 +47,16 @@ static void set_bound(struct connection *connection, size_t bytes) {
     }
 }
 
+void transit_declare_any(struct connection *connection, size_t more_bytes) {
+    const size_t bytes = buffered_bytes(connection) + more_bytes;
+    if (bytes > connection->remote.transit_bound / COPIES_MAX) {
+        set_bound(connection, bytes);
+    }
+}
+
 void transit_declare(struct connection *connection, size_t more_bytes) {
     if (connection_sees_one_server(connection)) {
-        const size_t bytes = buffered_bytes(connection) + more_bytes;
-        if (bytes > connection->remote.transit_bound / COPIES_MAX) {
-            set_bound(connection, bytes);
-        }
+        transit_declare_any(connection, more_bytes);
     }
 }
 

@@ -1,6 +1,7 @@
 /* Transit memory: large requests and replies that pass through this node on their way to or from
  * another one. They are not this node's data, so they must not cause evictions or OOM errors.
- * The same holds for messages that wait for the cluster bus or for another worker.
+ * The same holds for messages that wait for the cluster bus or for another worker, and for
+ * replies on a node with compressed values.
  *
  * maxmemory applies to what the allocator reports, and a value in transit is copied several times.
  * The copies are not tracked one by one. Each connection declares an upper bound, and the counted
@@ -20,6 +21,8 @@
 /* Raises the bound of a tunnel, or of a client of the standalone port, to cover its buffers and
  * `more_bytes` that it is about to allocate. Ignores other connections. */
 void transit_declare(struct connection *connection, size_t more_bytes);
+/* The same for any connection. */
+void transit_declare_any(struct connection *connection, size_t more_bytes);
 /* Lowers the bound to what the connection still holds. Called about once a second. */
 void transit_review(struct connection *connection);
 /* Withdraws the bound of a connection whose buffers have been freed. */

@@ -559,6 +559,10 @@ static void take_frames(struct applying *applying, struct lane *lanes, uint32_t 
         replays[i] = applier_replay(lanes[i].applier);
         replays[i]->prepare = part->fetches ? replay_fetch_prepare : NULL;
         replays[i]->prepare_context = &applying->fetch;
+        if (!part->fetches && node_compresses(applying->node)) {
+            replays[i]->prepare = intake_prepare_effect;
+            replays[i]->prepare_context = applying->node;
+        }
         lanes[i].number = part->number;
     }
     struct span rest = buffer_span(&part->bytes);

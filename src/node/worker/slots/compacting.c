@@ -5,6 +5,7 @@
 #include "base/logger.h"
 #include "core/store/compaction/compaction.h"
 #include "core/store/compaction/waste_budget.h"
+#include "node/worker/cold/compressing.h"
 
 #include <stdlib.h>
 
@@ -119,6 +120,7 @@ void compacting_note_totals(const struct node *node, const struct memory_totals 
         .allocator_waste = totals->slab_waste,
         .cached = totals->cached,
         .dirty = totals->dirty,
+        .is_thrifty = compressing_hidden_bytes(node) > 0,
     };
     const int64_t last_ms = compacting->noted_ms;
     compacting->noted_ms = monotonic_ms();

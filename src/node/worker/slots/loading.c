@@ -75,6 +75,10 @@ struct loading *loading_begin(const struct loading_plan *plan) {
             .node = node, .stores = worker_bit(node->workers[i]), .done = fetch_done};
         loader->load.prepare = node_cold(node) == NULL ? NULL : replay_fetch_prepare;
         loader->load.prepare_context = &loader->fetch;
+        if (node_cold(node) == NULL && node_compresses(node)) {
+            loader->load.prepare = intake_prepare_effect;
+            loader->load.prepare_context = node;
+        }
         worker_store_state(node->workers[i])->loader = loader;
     }
     return loading;

@@ -1,15 +1,22 @@
 #include "node/worker/slots/move_digest.h"
 
 #include "core/store/cold/cold.h"
+#include "core/store/compression/compression.h"
 #include "core/store/image/digest.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/slots/digesting.h"
 
-/* An upper bound for the work of the slot's digest, in bytes. Later steps hash the cold values. */
+/* An upper bound for the work of the slot's digest, in bytes. Later steps hash the values on disk.
+ * Compressed values are assumed to have the store's mean ratio. */
 static size_t weight_of(struct store *store, const struct slot_set *batch, uint16_t slot) {
     const uint64_t keys = store_batch_keys(store, batch, slot);
-    return keys == 0 ? 0 : store_slot_bytes(store, slot) + keys * MOVE_DIGEST_KEY_BYTES;
+    uint64_t ratio = 1;
+    if (store->compression != NULL) {
+        const struct compressed_sums totals = compression_totals(store);
+        ratio += totals.original_bytes / (totals.bytes + 1);
+    }
+    return keys == 0 ? 0 : store_slot_bytes(store, slot) * ratio + keys * MOVE_DIGEST_KEY_BYTES;
 }
 
 bool move_digest_begin(struct move_digest *digest, struct worker *worker,

@@ -99,7 +99,8 @@ static struct site_message own_answer(const struct member *member, uint64_t atte
         answer.flags |= SITE_CHECKS_DISK;
     }
     if (replication->is_disk_low ||
-        (memory_mib != 0 && replication->capacity.data_mib >= memory_mib)) {
+        (memory_mib != 0 &&
+         replication->capacity.data_mib >= memory_mib + replication->compressed_mib)) {
         answer.flags |= SITE_IS_SHORT;
     }
     return answer;
