@@ -389,6 +389,38 @@ START_TEST(requests_and_unread_replies_stay_within_the_cgroup_limit) {
 }
 END_TEST
 
+START_TEST(commands_decompress_no_more_than_the_cgroup_limit_allows) {
+    if (server_is_sanitized()) {
+        unit_skip("a sanitizer needs more memory");
+        return;
+    }
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_SELF, "0::/pod\n"});
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/pod/memory.max", "104857600\n"});
+    struct server server = server_start("--workers 1 --maxmemory 16mb --value-compression yes",
+                                        NO_WAL, "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    char bitop[8192] = "BITOP OR all";
+    for (int i = 0; i < 1000; i++) {
+        freeReplyObject(redisCommand(client, "SETBIT b%d 1600000 1", i));
+        freeReplyObject(redisCommand(client, "RPUSH ids %d", i));
+        snprintf(bitop + strlen(bitop), sizeof(bitop) - strlen(bitop), " b%d", i);
+    }
+    const char *const commands[] = {bitop, "SORT ids BY b* ALPHA", "SORT ids BY b* ALPHA STORE s"};
+    for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
+        redisReply *reply = redisCommand(client, commands[i], NULL);
+        ck_assert(reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "OOM ", 4) == 0);
+        freeReplyObject(reply);
+    }
+    EXPECT(client, ":1001", "DBSIZE");
+    expect_peak(&server, 100 * MIB + status_bytes(&server, "RssFile:"));
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
 START_TEST(a_limited_address_space_does_not_end_the_server) {
     if (server_is_sanitized()) {
         unit_skip("a sanitizer cannot run with little address space");
@@ -643,6 +675,7 @@ int main(void) {
         scripts_and_libraries_are_not_loaded_without_memory,
         a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,
         requests_and_unread_replies_stay_within_the_cgroup_limit,
+        commands_decompress_no_more_than_the_cgroup_limit_allows,
         a_limited_address_space_does_not_end_the_server,
         freed_addresses_are_returned_if_they_are_limited,
         a_transaction_leaves_memory_to_read_its_log_records_back,

@@ -17,9 +17,6 @@
 #define CLUSTER "--cluster-enabled yes --cluster-node-timeout 20000"
 /* The documented bound, plus the buffers of the WAL and the links. */
 #define RESIDENT_BYTES_MAX (LIMIT_BYTES * 115 / 100 + 32 * MIB + 16 * MIB)
-/* Mixed kinds of data need the spare tenth. At this small limit, additional dictionaries and the
- * buffers of a promotion would take most of that, although they do not grow with the data. */
-#define FIXED_BYTES MIB
 /* So many plain values would take all of the memory. */
 #define PLAIN_KEYS ((int)(2 * LIMIT_BYTES / (SAMPLE_VALUE_BYTES_MIN + SAMPLE_VALUE_BYTES_MAX)))
 #define KEYS_MAX (20 * PLAIN_KEYS)
@@ -137,8 +134,7 @@ static void fill(struct cache *cache) {
         ck_assert(add_keys(cache, PLAIN_KEYS * 5 / 4));
         return;
     }
-    const long long fixed_bytes = cache->variant->keys_per_kind < KEYS_MAX ? FIXED_BYTES : 0;
-    set_limit(cache, LIMIT_BYTES * 9 / 10 - fixed_bytes, "noeviction");
+    set_limit(cache, LIMIT_BYTES * 9 / 10, "noeviction");
     ck_assert(!add_keys(cache, KEYS_MAX));
     ck_assert_int_gt(cache->keys, PLAIN_KEYS);
     set_limit(cache, LIMIT_BYTES, "allkeys-lru");
@@ -172,17 +168,21 @@ static void expect_values(const struct cache *cache, int stride) {
     }
 }
 
+static void expect_resident_bound(const struct cache *cache) {
+    if (!server_is_sanitized()) {
+        ck_assert_int_lt(cold_memory_bytes(&cache->server, "VmHWM") -
+                             cold_memory_bytes(&cache->server, "RssFile"),
+                         RESIDENT_BYTES_MAX);
+    }
+}
+
 /* The server holds all keys within its limit. It may exceed the limit while it compresses. */
 static void expect_fitting(const struct cache *cache) {
     eventually_int(counted_bytes(info_read(cache->client)), <=, LIMIT_BYTES);
     ck_assert_int_eq(info(cache->client, "evicted_keys"), 0);
     ck_assert_int_eq(strtol(client_ask(cache->client, "DBSIZE").bytes + 1, NULL, 10), cache->keys);
     expect_values(cache, 17);
-    if (!server_is_sanitized()) {
-        ck_assert_int_lt(cold_memory_bytes(&cache->server, "VmHWM") -
-                             cold_memory_bytes(&cache->server, "RssFile"),
-                         RESIDENT_BYTES_MAX);
-    }
+    expect_resident_bound(cache);
 }
 
 /* ---- when memory is short ---- */
@@ -268,6 +268,45 @@ START_TEST(data_fits_while_a_client_or_a_script_reads_every_key) {
     ck_assert_int_lt(counted_bytes(reply), LIMIT_BYTES + 32 * MIB);
     expect_writable(&cache);
     expect_fitting(&cache);
+    cache_stop(&cache);
+}
+END_TEST
+
+/* Adds bitmaps of 200 kB, which compress to almost nothing. */
+static void add_bitmaps(const struct cache *cache, int count) {
+    for (int i = 0; i < count; i++) {
+        redisAppendCommand(cache->client, "SETBIT bits:%d 1600000 1", i);
+    }
+    collections_expect_done(cache->client, count);
+}
+
+START_TEST(unread_replies_that_exceed_maxmemory_evict_nothing) {
+    enum { BITMAPS = 300 };
+    struct cache cache = cache_start(_i, NULL);
+    add_bitmaps(&cache, BITMAPS);
+    redisContext *reader = server_connect(&cache.server);
+    redisAppendCommand(reader, "MULTI");
+    for (int i = 0; i < BITMAPS; i++) {
+        redisAppendCommand(reader, "GET bits:%d", i);
+    }
+    redisAppendCommand(reader, "EXEC");
+    for (int is_sent = 0; !is_sent;) {
+        ck_assert_int_eq(redisBufferWrite(reader, &is_sent), REDIS_OK);
+    }
+    expect_info(cache.client, "keyspace_hits", BITMAPS);
+    expect_writable(&cache);
+    collections_expect_done(reader, BITMAPS + 2);
+    redisFree(reader);
+    cache_stop(&cache);
+}
+END_TEST
+
+START_TEST(small_log_records_that_create_large_values_are_replayed_within_the_limit) {
+    struct cache cache = cache_start(_i, WAL);
+    add_bitmaps(&cache, 1000);
+    cache_restart(&cache);
+    EXPECT(cache.client, ":1000", "DBSIZE");
+    expect_resident_bound(&cache);
     cache_stop(&cache);
 }
 END_TEST
@@ -390,6 +429,8 @@ int main(int argc, char **argv) {
         random_values_are_rarely_tried_and_later_text_is_compressed,
         turning_the_option_on_frees_memory_and_turning_it_off_evicts_nothing,
         data_fits_while_a_client_or_a_script_reads_every_key,
+        unread_replies_that_exceed_maxmemory_evict_nothing,
+        small_log_records_that_create_large_values_are_replayed_within_the_limit,
         data_fits_after_a_restart_from_the_wal_and_from_a_snapshot,
         data_fits_on_a_replica_and_after_a_failover,
         data_fits_after_a_full_sync,

@@ -12,6 +12,7 @@
 #include "core/store/change_journal.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_drill.h"
+#include "core/store/compression/compression_visits.h"
 #include "core/store/features.h"
 #include "core/store/image/cut.h"
 #include "core/store/payload/value_codec.h"
@@ -647,6 +648,18 @@ static bool is_use(const struct effect *effect) {
                : effect->kind != EFFECT_HASH_DELETE && effect->kind != EFFECT_STREAM_FORGET;
 }
 
+/* Applies an effect in a cache with value compression, and reports a string that needs it. */
+static __attribute__((noinline)) int64_t apply_compressible(struct place *place,
+                                                            const struct effect *effect) {
+    const size_t heap_bytes = place->store->heap.used_bytes;
+    const bool was_plain = place->cell != NULL && !place_is_cold(place);
+    const int64_t outcome = apply(place, effect);
+    if (effect->kind == EFFECT_VALUE_PUT && !was_plain) {
+        compression_visit_written(place, heap_bytes);
+    }
+    return outcome;
+}
+
 /* Applies an effect, and reports it to the shadow cache and to the adaptive policy. */
 static __attribute__((noinline)) int64_t apply_in_cache(struct place *place,
                                                         const struct effect *effect) {
@@ -654,8 +667,9 @@ static __attribute__((noinline)) int64_t apply_in_cache(struct place *place,
     if (place->cell == NULL && store->shadow != NULL) {
         shadow_cache_forget(place);
     }
+    const bool may_compress = store->compression != NULL && store->shadow != NULL;
     if (store->adaptive == NULL) {
-        return apply(place, effect);
+        return may_compress ? apply_compressible(place, effect) : apply(place, effect);
     }
     struct adaptive_change change = {
         .is_eviction = effect->event == EVENT_EVICTED_ID,
@@ -664,7 +678,7 @@ static __attribute__((noinline)) int64_t apply_in_cache(struct place *place,
         .needs_value = kind_rows[effect->kind].types != 0,
     };
     adaptive_before_change(place, &change);
-    const int64_t outcome = apply(place, effect);
+    const int64_t outcome = may_compress ? apply_compressible(place, effect) : apply(place, effect);
     adaptive_after_change(place, &change);
     return outcome;
 }

@@ -51,7 +51,8 @@ struct waste_budget waste_budget_of(const struct waste_figures *figures) {
     const uint64_t unused =
         excess(limit, figures->held + figures->allocator_waste + figures->counted);
     const uint64_t free_max =
-        allowed(scaled(free_pages, figures), limit) + unused + figures->resting_buffers;
+        allowed(figures->has_just_released ? free_pages : scaled(free_pages, figures), limit) +
+        unused + figures->resting_buffers;
     const bool has_too_much_free = figures->cached + figures->dirty > free_max;
     const uint64_t allocator_waste = excess(
         figures->allocator_waste, allowed(scaled(allocator_ignored, figures), figures->used));

@@ -25,6 +25,8 @@ struct waste_figures {
     uint64_t dirty;           /* free pages that the allocator keeps for reuse */
     uint64_t resting_buffers; /* recently freed buffers, which are likely to be needed again */
     bool is_thrifty;          /* WASTE_THRIFT applies */
+    bool
+        has_just_released; /* then it does not apply to free pages, which are likely to be reused */
 };
 
 struct waste_budget {

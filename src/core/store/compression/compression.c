@@ -91,16 +91,20 @@ uint64_t compression_expand(const struct place *place) {
     struct store *store = place->store;
     struct entry *entry = table_cell_element(*place->cell);
     const size_t length = entry_locator(entry).length;
-    char short_value[BLOCK_BYTES_MIN];
-    char *bytes = length <= sizeof(short_value) ? short_value : memory_alloc(length);
+    store_charge(store, place->slot);
+    /* A short string is decompressed directly into its new entry. */
+    struct entry *plain = entry_compressed_head(entry).kind == ENTRY_BYTES
+                              ? cold_codec_decode(store, entry, span_of(NULL, length))
+                              : NULL;
+    char *bytes = plain != NULL ? (char *)entry_content_bytes(plain) : memory_alloc(length);
     compression_read(store, entry, bytes);
     const uint64_t checksum = store_hash(store, span_of(bytes, length));
-    store_charge(store, place->slot);
-    table_cell_move(place->cell, cold_codec_decode(store, entry, span_of(bytes, length)));
-    value_free(store, entry);
-    if (bytes != short_value) {
+    if (plain == NULL) {
+        plain = cold_codec_decode(store, entry, span_of(bytes, length));
         memory_free(bytes);
     }
+    table_cell_move(place->cell, plain);
+    value_free(store, entry);
     return checksum;
 }
 
@@ -190,17 +194,22 @@ static bool compress(const struct place *place, struct span value, size_t plain_
 }
 
 /* Some random-looking values are tried anyway, because they may repeat themselves or each other. */
+bool compression_skips(struct store *store, struct span value) {
+    const bool skips = store->compression->random_skips_left > 0 && looks_random(value);
+    store->compression->random_skips_left -= skips;
+    return skips;
+}
+
 size_t compression_try(const struct place *place, size_t plain_bytes) {
     struct store *store = place->store;
     struct compression *compression = store->compression;
     struct entry *entry = table_cell_element(*place->cell);
     struct buffer scratch = BUFFER_EMPTY;
     const struct span value = cold_codec_encode(entry, &scratch);
-    const bool is_random = scratch.length == 0 && looks_random(value);
-    if (is_random && compression->random_skips_left > 0) {
-        compression->random_skips_left--;
+    if (scratch.length == 0 && compression_skips(store, value)) {
         return 0;
     }
+    const bool is_random = scratch.length == 0 && looks_random(value);
     const bool is_done =
         value.length <= COMPRESSION_VALUE_BYTES_MAX && compress(place, value, plain_bytes);
     buffer_free(&scratch);

@@ -66,6 +66,8 @@ size_t compression_candidate_bytes(const struct store *store, uint32_t database,
 static inline bool compression_is_worthwhile(size_t plain_bytes, size_t compressed_bytes) {
     return compressed_bytes <= plain_bytes - plain_bytes / 8;
 }
+/* Returns true, and counts that, if the value looks random and recent such values have failed. */
+bool compression_skips(struct store *store, struct span value);
 /* Compresses a candidate if that is worthwhile, and otherwise marks it (entry_with_mark()). Returns
  * the number of bytes that were processed. The place needs no key and no hash. */
 size_t compression_try(const struct place *place, size_t plain_bytes);

@@ -25,6 +25,7 @@
  * for so many bytes of the heap. Marks hold much longer. Each costs below 1% of a core. */
 #define HEAP_BYTES_PER_MS ((size_t)16 * 1024)
 #define MARK_PERIODS 32
+#define FULL_CACHE_PERIODS 8
 /* A store that has evicted keys this recently is a full cache, in which nothing has to fit. */
 #define FULL_CACHE_MS 60000
 #define ELEMENT_WORK 8
@@ -94,10 +95,14 @@ void compression_sweep_ignore(struct store *store, size_t heap_bytes_before) {
     store->compression->sweep.heap_bytes += store->heap.used_bytes - heap_bytes_before;
 }
 
+bool compression_sweep_is_full_cache(const struct store *store) {
+    return llabs(store->now_ms - store->compression->sweep.evicted_ms) <= FULL_CACHE_MS;
+}
+
 /* Tiered storage makes any data fit, so it needs no such effort. */
 void compression_sweep_note_arrival(struct store *store) {
     if (UNLIKELY(store->compression != NULL) && store->options->cold_size_max == 0 &&
-        llabs(store->now_ms - store->compression->sweep.evicted_ms) > FULL_CACHE_MS) {
+        !compression_sweep_is_full_cache(store)) {
         const bool was_owed = store->compression->sweep.owed_bytes > 0;
         store->compression->sweep.owed_bytes = UINT64_MAX;
         if (!was_owed) {
@@ -163,7 +168,8 @@ static bool round_begin(struct store *store) {
     struct compression_sweep *sweep = &compression->sweep;
     const bool has_grown = sweep->pending_bytes >= round_bytes(store);
     const bool is_thorough = !has_grown && may_tighten(store);
-    if (!has_grown && !is_thorough && !is_old(store, sweep->round_ended_ms, 1)) {
+    const int64_t periods = compression_sweep_is_full_cache(store) ? FULL_CACHE_PERIODS : 1;
+    if (!has_grown && !is_thorough && !is_old(store, sweep->round_ended_ms, periods)) {
         return false;
     }
     sweep->round = (struct compression_round){

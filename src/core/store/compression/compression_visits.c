@@ -6,6 +6,7 @@
 #include "core/store/cold/cold_store.h"
 #include "core/store/compression/compression.h"
 #include "core/store/slot_memory.h"
+#include "core/store/value.h"
 
 #include <stdlib.h>
 
@@ -28,9 +29,12 @@ static size_t visit_bytes(const struct visit *visit) {
     return memory_class_bytes(sizeof(*visit) + visit->content_length);
 }
 
+/* A visit without a copy has a head that matches no plain value. */
 static struct compressed_head visit_head(const struct visit *visit) {
-    struct compressed_head head;
-    memcpy(&head, visit->content, sizeof(head));
+    struct compressed_head head = {.kind = ENTRY_COLD, .dictionary = DICTIONARY_EMPTY};
+    if (visit->content_length > 0) {
+        memcpy(&head, visit->content, sizeof(head));
+    }
     return head;
 }
 
@@ -39,35 +43,60 @@ static void set_mark(const struct place *place, bool is_marked) {
     table_cell_move(place->cell, entry_with_mark(&place->store->heap, entry, is_marked));
 }
 
-void compression_visit_begin(const struct place *place) {
-    struct store *store = place->store;
-    struct compression *compression = store->compression;
-    const size_t heap_bytes = store->heap.used_bytes;
-    const struct span content = entry_value(table_cell_element(*place->cell));
+/* Returns a visit with a copy of `content`, which may be empty. */
+static struct visit *visit_new(const struct place *place, struct span content) {
     struct visit *visit = memory_alloc(sizeof(*visit) + content.length);
     *visit = (struct visit){
         .hash = place->hash,
-        .began_ms = store->now_ms,
+        .began_ms = place->store->now_ms,
         .database = place->database,
         .content_length = (uint32_t)content.length,
         .slot = place->slot,
     };
     memcpy(visit->content, content.bytes, content.length);
-    dictionaries_hold(&compression->dictionaries, visit_head(visit).dictionary);
-    visit->checksum = compression_expand(place);
-    set_mark(place, true);
+    dictionaries_hold(&place->store->compression->dictionaries, visit_head(visit).dictionary);
+    return visit;
+}
+
+/* Queues a visit whose value is plain now. The heap had this size before the visit. */
+static void visit_enqueue(struct store *store, struct visit *visit, size_t heap_bytes) {
+    struct compression_visits *visits = &store->compression->visits;
     heap_account(&store->heap, visit_bytes(visit));
     if (store->heap.used_bytes > heap_bytes) {
         visit->added_bytes = (uint32_t)(store->heap.used_bytes - heap_bytes);
     }
-    list_push_back(&compression->visits.queue, &visit->link);
-    compression->visits.count++;
-    compression->visits.bytes += visit->added_bytes;
-    compression->visits.added_bytes += visit->added_bytes;
-    compression->statistics.decompressions++;
+    list_push_back(&visits->queue, &visit->link);
+    visits->count++;
+    visits->bytes += visit->added_bytes;
+    visits->added_bytes += visit->added_bytes;
     compression_sweep_ignore(store, heap_bytes);
     compression_sweep_review(store);
+}
+
+void compression_visit_begin(const struct place *place) {
+    struct store *store = place->store;
+    const size_t heap_bytes = store->heap.used_bytes;
+    struct visit *visit = visit_new(place, entry_value(table_cell_element(*place->cell)));
+    visit->checksum = compression_expand(place);
+    set_mark(place, true);
+    visit_enqueue(store, visit, heap_bytes);
+    store->compression->statistics.decompressions++;
     cold_drill_note(store, place->database, place->slot, place->hash);
+}
+
+void compression_visit_written(const struct place *place, size_t heap_bytes_before) {
+    struct store *store = place->store;
+    if (!store->options->value_compression || !compression_sweep_is_full_cache(store)) {
+        return;
+    }
+    char digits[NUMBER_TEXT_BYTES_MAX];
+    const struct span value = value_string(table_cell_element(*place->cell), digits);
+    if (value.length < COMPRESSION_VALUE_BYTES_MIN || value.length > COMPRESSION_VALUE_BYTES_MAX ||
+        compression_skips(store, value)) {
+        compression_sweep_ignore(store, heap_bytes_before);
+    } else {
+        visit_enqueue(store, visit_new(place, span_of("", 0)), heap_bytes_before);
+    }
 }
 
 /* Whether a candidate for compression has the value of the visit's copy. */
@@ -141,6 +170,7 @@ void compression_visits_repay(struct store *store) {
         compression_visit_end(store, true);
     }
     visits->added_bytes = 0;
+    compression_sweep_review(store);
 }
 
 bool compression_visit_is_due(const struct store *store) {

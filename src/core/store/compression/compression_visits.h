@@ -26,6 +26,10 @@ struct compression_visits {
 
 /* Decompresses the value at the place, and begins its visit. */
 void compression_visit_begin(const struct place *place);
+/* A new or cold key has been given a string, and the heap had this size before. In a full cache,
+ * that begins a visit without a copy: the sweep would pass many compressed keys to find the
+ * value. */
+void compression_visit_written(const struct place *place, size_t heap_bytes_before);
 /* Ends the oldest visit, which must exist. The value is compressed again if `returns` is set.
  * Returns the work, in the unit of COMPRESSION_STEP_WORK. Never inside a command. */
 size_t compression_visit_end(struct store *store, bool returns);

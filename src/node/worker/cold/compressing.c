@@ -11,6 +11,7 @@
 #define ALLOWANCE_BYTES ((int64_t)4 * 1024 * 1024)
 /* Without eviction, alerts fire at 90% of maxmemory. They must mean that little more will fit. */
 #define NO_EVICTION_MARGIN_PART 8
+#define PROBE_PERIODS 4
 #define NO_CEILING UINT64_MAX
 
 void compressing_configure(struct node *node) {
@@ -192,13 +193,17 @@ void compressing_step(struct worker *worker) {
     const bool is_free = !removal_is_short_by(
         worker, -margin - 2 * spilling_margin(node) - FREE_BYTES_PER_STORE * node->worker_count);
     review(node, store);
-    bool goes_on = end_visits(store, compression_visit_is_due, !is_free);
+    end_visits(store, compression_visit_is_due, !is_free);
+    bool goes_on = compression_visit_is_due(store);
     store->compression->visits.added_bytes = 0;
     if (is_free) {
         goes_on |= (worker->cron_is_due || !store->options->value_compression) && relax(store);
     } else if (removal_is_short_by(worker, -margin)) {
-        goes_on |= step_in_tick(worker, store);
-        if (worker->cron_is_due && !goes_on && store->options->value_compression) {
+        goes_on |= step_in_tick(worker, store) &&
+                   (store->compression->sweep.round.is_running ||
+                    compression_sweep_promises(store, store->heap.used_bytes));
+        if (worker->cron_is_due && worker->cron_runs % PROBE_PERIODS == 0 && !goes_on &&
+            store->options->value_compression) {
             compression_sweep_probe(store);
         }
     }
@@ -218,12 +223,17 @@ void compressing_step(struct worker *worker) {
     }
 }
 
+void compressing_repay(struct worker *worker) {
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        compression_visits_repay(worker_store(worker->node->workers[locks_first(left)]));
+    }
+}
+
 enum removal_room compressing_make_room(struct worker *worker) {
     const struct node *node = worker->node;
     for (uint64_t left = worker->locks.usable; left != 0 && removal_is_short_by(worker, 0);
          left &= left - 1) {
         const struct worker *owner = node->workers[locks_first(left)];
-        compression_visits_repay(worker_store(owner));
         review(node, worker_store(owner));
         while (removal_is_short_by(worker, 0) && promises(owner) &&
                step_in_tick(worker, worker_store(owner))) {

@@ -25,6 +25,8 @@ void compressing_step(struct worker *worker);
 /* Whether compression is expected to free memory. Any node, and any worker. */
 bool compressing_is_possible(const struct node *node);
 
+/* compression_visits_repay() in all usable stores, whatever the budget of the tick. */
+void compressing_repay(struct worker *worker);
 /* Compresses a bounded amount while memory exceeds maxmemory.
  * With REMOVAL_ROOM_COMES the worker has another tick within a millisecond. */
 enum removal_room compressing_make_room(struct worker *worker);

@@ -11,6 +11,7 @@
 
 /* The pages of freed buffers may be kept this long. The WAL frees its buffers once per second. */
 #define BUFFERS_REST_MS 2000
+#define RELEASE_PAUSE_MS 100
 /* The data may grow this much while deleted values wait, before writes must help to free them. */
 #define BURIAL_SLACK_BYTES ((uint64_t)1024 * 1024)
 
@@ -51,6 +52,7 @@ struct compacting {
     int64_t buffers_peak_ms;
     uint64_t recently_used_bytes;
     int64_t noted_ms;
+    int64_t released_ms;
 
     struct lane lanes[];
 };
@@ -132,7 +134,12 @@ void compacting_note_totals(const struct node *node, const struct memory_totals 
     for (uint32_t i = 0; i < compacting->lane_count; i++) {
         figures.slab_overhead += atomic_load(&compacting->lanes[i].overhead_bytes);
     }
+    figures.has_just_released = compacting->noted_ms - compacting->released_ms < RELEASE_PAUSE_MS &&
+                                !atomic_load(&compacting->must_release);
     const struct waste_budget budget = waste_budget_of(&figures);
+    if (budget.releases_pages) {
+        compacting->released_ms = compacting->noted_ms;
+    }
     for (uint32_t i = 0; budget.flushes_caches && i < compacting->lane_count; i++) {
         atomic_store(&compacting->lanes[i].must_flush_cache, true);
     }

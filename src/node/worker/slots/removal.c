@@ -418,7 +418,13 @@ static int64_t slack_for_pins(const struct worker *worker) {
 
 enum removal_room removal_make_room(struct worker *worker) {
     const struct store_options *options = worker->node->store_options;
-    if (LIKELY(!is_short_of_memory_now(worker, 0))) {
+    if (LIKELY(!removal_is_short_by(worker, 0))) {
+        return REMOVAL_ROOM;
+    }
+    if (node_compresses(worker->node)) {
+        compressing_repay(worker); /* This often suffices, and is cheaper than a measurement. */
+    }
+    if (!is_short_of_memory_now(worker, 0)) {
         return REMOVAL_ROOM;
     }
     if (node_compresses(worker->node)) {

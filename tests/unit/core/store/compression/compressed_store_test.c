@@ -147,6 +147,20 @@ START_TEST(the_sweep_promises_memory_until_little_plain_data_is_left) {
 }
 END_TEST
 
+START_TEST(failures_before_the_first_dictionary_do_not_end_the_promise) {
+    for (unsigned batches = 1; batches <= 8; batches++) {
+        open_store();
+        for (unsigned i = 0; i < batches; i++) {
+            add(SAMPLE_TEXT, DICTIONARY_BYTES / 2 / SAMPLE_VALUE_BYTES_MAX);
+            sweep();
+        }
+        add(SAMPLE_TEXT, KEYS / 3);
+        ck_assert(promises());
+        fixture_close(&fixture);
+    }
+}
+END_TEST
+
 START_TEST(the_sweep_takes_idle_values_first) {
     open_store();
     add(SAMPLE_TEXT, KEYS);
@@ -293,6 +307,7 @@ int main(void) {
         only_strings_within_the_limits_are_compressed,
         a_collection_survives_at_each_size_around_the_limit,
         the_sweep_promises_memory_until_little_plain_data_is_left,
+        failures_before_the_first_dictionary_do_not_end_the_promise,
         the_sweep_takes_idle_values_first,
         random_and_base64_values_are_not_tried_in_every_round,
         text_that_replaces_incompressible_values_is_compressed,
