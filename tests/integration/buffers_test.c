@@ -410,7 +410,8 @@ START_TEST(commands_decompress_no_more_than_the_cgroup_limit_allows) {
     const char *const commands[] = {bitop, "SORT ids BY b* ALPHA", "SORT ids BY b* ALPHA STORE s"};
     for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
         redisReply *reply = redisCommand(client, commands[i], NULL);
-        ck_assert(reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "OOM ", 4) == 0);
+        ck_assert_msg(reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "OOM ", 4) == 0,
+                      "%.40s", commands[i]);
         freeReplyObject(reply);
     }
     EXPECT(client, ":1001", "DBSIZE");

@@ -285,17 +285,17 @@ START_TEST(unread_replies_that_exceed_maxmemory_evict_nothing) {
     struct cache cache = cache_start(_i, NULL);
     add_bitmaps(&cache, BITMAPS);
     redisContext *reader = server_connect(&cache.server);
-    redisAppendCommand(reader, "MULTI");
+
     for (int i = 0; i < BITMAPS; i++) {
         redisAppendCommand(reader, "GET bits:%d", i);
     }
-    redisAppendCommand(reader, "EXEC");
+
     for (int is_sent = 0; !is_sent;) {
         ck_assert_int_eq(redisBufferWrite(reader, &is_sent), REDIS_OK);
     }
     expect_info(cache.client, "keyspace_hits", BITMAPS);
     expect_writable(&cache);
-    collections_expect_done(reader, BITMAPS + 2);
+    collections_expect_done(reader, BITMAPS);
     redisFree(reader);
     cache_stop(&cache);
 }

@@ -240,8 +240,6 @@ class Resources(advice.Scenarios):
         self.create(3, "maxmemory 16mb", "maxmemory-policy allkeys-lru", "value-compression yes")[2].start("value-compression no")
         self.write("large", 1200, LARGE)
         self.follow()
-        for node in self.machines:      # The final check reads all values at once, and replies count toward maxmemory.
-            node.ask("CONFIG", "SET", "maxmemory", "1gb")
 
     @covers(Trouble.COLD_FAILS)
     def tiered_storage_cannot_be_written(self) -> None:

@@ -667,6 +667,7 @@ static __attribute__((noinline)) int64_t apply_in_cache(struct place *place,
     if (place->cell == NULL && store->shadow != NULL) {
         shadow_cache_forget(place);
     }
+    /* Only a store that has evicted keys has a shadow cache. */
     const bool may_compress = store->compression != NULL && store->shadow != NULL;
     if (store->adaptive == NULL) {
         return may_compress ? apply_compressible(place, effect) : apply(place, effect);

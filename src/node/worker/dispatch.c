@@ -157,6 +157,9 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
         tell_monitors(worker, connection, command);
         note_duration(worker, connection, command, duration_us);
     }
+    if (UNLIKELY(worker->may_expand)) {
+        expansion_note_output(connection);
+    }
     if (TARN_CHECKS && node_cold(worker->node) != NULL) {
         spilling_drill(worker);
     }
@@ -435,9 +438,6 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
     }
     if (UNLIKELY(node_can_shrink(worker->node))) {
         intake_bound_group(worker);
-        if (worker->may_expand) {
-            expansion_note_output(connection);
-        }
     }
     compacting_keep_up(worker->node, worker->locks.usable);
     if ((queued->command->command->rules & RULE_FLUSHES_ALL) != 0) {
@@ -926,15 +926,24 @@ make_room(struct worker *worker, struct connection *connection, const struct req
     return admission == ADMISSION_GRANTED || (admission == ADMISSION_HELD && is_stopped);
 }
 
-/* Whether the next request can run without a read of the disk. False: *outcome says how the request
- * waits. Comes after make_room(), which may spill. */
+/* The slow half of has_values(). */
+__attribute__((noinline)) static bool prepare_values(struct worker *worker,
+                                                     struct connection *connection, bool is_stopped,
+                                                     enum dispatch_outcome *outcome) {
+    const struct request_list *list = connection->requests;
+    const struct queued_command command = command_of(connection, &list->items[list->next]);
+    *outcome = worker->may_fetch ? fetching_prepare(worker, connection, is_stopped) : DISPATCH_DONE;
+    return *outcome == DISPATCH_DONE &&
+           (!worker->may_expand || expansion_admit(worker, connection, &command));
+}
+
+/* Whether the next request can run without reading the disk, and its compressed values fit in
+ * memory. If not, *outcome says how the request waits, or that it was refused. Comes after
+ * make_room(), which may compress or spill. */
 static inline bool has_values(struct worker *worker, struct connection *connection, bool is_stopped,
                               enum dispatch_outcome *outcome) {
-    if (LIKELY(!worker->may_fetch)) {
-        return true;
-    }
-    *outcome = fetching_prepare(worker, connection, is_stopped);
-    return *outcome == DISPATCH_DONE;
+    return LIKELY(!worker->may_expand && !worker->may_fetch) ||
+           prepare_values(worker, connection, is_stopped, outcome);
 }
 
 /* What becomes of a request that was admitted. */
@@ -963,12 +972,6 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     if (route->kind != ROUTE_IN_STEPS && !has_values(worker, connection, is_stopped, &outcome)) {
         return outcome;
     }
-    if (UNLIKELY(worker->may_expand)) {
-        const struct queued_command command = command_of(connection, request);
-        if (!expansion_admit(worker, connection, &command)) {
-            return DISPATCH_DONE;
-        }
-    }
     if (LIKELY(connection->gather.store_count == 0)) { /* A gather's parts are one command. */
         connection_count_command(connection, request->command);
     }
@@ -980,9 +983,6 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
         /* A gather has moved the mark back to where its first part wrote. */
         note_sizes(worker, connection, &command, request->bytes,
                    reply_bytes(&connection->reply) - bytes_before + (text_before - mark->at));
-        if (UNLIKELY(worker->may_expand)) {
-            expansion_note_output(connection);
-        }
     }
     return outcome;
 }

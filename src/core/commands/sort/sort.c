@@ -244,13 +244,7 @@ static bool put_in_order(struct sort *sort, const struct entry *entry) {
 
 /* ---- the result ---- */
 
-/* Returns false, with an error reply, if the keys that the patterns name did not fit in memory. */
-static bool has_read_all(const struct sort *sort) {
-    if (sort->reading.lacks_memory) {
-        reply_error(sort->call->reply, "OOM command not allowed: not enough memory for its values");
-    }
-    return !sort->reading.lacks_memory;
-}
+#define LACKS_MEMORY "OOM command not allowed: not enough memory for its values"
 
 static struct span result_element(const struct sort *sort, uint64_t i) {
     const struct sort_range *result = &sort->result;
@@ -287,7 +281,7 @@ static void answer(struct sort *sort) {
     }
     if (sort->reading.lacks_memory) {
         reply_rewind(reply, mark);
-        has_read_all(sort);
+        reply_error(reply, LACKS_MEMORY);
     }
 }
 
@@ -303,7 +297,11 @@ static bool store_element(struct sort *sort, struct span element, struct builder
             !sort_pattern_read(&sort->reading, &options->gets[i], element, scratch, &value)) {
             value.text = span_of("", 0);
         }
-        if (!has_read_all(sort) || !result_size_add(size, sort->call, value.text, 0)) {
+        if (sort->reading.lacks_memory) {
+            reply_error(sort->call->reply, LACKS_MEMORY);
+            return false;
+        }
+        if (!result_size_add(size, sort->call, value.text, 0)) {
             return false;
         }
         builder_add(builder, span_of(NULL, 0), value.text);

@@ -7,11 +7,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The memory of a whole node, in bytes. */
 /* A store that compresses has chosen memory over CPU time, and its sizes change all the time. Its
  * fixed allowances are divided by this number. */
 #define WASTE_THRIFT 8
 
+/* The memory of a whole node, in bytes. */
 struct waste_figures {
     uint64_t maxmemory;       /* 0: no limit */
     uint64_t used;            /* by the objects of all stores */
@@ -25,8 +25,7 @@ struct waste_figures {
     uint64_t dirty;           /* free pages that the allocator keeps for reuse */
     uint64_t resting_buffers; /* recently freed buffers, which are likely to be needed again */
     bool is_thrifty;          /* WASTE_THRIFT applies */
-    bool
-        has_just_released; /* then it does not apply to free pages, which are likely to be reused */
+    bool has_just_released;   /* exempts free pages from WASTE_THRIFT */
 };
 
 struct waste_budget {

@@ -194,7 +194,7 @@ static bool compress(const struct place *place, struct span value, size_t plain_
 }
 
 /* Some random-looking values are tried anyway, because they may repeat themselves or each other. */
-bool compression_skips(struct store *store, struct span value) {
+bool compression_take_skip(struct store *store, struct span value) {
     const bool skips = store->compression->random_skips_left > 0 && looks_random(value);
     store->compression->random_skips_left -= skips;
     return skips;
@@ -206,7 +206,7 @@ size_t compression_try(const struct place *place, size_t plain_bytes) {
     struct entry *entry = table_cell_element(*place->cell);
     struct buffer scratch = BUFFER_EMPTY;
     const struct span value = cold_codec_encode(entry, &scratch);
-    if (scratch.length == 0 && compression_skips(store, value)) {
+    if (scratch.length == 0 && compression_take_skip(store, value)) {
         return 0;
     }
     const bool is_random = scratch.length == 0 && looks_random(value);

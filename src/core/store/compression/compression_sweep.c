@@ -25,6 +25,7 @@
  * for so many bytes of the heap. Marks hold much longer. Each costs below 1% of a core. */
 #define HEAP_BYTES_PER_MS ((size_t)16 * 1024)
 #define MARK_PERIODS 32
+/* A full cache queues its new strings, so it needs rounds less often. */
 #define FULL_CACHE_PERIODS 8
 /* A store that has evicted keys this recently is a full cache, in which nothing has to fit. */
 #define FULL_CACHE_MS 60000

@@ -72,7 +72,7 @@ void compression_sweep_note_arrival(struct store *store);
 
 /* A key has been evicted, here or by the primary. store.compression may be NULL. */
 void compression_sweep_note_eviction(struct store *store);
-/* Whether that has happened recently, and memory has not been plentiful since. */
+/* Whether a key was evicted recently, and memory has not been plentiful since. */
 bool compression_sweep_is_full_cache(const struct store *store);
 
 /* Whether the sweep or the visits promise memory, if the heap has this size. Any thread. */

@@ -92,7 +92,7 @@ void compression_visit_written(const struct place *place, size_t heap_bytes_befo
     char digits[NUMBER_TEXT_BYTES_MAX];
     const struct span value = value_string(table_cell_element(*place->cell), digits);
     if (value.length < COMPRESSION_VALUE_BYTES_MIN || value.length > COMPRESSION_VALUE_BYTES_MAX ||
-        compression_skips(store, value)) {
+        compression_take_skip(store, value)) {
         compression_sweep_ignore(store, heap_bytes_before);
     } else {
         visit_enqueue(store, visit_new(place, span_of("", 0)), heap_bytes_before);

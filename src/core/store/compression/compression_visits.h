@@ -3,8 +3,9 @@
  * steady use is rarely decompressed, and reading never causes compression.
  *
  * As in core/store/cold/cold_visits.h, a checksum tells whether the value is unchanged, so code
- * that changes, moves or deletes keys need not know of visits. A visiting entry is marked
+ * that changes, moves or deletes keys need not know of visits. A decompressed entry is marked
  * (entry_with_mark()), which makes the sweep skip it. The copies count in the store's heap.
+ * A new string in a full cache also gets a visit, without a copy or a mark.
  *
  * One thread: the store's.
  */

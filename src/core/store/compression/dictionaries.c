@@ -162,8 +162,8 @@ uint32_t dictionaries_classify(uint32_t database, struct span key) {
     return (prefix_hash >> 16) + database;
 }
 
-/* A document begins alike up to its first value, as in {"name":. Other data can begin with
- * anything, and would occupy all classes. */
+/* Documents of one kind share their first bytes, such as {"name":. The first bytes of other values
+ * are ignored, because they would spread over all classes. */
 uint32_t dictionaries_route(struct dictionaries *dictionaries, uint32_t key_hash, struct span value,
                             uint64_t classes_max) {
     const bool is_document =

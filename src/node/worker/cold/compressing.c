@@ -3,14 +3,16 @@
 #include "core/store/compression/compression.h"
 #include "node/worker/cold/spilling.h"
 
-/* Values stay or become plain only if this much memory is free, besides three margins. One step can
+/* Values stay or become plain only if this much memory is free beyond the margins. One step can
  * decompress a value of the maximum size in each store. */
 #define FREE_BYTES_PER_STORE ((int64_t)COMPRESSION_VALUE_BYTES_MAX * 2)
 /* After data has arrived, thorough compression also pays for this much growth of other memory. */
 #define ALLOWANCE_PART 32
 #define ALLOWANCE_BYTES ((int64_t)4 * 1024 * 1024)
-/* Without eviction, alerts fire at 90% of maxmemory. They must mean that little more will fit. */
+/* Without eviction, compression starts this fraction below maxmemory, so that the alert at 90%
+ * fires only when the compressed data nearly fills memory. */
 #define NO_EVICTION_MARGIN_PART 8
+/* The number of housekeeping periods between two probes. */
 #define PROBE_PERIODS 4
 #define NO_CEILING UINT64_MAX
 
@@ -40,6 +42,30 @@ bool compressing_is_possible(const struct node *node) {
         }
     }
     return false;
+}
+
+/* Renews the store's part of compressing_hidden_bytes(). */
+static void publish(struct store *store) {
+    const struct compressed_sums totals = compression_totals(store);
+    atomic_store(&store->compression->hidden_bytes,
+                 totals.original_bytes > totals.bytes ? totals.original_bytes - totals.bytes : 0);
+}
+
+uint64_t compressing_hidden_bytes(const struct node *node) {
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
+        bytes += atomic_load(&node->keyspace->stores[i]->compression->hidden_bytes);
+    }
+    return bytes;
+}
+
+/* Renews worker.may_expand. The first compressed values make all workers do so. */
+static void note_hidden(struct worker *worker) {
+    const bool may_expand = compressing_hidden_bytes(worker->node) > 0;
+    for (uint32_t i = 0; may_expand && !worker->may_expand && i < worker->node->worker_count; i++) {
+        worker_ask_chores(worker->node->workers[i]);
+    }
+    worker->may_expand = may_expand;
 }
 
 /* ---- the ceiling ---- */
@@ -108,6 +134,7 @@ static bool take_step(struct store *store, bool is_over, struct compression_prog
     if (!list_is_empty(&store->graveyard)) {
         store_bury_step(store, TICK_BURIED_ELEMENTS_MAX);
     } else if (sweeps && compression_sweep_step(store, progress)) {
+        publish(store);
         return true;
     } else if (!end_visits(store, compression_visits_are_excessive, true)) {
         return false;
@@ -131,7 +158,7 @@ static bool step_in_tick(struct worker *worker, struct store *store) {
     move_ceiling(worker->node, used, &progress);
     compression_sweep_review(store);
     worker->work.sweeps++;
-    worker->may_expand = true;
+    note_hidden(worker);
     return true;
 }
 
@@ -171,21 +198,6 @@ static int64_t margin_of(const struct node *node) {
                : spilling_margin(node);
 }
 
-/* Renews the store's part of compressing_hidden_bytes(). */
-static void publish(struct store *store) {
-    const struct compressed_sums totals = compression_totals(store);
-    atomic_store(&store->compression->hidden_bytes,
-                 totals.original_bytes > totals.bytes ? totals.original_bytes - totals.bytes : 0);
-}
-
-uint64_t compressing_hidden_bytes(const struct node *node) {
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
-        bytes += atomic_load(&node->keyspace->stores[i]->compression->hidden_bytes);
-    }
-    return bytes;
-}
-
 void compressing_step(struct worker *worker) {
     struct node *node = worker->node;
     struct store *store = worker_store(worker);
@@ -210,7 +222,7 @@ void compressing_step(struct worker *worker) {
     if (worker->cron_is_due) {
         publish(store);
     }
-    worker->may_expand = !is_free || compressing_hidden_bytes(node) > 0;
+    note_hidden(worker);
     if (worker->cron_is_due && !goes_on) {
         dictionaries_trim(&store->compression->dictionaries);
     }
@@ -221,6 +233,10 @@ void compressing_step(struct worker *worker) {
     if (goes_on) {
         atomic_store(&worker->has_chores, true);
     }
+}
+
+bool compressing_is_quick(const struct worker *worker) {
+    return promises(worker) && !worker_store(worker)->compression->sweep.round.is_thorough;
 }
 
 void compressing_repay(struct worker *worker) {

@@ -24,6 +24,8 @@ void compressing_step(struct worker *worker);
 
 /* Whether compression is expected to free memory. Any node, and any worker. */
 bool compressing_is_possible(const struct node *node);
+/* Whether the worker's own store, which is usable, can free memory without thorough compression. */
+bool compressing_is_quick(const struct worker *worker);
 
 /* compression_visits_repay() in all usable stores, whatever the budget of the tick. */
 void compressing_repay(struct worker *worker);

@@ -40,6 +40,7 @@ static size_t command_bytes(const struct worker *worker, uint32_t database,
 
 bool expansion_admit(struct worker *worker, struct connection *connection,
                      const struct queued_command *command) {
+    /* A few keys cannot expand to a size that needs a check. */
     if (command->args_count <= HEADROOM_SMALL_BYTES / COMPRESSION_VALUE_BYTES_MAX ||
         command->command->command->session != NULL) {
         return true;

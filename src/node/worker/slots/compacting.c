@@ -11,6 +11,7 @@
 
 /* The pages of freed buffers may be kept this long. The WAL frees its buffers once per second. */
 #define BUFFERS_REST_MS 2000
+/* For this long after pages were released, free pages get their full allowance. */
 #define RELEASE_PAUSE_MS 100
 /* The data may grow this much while deleted values wait, before writes must help to free them. */
 #define BURIAL_SLACK_BYTES ((uint64_t)1024 * 1024)
