@@ -68,6 +68,12 @@ class Reports(undo_test.Tools):
             wait_until("the file is removed", lambda: not os.path.exists(path))
             self.assertEqual(server.log_tail(200).count("previous run used value compression"), 1)
 
+    def test_check_notes_values_that_stay_compressed_without_the_option(self) -> None:
+        node = self.start(*COMPRESSING)
+        fill(node)
+        node.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "value-compression", "no")
+        self.assertIn("still compressed", self.tool("check"))
+
     def test_replicas_and_targets_without_the_option_are_named(self) -> None:
         node = self.start(*COMPRESSING)
         fill(node)

@@ -48,16 +48,19 @@ def _plain_replicas(cluster: Cluster) -> Iterator[Tuple[Node, bool]]:
     for primary, *replicas in cluster.shards:
         for node in filter(lacks_compression, replicas if primary.saved_bytes else []):
             limit = node.number("maxmemory") or node.number("tarn_memory_limit")
-            # A complete copy shows the real size. The primary's saving is overstated for small hashes.
+            # A complete copy shows the real size.
             model = node if node.info.get("master_link_status") == "up" and not node.number("evicted_keys") else primary
             needed = model.data_bytes() - model.number("mem_not_counted_for_evict")
             yield node, not limit or needed <= limit + node.number("tarn_cold_share_bytes")
 
 
 def compression_notes(cluster: Cluster) -> Iterator[str]:
-    """Yields the notes of `check` about replicas whose limits allow the uncompressed data."""
-    return (f"Note: {node.address} has no {OPTION}, so it needs more memory than its primary."
-            for node, fits in _plain_replicas(cluster) if fits)
+    """Yields the notes of `check` about nodes without the option that need more memory than they seem to."""
+    yield from (f"Note: {node.address} has no {OPTION}, so it needs more memory than its primary."
+                for node, fits in _plain_replicas(cluster) if fits)
+    yield from (f"Note: {OPTION} is off on {node.address}, but some values are still compressed. After a restart, "
+                f"they need {size_text(node.saved_bytes)} more. Raise maxmemory first, or enable the option again."
+                for node in cluster.nodes.values() if node.saved_bytes and not node.number(ENABLED))
 
 
 def of_compression(cluster: Cluster) -> Iterator[Finding]:

@@ -10,6 +10,7 @@
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/client_counts.h"
 #include "node/worker/cluster.h"
+#include "node/worker/cold/compressing.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/feature_admission.h"
 #include "node/worker/gate.h"
@@ -894,7 +895,9 @@ enum admission admission_at_maxmemory(struct worker *worker, struct connection *
         return waits ? held_for(worker, WAIT_FOR_MEMORY) : ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {
-        return held_for(worker, WAIT_FOR_MEMORY);
+        return compressing_exempts(worker->node, connection->input_length + request->bytes)
+                   ? ADMISSION_GRANTED
+                   : held_for(worker, WAIT_FOR_MEMORY);
     }
     /* A RESTORE that has begun is not refused for the memory that it has taken itself. */
     if (long_restore_has_begun(connection, request)) {

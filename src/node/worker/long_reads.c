@@ -48,11 +48,11 @@ bool long_reads_hold(struct worker *worker, struct connection *connection) {
     return true;
 }
 
-/* Whether the reply is complete. Meanwhile, a tunnel declares the reply as memory in transit. */
+/* Whether the reply is complete. Meanwhile, it may be declared as memory in transit. */
 static bool is_there(const struct connection *connection, const struct blocked *blocked) {
     const struct waiting_read *waiting = (const struct waiting_read *)blocked;
-    if (connection->face == FACE_TUNNEL) {
-        transit_declare(waiting->connection, long_reads_limits.at_once.bytes);
+    if (transit_covers_replies(connection)) {
+        transit_declare_any(waiting->connection, long_reads_limits.at_once.bytes);
     }
     return long_read_is_done(waiting->read);
 }
@@ -127,7 +127,7 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
     long_read_detach(waiting->read, &connection->reply, mark,
                      (struct read_waker){.wake = wake,
                                          .context = connection->home->loop,
-                                         .wants_progress = connection->face == FACE_TUNNEL});
+                                         .wants_progress = transit_covers_replies(connection)});
     blocking_begin(connection, &waiting->blocked);
     long_reads_schedule(worker);
 }

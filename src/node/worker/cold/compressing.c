@@ -14,6 +14,7 @@
 #define NO_EVICTION_MARGIN_PART 8
 /* The number of housekeeping periods between two probes. */
 #define PROBE_PERIODS 4
+#define MODEST_INPUT_BYTES 4096
 #define NO_CEILING UINT64_MAX
 
 void compressing_configure(struct node *node) {
@@ -95,6 +96,12 @@ static void move_ceiling(struct node *node, uint64_t used,
     const uint64_t kept = progress->freed_bytes / 2;
     atomic_store_explicit(&node->counters.compression_ceiling, raised > kept ? raised - kept : 0,
                           memory_order_relaxed);
+}
+
+bool compressing_exempts(const struct node *node, size_t input_bytes) {
+    return input_bytes <= MODEST_INPUT_BYTES && compressing_is_possible(node) &&
+           ceiling_of(node) != NO_CEILING &&
+           node_counted_memory(node) <= ceiling_of(node) + (uint64_t)spilling_margin(node) / 2;
 }
 
 /* ---- steps ---- */

@@ -33,6 +33,10 @@ void compressing_repay(struct worker *worker);
  * With REMOVAL_ROOM_COMES the worker has another tick within a millisecond. */
 enum removal_room compressing_make_room(struct worker *worker);
 
+/* Whether a client with so little input may write while others wait for compression. Bulk writers
+ * would otherwise delay it. Any node. */
+bool compressing_exempts(const struct node *node, size_t input_bytes);
+
 /* Takes one step in a usable store, for code that cannot return to its loop. Returns how far the
  * step lets memory exceed the limit, or 0 if the store promises no more memory. Any node. */
 size_t compressing_free_some(struct store *store);

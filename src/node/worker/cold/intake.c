@@ -168,8 +168,8 @@ void intake_prepare_effect(void *context, const struct effect_record *record) {
 
 void intake_bound_import(void *context) {
     const struct node *node = context;
-    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
-        compression_sweep_note_arrival(worker_store(node->workers[i]));
+    for (uint64_t left = node_all_workers(node); left != 0; left &= left - 1) {
+        compression_sweep_note_arrival(worker_store(node->workers[locks_first(left)]));
     }
     intake_bound(context, node_all_workers(context), IMPORT_SLACK_BYTES);
     compacting_keep_up(context, node_all_workers(context));

@@ -1,7 +1,7 @@
 /* Transit memory: large requests and replies that pass through this node on their way to or from
  * another one. They are not this node's data, so they must not cause evictions or OOM errors.
  * The same holds for messages that wait for the cluster bus or for another worker, and for
- * replies on a node with compressed values.
+ * replies on a node with value compression.
  *
  * maxmemory applies to what the allocator reports, and a value in transit is copied several times.
  * The copies are not tracked one by one. Each connection declares an upper bound, and the counted
@@ -23,6 +23,12 @@
 void transit_declare(struct connection *connection, size_t more_bytes);
 /* The same for any connection. */
 void transit_declare_any(struct connection *connection, size_t more_bytes);
+/* Whether the connection's large replies are transit memory, even before any value is
+ * compressed. */
+static inline bool transit_covers_replies(const struct connection *connection) {
+    return connection->face == FACE_TUNNEL ||
+           connection->home->node->store_options->value_compression;
+}
 /* Lowers the bound to what the connection still holds. Called about once a second. */
 void transit_review(struct connection *connection);
 /* Withdraws the bound of a connection whose buffers have been freed. */
