@@ -157,9 +157,6 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
         tell_monitors(worker, connection, command);
         note_duration(worker, connection, command, duration_us);
     }
-    if (UNLIKELY(worker->may_expand)) {
-        expansion_note_output(connection);
-    }
     if (TARN_CHECKS && node_cold(worker->node) != NULL) {
         spilling_drill(worker);
     }

@@ -72,8 +72,9 @@ struct tick_work {
     uint64_t buckets;             /* split, merged, searched for expired keys */
     uint64_t buried;
     uint64_t evictions;
-    uint64_t sweeps;    /* steps that spill values: cold/spilling.h */
-    uint64_t cut_bytes; /* serialised for images, digests and MIGRATE */
+    uint64_t sweeps;       /* steps that compress or spill values: cold/ */
+    uint64_t exempt_bytes; /* of writes that did not wait for compression */
+    uint64_t cut_bytes;    /* serialised for images, digests and MIGRATE */
 };
 
 /* Counts what a store does between these two calls as work of the tick. */

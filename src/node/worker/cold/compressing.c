@@ -14,7 +14,8 @@
 #define NO_EVICTION_MARGIN_PART 8
 /* The number of housekeeping periods between two probes. */
 #define PROBE_PERIODS 4
-#define MODEST_INPUT_BYTES 4096
+/* Far less than a tick compresses, so that exempt writes cannot starve the others. */
+#define TICK_EXEMPT_BYTES_MAX 8192
 #define NO_CEILING UINT64_MAX
 
 void compressing_configure(struct node *node) {
@@ -71,7 +72,7 @@ static void note_hidden(struct worker *worker) {
 
 /* ---- the ceiling ---- */
 
-/* Returns the memory use up to which writes need not wait for compression. */
+/* Returns the memory use up to which bulk writes need not wait for compression. */
 static uint64_t ceiling_of(const struct node *node) {
     const uint64_t ceiling =
         atomic_load_explicit(&node->counters.compression_ceiling, memory_order_relaxed);
@@ -98,10 +99,16 @@ static void move_ceiling(struct node *node, uint64_t used,
                           memory_order_relaxed);
 }
 
-bool compressing_exempts(const struct node *node, size_t input_bytes) {
-    return input_bytes <= MODEST_INPUT_BYTES && compressing_is_possible(node) &&
-           ceiling_of(node) != NO_CEILING &&
-           node_counted_memory(node) <= ceiling_of(node) + (uint64_t)spilling_margin(node) / 2;
+bool compressing_exempts(struct worker *worker, size_t input_bytes) {
+    const struct node *node = worker->node;
+    const uint64_t ceiling = ceiling_of(node);
+    const bool exempts =
+        worker->work.exempt_bytes + input_bytes <= TICK_EXEMPT_BYTES_MAX &&
+        compressing_is_possible(node) &&
+        (ceiling == NO_CEILING ||
+         node_counted_memory(node) <= ceiling + (uint64_t)spilling_margin(node) / 2);
+    worker->work.exempt_bytes += exempts ? input_bytes : 0;
+    return exempts;
 }
 
 /* ---- steps ---- */
@@ -242,8 +249,12 @@ void compressing_step(struct worker *worker) {
     }
 }
 
-bool compressing_is_quick(const struct worker *worker) {
-    return promises(worker) && !worker_store(worker)->compression->sweep.round.is_thorough;
+bool compressing_exempts_records(struct worker *worker) {
+    if (worker_store(worker)->compression->sweep.round.is_thorough) {
+        lift_ceiling(worker->node); /* The next round must not hold records for this excess. */
+        return true;
+    }
+    return !promises(worker);
 }
 
 void compressing_repay(struct worker *worker) {

@@ -24,8 +24,6 @@ void compressing_step(struct worker *worker);
 
 /* Whether compression is expected to free memory. Any node, and any worker. */
 bool compressing_is_possible(const struct node *node);
-/* Whether the worker's own store, which is usable, can free memory without thorough compression. */
-bool compressing_is_quick(const struct worker *worker);
 
 /* compression_visits_repay() in all usable stores, whatever the budget of the tick. */
 void compressing_repay(struct worker *worker);
@@ -33,9 +31,12 @@ void compressing_repay(struct worker *worker);
  * With REMOVAL_ROOM_COMES the worker has another tick within a millisecond. */
 enum removal_room compressing_make_room(struct worker *worker);
 
-/* Whether a client with so little input may write while others wait for compression. Bulk writers
- * would otherwise delay it. Any node. */
-bool compressing_exempts(const struct node *node, size_t input_bytes);
+/* After REMOVAL_ROOM_COMES: returns true if a client with so little input may write anyway, and
+ * counts that. Bulk writers would otherwise delay it. Any node. */
+bool compressing_exempts(struct worker *worker, size_t input_bytes);
+/* The same for a primary's log records in the worker's own store, which is usable. They wait
+ * neither for thorough compression nor for other stores. */
+bool compressing_exempts_records(struct worker *worker);
 
 /* Takes one step in a usable store, for code that cannot return to its loop. Returns how far the
  * step lets memory exceed the limit, or 0 if the store promises no more memory. Any node. */

@@ -40,6 +40,9 @@ static size_t command_bytes(const struct worker *worker, uint32_t database,
 
 bool expansion_admit(struct worker *worker, struct connection *connection,
                      const struct queued_command *command) {
+    if (connection_output_bytes(connection) >= TRANSIT_BYTES_MIN) {
+        transit_declare_any(connection, 0);
+    }
     /* A few keys cannot expand to a size that needs a check. */
     if (command->args_count <= HEADROOM_SMALL_BYTES / COMPRESSION_VALUE_BYTES_MAX ||
         command->command->command->session != NULL) {
@@ -55,10 +58,4 @@ bool expansion_admit(struct worker *worker, struct connection *connection,
         transit_declare_any(connection, bytes); /* Other workers may measure meanwhile. */
     }
     return true;
-}
-
-void expansion_note_output(struct connection *connection) {
-    if (connection_output_bytes(connection) >= TRANSIT_BYTES_MIN) {
-        transit_declare_any(connection, 0);
-    }
 }

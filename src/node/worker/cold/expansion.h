@@ -8,11 +8,10 @@
 #include "node/worker/dispatch.h"
 
 /* Before a command runs. Returns false, with an error reply, if the process cannot hold all the
- * values that the command would decompress. */
+ * values that the command would decompress. Also declares a large output as transit memory
+ * (connection/transit.h): it can exceed all the compressed data, so counting it could evict every
+ * key. */
 bool expansion_admit(struct worker *worker, struct connection *connection,
                      const struct queued_command *command);
-/* After a command has run. Declares a large output as transit memory (connection/transit.h). It can
- * be larger than all the compressed data, so counting it could evict every key. */
-void expansion_note_output(struct connection *connection);
 
 #endif

@@ -37,10 +37,10 @@ bool intake_make_room(struct worker *worker, bool is_image) {
     const enum removal_room room =
         node_compresses(worker->node) ? compressing_make_room(worker) : REMOVAL_NO_ROOM;
     if (room == REMOVAL_ROOM_COMES) {
-        /* A primary's clients may be waiting for its records, so those wait for no slow work. */
+        /* A primary's clients may be waiting for its records. */
         return !is_image && node_is_led(worker->node) &&
                !node_has_flag(worker->node, NODE_IS_LOADING) && node_cold(worker->node) == NULL &&
-               !compressing_is_quick(worker);
+               compressing_exempts_records(worker);
     }
     if (LIKELY(node_cold(worker->node) == NULL)) {
         return true;

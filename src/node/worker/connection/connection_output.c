@@ -444,7 +444,9 @@ void connection_end_over_limit(const struct worker *worker, struct connection *c
                                   ? connection_class(connection)
                                   : connection->away_class;
     int64_t most = worker->node->options->client_output_buffer_limit[class].hard_bytes;
-    if (transit_covers_replies(connection)) {
+    if (connection->face == FACE_TUNNEL ||
+        (connection_output_bytes(connection) >= TRANSIT_BYTES_MIN &&
+         transit_covers_replies(connection))) {
         transit_declare_any(connection, 0);
     }
     /* The replies of a transaction or pipeline add up, even if each has only one element. */

@@ -1,5 +1,6 @@
 #include "node/worker/connection/transit.h"
 
+#include "node/worker/cold/compressing.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/long_reads.h"
 #include "node/worker/pubsub/notices.h"
@@ -58,6 +59,13 @@ void transit_declare(struct connection *connection, size_t more_bytes) {
     if (connection_sees_one_server(connection)) {
         transit_declare_any(connection, more_bytes);
     }
+}
+
+bool transit_covers_replies(const struct connection *connection) {
+    const struct node *node = connection->home->node;
+    return connection->face == FACE_TUNNEL ||
+           (node->store_options->maxmemory != 0 &&
+            (node->store_options->value_compression || compressing_hidden_bytes(node) > 0));
 }
 
 void transit_review(struct connection *connection) {

@@ -23,12 +23,8 @@
 void transit_declare(struct connection *connection, size_t more_bytes);
 /* The same for any connection. */
 void transit_declare_any(struct connection *connection, size_t more_bytes);
-/* Whether the connection's large replies are transit memory, even before any value is
- * compressed. */
-static inline bool transit_covers_replies(const struct connection *connection) {
-    return connection->face == FACE_TUNNEL ||
-           connection->home->node->store_options->value_compression;
-}
+/* Whether the connection's large replies are transit memory. */
+bool transit_covers_replies(const struct connection *connection);
 /* Lowers the bound to what the connection still holds. Called about once a second. */
 void transit_review(struct connection *connection);
 /* Withdraws the bound of a connection whose buffers have been freed. */
