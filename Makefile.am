@@ -247,7 +247,7 @@ nobase_dist_doc_DATA = \
 	docs/architecture.md docs/guarantees.md \
 	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
 	docs/memory-usage.md \
-	docs/memory.md docs/images/aging.svg docs/images/misses.svg docs/images/neighbors.svg \
+	docs/memory.md docs/images/aging.svg docs/images/compression.svg docs/images/misses.svg docs/images/neighbors.svg \
 	docs/images/performance-cpu.svg docs/images/performance-memory.svg docs/images/performance-throughput.svg \
 	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md tests/soak/README.md \
 	tests/integration/README.md tests/README.md docs/compatibility.md \
