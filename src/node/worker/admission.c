@@ -895,12 +895,8 @@ enum admission admission_at_maxmemory(struct worker *worker, struct connection *
         return waits ? held_for(worker, WAIT_FOR_MEMORY) : ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {
-        const size_t input_bytes =
-            (connection->input_length > request->bytes ? connection->input_length
-                                                       : request->bytes) +
-            (connection->transaction == NULL ? 0 : connection->transaction->queued_bytes);
-        return compressing_exempts(worker, input_bytes) ? ADMISSION_GRANTED
-                                                        : held_for(worker, WAIT_FOR_MEMORY);
+        return compressing_exempts(worker, connection, request) ? ADMISSION_GRANTED
+                                                                : held_for(worker, WAIT_FOR_MEMORY);
     }
     /* A RESTORE that has begun is not refused for the memory that it has taken itself. */
     if (long_restore_has_begun(connection, request)) {

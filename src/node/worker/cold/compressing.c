@@ -15,7 +15,9 @@
 /* The number of housekeeping periods between two probes. */
 #define PROBE_PERIODS 4
 /* Far less than a tick compresses, so that exempt writes cannot starve the others. */
-#define TICK_EXEMPT_BYTES_MAX 8192
+#define TICK_EXEMPT_BYTES_MAX 32768
+/* A client with more unprocessed input is a bulk writer. */
+#define MODEST_INPUT_BYTES 4096
 #define NO_CEILING UINT64_MAX
 
 void compressing_configure(struct node *node) {
@@ -99,15 +101,20 @@ static void move_ceiling(struct node *node, uint64_t used,
                           memory_order_relaxed);
 }
 
-bool compressing_exempts(struct worker *worker, size_t input_bytes) {
+bool compressing_exempts(struct worker *worker, const struct connection *connection,
+                         const struct request *request) {
+    const size_t bytes =
+        request->bytes +
+        (connection->transaction == NULL ? 0 : connection->transaction->queued_bytes);
     const struct node *node = worker->node;
     const uint64_t ceiling = ceiling_of(node);
     const bool exempts =
-        worker->work.exempt_bytes + input_bytes <= TICK_EXEMPT_BYTES_MAX &&
+        connection->input_length <= MODEST_INPUT_BYTES &&
+        worker->work.exempt_bytes + bytes <= TICK_EXEMPT_BYTES_MAX &&
         compressing_is_possible(node) &&
         (ceiling == NO_CEILING ||
          node_counted_memory(node) <= ceiling + (uint64_t)spilling_margin(node) / 2);
-    worker->work.exempt_bytes += exempts ? input_bytes : 0;
+    worker->work.exempt_bytes += exempts ? bytes : 0;
     return exempts;
 }
 

@@ -31,9 +31,10 @@ void compressing_repay(struct worker *worker);
  * With REMOVAL_ROOM_COMES the worker has another tick within a millisecond. */
 enum removal_room compressing_make_room(struct worker *worker);
 
-/* After REMOVAL_ROOM_COMES: returns true if a client with so little input may write anyway, and
+/* After REMOVAL_ROOM_COMES: returns true if a client with little input may write anyway, and
  * counts that. Bulk writers would otherwise delay it. Any node. */
-bool compressing_exempts(struct worker *worker, size_t input_bytes);
+bool compressing_exempts(struct worker *worker, const struct connection *connection,
+                         const struct request *request);
 /* The same for a primary's log records in the worker's own store, which is usable. They wait
  * neither for thorough compression nor for other stores. */
 bool compressing_exempts_records(struct worker *worker);
