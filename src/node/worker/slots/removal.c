@@ -416,11 +416,10 @@ static int64_t slack_for_pins(const struct worker *worker) {
                : 0;
 }
 
-enum removal_room removal_make_room(struct worker *worker) {
+/* Compresses, spills or evicts, in that order. Out of line, so that a command with free memory
+ * saves no registers for it. */
+__attribute__((noinline)) static enum removal_room relieve_shortage(struct worker *worker) {
     const struct store_options *options = worker->node->store_options;
-    if (LIKELY(!removal_is_short_by(worker, 0))) {
-        return REMOVAL_ROOM;
-    }
     if (node_compresses(worker->node)) {
         compressing_repay(worker); /* This often suffices, and is cheaper than a measurement. */
     }
@@ -459,6 +458,10 @@ enum removal_room removal_make_room(struct worker *worker) {
     }
     /* Looks once more: another worker may have freed memory in the meantime. */
     return removal_is_short_by(worker, slack_for_pins(worker)) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
+}
+
+enum removal_room removal_make_room(struct worker *worker) {
+    return LIKELY(!removal_is_short_by(worker, 0)) ? REMOVAL_ROOM : relieve_shortage(worker);
 }
 
 /* Wakes the other workers: their clients may wait for the memory that was freed here. */
