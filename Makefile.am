@@ -263,7 +263,7 @@ nobase_dist_doc_DATA = \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
 	src/core/store/usage/README.md \
-	src/core/commands/long_read/README.md src/core/store/compaction/README.md \
+	src/core/commands/long_read/README.md src/core/store/compaction/README.md src/core/store/compression/README.md \
 	src/core/store/adaptive/README.md src/core/store/cold/README.md src/core/store/json/README.md \
 	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \
 	src/node/moves/migrate/README.md src/node/replication/README.md src/node/scripts/README.md \
@@ -283,5 +283,5 @@ dist-hook:
 			deps docs redis-compat src tests utils \
 			\( -name node_modules -o -name __pycache__ -o -name .deps \) -prune \
 			-o -type f ! -name '*.[ao]' ! -name .dirstamp -print0; \
-	fi | xargs -0 tar -cf - | (cd "$(abs_top_builddir)/$(distdir)" && tar -xf -)
+	fi | tar --null -T - -cf - | (cd "$(abs_top_builddir)/$(distdir)" && tar -xf -)
 	@$(top_srcdir)/utils/source-commit --record "$(distdir)"
