@@ -3,6 +3,8 @@
 #include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
 
+#include <sys/resource.h>
+
 #define CLIENTS 6
 #define ROUNDS 40
 #define BATCH 25
@@ -728,6 +730,22 @@ START_TEST(scripts_lose_nothing_while_their_slot_moves) {
 }
 END_TEST
 
+/* Each level has a string buffer on the C stack. */
+START_TEST(deep_recursion_is_an_error_even_with_a_small_stack_limit) {
+    struct rlimit before;
+    ck_assert_int_eq(getrlimit(RLIMIT_STACK, &before), 0);
+    ck_assert_int_eq(setrlimit(RLIMIT_STACK, &(struct rlimit){512 << 10, before.rlim_max}), 0);
+    struct server server = server_start("--workers 1", NULL);
+    ck_assert_int_eq(setrlimit(RLIMIT_STACK, &before), 0);
+    redisContext *client = server_connect(&server);
+    send_script(client, "local function f() string.gsub('a', '.', f) end return pcall(f) or 7",
+                "0");
+    EXPECT_NEXT(client, ":7");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_script_reaches_keys_of_all_workers,
@@ -750,6 +768,7 @@ int main(void) {
         scripts_of_all_workers_keep_the_sum_of_their_counters,
         a_crash_leaves_scripts_of_all_workers_whole,
         scripts_lose_nothing_while_their_slot_moves,
+        deep_recursion_is_an_error_even_with_a_small_stack_limit,
     };
     unsetenv(WORKERS_VARIABLE); /* These tests know which of three workers has each key. */
     Suite *suite = suite_create("script_workers");

@@ -14,6 +14,8 @@
 
 #define THREAD_NAME_BYTES 16 /* the kernel's limit, with the terminator */
 #define THREAD_NICENESS 10
+/* The recursion limits of Lua and JSON assume the usual stack size of glibc. */
+#define THREAD_STACK_BYTES_MIN ((size_t)8 * 1024 * 1024)
 
 #define THREAD_ROW(kind, name, traits, owns, waits_for) [THREAD_##kind] = {(name), (traits)},
 static const struct {
@@ -60,6 +62,25 @@ static void *thread_main(void *argument) {
     return NULL;
 }
 
+/* Creates the thread with enough stack. The default is `ulimit -s`, or 128 KiB with musl. */
+static int create_with_stack(pthread_t *id, struct thread *thread) {
+    pthread_attr_t attributes;
+    size_t stack_bytes = 0;
+    int error = pthread_attr_init(&attributes);
+    if (error != 0) {
+        return error;
+    }
+    (void)pthread_attr_getstacksize(&attributes, &stack_bytes);
+    if (stack_bytes < THREAD_STACK_BYTES_MIN) {
+        error = pthread_attr_setstacksize(&attributes, THREAD_STACK_BYTES_MIN);
+    }
+    if (error == 0) {
+        error = pthread_create(id, &attributes, thread_main, thread);
+    }
+    pthread_attr_destroy(&attributes);
+    return error;
+}
+
 /* A new thread inherits the signal mask of its starter. So the starter blocks all signals for the
  * moment, and no signal reaches the new thread before that thread has set its own mask. */
 static int create_with_mask(pthread_t *id, struct thread *thread) {
@@ -70,7 +91,7 @@ static int create_with_mask(pthread_t *id, struct thread *thread) {
         sigemptyset(&added);
     }
     pthread_sigmask(SIG_BLOCK, &added, &before);
-    const int error = pthread_create(id, NULL, thread_main, thread);
+    const int error = create_with_stack(id, thread);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return error;
 }
