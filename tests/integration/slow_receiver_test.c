@@ -60,9 +60,10 @@ static void sync_free(struct sync *sync) {
 
 /* Lets the replica read the beginning of the large key, and no more. */
 static void sync_stall(const struct sync *sync) {
+    const long long before = info(sync->client, "total_net_repl_output_bytes");
     replica_connect(sync->replica, &sync->source);
     for (struct patience patience = PATIENCE_BUSY;
-         info(sync->client, "total_net_repl_output_bytes") < MIB;) {
+         info(sync->client, "total_net_repl_output_bytes") < before + MIB;) {
         patience_wait(&patience, "the full sync does not begin");
         replica_listen_on(sync->replica, 10);
     }
@@ -128,6 +129,36 @@ START_TEST(without_a_spool_the_sync_fails_and_the_write_proceeds) {
     sync_stall(&sync);
     EXPECT(sync.client, WRITE_REPLY, WRITE);
     sync_retry(&sync, reasons[_i]);
+}
+END_TEST
+
+enum { SPARE_MEMORY, NO_SPARE_MEMORY, UNREADABLE, HUNG_RECEIVER, RETRIES };
+
+START_TEST(a_retry_needs_no_spool) {
+    struct sync sync = sync_new("--appendonly no");
+    redisContext *writer = server_connect(&sync.source);
+    sync.faults->calls[_i == UNREADABLE ? INJECTION_READ : INJECTION_WRITE].error = EIO;
+    sync_stall(&sync);
+    EXPECT(writer, WRITE_REPLY, WRITE);
+    replica_expect_end(sync.replica);
+    const bool has_memory = _i == SPARE_MEMORY || _i == UNREADABLE;
+    if (!has_memory) {
+        EXPECT(sync.client, "+OK", "CONFIG SET maxmemory 100mb");
+    }
+    sync_stall(&sync);
+    if (has_memory || _i == HUNG_RECEIVER) {
+        EXPECT(writer, WRITE_REPLY, WRITE);
+    } else {
+        client_send(writer, WRITE);
+        server_sleep_ms(600); /* The replica now counts as slow. */
+    }
+    if (_i == HUNG_RECEIVER) {
+        replica_expect_end(sync.replica);
+    } else {
+        replica_catch_up(sync.replica, sync.client);
+    }
+    redisFree(writer);
+    sync_free(&sync);
 }
 END_TEST
 
@@ -323,6 +354,7 @@ int main(void) {
     tcase_add_test(tcase, a_hung_replica_delays_no_write_snapshot_or_other_replica);
     tcase_add_test(tcase, a_sync_that_delays_nobody_survives_a_failed_write);
     tcase_add_loop_test(tcase, without_a_spool_the_sync_fails_and_the_write_proceeds, 0, DISKS);
+    tcase_add_loop_test(tcase, a_retry_needs_no_spool, 0, RETRIES);
     tcase_add_test(tcase, without_a_spool_a_fast_sync_fails_too_if_it_delays_a_write_for_long);
     tcase_add_test(tcase, a_sync_that_the_quorum_needs_continues_without_a_spool);
     tcase_add_loop_test(tcase, a_lagging_replica_loses_its_wal_unless_the_quorum_needs_it, 0, 2);

@@ -1,7 +1,9 @@
 #include "node/snapshot/image_cutter.h"
 
+#include "base/headroom.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/paging.h"
 #include "base/units.h"
 #include "node/config/parts.h"
 
@@ -10,6 +12,8 @@
 
 /* Of a worker's part of a round. */
 #define PART_BYTES_MIN ((size_t)256 * 1024)
+/* Without maxmemory, a retry needs this many times its extra memory to be available. */
+#define HEADROOM_FACTOR 4
 
 /* A chunk, or the slots that are whole with what stands before it. */
 struct item {
@@ -38,6 +42,8 @@ static void round_begin(struct image_cutter *cutter, struct image_queue *queue) 
     cutter->rounds++;
     cutter->delay_us = 0;
     queue->timed_us = 0;
+    queue->taken_us = clock_monotonic_us();
+    queue->extra_bytes = 0;
     cutter->cutting = cutting_start(&(struct cutting_plan){
         .node = cutter->node,
         .slots = &queue->wanted,
@@ -113,11 +119,16 @@ static void round_end(struct image_cutter *cutter) {
 }
 
 static bool is_full(const struct image_queue *queue) {
-    return queue->bytes >= IMAGE_QUEUE_BYTES_MAX;
+    return queue->bytes >= IMAGE_QUEUE_BYTES_MAX + queue->extra_bytes;
 }
 
 static bool can_spool(const struct image_queue *queue) {
     return queue->spool != NULL && image_spool_write_error(queue->spool) == 0;
+}
+
+/* Returns why the queue cannot spool, or 0 if it can or has not tried. */
+static int spool_error(const struct image_queue *queue) {
+    return queue->spool == NULL ? queue->lost_error : image_spool_write_error(queue->spool);
 }
 
 /* Takes what the workers have cut, as far as the queue or its spool has space. */
@@ -161,6 +172,9 @@ static void spool_end(struct image_queue *queue) {
 
 /* Ends the queue because of its spool. That releases whatever waits for its round. */
 static void fail(struct image_queue *queue, int error) {
+    queue->cutter->retry_until_us = clock_monotonic_us() + (int64_t)IMAGE_RETRY_MS * US_PER_MS;
+    queue->cutter->lost_error =
+        queue->spool == NULL ? queue->lost_error : image_spool_fatal_error(queue->spool);
     image_queue_end(queue);
     (void)snprintf(queue->error, sizeof(queue->error),
                    "cannot buffer a large slot in the data directory for a slow receiver: %s",
@@ -185,7 +199,29 @@ static bool lacks_replicas(const struct node *node) {
             quorum_reachable(&node->quorum) + 1 < atomic_load(&node->server->write_quorum));
 }
 
-/* Starts a spool, or fails the queue, if the receiver holds up the current round. */
+/* Lets the queue hold more chunks in memory. Returns false if the node cannot spare that. */
+static bool try_enlarge(struct image_queue *queue) {
+    const size_t bytes = queue->extra_bytes + IMAGE_QUEUE_BYTES_MAX;
+    const bool fits = queue->cutter->node->store_options->maxmemory == 0
+                          ? headroom_fits(HEADROOM_FACTOR * bytes)
+                          : bytes <= paging_free_bytes();
+    if (fits) {
+        queue->extra_bytes = bytes;
+    }
+    return fits;
+}
+
+/* Whether the transfer continues although it delays others. A shutdown pauses writes without a time
+ * limit before it saves. */
+static bool must_continue(const struct image_queue *queue, int64_t now_us) {
+    struct node *node = queue->cutter->node;
+    const bool is_hung = now_us - queue->taken_us > (int64_t)IMAGE_HUNG_MS * US_PER_MS;
+    const bool may_delay_shutdown = atomic_load(&node_state(node)->pause_until_ms) == INT64_MAX &&
+                                    cutting_turn_is_awaited(&node->cutting_turn);
+    return lacks_replicas(node) || (queue->is_retry && !is_hung && !may_delay_shutdown);
+}
+
+/* Starts a spool, or enlarges or fails the queue, if the receiver holds up the current round. */
 static void relieve_round(struct image_cutter *cutter) {
     struct image_queue *queue = cutter->owner;
     if (queue == NULL || !is_full(queue)) {
@@ -202,13 +238,15 @@ static void relieve_round(struct image_cutter *cutter) {
     const bool is_slow = now_us - queue->timed_us > (int64_t)IMAGE_SLOW_MS * US_PER_MS;
     const bool is_awaited = atomic_load(&cutter->cutting->writes_held) > 0 ||
                             cutting_turn_is_awaited(&cutter->node->cutting_turn);
-    if (queue->spool == NULL && (is_slow || is_awaited)) {
+    const int error = spool_error(queue);
+    if (queue->spool == NULL && error == 0 && (is_slow || is_awaited)) {
         queue->spool = image_spool_new(cutter->spooler);
         list_push_back(&cutter->spooling, &queue->spool_link);
         round_step(cutter);
+    } else if (is_awaited && error != 0 && queue->is_retry && try_enlarge(queue)) {
+        round_step(cutter);
     } else if (is_awaited && (is_slow || cutter->delay_us > (int64_t)IMAGE_DELAY_MS * US_PER_MS)) {
-        const int error = image_spool_write_error(queue->spool);
-        if (error != 0 && !lacks_replicas(cutter->node)) {
+        if (error != 0 && !must_continue(queue, now_us)) {
             fail(queue, error);
         }
     }
@@ -284,6 +322,8 @@ void image_queue_init(struct image_queue *queue, struct image_cutter *cutter) {
 void image_queue_begin(struct image_queue *queue, const struct slot_set *slots) {
     ASSERT(!queue->is_on);
     queue->is_on = true;
+    queue->is_retry = clock_monotonic_us() < queue->cutter->retry_until_us;
+    queue->lost_error = queue->is_retry ? queue->cutter->lost_error : 0;
     queue->wanted = *slots;
     want_round(queue);
 }
@@ -320,6 +360,7 @@ enum feed_image image_queue_next(struct image_queue *queue, struct buffer *chunk
         memcpy(slots, item->slots, item->count * sizeof(slots[0]));
         *count = item->count;
     }
+    queue->taken_us = clock_monotonic_us();
     queue->timed_bytes += chunk->length - length;
     list_remove(&item->link);
     item_free(queue, item);
@@ -341,6 +382,5 @@ void image_queue_end(struct image_queue *queue) {
 }
 
 bool image_queue_holds_up(const struct image_queue *queue) {
-    return queue->cutter->owner == queue && is_full(queue) && queue->spool != NULL &&
-           !can_spool(queue);
+    return queue->cutter->owner == queue && is_full(queue) && spool_error(queue) != 0;
 }

@@ -12,6 +12,10 @@
  * If the spool cannot be written, the queue fails once both are true, or writes have waited for
  * IMAGE_DELAY_MS in all. It continues while writes lack a quorum, which the receiver may restore.
  *
+ * The next attempt would fail in the same way. So a queue that begins within IMAGE_RETRY_MS of a
+ * failure uses spare memory if it cannot spool, and then lets writes wait. It fails only if the
+ * receiver hangs, or if a shutdown may be waiting for its snapshot.
+ *
  * Thread: the replicator's.
  */
 #ifndef TARN_SAVING_IMAGE_CUTTER_H
@@ -25,6 +29,9 @@
 /* A receiver is slow if it needs longer than this for IMAGE_QUEUE_BYTES_MAX. */
 #define IMAGE_SLOW_MS 250
 #define IMAGE_DELAY_MS 1000
+#define IMAGE_RETRY_MS 60000
+/* A receiver hangs if it takes nothing for this long. */
+#define IMAGE_HUNG_MS 5000
 #define IMAGE_ERROR_BYTES 160
 
 struct image_cutter {
@@ -37,6 +44,8 @@ struct image_cutter {
     uint64_t rounds;           /* so far */
     int64_t held_up_us;        /* when the last step ended, if the owner held up the round; or 0 */
     int64_t delay_us;          /* how long writes have waited for the owner in this round */
+    int64_t retry_until_us;    /* queues that begin before this time count as retries */
+    int lost_error;            /* why the last failed queue lost its spool's content, or 0 */
     struct image_spooler *spooler;
     struct list spooling; /* queues that have a spool, by spool_link */
 };
@@ -55,6 +64,10 @@ struct image_queue {
     size_t spooled_count;         /* of the chunks in it */
     int64_t timed_us;   /* when the queue was found full; 0: the receiver is not being timed */
     size_t timed_bytes; /* taken since then */
+    int64_t taken_us;   /* when the receiver last took an item, or the round began */
+    bool is_retry;
+    int lost_error;                /* the cutter's, for a retry; unless it is 0, no spool is used */
+    size_t extra_bytes;            /* of memory that a retry may use in this round */
     char error[IMAGE_ERROR_BYTES]; /* why the queue has failed and ended; or empty */
 };
 
