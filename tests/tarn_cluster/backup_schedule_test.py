@@ -18,6 +18,7 @@ from site_scenarios import SiteScenarios
 from tarn_cluster import backup
 from tarn_cluster.backup_draft import Draft, locked
 from tarn_cluster.backup_status import DUE_FIELD, SUCCESS_FIELD
+from tarn_cluster.rclone import Rclone, UnresponsiveError
 
 SINGLE = "cluster-enabled no"
 
@@ -73,6 +74,19 @@ class Backups(SiteScenarios):
             isolate_rclone(self, {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
                                   "AWS_ENDPOINT_URL": f"http://127.0.0.1:{silent.getsockname()[1]}"})
             self.assertIn("endpoint did not respond", self.backup(self.start(SINGLE), "S3://bucket/x", status=REFUSED))
+
+    def test_a_stalled_transfer_ends(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            isolate_rclone(self, {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+                                  "AWS_ENDPOINT_URL": f"http://127.0.0.1:{silent.getsockname()[1]}"})
+            url = "s3://bucket/x"
+            remote = Rclone(url)
+            with mock.patch("tarn_cluster.rclone.STALL_SECONDS_MAX", 0.3):
+                for size_bytes in 1, 64 << 20:      # The small upload stalls after its last write.
+                    with self.assertRaises(UnresponsiveError), remote.upload(url, size_bytes) as pipe:
+                        pipe.write(bytes(size_bytes))
+                with self.assertRaises(UnresponsiveError), remote.output("read", url, "cat") as pipe:
+                    pipe.read(1)
 
     def test_a_fallback_node_is_used_only_while_the_first_is_down(self) -> None:
         first, second = self.start(SINGLE), self.start(SINGLE)

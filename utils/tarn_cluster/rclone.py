@@ -6,6 +6,7 @@ Other schemes never select a backend by themselves, because some backends, such 
 
 from __future__ import annotations
 
+import io
 import os
 import re
 import selectors
@@ -14,16 +15,18 @@ import subprocess
 import tempfile
 import threading
 from contextlib import contextmanager, suppress
-from typing import IO, Dict, Iterator, Optional, Sequence
+from typing import IO, Any, Dict, Iterator, Optional, Sequence
 
 from .cancellation import Stopped, on_stop
 from .link import PASSWORD_VARIABLES
 from .node import printable
-from .rdb import CHUNK_BYTES, FileError
+from .rdb import FileError
 
 NOT_FOUND_CODES = (3, 4)
 EXIT_SECONDS_MAX = 5            # after SIGTERM, to abort a multipart upload
 ANSWER_SECONDS_MAX = 60         # for a short command; rclone's own timeout is multiplied by two levels of retries
+STALL_SECONDS_MAX = 600         # for a transfer; rclone replaces a dead connection after half of this time
+UPLOAD_RATE_MIN = 1 << 20       # bytes per second, for backends that upload only after the end of their input
 SHORT_RETRIES = "3"             # few enough that rclone reports a refused connection within that time
 ERROR_CHARACTERS_MAX = 600
 # Without these options, a typing error would create a bucket.
@@ -43,7 +46,48 @@ class MissingError(FileError):
 
 
 class UnresponsiveError(FileError):
-    """A short command has timed out."""
+    """A command has made no progress for too long."""
+
+    def __init__(self, failure: str, seconds: Optional[float]) -> None:
+        super().__init__(f"{failure}: the storage endpoint did not respond for {seconds} s. Check its address and the network, "
+                         "or set RCLONE_TIMEOUT=5m to wait longer")
+
+
+class _TimedPipe(io.RawIOBase):
+    """Owns a pipe to or from rclone. An operation raises UnresponsiveError if it waits for `seconds`."""
+
+    def __init__(self, pipe: IO[bytes], failure: str, seconds: Optional[float]) -> None:
+        super().__init__()
+        self.name = pipe.name
+        self.written_bytes = 0
+        self._pipe, self._failure, self._seconds = pipe, failure, seconds
+        self._selector = selectors.PollSelector()
+        self._selector.register(pipe, selectors.EVENT_WRITE if pipe.writable() else selectors.EVENT_READ)
+        os.set_blocking(pipe.fileno(), False)
+
+    def readable(self) -> bool:
+        return self._pipe.readable()
+
+    def writable(self) -> bool:
+        return self._pipe.writable()
+
+    def readinto(self, buffer: Any) -> int:
+        self._wait()
+        return os.readv(self._pipe.fileno(), [buffer])
+
+    def write(self, content: Any) -> int:
+        self._wait()
+        count = os.write(self._pipe.fileno(), content)
+        self.written_bytes += count
+        return count
+
+    def close(self) -> None:
+        self._pipe.close()
+        super().close()
+
+    def _wait(self) -> None:
+        if not self._selector.select(self._seconds):
+            raise UnresponsiveError(self._failure, self._seconds)
 
 
 class Rclone:
@@ -79,20 +123,10 @@ class Rclone:
             yield pipe
 
     def run(self, action: str, url: str, *command: str) -> bytes:
-        """Returns the output of a short command. Limits its time, unless the user has set rclone's own timeout."""
+        """Returns the output of a short command."""
         environment = {"RCLONE_LOW_LEVEL_RETRIES": SHORT_RETRIES, **self._environment}
-        seconds = None if "RCLONE_TIMEOUT" in environment else ANSWER_SECONDS_MAX
-        failure, content = f"cannot {action} {url}", bytearray()
-        with self._start([*command, self._path(url)], failure, environment) as pipe, selectors.DefaultSelector() as selector:
-            selector.register(pipe, selectors.EVENT_READ)
-            while is_ready := selector.select(seconds):
-                if not (part := os.read(pipe.fileno(), CHUNK_BYTES)):
-                    break
-                content += part
-            if not is_ready:
-                raise UnresponsiveError(f"{failure}: the storage endpoint did not respond for {seconds} s. Check its address "
-                                        "and the network, or set RCLONE_TIMEOUT=5m to wait longer")
-        return bytes(content)
+        with self._start([*command, self._path(url)], f"cannot {action} {url}", environment, ANSWER_SECONDS_MAX) as pipe:
+            return pipe.read()
 
     @contextmanager
     def upload(self, url: str, expected_bytes: int) -> Iterator[IO[bytes]]:
@@ -107,17 +141,25 @@ class Rclone:
         return self._prefix + url.partition("://")[2]
 
     @contextmanager
-    def _start(self, words: Sequence[str], failure: str, environment: Dict[str, str]) -> Iterator[IO[bytes]]:
-        """Yields the input of rcat, or the output of another command. rclone has exited when the block is left."""
+    def _start(self, words: Sequence[str], failure: str, environment: Dict[str, str],
+               stall_seconds: float = 0) -> Iterator[IO[bytes]]:
+        """Yields the input of rcat, or the output of another command. rclone has exited when the block is left.
+
+        Each wait for rclone is limited, by default to STALL_SECONDS_MAX, unless the user has set rclone's own timeout.
+        """
+        seconds = None if "RCLONE_TIMEOUT" in environment else stall_seconds or STALL_SECONDS_MAX
         with tempfile.TemporaryFile() as errors:
             process = _spawn(words, failure, environment, errors)
             pipe = process.stdin or process.stdout
             assert pipe
+            timed = _TimedPipe(pipe, failure, seconds)
+            pipe = io.BufferedWriter(timed) if process.stdin else io.BufferedReader(timed)
             is_broken = False
             try:
                 with on_stop(self.stop, lambda: _terminate(process)):
                     try:
                         yield pipe
+                        pipe.flush()    # close() would end the input even after a timeout
                         pipe.close()
                     except UnresponsiveError:
                         raise
@@ -126,11 +168,15 @@ class Rclone:
                         with suppress(subprocess.TimeoutExpired):
                             process.wait(EXIT_SECONDS_MAX)
                     else:
-                        process.wait()
+                        if seconds and timed.written_bytes and not self.is_s3:
+                            seconds += timed.written_bytes // UPLOAD_RATE_MIN
+                        process.wait(seconds)
+            except subprocess.TimeoutExpired:
+                raise UnresponsiveError(failure, seconds) from None
             finally:
                 # In this order, because rclone would take the end of its input for the end of the file.
                 _terminate(process)
-                with suppress(OSError):
+                with suppress(OSError, UnresponsiveError):
                     pipe.close()
             if process.returncode or is_broken:
                 if self.stop and self.stop.is_set():

@@ -150,6 +150,10 @@ class Templates(unittest.TestCase):
         self.assertRegex(run("--at", "volume").stdout, r"^backup \S+Z --tls\n$")
         self.assertEqual(run("--at", "s3://b").returncode, os.EX_USAGE)
 
+    def test_a_hung_backup_ends_before_the_next_daily_one(self) -> None:
+        job = self.render("--set", "backup.enabled=true")["CronJob/tarn-backup"]["spec"]["jobTemplate"]["spec"]
+        self.assertLess(job["activeDeadlineSeconds"], 24 * 3600)
+
     def test_backups_to_a_url_need_no_volume(self) -> None:
         found = self.render("--set", "backup.enabled=true,backup.url=s3://bucket/a b/,backup.existingSecret=keys,backup.keep=0",
                             "--set", "backup.extraEnvVars[0].name=AWS_REGION,backup.activeDeadlineSeconds=7200")

@@ -172,8 +172,8 @@ backup:
   existingSecret: ""
   # More variables, such as [{name: AWS_REGION, value: eu-west-1}].
   extraEnvVars: []
-  # Cancel a Job after this time, so that it cannot block later backups. 0 sets no deadline.
-  activeDeadlineSeconds: 0
+  # Cancel a Job after this time, so that it cannot block later backups. Adapt it to the schedule. 0 sets no deadline.
+  activeDeadlineSeconds: 82800
   # Raise TarnBackupOverdue if no backup succeeds for this long. Adapt it to the schedule. 0 turns the alert off.
   alertAfterHours: 26
   # Additional arguments of tarn-cluster backup, such as [--at, now].
