@@ -22,6 +22,8 @@
  *  3. The target takes a batch only if its own map has these slots left in the move.
  *  4. With a standby site, the target empties no slot before its complete nodes know of the move,
  *     and is not "ready" before they have synced the batch. So a promotion loses no whole slot.
+ *  5. A target that relies on snapshots sends its digest only after its shard has saved the batch.
+ *     The source neither slows nor holds writes before it has that digest.
  *
  * Both sides are pure steps. They never block, and have one owner and one thread. A callback must
  * not call the step that called it.
@@ -49,6 +51,9 @@ struct move_view {
     uint64_t wall_ms;                /* since 1970 */
     uint64_t node_timeout_ms;        /* cluster-node-timeout, or 0 */
     struct standby_progress standby; /* read only if the map has a standby site */
+    /* The size of the data that this node must save for each batch that it receives. 0 if it does
+     * not rely on snapshots, or if some node does not know FEATURES_AGING. */
+    uint64_t snapshot_bytes;
 };
 
 /* The levels of holding back requests for a batch's slots. Each level includes those before it. */

@@ -36,6 +36,10 @@ static void write_body(struct buffer *out, const struct move_message *message) {
         fields_put_text(out, message->error);
         break;
     case MOVE_FREE:
+        if (message->number != 0) {
+            fields_put_u64(out, message->number);
+        }
+        break;
     case MOVE_RESUME:
     case MOVE_BEAT:
         break;
@@ -90,6 +94,11 @@ static bool read_body(struct span body, struct move_message *message) {
         break;
     }
     case MOVE_FREE:
+        if (body.length > 0) {
+            message->number = fields_take_u64(&fields);
+            fields.is_bad |= message->number == 0;
+        }
+        break;
     case MOVE_RESUME:
     case MOVE_BEAT:
         break;

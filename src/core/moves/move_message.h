@@ -8,7 +8,7 @@
  *
  *   KIND  NAME     FROM    BODY
  *   1     hello    source  the move's id 20, attempt 8, source's epoch 8, target's epoch 8
- *   2     free     target  nothing: a batch may begin
+ *   2     free     target  move_view.snapshot_bytes 8, omitted if 0: a batch may begin
  *   3     batch    source  a set of slots 2048
  *   4     part     source  bytes of a payload that goes on in the next part or payload
  *   5     payload  source  the last bytes of a payload
@@ -53,7 +53,7 @@ struct move_message {
     unsigned char id[MAP_ID_BYTES];   /* hello */
     struct move_fence fence;          /* hello */
     struct span bytes;                /* batch, part, payload */
-    uint64_t number;                  /* mark, end, ack, digest, ready */
+    uint64_t number;                  /* free, mark, end, ack, digest, ready */
     uint64_t applied_bytes;           /* ack */
     bool is_final;                    /* refusal */
     char error[MAP_MOVE_ERROR_BYTES]; /* refusal */

@@ -30,6 +30,8 @@
 /* Each so many bytes of the batch add one more: whole databases can fill a node. */
 #define STALL_BYTES (UINT64_C(64) * 1024 * 1024)
 
+#define HALVINGS_MAX 32
+
 enum dialling { DIAL_NONE, DIAL_BEGUN, DIAL_CONNECTED, DIAL_GREETED, DIAL_LOST };
 
 struct batch {
@@ -72,7 +74,9 @@ struct move_source {
     char cause[MAP_MOVE_ERROR_BYTES]; /* of the link's loss */
     bool is_denied;
     bool is_target_free;
-    uint64_t mark; /* number of the last mark or end */
+    uint64_t snapshot_bytes; /* of the target's view */
+    uint32_t data_failures;  /* of this node's stream, such as an overflow of its backlog */
+    uint64_t mark;           /* number of the last mark or end */
 
     struct batch batch;
     struct buffer payload;
@@ -96,9 +100,10 @@ static void enter(struct move_source *source, enum move_source_stage stage) {
     source->batch.advanced_us = source->view->now_us;
 }
 
-/* Whether the batch has made no progress for longer than its size explains. */
+/* Whether the batch has made no progress for longer than its size and the target's explain. */
 static bool has_stalled(const struct move_source *source) {
-    const uint64_t patiences = STALL_PATIENCES + source->batch.memory_bytes / STALL_BYTES;
+    const uint64_t patiences = STALL_PATIENCES + source->batch.memory_bytes / STALL_BYTES +
+                               source->snapshot_bytes / STALL_BYTES;
     return since_us(source, source->batch.advanced_us) >=
            patiences * move_patience_us(source->view);
 }
@@ -223,6 +228,7 @@ static bool take_message(struct move_source *source, const struct move_message *
     case MOVE_FREE:
         /* The target may see the commit first. */
         source->is_target_free = true;
+        source->snapshot_bytes = message->number;
         return source->stage == MOVE_SOURCE_GREETING || source->stage == MOVE_SOURCE_COMMITTING;
     case MOVE_ACK:
         return source->batch.is_open && take_ack(source, message);
@@ -258,14 +264,24 @@ static void take_messages(struct move_source *source) {
 
 /* ---- before a batch ---- */
 
-/* Chooses the first slots that are left, up to MOVE_BATCH_BYTES. */
+/* Returns the size limit of the next batch. A larger batch needs more backlog and a stable link, so
+ * failures shrink it. */
+static uint64_t batch_bytes_max(const struct move_source *source, const struct map_move *move) {
+    const uint32_t halvings = source->data_failures + move->failures;
+    const uint64_t bytes =
+        halvings < HALVINGS_MAX ? (source->snapshot_bytes / MOVE_SNAPSHOT_DIVISOR) >> halvings : 0;
+    return bytes > MOVE_BATCH_BYTES ? bytes : MOVE_BATCH_BYTES;
+}
+
+/* Chooses the first slots that are left, up to batch_bytes_max(). */
 static void choose_batch(struct move_source *source, const struct map_move *move) {
     uint64_t *weights = memory_alloc_zeroed(SLOTS * sizeof(*weights));
     source->plan.data.weigh(source->plan.outlet.context, &move->left, weights);
+    const uint64_t bytes_max = batch_bytes_max(source, move);
     bool is_full = false;
     source->left_bytes = 0;
     for (uint32_t slot = 0; (slot = slot_set_next(&move->left, slot)) < SLOTS; slot++) {
-        is_full |= source->left_bytes > 0 && source->left_bytes + weights[slot] > MOVE_BATCH_BYTES;
+        is_full |= source->left_bytes > 0 && source->left_bytes + weights[slot] > bytes_max;
         if (!is_full) {
             slot_set_add(&source->batch.slots, (uint16_t)slot);
             source->batch.memory_bytes += weights[slot];
@@ -469,6 +485,7 @@ static void advance_batch(struct move_source *source, size_t room) {
     source->plan.data.progress(source->plan.outlet.context, &progress);
     source->batch.awaits_transactions = progress.awaits_transactions;
     if (progress.failure.error != NULL) {
+        source->data_failures++;
         fail(source, progress.failure);
     } else if (source->stage == MOVE_SOURCE_COPYING && progress.has_sent_images) {
         source->plan.data.digest(source->plan.outlet.context);
@@ -621,5 +638,6 @@ struct move_source_figures move_source_figures(const struct move_source *source)
         .left_bytes = source->left_bytes,
         .heard_us = source->link.heard_us,
         .hold_us_max = source->hold_us_max,
+        .target_saves = source->snapshot_bytes != 0,
     };
 }

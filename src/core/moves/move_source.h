@@ -27,6 +27,9 @@
 
 /* A batch has slots of about so many bytes, or one larger slot. */
 #define MOVE_BATCH_BYTES ((uint64_t)16 * 1024 * 1024)
+/* If each batch costs the target a snapshot, a batch may have the target's size divided by this.
+ * The snapshots then write a small multiple of the migrated data. */
+#define MOVE_SNAPSHOT_DIVISOR 4
 /* No payload is begun while so many bytes are sent and not applied. */
 #define MOVE_WINDOW_BYTES ((uint64_t)4 * 1024 * 1024)
 /* Writes are held once the target's shard lacks no more than this. */
@@ -114,6 +117,7 @@ struct move_source_figures {
     uint64_t left_bytes;    /* of all slots that are not committed, as weighed last */
     uint64_t heard_us;      /* the target's last message, by the view's clock; 0: never */
     uint64_t hold_us_max;   /* the longest hold of writes that has ended */
+    bool target_saves;      /* the target saves a snapshot for each batch */
 };
 struct move_source_figures move_source_figures(const struct move_source *source);
 

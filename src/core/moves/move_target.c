@@ -105,7 +105,7 @@ static void refuse(struct move_target *target, struct move_failure failure) {
 
 static void offer(struct move_target *target) {
     target->stage = MOVE_TARGET_FREE;
-    send_number(target, MOVE_FREE, 0);
+    send_number(target, MOVE_FREE, target->view->snapshot_bytes);
 }
 
 /* ---- messages of the source ---- */
@@ -325,7 +325,7 @@ static void report(struct move_target *target) {
     if (target->stage == MOVE_TARGET_READY) {
         return;
     }
-    if (progress.has_digest && !batch->has_sent_digest) {
+    if (progress.has_digest && !progress.awaits_snapshot && !batch->has_sent_digest) {
         batch->has_sent_digest = true;
         send_number(target, MOVE_DIGEST, progress.digest);
     }

@@ -33,6 +33,7 @@ struct move_target_progress {
      * at every replica that could succeed this node (quorum_kept(), core/replication/quorum.h). */
     bool is_kept;
     uint64_t kept_position; /* with is_kept: the WAL offset after those payloads */
+    bool awaits_snapshot;   /* the shard relies on snapshots, and has not saved the batch yet */
     bool has_digest;
     uint64_t digest;
     struct move_failure failure;

@@ -54,6 +54,9 @@ struct feed {
     struct message_grant grant; /* the last one ... */
     bool has_grant;             /* ... if there was any */
     bool owes_grant;            /* it has not been sent */
+    struct message_save save;   /* the last request for a snapshot */
+    uint64_t save_position;     /* it is sent after this WAL offset */
+    bool owes_save;             /* it has not been sent */
     struct feed_figures figures;
 };
 
@@ -306,6 +309,10 @@ static bool message_came(struct feed *feed, enum message_kind kind, struct span 
     if (kind == MESSAGE_ASK && feed->has_grant) {
         return message_read_ask(body, &feed->figures.ask) ||
                fail(feed, "the replica sent an invalid read lease request");
+    }
+    if (kind == MESSAGE_SAVE && feed->save.id != 0) {
+        return message_read_save(body, &feed->figures.saved) ||
+               fail(feed, "the replica sent an invalid snapshot result");
     }
     if (kind == MESSAGE_DIGEST && feed->stage >= FEED_IMAGES) {
         return digest_came(feed, body);
@@ -615,6 +622,11 @@ static void fill(struct feed *feed, struct buffer *out, size_t room, int64_t now
         feed->owes_grant = false;
         message_write_grant(out, feed->plan.seed, &feed->grant);
     }
+    if (feed->owes_save && feed->pending.length == 0 && feed->stage == FEED_LOG &&
+        feed->figures.sent >= feed->save_position) {
+        feed->owes_save = false;
+        message_write_save(out, feed->plan.seed, &feed->save);
+    }
     feed->figures.plain_bytes += out->length - before;
 }
 
@@ -662,6 +674,16 @@ void feed_grant(struct feed *feed, const struct message_grant *grant) {
         feed->owes_grant |= !feed->has_grant || memcmp(grant, &feed->grant, sizeof(*grant)) != 0;
         feed->has_grant = true;
         feed->grant = *grant;
+    }
+}
+
+void feed_save(struct feed *feed, struct message_save request, uint64_t position) {
+    if (feed->plan.features < FEATURES_AGING) {
+        feed->figures.saved = request;
+    } else if (request.id != feed->save.id) {
+        feed->save = request;
+        feed->save_position = position;
+        feed->owes_save = true;
     }
 }
 

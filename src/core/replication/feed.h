@@ -115,6 +115,10 @@ void feed_ask(struct feed *feed, uint64_t question);
  * replica knows such messages. figures.ask has its last ask. */
 void feed_grant(struct feed *feed, const struct message_grant *grant);
 
+/* Requests a snapshot once the WAL has been sent up to the position, unless this ID was the last
+ * one requested. figures.saved gets the result. Earlier versions count as successful at once. */
+void feed_save(struct feed *feed, struct message_save request, uint64_t position);
+
 enum feed_stage feed_stage(const struct feed *feed);
 /* Why it ended. */
 const char *feed_reason(const struct feed *feed);
@@ -141,6 +145,7 @@ struct feed_figures {
     uint64_t plain_bytes;   /* of all output, before stream compression */
     struct message_ask ask; /* its last one, for a read lease; zeros: none */
     unsigned char node_id[MESSAGE_NODE_ID_BYTES]; /* the replica's */
+    struct message_save saved;                    /* its last result for feed_save() */
 };
 void feed_figures_read(const struct feed *feed, struct feed_figures *figures);
 

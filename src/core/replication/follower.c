@@ -37,6 +37,7 @@ struct follower {
     struct history primary;      /* in which the images are taken */
     struct slot_set healing;     /* whose images the target keeps until they are whole */
     bool must_report;
+    bool owes_save;         /* figures.save is unanswered */
     struct message_ask ask; /* to be sent, unless its time is 0 */
     int64_t reported_ms;
     int64_t beat_ms;   /* of the primary's clock */
@@ -364,6 +365,11 @@ static bool grant_came(struct follower *follower, struct span body) {
     return true;
 }
 
+static bool save_came(struct follower *follower, struct span body) {
+    follower->owes_save = message_read_save(body, &follower->figures.save);
+    return follower->owes_save || fail(follower, "the primary sent an invalid snapshot request");
+}
+
 /* ---- what may come in several messages ---- */
 
 static bool gather_whole(struct follower *follower, struct span content) {
@@ -439,6 +445,7 @@ static bool comes_in_turn(const struct follower *follower, enum message_kind kin
     case MESSAGE_FRAME:
     case MESSAGE_HEAL:
     case MESSAGE_FETCH:
+    case MESSAGE_SAVE:
     case MESSAGE_GRANT:
         return follower->stage == FOLLOWER_LOG;
     case MESSAGE_BEAT:
@@ -475,6 +482,8 @@ static bool message_came(struct follower *follower, enum message_kind kind, stru
         return fetch_came(follower, body);
     case MESSAGE_GRANT:
         return grant_came(follower, body);
+    case MESSAGE_SAVE:
+        return save_came(follower, body);
     default:
         return fail(follower, "the primary reported: %.*s", (int)body.length, body.bytes);
     }
@@ -611,6 +620,13 @@ void follower_digest(struct follower *follower, const struct message_digest *dig
 
 void follower_ask(struct follower *follower, const struct message_ask *ask) {
     follower->ask = *ask;
+}
+
+void follower_saved(struct follower *follower, const struct message_save *result) {
+    if (follower->owes_save && result->id == follower->figures.save.id) {
+        follower->owes_save = false;
+        message_write_save(&follower->digests, follower->plan.seed, result);
+    }
 }
 
 void follower_value(struct follower *follower, const struct message_value *value) {

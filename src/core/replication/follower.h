@@ -135,6 +135,9 @@ void follower_value(struct follower *follower, const struct message_value *value
 /* Asks for a read lease, with the next filling. Only once figures.has_grant. */
 void follower_ask(struct follower *follower, const struct message_ask *ask);
 
+/* Sends the result if it answers figures.save, and has not been sent on this link. */
+void follower_saved(struct follower *follower, const struct message_save *result);
+
 enum follower_stage follower_stage(const struct follower *follower);
 const char *follower_reason(const struct follower *follower);
 
@@ -153,6 +156,7 @@ struct follower_figures {
     uint64_t healed;                              /* slots that differed from the primary's */
     bool has_grant;                               /* the primary gives read leases */
     struct message_grant grant;                   /* its last word on them */
+    struct message_save save;                     /* its last snapshot request, or zeros */
     unsigned char node_id[MESSAGE_NODE_ID_BYTES]; /* the primary's */
 };
 void follower_figures_read(const struct follower *follower, struct follower_figures *figures);

@@ -16,6 +16,7 @@
 #define PARTIAL_REPORT_BYTES 48
 #define ASK_BYTES 16
 #define GRANT_BYTES 24
+#define SAVE_BYTES 9
 #define DIGEST_HEAD_BYTES 27
 #define HEAL_BYTES (HISTORY_BYTES + SLOT_SET_BYTES)
 #define FETCH_HEAD_BYTES 8
@@ -169,6 +170,11 @@ void message_write_ask(struct buffer *out, uint64_t seed, const struct message_a
 void message_write_grant(struct buffer *out, uint64_t seed, const struct message_grant *grant) {
     char *place = put_u64(begin(out, MESSAGE_GRANT, GRANT_BYTES), grant->time_ms);
     put_u64(put_u64(place, grant->from), grant->watermark);
+    end(out, seed);
+}
+
+void message_write_save(struct buffer *out, uint64_t seed, const struct message_save *save) {
+    *put_u64(begin(out, MESSAGE_SAVE, SAVE_BYTES), save->id) = (char)save->has_failed;
     end(out, seed);
 }
 
@@ -370,6 +376,15 @@ bool message_read_grant(struct span body, struct message_grant *grant) {
     }
     take_u64(take_u64(take_u64(body.bytes, &grant->time_ms), &grant->from), &grant->watermark);
     return true;
+}
+
+bool message_read_save(struct span body, struct message_save *save) {
+    if (body.length != SAVE_BYTES) {
+        return false;
+    }
+    const unsigned char flag = (unsigned char)*take_u64(body.bytes, &save->id);
+    save->has_failed = flag == 1;
+    return flag <= 1;
 }
 
 bool message_read_report(struct span body, struct message_report *report) {

@@ -52,6 +52,8 @@
  *   19    compressed
  *                   primary  an LZ4 block with the next bytes of a stream of other messages
  *                            (link_compression.h). Of level FEATURES_SITES
+ *   20    save      both     id 8, failed 1. The primary requests a snapshot of all data before
+ *                            this message, and the replica returns the result. Of FEATURES_AGING
  *
  * What stands behind the slots of heal, fetch and value are of level FEATURES_COLLECTIONS
  * (core/store/features.h): no other replica is sent them. Grants are of level FEATURES_MOVES.
@@ -98,6 +100,7 @@ enum message_kind {
     MESSAGE_ASK = 17,
     MESSAGE_GRANT = 18,
     MESSAGE_COMPRESSED = 19,
+    MESSAGE_SAVE = 20,
     MESSAGE_KINDS,
 };
 
@@ -221,6 +224,11 @@ struct message_grant {
     uint64_t watermark;
 };
 
+struct message_save {
+    uint64_t id;
+    bool has_failed;
+};
+
 /* ---- writing: each appends a message; seed is the link's ---- */
 
 void message_write(struct buffer *out, uint64_t seed, enum message_kind kind, struct span body);
@@ -241,6 +249,7 @@ void message_write_fetch(struct buffer *out, uint64_t seed, const struct message
 void message_write_value(struct buffer *out, uint64_t seed, const struct message_value *value);
 void message_write_ask(struct buffer *out, uint64_t seed, const struct message_ask *ask);
 void message_write_grant(struct buffer *out, uint64_t seed, const struct message_grant *grant);
+void message_write_save(struct buffer *out, uint64_t seed, const struct message_save *save);
 
 /* ---- reading ---- */
 
@@ -271,5 +280,6 @@ bool message_read_fetch(struct span body, struct message_fetch *fetch);
 bool message_read_value(struct span body, struct message_value *value);
 bool message_read_ask(struct span body, struct message_ask *ask);
 bool message_read_grant(struct span body, struct message_grant *grant);
+bool message_read_save(struct span body, struct message_save *save);
 
 #endif

@@ -228,6 +228,30 @@ struct quorum_demand quorum_take_demand(struct quorum *quorum) {
     return demand;
 }
 
+/* Returns one replica's result for a snapshot request. */
+static enum quorum_save save_of(const struct quorum *quorum, const unsigned char *node_id,
+                                uint64_t id) {
+    ASSERT_HELD(&quorum->mutex);
+    for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
+        const struct quorum_member *member = &quorum->members[i];
+        if (member->is_connected && member->save_id == id &&
+            memcmp(member->node_id, node_id, QUORUM_NODE_ID_BYTES) == 0) {
+            return member->has_save_failed ? QUORUM_SAVE_FAILED : QUORUM_SAVE_DONE;
+        }
+    }
+    return QUORUM_SAVE_PENDING;
+}
+
+enum quorum_save quorum_saved(struct quorum *quorum, uint64_t id) {
+    enum quorum_save state = QUORUM_SAVE_DONE;
+    mutex_lock(&quorum->mutex);
+    for (uint32_t i = 0; i < quorum->heirs_count && state == QUORUM_SAVE_DONE; i++) {
+        state = save_of(quorum, quorum->heirs[i], id);
+    }
+    mutex_unlock(&quorum->mutex);
+    return state;
+}
+
 bool quorum_is_known(const struct quorum *quorum) {
     return atomic_load(&quorum->is_known);
 }

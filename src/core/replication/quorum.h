@@ -54,6 +54,8 @@ struct quorum_member {
     int64_t heard_ms;    /* when it was last heard, by clock_monotonic_us() / 1000 */
     unsigned char node_id[QUORUM_NODE_ID_BYTES];
     uint64_t transit_bytes; /* the bandwidth-delay product of its link; 0: unknown */
+    uint64_t save_id;       /* the last snapshot request that it has answered */
+    bool has_save_failed;
 };
 
 /* What n of some members hold: [n - 1]. */
@@ -121,6 +123,9 @@ uint64_t quorum_demand_kept(struct quorum *quorum, struct quorum_demand demand);
 /* Returns and clears the highest recorded demand. The cluster thread uses it to remove replicas
  * that delay transactions from the in-sync set. */
 struct quorum_demand quorum_take_demand(struct quorum *quorum);
+enum quorum_save { QUORUM_SAVE_PENDING, QUORUM_SAVE_DONE, QUORUM_SAVE_FAILED };
+/* Returns whether all failover candidates have saved the snapshot with this request ID. */
+enum quorum_save quorum_saved(struct quorum *quorum, uint64_t id);
 bool quorum_is_known(const struct quorum *quorum);
 /* Publishes what the other site has, and wakes those who may wait for it. */
 void quorum_set_standby(struct quorum *quorum, const struct standby_progress *progress);

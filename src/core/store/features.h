@@ -23,7 +23,7 @@
  *                 replication links
  *   12     0.4.0  consumer groups with more than 1,048,576 consumers; removal of deleted users from
  *                 the overrides; the primary's level in the replication handshake, and partial
- *                 bytes in a replica's report
+ *                 bytes in a replica's report; snapshots for slot migrations
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new

@@ -258,6 +258,10 @@ struct batch_feed *batch_feed_new(struct moves *moves, const struct slot_set *ba
     return feed;
 }
 
+void batch_feed_keep_writes_whole(struct batch_feed *feed) {
+    feed->log.reads_whole_frames = true;
+}
+
 void batch_feed_free(struct batch_feed *feed) {
     stop(feed);
     memory_free(feed->marks);

@@ -26,6 +26,8 @@ struct batch_feed;
 struct batch_feed *batch_feed_new(struct moves *moves, const struct slot_set *batch,
                                   uint64_t memory_bytes, bool has_whole_databases);
 void batch_feed_free(struct batch_feed *feed);
+/* Never splits a write between payloads, so that the target can apply it atomically. */
+void batch_feed_keep_writes_whole(struct batch_feed *feed);
 
 /* Appends the next payload to the empty buffer. False: there is none for now. */
 bool batch_feed_next(struct batch_feed *feed, struct buffer *payload);

@@ -1,6 +1,7 @@
 #include "node/moves/batch_intake.h"
 
 #include "base/memory.h"
+#include "base/random.h"
 #include "node/moves/move_libraries.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
@@ -16,6 +17,8 @@ struct batch_intake {
     int64_t disk_wrote_ms;    /* when the disk last took writes */
     char error[MAP_MOVE_ERROR_BYTES];
     bool is_final;
+    bool has_requested_save;
+    bool is_saved; /* or needs no snapshot */
 
     /* Since the last batch_intake_keep(). */
     bool is_keeping; /* the answer is not there yet: the replicas' links are asked to hurry */
@@ -105,6 +108,25 @@ static bool is_durable(struct batch_intake *intake) {
                intake->position;
 }
 
+/* Has the shard save the batch, if it relies on snapshots. The copy must be complete. */
+static void save(struct batch_intake *intake) {
+    struct replicator *replicator = intake->moves->replicator;
+    if (!moves_need_snapshots(intake->moves)) {
+        intake->is_saved = true;
+    } else if (!intake->has_requested_save) {
+        intake->has_requested_save = true;
+        shard_save_request(replicator, random_seed_draw() | 1);
+    } else {
+        const enum quorum_save state = shard_save_state(replicator);
+        intake->is_saved = state == QUORUM_SAVE_DONE;
+        if (state == QUORUM_SAVE_FAILED) {
+            fail(intake, false,
+                 replicator->save.result.has_failed ? "The target" : "A replica of the target",
+                 " cannot save a snapshot. Check its server log and its disk");
+        }
+    }
+}
+
 /* ---- progress ---- */
 
 static void check_disk(struct batch_intake *intake) {
@@ -130,6 +152,9 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
     if (intake->libraries.length > 0 && intake->moves->is_waking) {
         take_libraries(intake);
     }
+    if (work.has_digest && intake->libraries.length == 0 && !intake->is_saved) {
+        save(intake);
+    }
     if (intake->is_keeping && intake->libraries.length == 0 && work.has_checked &&
         !work.has_failed && is_durable(intake)) {
         intake->is_kept = true;
@@ -140,6 +165,7 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
         .applied_bytes = work.done_bytes + intake->libraries_bytes,
         .is_kept = intake->is_kept,
         .kept_position = intake->position,
+        .awaits_snapshot = !intake->is_saved,
         .has_digest = work.has_digest,
         .digest = work.digest,
         .failure = {.error = intake->error[0] == '\0' ? NULL : intake->error,

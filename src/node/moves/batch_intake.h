@@ -7,6 +7,8 @@
  *  2. the log has the later effects as safely as a client's write;
  *  3. every replica that could succeed this node has all of it.
  *
+ * With save rules and no WAL on disk, snapshots take the place of 1 (shard_save.h).
+ *
  * Lifecycle: batch_intake_new(), batch_intake_free(). Thread: the replicator's.
  */
 #ifndef TARN_REPLICATOR_BATCH_INTAKE_H

@@ -80,8 +80,9 @@ enum batch_log_status batch_log_read(struct batch_log *log, uint64_t end, struct
     const size_t length_max = entries->length + BATCH_LOG_KEPT_BYTES;
     enum batch_log_status status = BATCH_LOG_HAS_MORE;
     size_t seen_bytes = 0;
-    while (status == BATCH_LOG_HAS_MORE && log->position < end && entries->length < length_max &&
-           seen_bytes < BATCH_LOG_SEEN_BYTES) {
+    while (status == BATCH_LOG_HAS_MORE && log->position < end &&
+           ((entries->length < length_max && seen_bytes < BATCH_LOG_SEEN_BYTES) ||
+            (log->reads_whole_frames && log->frame.content.length > 0))) {
         if (log->frame.content.length == 0 && !read_frame(log, end)) {
             return BATCH_LOG_FAILED;
         }

@@ -22,6 +22,7 @@ struct batch_log {
     const struct disk *folder;
     const struct slot_set *batch; /* outlives the log */
     struct database_set sharded;  /* the other databases go with SLOT_ANCHOR */
+    bool reads_whole_frames;      /* even beyond the limits above; the owner may set this */
     struct oplog_reader *reader;
     uint64_t position; /* the log before it has been read; UINT64_MAX: there is no image yet */
     struct oplog_frame frame; /* the one at that position, with what is left of its content */

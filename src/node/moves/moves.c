@@ -5,10 +5,16 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/moves/move_side.h"
+#include "node/snapshot/saving_files.h"
+#include "node/worker/cold/cold_status.h"
 
 #include <time.h>
 
 _Static_assert(REPLICATOR_PERIOD_MS <= MOVE_TICK_MS, "the steps get their ticks");
+
+bool moves_need_snapshots(const struct moves *moves) {
+    return saving_files_rely_on_snapshots(atomic_load(&moves->replicator->server->saving));
+}
 
 /* ---- work on the workers ---- */
 
@@ -24,6 +30,7 @@ static void work_progressed(void *context) {
 struct move_work *moves_begin_work(struct moves *moves, const struct slot_set *slots) {
     return move_work_new(&(struct move_work_plan){.node = moves->node,
                                                   .slots = slots,
+                                                  .applies_atomically = moves_need_snapshots(moves),
                                                   .progress = work_progressed,
                                                   .context = moves->replicator->loop});
 }
@@ -183,6 +190,8 @@ static struct move_view view_of(const struct moves *moves) {
     const struct node *node = moves->node;
     const bool acts = !node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
                       atomic_load(&moves->replicator->server->saving) != NULL;
+    const bool announces_size =
+        moves_need_snapshots(moves) && atomic_load(&node->features.known) >= FEATURES_AGING;
     return (struct move_view){
         .map = cluster->map,
         .node = cluster->node,
@@ -192,6 +201,7 @@ static struct move_view view_of(const struct moves *moves) {
         .wall_ms = (uint64_t)clock_wall_ms(),
         .node_timeout_ms = cluster->node_timeout_ms,
         .standby = quorum_standby(&moves->node->quorum),
+        .snapshot_bytes = announces_size ? cold_status_data_bytes(node) + 1 : 0,
     };
 }
 

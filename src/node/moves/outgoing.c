@@ -101,6 +101,9 @@ static bool data_begin(void *context, const struct slot_set *batch) {
     const bool has_anchor = slot_set_has(batch, SLOT_ANCHOR);
     const bool has_whole_databases = has_anchor && uses_whole_databases(outgoing);
     outgoing->feed = batch_feed_new(moves, batch, memory_bytes, has_whole_databases);
+    if (move_source_figures(outgoing->step).target_saves) {
+        batch_feed_keep_writes_whole(outgoing->feed);
+    }
     outgoing->libraries_version = 0;
     outgoing->lacks_whole_databases = has_anchor && !has_whole_databases;
     return true;

@@ -199,6 +199,7 @@ static void thread_main(void *context) {
         inbox_run(&replicator->inbox);
         await_log(replicator);
         uint64_t sent = sent_bytes(replicator);
+        shard_save_step(replicator);
         primary_link_step(replicator->primary_link);
         has_more = replica_links_step(replicator->replica_links);
         has_more |= moves_step(replicator->moves);

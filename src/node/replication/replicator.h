@@ -15,6 +15,7 @@
 #include "base/io/inbox.h"
 #include "base/io/thread.h"
 #include "node/replication/following/replica.h"
+#include "node/replication/shard_save.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
 
@@ -47,6 +48,7 @@ struct replicator {
     struct moves *moves;               /* of slots; stays until replicator_free() */
     void (*watch)(void *context);      /* runs behind each iteration; or NULL */
     void *watch_context;
+    struct shard_save save;
     bool is_stopping;
 };
 

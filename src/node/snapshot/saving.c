@@ -331,6 +331,7 @@ static void tell(struct saving *saving, const struct saving_action *action) {
         tell_of_success();
     }
     wake_workers(&saving->server->node);
+    saving->links.wake(saving->links.context);
 }
 
 static bool run(struct saving *saving, const struct saving_action *action,

@@ -238,6 +238,16 @@ struct saving_losses saving_files_losses(struct saving *saving) {
     return losses;
 }
 
+bool saving_files_rely_on_snapshots(struct saving *saving) {
+    if (saving == NULL || atomic_load(&node_state(&saving->server->node)->log_gates)) {
+        return false;
+    }
+    mutex_lock(&saving->mutex);
+    const bool has_save_rules = saving->files.has_save_rules;
+    mutex_unlock(&saving->mutex);
+    return has_save_rules;
+}
+
 bool saving_files_need_snapshot(struct saving *saving) {
     if (saving == NULL) {
         return false;

@@ -21,5 +21,7 @@ struct saving_losses saving_files_losses(struct saving *saving);
 /* Before shutdown: checks again, and returns whether a final snapshot must replace deleted files.
  * Waits for at most a second. SAVING may be NULL. */
 bool saving_files_need_snapshot(struct saving *saving);
+/* Whether the node has save rules, but no WAL on disk. Any thread; SAVING may be NULL. */
+bool saving_files_rely_on_snapshots(struct saving *saving);
 
 #endif

@@ -410,6 +410,8 @@ static void heard(struct link *link) {
         .applied = figures.applied,
         .answered = figures.answered,
         .transit_bytes = figures.transit_bytes,
+        .save_id = figures.saved.id,
+        .has_save_failed = figures.saved.has_failed,
         .heard_ms = figures.heard_ms,
     };
     _Static_assert(sizeof(member.node_id) == sizeof(figures.node_id), "names of nodes are alike");
@@ -643,6 +645,14 @@ static void apply_topology(struct link *link) {
     }
 }
 
+/* Passes this node's latest snapshot request on to the replica. */
+static void request_save(const struct link *link) {
+    const struct message_save request = {.id = link->links->replicator->save.id};
+    if (request.id != 0 && link->links->log.log != NULL) {
+        feed_save(link->feed, request, oplog_end_position(link->links->log.log));
+    }
+}
+
 /* Exchanges messages with the replica. Returns true if there is more to send. */
 static bool link_step(struct link *link) {
     if (link->takes_over[0] != '\0') {
@@ -666,6 +676,7 @@ static bool link_step(struct link *link) {
         feed_refuse_version(link->feed, &link->socket.stream.out);
     }
     grant_read_lease(link);
+    request_save(link);
     feed_ask(link->feed, quorum_asked(&link->links->node->quorum));
     bool has_more = link_write(link);
     if (link->socket.reason == NULL) {

@@ -174,6 +174,14 @@ static void renew_read_lease(struct primary_link *link, uint64_t applied) {
     }
 }
 
+/* Takes the primary's snapshot request, and answers it when the snapshot has ended. */
+static void answer_save(const struct primary_link *link) {
+    if (link->replica->figures.save.id != 0) {
+        shard_save_request(link->replicator, link->replica->figures.save.id);
+        follower_saved(link->follower, &link->replicator->save.result);
+    }
+}
+
 void replica_stream_step(struct primary_link *link, uint64_t applied) {
     struct replica *replica = link->replica;
     struct follower_progress progress;
@@ -186,6 +194,7 @@ void replica_stream_step(struct primary_link *link, uint64_t applied) {
     note_stage(link);
     replica_progress(replica, applied, &progress);
     renew_read_lease(link, progress.applied);
+    answer_save(link);
     follower_fill(link->follower, &link->stream.out, &progress, link->replicator->now_ms);
     if (!primary_link_write(link)) {
         return;

@@ -247,10 +247,11 @@ static bool fetch_values(struct lane *lane) {
     return !replay_fetch_start(&lane->fetch, lane->task.worker);
 }
 
-/* Applies the next effects of the lane's part, as far as the budget goes. */
+/* Applies the next effects of the lane's part, as far as the budget goes, or all atomically. */
 static enum outcome replay_effects(struct lane *lane) {
     struct worker *worker = lane->task.worker;
-    while (has_budget(lane)) {
+    const bool is_atomic = lane->work->plan.applies_atomically && has_budget(lane);
+    while (is_atomic || has_budget(lane)) {
         if (replay_fetch_is_needed(worker->node) && !fetch_values(lane)) {
             return PART_RESTS;
         }

@@ -35,6 +35,9 @@ struct move_work;
 struct move_work_plan {
     struct node *node;
     const struct slot_set *slots; /* copied */
+    /* A lane applies each payload of effects in one step, despite invariant 2. Otherwise a snapshot
+     * could end inside a write, and keep a truncated value. */
+    bool applies_atomically;
     /* Workers call this when a payload is done or the work has failed. It must not block. */
     void (*progress)(void *context);
     void *context;

@@ -42,6 +42,38 @@ START_TEST(batch_is_bounded_by_bytes) {
 }
 END_TEST
 
+START_TEST(batch_grows_with_the_snapshot_of_the_target) {
+    sides.slot_bytes = MOVE_BATCH_BYTES;
+    sides.snapshot_bytes = MOVE_BATCH_BYTES * MOVED_SLOTS * MOVE_SNAPSHOT_DIVISOR;
+    await_end(MAP_MOVE_COMPLETED);
+    ck_assert_uint_eq(sides.taker.batches, 1);
+}
+END_TEST
+
+START_TEST(large_batch_shrinks_after_a_failure) {
+    sides.slot_bytes = MOVE_BATCH_BYTES;
+    sides.snapshot_bytes = MOVE_BATCH_BYTES * MOVED_SLOTS * MOVE_SNAPSHOT_DIVISOR;
+    sides.giver.failure.error = "The backlog is too small";
+    await_retry(sides.giver.failure.error);
+    sides.giver.failure.error = NULL;
+    sides.giver.batches = 0;
+    await_end(MAP_MOVE_COMPLETED);
+    ck_assert_uint_eq(sides.giver.batches, 3);
+}
+END_TEST
+
+START_TEST(long_snapshot_delays_the_cutover_but_no_write) {
+    sides.snapshot_bytes = 1000 * MOVE_BATCH_BYTES;
+    sides.awaits_snapshot = true;
+    sides.lag_bytes = 2 * MOVE_LAG_BYTES;
+    pass_ms(UINT64_C(50) * PATIENCE_MS);
+    ck_assert_int_eq(sides.giver.strongest_hold, MOVE_HOLD_NONE);
+    sides.awaits_snapshot = false;
+    await_end(MAP_MOVE_COMPLETED);
+    ck_assert_uint_eq(the_move()->attempt, 0);
+}
+END_TEST
+
 START_TEST(slot_larger_than_a_batch_moves_alone) {
     sides.slot_bytes = 10 * MOVE_BATCH_BYTES;
     await_end(MAP_MOVE_COMPLETED);
@@ -379,6 +411,9 @@ int main(void) {
         pin_that_never_ends_costs_the_attempt,
         light_slots_move_in_one_batch,
         batch_is_bounded_by_bytes,
+        batch_grows_with_the_snapshot_of_the_target,
+        large_batch_shrinks_after_a_failure,
+        long_snapshot_delays_the_cutover_but_no_write,
         slot_larger_than_a_batch_moves_alone,
         payload_larger_than_the_window_arrives_whole,
         source_sends_no_more_than_the_window,

@@ -55,6 +55,8 @@ struct sides {
     uint64_t lag_bytes;
     bool has_asked_digest;
     bool delays_digest;
+    bool awaits_snapshot;
+    uint64_t snapshot_bytes;
     uint64_t digest_error;
     bool is_stuck;  /* the target applies nothing */
     bool is_unkept; /* a replica of the target lacks the stream */
@@ -175,6 +177,7 @@ static void taker_progress(void *context, struct move_target_progress *progress)
     progress->is_kept = !sides.is_stuck && !sides.is_unkept;
     progress->kept_position = sides.position + (sides.taker.hold == MOVE_HOLD_ALL);
     progress->has_digest = sides.has_asked_digest && !sides.delays_digest;
+    progress->awaits_snapshot = sides.awaits_snapshot;
     progress->digest = sides.digest_error;
     progress->failure = sides.taker.failure;
 }
@@ -202,6 +205,7 @@ static inline struct move_view side_view(struct side *side) {
         .is_known = !sides.is_unknown,
         .now_us = sides.now_us,
         .standby = sides.standby,
+        .snapshot_bytes = sides.snapshot_bytes,
     };
 }
 

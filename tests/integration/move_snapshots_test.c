@@ -1,0 +1,133 @@
+/* Slot migrations to a shard that has snapshots, but no WAL on disk. */
+#include "tests/integration/injection.h"
+#include "tests/integration/move_load.h"
+#include "tests/integration/replicas.h"
+
+#define OPTIONS                                                                                    \
+    "--cluster-enabled yes --cluster-node-timeout 10000 --appendonly no --workers 2 "              \
+    "--cluster-allow-replica-migration no --enable-debug-command yes"
+#define SAVES "--save 3600 1"
+#define ONE_SLOT MOVE_SLOT " " MOVE_SLOT
+#define SAVE_LINE "Saving a snapshot to make migrated slots durable"
+
+enum { SOURCE, TARGET, REPLICA, NODES };
+
+static struct server nodes[NODES];
+
+static void ask(size_t node, const char *wanted, const char *command) {
+    const struct reply_text got = node_ask(&nodes[node], command);
+    ck_assert_msg(strcmp(got.bytes, wanted) == 0, "%s: %s", command, got.bytes);
+}
+
+/* Creates a list of 50,000 elements on the source, in one atomic write. */
+static void fill(const char *key) {
+    redisContext *client = server_connect(&nodes[SOURCE]);
+    freeReplyObject(redisCommand(client, "EVAL %s 1 %s",
+                                 "for i = 1, 50000 do redis.call('RPUSH', KEYS[1], i) end", key));
+    redisFree(client);
+}
+
+static void start(const char *save) {
+    char command[64];
+    injection_begin();
+    for (size_t i = 0; i < NODES; i++) {
+        nodes[i] = server_start(OPTIONS, save, NULL);
+    }
+    nodes_meet(nodes, NODES);
+    ask(SOURCE, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    barrier_cluster(nodes, NODES);
+    (void)snprintf(command, sizeof(command), "CLUSTER REPLICATE %.40s",
+                   node_id(&nodes[TARGET]).bytes);
+    ask(REPLICA, "+OK", command);
+    server_expect_log(&nodes[TARGET], "In sync with this primary: 1 replicas.");
+    node_expect_soon(&nodes[SOURCE], "+OK", "SET {t}string saved");
+    fill("{t}list");
+}
+
+static struct cold_disk_calls *snapshot_writes(size_t node) {
+    struct injection *faults = injection_of(&nodes[node]);
+    (void)snprintf(faults->path_part, sizeof(faults->path_part), ".snapshot");
+    return &faults->calls[INJECTION_WRITE];
+}
+
+/* Only one node of the shard returns at first, so its own snapshot must have the slots. */
+START_TEST(migrated_slots_survive_a_crash_of_the_whole_shard) {
+    struct server *first = &nodes[_i];
+    start(SAVES);
+    nodes_expect_voters(nodes, NODES);
+    ask(TARGET, "+OK", "SAVE");
+    ask(REPLICA, "+OK", "SAVE");
+    const struct reply_text id = move_begin(&nodes[TARGET], "1 16383");
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    const size_t snapshots = server_log_count(first, SAVE_LINE);
+    server_kill(&nodes[REPLICA]);
+    server_kill(&nodes[TARGET]);
+    server_restart(first, OPTIONS, SAVES, NULL);
+    node_expect_soon(first, "+OK", "SET {t}new 1");
+    ask((size_t)_i, "saved", "GET {t}string");
+    ask((size_t)_i, ":50000", "LLEN {t}list");
+    ck_assert_uint_eq(snapshots, 1);
+    server_restart(&nodes[_i == TARGET ? REPLICA : TARGET], OPTIONS, SAVES, NULL);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+START_TEST(the_source_keeps_its_slots_until_a_failed_snapshot_succeeds) {
+    start(SAVES);
+    snapshot_writes((size_t)_i)->error = EIO;
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    server_expect_log(&nodes[SOURCE], _i == TARGET ? "The target cannot save"
+                                                   : "A replica of the target cannot save");
+    ask(SOURCE, ":50001", "RPUSH {t}list last");
+    injection_heal_disk(&nodes[_i]);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    node_expect_soon(&nodes[TARGET], ":50001", "LLEN {t}list");
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+/* A snapshot can end at any offset that the target shows, so none may lie inside the write. */
+START_TEST(a_write_during_the_snapshot_reaches_the_target_atomically) {
+    start(SAVES);
+    snapshot_writes(REPLICA)->stall = true;
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    server_expect_log(&nodes[REPLICA], SAVE_LINE);
+    redisContext *client = server_connect(&nodes[TARGET]);
+    const long long before = info(client, "rdb_changes_since_last_save");
+    fill("{t}later");
+    long long changes = 0;
+    for (struct patience patience = PATIENCE_BUSY; changes == 0;) {
+        patience_wait(&patience, "the write does not reach the target");
+        changes = info(client, "rdb_changes_since_last_save") - before;
+    }
+    ck_assert_int_ge(changes, 50000);
+    ask(SOURCE, ":50000", "LLEN {t}later");
+    injection_heal_disk(&nodes[REPLICA]);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    redisFree(client);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+START_TEST(a_cache_without_save_rules_saves_nothing) {
+    start("--save \"\"");
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    ck_assert(!server_has(&nodes[TARGET], "dump.snapshot"));
+    ck_assert(!server_has(&nodes[REPLICA], "dump.snapshot"));
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("move_snapshots");
+    TCase *tcase = tcase_create("move_snapshots");
+    tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+    tcase_add_loop_test(tcase, migrated_slots_survive_a_crash_of_the_whole_shard, TARGET, NODES);
+    tcase_add_loop_test(tcase, the_source_keeps_its_slots_until_a_failed_snapshot_succeeds, TARGET,
+                        NODES);
+    tcase_add_test(tcase, a_write_during_the_snapshot_reaches_the_target_atomically);
+    tcase_add_test(tcase, a_cache_without_save_rules_saves_nothing);
+    suite_add_tcase(suite, tcase);
+    return unit_run(suite);
+}
