@@ -2,9 +2,11 @@
 #define _GNU_SOURCE 1
 
 #include "tests/integration/networks.h"
+#include "tests/integration/tunnels.h"
 
 #define NODES 3
 #define TEXT_BYTES 160
+#define STUCK_BYTES 900                       /* far more than a ping */
 #define STANDALONE_PORT 6379                  /* of every node, each in its own network */
 #define LARGE_BYTES ((size_t)3 * 1024 * 1024) /* of a message that needs several frames */
 
@@ -50,7 +52,9 @@ static bool shard_begin(struct shard *shard) {
 /* A hand-over over broken links would only wait for its timeout. */
 static void shard_end(struct shard *shard) {
     for (size_t i = 0; i < NODES; i++) {
-        server_kill(&shard->nodes[i]);
+        if (shard->nodes[i].pid != 0) {
+            server_kill(&shard->nodes[i]);
+        }
         server_remove_folder(shard->nodes[i].folder);
     }
 }
@@ -187,12 +191,67 @@ START_TEST(a_write_on_an_abandoned_link_does_not_arrive_when_the_network_recover
 }
 END_TEST
 
+/* Whether a socket in the thread's network holds a large request for the port. */
+static bool has_stuck_request(int port) {
+    const struct reply_text command =
+        text_of("ss -Htn dport = :%d | awk '$3 >= %d' | grep -q .", port, STUCK_BYTES);
+    return system(command.bytes) == 0; // NOLINT(cert-env33-c)
+}
+
+/* Removes or kills an entry node while its write is stuck, and then repairs the network. */
+static void check_stuck_write(bool is_killed) {
+    struct shard shard;
+    if (!shard_begin(&shard)) {
+        return;
+    }
+    for (size_t i = 0; i < NODES; i++) { /* The link must not time out first. */
+        node_do(node_at(&shard, i), "CONFIG SET cluster-node-timeout 10000 "
+                                    "cluster-forward-timeout 60000");
+    }
+    const int port = shard.nodes[0].port;
+    const struct reply_text forget =
+        text_of("CLUSTER FORGET %s", node_id(node_at(&shard, 2)).bytes);
+    redisContext *client = server_connect(&(struct server){.port = STANDALONE_PORT});
+    EXPECT(client, "before", "GET key");
+    networks_ip("rule add to 10.123.0.1 ipproto tcp dport %d blackhole", port);
+    client_send(client, text_of("SET key %0*d", STUCK_BYTES, 0).bytes);
+    eventually(has_stuck_request(port));
+    if (is_killed) {
+        server_kill(&shard.nodes[2]);
+        shard.nodes[2].pid = 0;
+    } else {
+        node_expect_soon(node_at(&shard, 0), "+OK", forget.bytes);
+    }
+    expect_closed(client);
+    redisFree(client);
+    node_expect_soon(node_at(&shard, 0), "+OK", "SET key new");
+
+    networks_enter(&shard.networks, 2);
+    networks_ip("rule del to 10.123.0.1 ipproto tcp dport %d blackhole", port);
+    eventually(!has_closing_socket());
+    node_expect_soon(node_at(&shard, 0), "+OK", "SET other value");
+    ck_assert_str_eq(node_ask(node_at(&shard, 0), "GET key").bytes, "new");
+    shard_end(&shard);
+}
+
+START_TEST(a_stuck_write_of_a_removed_node_does_not_arrive) {
+    check_stuck_write(false);
+}
+END_TEST
+
+START_TEST(a_stuck_write_of_a_killed_node_does_not_arrive) {
+    check_stuck_write(true);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         two_nodes_without_a_link_speak_through_the_third,
         messages_keep_their_order_when_the_route_changes,
         a_replica_takes_over_when_only_the_replication_links_are_broken,
         a_write_on_an_abandoned_link_does_not_arrive_when_the_network_recovers,
+        a_stuck_write_of_a_removed_node_does_not_arrive,
+        a_stuck_write_of_a_killed_node_does_not_arrive,
     };
     return unit_run(unit_suite("broken_links", tests, UNIT_COUNT(tests)));
 }

@@ -97,11 +97,6 @@ static void fail(struct forward_link *link, const char *reason, struct span deta
     link->figures.failures++;
     link->rests_until_ms = clock_monotonic_us() / US_PER_MS +
                            (link->is_denied ? FORWARD_LINK_DENIED_MS : FORWARD_LINK_REST_MS);
-    if (link->state == LINK_UP) {
-        /* Otherwise TCP would deliver the abandoned requests when the network recovers, and they
-         * could overwrite newer data. */
-        (void)network_set_discarding(link->stream.transport.fd);
-    }
     shut(link);
 }
 
@@ -182,6 +177,9 @@ static void come_up(struct forward_link *link) {
     link->trouble[0] = '\0';
     link->unanswered_ms = 0;
     socket_queue_limit(link->stream.transport.fd);
+    /* Any close resets the connection, even if the process is killed. Otherwise TCP would deliver
+     * abandoned requests when the network recovers, and they could overwrite newer data. */
+    (void)network_set_discarding(link->stream.transport.fd);
     buffer_append_span(&link->stream.out, buffer_span(&link->unsent));
     buffer_free(&link->unsent);
     link->mux.out = &link->stream.out;
