@@ -313,6 +313,33 @@ START_TEST(writes_are_refused_while_too_few_replicas_are_heard) {
 }
 END_TEST
 
+/* Sends a write from a new client, which then closes its sending side. */
+static redisContext *write_and_half_close(const struct shard *shard) {
+    redisContext *client = server_connect(&shard->primary);
+    client_send(client, "SET key value");
+    ck_assert_int_eq(shutdown(client->fd, SHUT_WR), 0);
+    return client;
+}
+
+START_TEST(a_limited_number_of_half_closed_clients_wait_for_the_quorum) {
+    struct shard shard = shard_start(server_worker_options[_i]);
+    EXPECT(shard.client, "+OK", "CONFIG SET write-quorum 3 write-quorum-timeout 0 maxclients 8");
+    for (int round = 0; round < 2; round++) {
+        server_pause(&shard.seconds[0]);
+        redisContext *waiting = write_and_half_close(&shard);
+        eventually_part(client_ask(shard.client, "CLIENT LIST").bytes, "flags=c");
+        redisContext *excess = write_and_half_close(&shard);
+        expect_closed(excess);
+        redisFree(excess);
+        server_resume(&shard.seconds[0]);
+        EXPECT_NEXT(waiting, "+OK");
+        expect_closed(waiting);
+        redisFree(waiting);
+    }
+    shard_stop(&shard);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         wait_tells_how_many_replicas_hold_the_write,
@@ -324,6 +351,7 @@ int main(void) {
         the_nodes_quorum_holds_for_all_until_it_is_given_up,
         reads_at_a_quorum_out_of_reach_wait_all_together,
         reads_are_answered_once_so_many_have_confirmed_their_primary,
+        a_limited_number_of_half_closed_clients_wait_for_the_quorum,
     };
     Suite *suite = server_suite("integration/quorum", tests, UNIT_COUNT(tests));
     TCase *seconds = tcase_create("seconds");

@@ -63,6 +63,10 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
             return;
         }
     }
+    if (delay_linger_has_expired(connection)) {
+        connection_close(connection);
+        return;
+    }
     connection_check_output_limit(connection);
     if (timeout_ms != 0 && worker->steady_ms - connection->last_active_ms > timeout_ms &&
         connection_class(connection) == CLIENT_CLASS_NORMAL && connection->face != FACE_TUNNEL &&

@@ -176,6 +176,7 @@ struct node_counters {
     atomic_uint_least32_t sentinel_clients; /* limited by sentinel-maxclients */
     atomic_uint_least32_t link_candidates;  /* accepted beyond maxclients, as possible node links */
     atomic_uint_least32_t reserved_clients; /* the candidates that administration tools hold */
+    atomic_uint_least32_t lingering_clients; /* rule 4 of delays.h */
     atomic_uint_least64_t connections_received;
     atomic_uint_least64_t connections_rejected;
     atomic_uint_least32_t monitors;             /* connections in MONITOR mode */

@@ -102,6 +102,9 @@ void connection_close(struct connection *connection) {
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;
+    if (connection->is_lingering) {
+        atomic_fetch_sub(&home->node->counters.lingering_clients, 1);
+    }
     if (connection->face == FACE_SENTINEL) {
         atomic_fetch_sub(&home->node->counters.sentinel_clients, 1);
     } else if (connection->face != FACE_TUNNEL && connection->candidate == NULL) {

@@ -262,6 +262,7 @@ struct connection {
      * to come from another node: link_candidate.h. Otherwise NULL. */
     struct link_candidate *candidate;
     bool has_departed; /* a reply could not be sent because the client has disconnected */
+    bool is_lingering; /* its input has ended while replies were held: rule 4 of delays.h */
 
     /* Input. */
     char *input;

@@ -7,6 +7,7 @@
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/link_candidate.h"
+#include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/look_ahead.h"
 #include "node/worker/slots/long_restore.h"
@@ -201,9 +202,11 @@ static bool is_sending(const struct connection *connection) {
 }
 
 /* Handles a read that returned no input. After a half-close, the client still gets the replies that
- * are being sent or that wait for the WAL. */
+ * are being sent or that wait for the WAL, a quorum or a read lease. */
 static void end_input(struct connection *connection, enum network_status status) {
-    if (status == NETWORK_CLOSED && (connection->is_gated || is_sending(connection))) {
+    if (status == NETWORK_CLOSED &&
+        (quorum_gate_is_empty(connection) ? connection->is_gated || is_sending(connection)
+                                          : delay_try_linger(connection))) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     } else if (status != NETWORK_WOULD_BLOCK) {
         connection_close(connection);

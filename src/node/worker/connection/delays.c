@@ -4,6 +4,7 @@
 #include "base/io/tls/tls_transport.h"
 #include "core/commands/wait.h"
 #include "node/worker/admission.h"
+#include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/dispatch.h"
 
@@ -133,4 +134,22 @@ void delay_sweep(struct connection *connection) {
         delay_client_has_left(connection)) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     }
+}
+
+/* ---- replies that this node holds ---- */
+
+/* A tunnel has no half-close. connection_close() decrements the counter. */
+bool delay_try_linger(struct connection *connection) {
+    if (connection->face == FACE_TUNNEL) {
+        return false;
+    }
+    struct node *node = connection->home->node;
+    const int64_t others = atomic_fetch_add(&node->counters.lingering_clients, 1);
+    connection->is_lingering = true;
+    return others < DELAY_LINGERING_MAX && 8 * others < node->options->maxclients;
+}
+
+bool delay_linger_has_expired(const struct connection *connection) {
+    return connection->is_lingering && !quorum_gate_is_empty(connection) &&
+           connection->home->steady_ms - connection->last_active_ms >= DELAY_LINGER_MS;
 }

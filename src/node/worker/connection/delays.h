@@ -8,6 +8,8 @@
  *     waited for the request and then given up.
  *  3. The timeout of a blocking command includes its delay. A command that has not run yet gets at
  *     least DELAY_GRACE_MS, so that a brief delay does not hide an element that exists.
+ *  4. A connection lingers if its input ends while replies wait for a quorum or a read lease. Its
+ *     client may be gone, so the time and the number of such connections are limited.
  *
  * Times are monotonic. Thread: the connection's home, unless noted.
  */
@@ -24,6 +26,10 @@
 #define DELAY_GRACE_MS 500
 /* Replaces DELAY_GRACE_MS for a node or disk that may only be slow. */
 #define DELAY_STALL_MS 2000
+/* Twice the default write-quorum-timeout. */
+#define DELAY_LINGER_MS 10000
+/* For the whole node. The limit is lower if that exceeds an eighth of maxclients. */
+#define DELAY_LINGERING_MAX 128
 
 struct connection;
 
@@ -58,5 +64,12 @@ void delay_before_retry(struct connection *connection);
 /* Does the same for requests behind a reply that waits for the WAL or a quorum. Called about once a
  * second. */
 void delay_sweep(struct connection *connection);
+
+/* ---- replies that this node holds ---- */
+
+/* Lets the connection linger, as in rule 4. Returns false if it must be closed instead. */
+bool delay_try_linger(struct connection *connection);
+/* Whether the connection's held replies have made no progress for DELAY_LINGER_MS. */
+bool delay_linger_has_expired(const struct connection *connection);
 
 #endif

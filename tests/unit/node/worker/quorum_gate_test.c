@@ -81,6 +81,26 @@ START_TEST(a_reply_waits_until_so_many_members_hold_its_write) {
 }
 END_TEST
 
+START_TEST(a_disconnected_client_does_not_wait_forever) {
+    struct logged logged;
+    logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
+    struct worker *worker = logged.workers->node.workers[0];
+    struct peer peer = peer_of_two(&logged);
+    peer_say(&peer, "SET a 1\r\n");
+    settle(&logged);
+    close(peer.fd);
+    settle(&logged);
+    ck_assert_uint_eq(worker->connections_count, 1);
+    struct connection *connection = LIST_ENTRY(worker->connections.next, struct connection, link);
+    connection->last_active_ms -= DELAY_LINGER_MS;
+    worker->cron_is_due = true;
+    settle(&logged);
+    ck_assert_uint_eq(worker->connections_count, 0);
+    confirm(&logged);
+    logged_free(&logged);
+}
+END_TEST
+
 START_TEST(the_node_itself_must_hold_it_too) {
     struct logged logged;
     logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
@@ -446,20 +466,6 @@ START_TEST(who_takes_leave_gets_what_is_held_first) {
     ck_assert_uint_eq(workers_at(logged.workers, 0)->connections_count, 0);
     logged_free(&logged);
     close(peer.fd);
-}
-END_TEST
-
-START_TEST(who_leaves_while_its_replies_are_held_goes_at_once) {
-    struct logged logged;
-    logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
-    struct peer peer = peer_of_two(&logged);
-    peer_say(&peer, "SET a 1\r\n");
-    settle(&logged);
-    close(peer.fd);
-    settle(&logged);
-    ck_assert_uint_eq(workers_at(logged.workers, 0)->connections_count, 0);
-    confirm(&logged);
-    logged_free(&logged);
 }
 END_TEST
 
@@ -902,7 +908,6 @@ int main(void) {
         messages_wait_as_well_and_are_left_out_when_they_are_due,
         large_values_are_held_and_let_go_whole,
         who_takes_leave_gets_what_is_held_first,
-        who_leaves_while_its_replies_are_held_goes_at_once,
         requests_wait_when_too_many_replies_are_held,
         what_is_held_counts_for_the_output_limit,
         replies_from_other_workers_wait_for_their_appends,
@@ -914,6 +919,7 @@ int main(void) {
         a_flush_that_is_answered_late_waits_for_its_quorum_all_the_same,
         a_read_that_changes_something_by_the_way_is_a_read,
         a_read_waits_for_both_quorums,
+        a_disconnected_client_does_not_wait_forever,
         a_replica_confirms_no_read,
         a_slow_reader_gets_in_order_what_has_passed_and_what_was_held,
         wishes_that_make_no_sense_are_refused,
