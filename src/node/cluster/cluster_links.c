@@ -75,6 +75,7 @@ struct cluster_links {
     bool has_withdrawn;
     struct cluster_links_outlet outlet;
     struct cluster_links_settings settings;
+    uint64_t peer_ping_ms; /* the ping interval that the peers need; 0: unknown */
     uint64_t now_ms;
     struct cluster_listeners listeners;
     struct list all; /* oldest first */
@@ -711,7 +712,8 @@ static void link_check(struct link *link) {
         link_end(link, "the node is not responding", true);
     } else if (ping != NULL) {
         frame_send(link, BUS_PING, span_of_string(ping));
-    } else if (now_ms - link->sent_ms >= links->settings.silence_ms / 4) {
+    } else if (now_ms - link->sent_ms >= links->settings.silence_ms / 4 ||
+               (links->peer_ping_ms != 0 && now_ms - link->sent_ms >= links->peer_ping_ms)) {
         frame_send(link, BUS_PING, span_of(NULL, 0));
     }
 }
@@ -874,6 +876,10 @@ void cluster_links_configure(struct cluster_links *links,
         }
     }
     links->settings = *settings;
+}
+
+void cluster_links_set_peer_timeout(struct cluster_links *links, uint64_t timeout_ms) {
+    links->peer_ping_ms = timeout_ms / 2;
 }
 
 const struct cluster_links_settings *cluster_links_settings(const struct cluster_links *links) {

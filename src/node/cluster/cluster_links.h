@@ -104,6 +104,8 @@ void cluster_links_end(struct cluster_links *links);
 void cluster_links_configure(struct cluster_links *links,
                              const struct cluster_links_settings *settings);
 const struct cluster_links_settings *cluster_links_settings(const struct cluster_links *links);
+/* Pings idle links often enough for a peer with this cluster-node-timeout. */
+void cluster_links_set_peer_timeout(struct cluster_links *links, uint64_t timeout_ms);
 /* Whether the bus uses TLS when it connects to a node, which may lack a TLS port. */
 bool cluster_links_dials_by_tls(const struct cluster_links_settings *settings, bool lacks_tls);
 /* This node has another id, or another address: all links begin anew. */

@@ -663,6 +663,7 @@ void cluster_member_step(struct cluster_member *part) {
                     "clocks did not advance during the pause.",
                     (long long)stood_ms);
     }
+    cluster_links_set_peer_timeout(part->links, member_shortest_timeout_ms(part->member));
     cluster_links_step(part->links, now_ms(part));
     uint64_t now = now_ms(part);
     if (now >= part->reported_ms + member_reading_period_ms(part->member)) {

@@ -226,10 +226,8 @@ static const struct option rows[] = {
         "Time in milliseconds after which an unreachable node is marked as failed. Values are "
         "clamped to the range 200 to 60000. An unreachable primary is replaced after a quarter of "
         "this time. A primary that is busy with one command is replaced after the full time, but "
-        "not before 30 seconds. The option also sets the heartbeat interval, and values above "
-        "1000 extend the deadlines for connecting to other nodes. When lowering it, update all "
-        "nodes together (within a tenth of the old timeout), for example with tarn-cluster config. "
-        "Otherwise, nodes that still use a much higher value can be marked as failed."),
+        "not before 30 seconds. Values above 1000 extend the deadlines for connecting to "
+        "other nodes. The lowest value in the cluster sets the heartbeat interval of all nodes."),
     BOOL("cluster-shared-config", shared_config, OPTION_IMMUTABLE, "no",
          "Stores changes to users and shared options in the cluster when they are made at the "
          "standalone port or with tarn-cluster. These overrides take precedence over the "

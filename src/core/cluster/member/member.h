@@ -206,6 +206,7 @@ struct member_timing {
     uint64_t silent_ms;
     uint64_t lease_ms;
     uint64_t election_ms;
+    uint64_t raft_heartbeat_ms;
     uint64_t failed_ms;
     uint64_t hanging_ms;
     uint64_t stall_ms; /* a disk or a replica may make no progress for so long */
@@ -217,6 +218,8 @@ struct member_timing {
     uint64_t dial_extra_ms;
 };
 struct member_timing member_timing_of(uint64_t node_timeout_ms);
+/* Returns the shortest cluster-node-timeout of this node and its peers. */
+uint64_t member_shortest_timeout_ms(const struct member *member);
 
 /* Opens what the folder holds, or founds a group of one there. *member is NULL unless DONE;
  * sentences for the user are appended to report. The callbacks are called from within. */

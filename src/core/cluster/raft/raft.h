@@ -102,6 +102,8 @@ void raft_free(struct raft *raft);
 /* Tells the node that its group has committed this index. It then neither campaigns with a shorter
  * log nor votes for one. A later call replaces the index. Causes no output, so any time is fine. */
 void raft_set_floor(struct raft *raft, uint64_t index);
+/* Replaces the plan's heartbeat_ms. Also causes no output. */
+void raft_set_heartbeat(struct raft *raft, uint64_t heartbeat_ms);
 
 /* ---- events ---- */
 

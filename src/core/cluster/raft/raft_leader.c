@@ -74,6 +74,15 @@ static bool is_silent(const struct raft *raft, const struct raft_progress *progr
 
 /* ---- time ---- */
 
+void raft_set_heartbeat(struct raft *raft, uint64_t heartbeat_ms) {
+    ASSERT(heartbeat_ms > 0);
+    ASSERT(heartbeat_ms < raft->plan.election_ms);
+    raft->plan.heartbeat_ms = heartbeat_ms;
+    if (raft->beat_ms > raft->now_ms + heartbeat_ms) {
+        raft->beat_ms = raft->now_ms;
+    }
+}
+
 void raft_beat(struct raft *raft) {
     raft->round++;
     raft->beat_ms = raft->now_ms + raft->plan.heartbeat_ms;

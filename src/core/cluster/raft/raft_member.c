@@ -271,6 +271,10 @@ void raft_member_set_floor(struct raft_member *member, uint64_t index) {
     raft_set_floor(member->raft, index);
 }
 
+void raft_member_set_heartbeat(struct raft_member *member, uint64_t heartbeat_ms) {
+    raft_set_heartbeat(member->raft, heartbeat_ms);
+}
+
 void raft_member_resume(struct raft_member *member) {
     if (member->is_saving && member->machine.has_saved(member->machine.context, false)) {
         member->is_saving = false;

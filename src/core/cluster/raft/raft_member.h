@@ -86,6 +86,8 @@ enum raft_answer raft_member_read(struct raft_member *member, uint64_t id);
 
 /* See raft_set_floor(). Also works during a save. */
 void raft_member_set_floor(struct raft_member *member, uint64_t index);
+/* See raft_set_heartbeat(). Also works during a save. */
+void raft_member_set_heartbeat(struct raft_member *member, uint64_t heartbeat_ms);
 
 /* Continues the interrupted event if its save has finished. That may start another save. */
 void raft_member_resume(struct raft_member *member);

@@ -38,6 +38,7 @@ struct member_node {
     uint16_t barrier;                  /* likewise; 0: it has announced none */
     uint32_t memory_mib;               /* likewise */
     struct member_capacity capacity;   /* likewise, also for this node */
+    struct member_timeouts timeouts;   /* likewise */
     bool is_move_due;                  /* likewise */
     bool has_current_features;         /* that hello came after its link was last established */
     bool is_reported_outdated;         /* the server log says that its version is too old */
@@ -94,7 +95,8 @@ struct member_hooks {
 struct member {
     struct member_plan plan;
     struct member_timing timing;
-    struct map_facts facts; /* as announced, with the address that others see */
+    struct member_timing pace; /* of the node with the shortest timeout: for sending heartbeats */
+    struct map_facts facts;    /* as announced, with the address that others see */
     uint64_t now_ms;
     uint64_t ran_ms;  /* of the last event: there is one with each heartbeat ... */
     uint64_t woke_ms; /* ... unless the node did not run, last until then */

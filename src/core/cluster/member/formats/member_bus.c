@@ -51,6 +51,8 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
         fields_put_u8(out, hello->capacity.lacks_shard);
         fields_put_u8(out, hello->is_move_due);
         member_watermark_write(&hello->watermark, out);
+        fields_put_u16(out, hello->timeouts.current_ms);
+        fields_put_u16(out, hello->timeouts.lowest_ms);
     }
 }
 
@@ -254,6 +256,10 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
         hello->capacity.lacks_shard = fields_take_u8(fields) != 0;
         hello->is_move_due = fields_take_u8(fields) != 0;
         hello->watermark = member_watermark_take(fields);
+    }
+    if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
+        hello->timeouts.current_ms = fields_take_u16(fields);
+        hello->timeouts.lowest_ms = fields_take_u16(fields);
     }
 }
 

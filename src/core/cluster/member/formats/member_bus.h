@@ -17,8 +17,9 @@
  *                        from a cluster that has had two sites, map_generation_write(). A sender
  *                        that knows FEATURES_AGING always has that, and then timeline_write() and
  *                        whether its cluster is provisional 1, its migration barrier 2, its
- *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, is_move_due 1, and
- *                        the receiver's struct member_watermark: 8, 8, 8, 8
+ *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, is_move_due 1,
+ *                        the receiver's struct member_watermark: 8, 8, 8, 8, and struct
+ *                        member_timeouts: 2, 2
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
  *                        granted: sent 8; in version 2, the sender's watermark, rollback 1
@@ -125,6 +126,12 @@ struct member_watermark {
 /* How a node's WAL falls short of its watermark. Permanent. */
 enum member_rollback { ROLLBACK_NONE, ROLLBACK_SHORTER, ROLLBACK_OTHER_HISTORY };
 
+/* The values of cluster-node-timeout by which a node judges others. 0: an earlier version. */
+struct member_timeouts {
+    uint16_t current_ms;
+    uint16_t lowest_ms; /* since startup, because Raft keeps the timeout that it was opened with */
+};
+
 struct member_hello {
     uint16_t nodes;
     uint64_t merge;
@@ -140,6 +147,7 @@ struct member_hello {
     struct member_capacity capacity;
     bool is_move_due;                  /* this primary's shard is about to give or get a replica */
     struct member_watermark watermark; /* of the receiver */
+    struct member_timeouts timeouts;
 };
 
 enum member_pulse_flag {

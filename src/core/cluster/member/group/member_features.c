@@ -72,6 +72,7 @@ void member_features_told(struct member *member, struct member_node *node,
     node->memory_mib = hello->memory_mib;
     node->capacity = hello->capacity;
     node->is_move_due = hello->is_move_due;
+    node->timeouts = hello->timeouts;
     node->has_current_features = true;
     report_outdated(member, node);
 }

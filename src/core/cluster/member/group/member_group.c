@@ -80,7 +80,7 @@ static bool machine_offload(void *context, void (*run)(void *argument), void *ar
     const struct member_outlet *outlet = &member->plan.outlet;
     member->save_began_ms = member->now_ms;
     outlet->offload(outlet->context, run, argument);
-    return outlet->await_offload(outlet->context, member->timing.heartbeat_ms / 2);
+    return outlet->await_offload(outlet->context, member->pace.heartbeat_ms / 2);
 }
 
 /* Checks or awaits the end of that save. */
@@ -132,7 +132,7 @@ static struct raft_member_plan log_plan(struct member *member) {
     return (struct raft_member_plan){
         .raft = {.seed = member->plan.seed + ++member->raft->opens,
                  .election_ms = member->timing.election_ms,
-                 .heartbeat_ms = member->timing.election_ms / 4,
+                 .heartbeat_ms = member->timing.raft_heartbeat_ms,
                  .snapshot_entries = SNAPSHOT_ENTRIES,
                  .snapshot_bytes = SNAPSHOT_BYTES,
                  .entries_kept = ENTRIES_KEPT,

@@ -33,6 +33,7 @@
 #define NODE_TIMEOUT_MS_MIN 200
 #define NODE_TIMEOUT_MS_MAX 60000
 
+_Static_assert(NODE_TIMEOUT_MS_MAX <= UINT16_MAX, "a timeout fits into a hello");
 _Static_assert(MEMBER_ERROR_BYTES == MEMBER_ERROR_MAX + 1, "an error has one longest text");
 _Static_assert(MEMBER_MESSAGE_BYTES_MAX <= MEMBER_RELAYED_BYTES_MAX, "each message can be relayed");
 
@@ -47,12 +48,62 @@ struct member_timing member_timing_of(uint64_t node_timeout_ms) {
         .silent_ms = timeout_ms / 4,
         .lease_ms = timeout_ms * 2 / 5,
         .election_ms = timeout_ms * 3 / 10,
+        .raft_heartbeat_ms = timeout_ms * 3 / 40,
         .failed_ms = timeout_ms,
         .hanging_ms = timeout_ms > MEMBER_HANGING_MS_MIN ? timeout_ms : MEMBER_HANGING_MS_MIN,
         .stall_ms = DISK_WATCH_HUNG_MS + extra_ms,
         .extra_ms = extra_ms,
         .dial_extra_ms = extra_ms / 4,
     };
+}
+
+/* ---- the heartbeat interval ----
+ *
+ * Each node judges the others by its own cluster-node-timeout, and announces it in its hellos. All
+ * nodes send heartbeats often enough for the shortest timeout, so the values may differ.
+ */
+
+/* The earlier of two times, of which the second may be 0: none. */
+static uint64_t earlier(uint64_t time_ms, uint64_t other_ms) {
+    return other_ms != 0 && other_ms < time_ms ? other_ms : time_ms;
+}
+
+/* Records this node's timeout for its hellos. */
+static void note_own_timeout(struct member *member) {
+    struct member_timeouts *own = &member_self(member)->timeouts;
+    own->current_ms = (uint16_t)member->timing.failed_ms;
+    own->lowest_ms = (uint16_t)earlier(own->current_ms, own->lowest_ms);
+}
+
+/* Adapts the intervals of pulses and Raft heartbeats to the members and the linked nodes. */
+static void update_pace(struct member *member) {
+    const struct map *map = member->state.map;
+    uint64_t current_ms = member->timing.failed_ms;
+    uint64_t lowest_ms = member_self(member)->timeouts.lowest_ms;
+    for (size_t i = 1; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (node->is_linked || (map != NULL && map_find(map, node->id.bytes) != MAP_NOBODY)) {
+            current_ms = earlier(current_ms, node->timeouts.current_ms);
+            lowest_ms = earlier(lowest_ms, node->timeouts.lowest_ms);
+        }
+    }
+    member->pace = member_timing_of(current_ms);
+    member->pace.raft_heartbeat_ms = member_timing_of(lowest_ms).raft_heartbeat_ms;
+    if (member->log != NULL) {
+        raft_member_set_heartbeat(member->log, member->pace.raft_heartbeat_ms);
+    }
+}
+
+/* Makes the next heartbeat due now if the message announces a shorter timeout. */
+static void note_peer_timeout(struct member *member, const struct member_message *message) {
+    if (message->kind == MEMBER_HELLO && message->hello.timeouts.current_ms != 0 &&
+        message->hello.timeouts.current_ms < member->pace.failed_ms) {
+        member->step->beat_ms = member->now_ms;
+    }
+}
+
+uint64_t member_shortest_timeout_ms(const struct member *member) {
+    return member->pace.failed_ms;
 }
 
 /* ---- settling ---- */
@@ -227,6 +278,7 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     *opened = NULL;
     member->plan = *plan;
     member->timing = member_timing_of(plan->settings.node_timeout_ms);
+    member->pace = member->timing;
     member->now_ms = now_ms;
     member->ran_ms = now_ms;
     member->replication.workers_ms = now_ms;
@@ -241,6 +293,7 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     const bool has_log = member->file.phase == MEMBER_KEEPS;
     member_lease_open(member);
     member_node_get(member, &member->file.id);
+    note_own_timeout(member);
     if (status == RAFT_STORE_DONE) {
         status = (enum raft_store_status)member_group_enter(member, report);
     }
@@ -291,7 +344,8 @@ void member_tick(struct member *member, uint64_t now_ms) {
     event_begin(member, now_ms);
     member_group_tick(member);
     if (member->now_ms >= member->step->beat_ms) {
-        member->step->beat_ms = member->now_ms + member->timing.heartbeat_ms;
+        update_pace(member);
+        member->step->beat_ms = member->now_ms + member->pace.heartbeat_ms;
         member->beats++;
         member->is_beating = true;
         member_routes_beat(member);
@@ -312,11 +366,6 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member_placement_beat(member);
     }
     member_settle(member);
-}
-
-/* The earlier of two times, of which the second may be 0: none. */
-static uint64_t earlier(uint64_t time_ms, uint64_t other_ms) {
-    return other_ms != 0 && other_ms < time_ms ? other_ms : time_ms;
 }
 
 uint64_t member_tick_ms(const struct member *member) {
@@ -471,6 +520,7 @@ static void relayed_received(struct member *member, const struct member_node *se
         return;
     }
     uint64_t mark = consensus_mark(member);
+    note_peer_timeout(member, message);
     if (message->kind == MEMBER_HELLO) {
         member_features_told(member, source, &message->hello);
         member_history_compare(member, source, &message->hello.timeline);
@@ -493,6 +543,7 @@ static void direct_received(struct member *member, struct member_node *node,
     }
     struct raft_id id = node->id;
     uint64_t mark = consensus_mark(member);
+    note_peer_timeout(member, message);
     if (member_message_is_about_joining(message->kind)) {
         member_join_received(member, node, message);
     } else if (raft_id_equal(&message->group, &member->file.group)) {
@@ -552,27 +603,30 @@ void member_set_facts(struct member *member, const struct map_facts *facts, uint
     member_settle(member);
 }
 
-/* Applies new options, and announces those that placement needs. The Raft log keeps the times that
- * it was opened with. */
+/* Applies new options, and announces those that other nodes need. Raft keeps the election timeout
+ * that it was opened with. */
 void member_set_settings(struct member *member, const struct member_settings *settings,
                          uint64_t now_ms) {
     event_begin(member, now_ms);
     const uint16_t barrier = member_placement_barrier(member);
     const uint32_t memory_mib = member->plan.settings.memory_mib;
     member->plan.settings = *settings;
-    if (barrier != member_placement_barrier(member) || memory_mib != settings->memory_mib) {
-        member_hello_broadcast(member);
-    }
     const struct member_timing timing = member_timing_of(settings->node_timeout_ms);
     if (timing.heartbeat_ms < member->timing.heartbeat_ms) {
-        /* The other nodes keep the longer heartbeat interval until they are reconfigured, too. */
+        /* The other nodes keep the longer heartbeat interval until they get the hello. */
         const uint64_t until_ms = member->now_ms + 2 * member->timing.heartbeat_ms;
         if (until_ms > member->grace_until_ms) {
             member->grace_until_ms = until_ms;
         }
         member->step->beat_ms = member->now_ms;
     }
+    const bool has_new_timeout = timing.failed_ms != member->timing.failed_ms;
     member->timing = timing;
+    note_own_timeout(member);
+    if (has_new_timeout || barrier != member_placement_barrier(member) ||
+        memory_mib != settings->memory_mib) {
+        member_hello_broadcast(member);
+    }
     member_settle(member);
 }
 

@@ -2,6 +2,7 @@
  * test makes (tests/simulation/cluster_world.h). */
 #include "core/cluster/member/formats/member_bus.h"
 #include "core/cluster/member/formats/member_file.h"
+#include "core/store/features.h"
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/cluster/member/members.h"
 
@@ -371,6 +372,45 @@ START_TEST(lowering_the_node_timeout_makes_no_healthy_node_fail) {
     }
     pass_ms(10000);
     ck_assert_uint_eq(world->nodes[0].map->index, index);
+    end();
+}
+END_TEST
+
+/* Expects that the topology stays as it is, and that no node misses the leader. */
+static void expect_steady(void) {
+    const uint64_t index = world->nodes[0].map->index;
+    for (int i = 0; i < 100; i++) {
+        pass_ms(100);
+        ck_assert(!world_status(&world->nodes[i % 3]).lacks_leader);
+    }
+    ck_assert_uint_eq(world->nodes[0].map->index, index);
+}
+
+START_TEST(nodes_with_different_timeouts_do_not_suspect_each_other) {
+    world = world_new(2, 3);
+    world->network.keeps_order = true;
+    world->node_timeout_ms = 30000;
+    for (size_t i = 0; i < 3; i++) {
+        world->nodes[i].features = FEATURES_KNOWN;
+        world_start(&world->nodes[i]);
+    }
+    meet_all();
+    ck_assert_str_eq(give_slot(&world->nodes[0], 0), "");
+    replicate(&world->nodes[1], &world->nodes[0]);
+    pass_ms(LIMIT_MS);
+    for (size_t i = 0; i < 3; i++) {
+        configure(&world->nodes[i], 500, false);
+        expect_steady();
+        configure(&world->nodes[i], 30000, false);
+        expect_steady();
+    }
+    /* A restart also shortens the election timeout. */
+    struct node *follower = &world->nodes[world_leader(world)->number == 2 ? 1 : 2];
+    world_stop(follower, false);
+    world->node_timeout_ms = 500;
+    world_start(follower);
+    pass_ms(LIMIT_MS);
+    expect_steady();
     end();
 }
 END_TEST
@@ -1502,6 +1542,7 @@ int main(void) {
         a_planned_failover_waits_for_a_replica_that_reconnects,
         a_planned_failover_promotes_the_new_process_of_a_restarted_replica,
         lowering_the_node_timeout_makes_no_healthy_node_fail,
+        nodes_with_different_timeouts_do_not_suspect_each_other,
         a_planned_failover_reports_a_link_that_stays_down,
         a_planned_failover_outlasts_the_removal_of_its_replica_from_the_in_sync_set,
         a_planned_failover_waits_until_the_primary_knows_its_new_replica,
