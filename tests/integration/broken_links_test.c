@@ -244,6 +244,23 @@ START_TEST(a_stuck_write_of_a_killed_node_does_not_arrive) {
 }
 END_TEST
 
+START_TEST(a_primary_that_refuses_new_connections_is_replaced) {
+    struct shard shard;
+    if (!shard_begin(&shard)) {
+        return;
+    }
+    node_do(node_at(&shard, 0), "CONFIG SET cluster-announce-ip 10.123.0.1 bind 127.0.0.1");
+    networks_enter(&shard.networks, 2);
+    redisContext *client = server_connect(&(struct server){.port = STANDALONE_PORT});
+    client_send(client, "GET key");
+    const size_t successor = expect_of_any(&shard, 1, "+OK", "SET other value");
+    node_expect_soon(node_at(&shard, successor), "before", "GET key");
+    node_expect_soon(node_at(&shard, 0), "master_link_status:up", "INFO replication");
+    redisFree(client);
+    shard_end(&shard);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         two_nodes_without_a_link_speak_through_the_third,
@@ -252,6 +269,7 @@ int main(void) {
         a_write_on_an_abandoned_link_does_not_arrive_when_the_network_recovers,
         a_stuck_write_of_a_removed_node_does_not_arrive,
         a_stuck_write_of_a_killed_node_does_not_arrive,
+        a_primary_that_refuses_new_connections_is_replaced,
     };
     return unit_run(unit_suite("broken_links", tests, UNIT_COUNT(tests)));
 }

@@ -672,6 +672,7 @@ void cluster_member_step(struct cluster_member *part) {
     if (now >= member_tick_ms(part->member)) {
         member_tick(part->member, now);
     }
+    link_trials_check_ports(part->seat->trials, part->member, now);
     settle(part);
     if (now >= part->peers_ms + CLUSTER_PEERS_PERIOD_MS) {
         address_check(part);

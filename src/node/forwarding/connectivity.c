@@ -52,6 +52,10 @@ void connectivity_receive(struct connectivity *connectivity, const struct raft_i
         enqueue_once(&connectivity->incoming, source, body);
     } else {
         reachability_receive(&connectivity->reachability, source, body, now_ms);
+        if (connectivity->reachability.is_doubted) {
+            connectivity->reachability.is_doubted = false;
+            atomic_store(&connectivity->is_doubted, true);
+        }
     }
     mutex_unlock(&connectivity->mutex);
 }

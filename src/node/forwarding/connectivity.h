@@ -27,6 +27,7 @@ struct connectivity {
     atomic_bool has_local_reads;
     atomic_bool hides_ports;
     atomic_bool needs_probes;
+    atomic_bool is_doubted;   /* the cluster thread clears it */
     atomic_bool is_monitored; /* a health check has asked for the node's readiness */
     /* Worker 0 adds to the time and sets the flag. Each step of the cluster thread clears both. */
     atomic_int_least64_t unattended_ms;

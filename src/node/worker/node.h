@@ -179,6 +179,8 @@ struct node_counters {
     atomic_uint_least32_t lingering_clients; /* rule 4 of delays.h */
     atomic_uint_least64_t connections_received;
     atomic_uint_least64_t connections_rejected;
+    /* Connections have queued up at the client port. The cluster thread clears this. */
+    atomic_bool is_port_crowded;
     atomic_uint_least32_t monitors;             /* connections in MONITOR mode */
     atomic_uint_least64_t monitor_workers;      /* bits of the workers that are their home */
     atomic_uint_least64_t subscriber_workers;   /* bits of the workers with any topic: pubsub.h */

@@ -323,6 +323,19 @@ uint64_t member_reading_period_ms(const struct member *member);
 void member_replication_set(struct member *member, const struct member_replication *replication,
                             uint64_t now_ms);
 
+/* What has happened at this node's client port since the last call of member_check_port(). */
+struct member_port_news {
+    bool is_doubted; /* another node got no answer there */
+    bool is_crowded; /* new connections have queued up there */
+};
+/* Fails over if this primary's client port is unreachable. Call at least once per heartbeat. */
+void member_check_port(struct member *member, struct member_port_news news, uint64_t now_ms);
+/* Returns a node to whose client port the caller must try to connect, or NULL. Each such probe must
+ * be answered with member_port_probed(), within MEMBER_PORT_PROBE_MS plus dial_extra_ms. */
+#define MEMBER_PORT_PROBE_MS 2000
+const struct map_node *member_take_port_probe(struct member *member);
+void member_port_probed(struct member *member, bool is_open);
+
 /* Facts or settings of the plan have changed. */
 void member_set_facts(struct member *member, const struct map_facts *facts, uint64_t now_ms);
 void member_set_settings(struct member *member, const struct member_settings *settings,

@@ -196,11 +196,17 @@ static void welcome_tls(const struct listener *listener, int fd) {
     handshakes_add(listeners->handshakes, fd, handshake_has_ended, adoption);
 }
 
+/* Notes that the listen queue may overflow, so that a failed connect is not taken for a fault. */
+static void note_crowding(const struct listeners *listeners) {
+    atomic_store(&listeners->worker->node->counters.is_port_crowded, true);
+}
+
 static void pause_all(struct listeners *listeners) {
     for (uint32_t i = 0; i < listeners->count; i++) {
         loop_watch_change(listeners->worker->loop, &listeners->items[i].watch, 0);
     }
     listeners->is_paused = true;
+    note_crowding(listeners);
 }
 
 void listeners_resume(struct listeners *listeners) {
@@ -229,6 +235,7 @@ static bool pause_for_candidates(struct listener *listener) {
         return false;
     }
     listeners->is_paused = true;
+    note_crowding(listeners);
     loop_watch_change(worker->loop, &listener->watch, 0);
     loop_timer_start(worker->loop, &listeners->retry_timer, LISTENERS_RETRY_MS, 0, retry_is_due,
                      listeners);
@@ -248,6 +255,9 @@ static void acceptable(void *context, unsigned events) {
         switch (network_accept(listener->fd, &fd)) {
         case NETWORK_ACCEPTED:
             listener->owner->worker->work.accepts++;
+            if ((i > 0 || share == 1) && takes_links(listener)) {
+                note_crowding(listener->owner);
+            }
             if (listener->kind == LISTENER_TLS) {
                 welcome_tls(listener, fd);
             } else {

@@ -162,6 +162,7 @@ static void fill_report(struct reachability *reachability, struct message *messa
     message->lacking = count_lacking(reachability);
     message->is_positive = !is_stalled(input, now_ms) && reaches(reachability, primary);
     if (primary == input->myself) {
+        reachability->is_doubted = true;
         message->is_positive &= now_ms >= reachability->stalled_ms + 2 * input->timeout_ms;
     } else {
         reachability->needs_probes = true;

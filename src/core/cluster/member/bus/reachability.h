@@ -96,6 +96,7 @@ struct reachability {
     bool has_local_reads; /* READONLY clients can be served within the site, even if isolated */
     bool hides_ports;     /* withdraw the standalone port, so that Sentinels name another node */
     bool needs_probes; /* keep a link to every primary, even if idle; the caller may also set it */
+    bool is_doubted;   /* another node gets no answer from this one; the caller clears it */
 
     struct reachability_input input; /* of the last step; the map is borrowed */
     struct reachability_peer *peers; /* indexed like map->nodes */

@@ -149,6 +149,7 @@ struct member {
     struct placement_state *placement;
     struct member_yield *yield;
     struct member_step_down *step_down;
+    struct port_check *port_check;
     struct told_state *told;
     struct lease_state *lease;
     struct sync_state *sync;

@@ -161,6 +161,11 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_PEER_STATUS:
         put_peering(out, &message->peering);
         break;
+    case MEMBER_PORT_PROBE:
+        fields_put_u64(out, message->port_probe.number);
+        fields_put_id(out, &message->port_probe.node);
+        fields_put_u8(out, message->port_probe.state);
+        break;
     case MEMBER_MEET_REFUSED:
         fields_put_text(out, message->error);
         break;
@@ -345,6 +350,14 @@ static void take_peering(struct fields *fields, struct member_peering *peering) 
     peering->rejects_site = fields_take_u8(fields) != 0;
 }
 
+/* Reads a port probe or its answer. */
+static void take_port_probe(struct fields *fields, struct member_port_probe *probe) {
+    probe->number = fields_take_u64(fields);
+    probe->node = fields_take_id(fields);
+    probe->state = (enum port_state)fields_take_u8(fields);
+    fields->is_bad |= probe->state > PORT_CLOSED;
+}
+
 /* Reads the body that the message's kind has. */
 static void take_content(struct fields *fields, unsigned version, struct member_message *message) {
     switch (message->kind) {
@@ -383,6 +396,9 @@ static void take_content(struct fields *fields, unsigned version, struct member_
     case MEMBER_PEER_QUERY:
     case MEMBER_PEER_STATUS:
         take_peering(fields, &message->peering);
+        break;
+    case MEMBER_PORT_PROBE:
+        take_port_probe(fields, &message->port_probe);
         break;
     case MEMBER_MEET_REFUSED:
         fields_take_text(fields, message->error, sizeof(message->error));
@@ -436,7 +452,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_DELETIONS);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_PORT_PROBE);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

@@ -58,6 +58,7 @@
  *   32    site           length 4, bytes of sites/member_sites.h. Needs FEATURES_SITES
  *   33    deletions      length 4, bytes of member_deletions.h. Only for nodes that know
  *                        FEATURES_AGING
+ *   34    port probe     struct member_port_probe: number 8, node 20, state 1. Likewise
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
  * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
@@ -113,6 +114,7 @@ enum member_message_kind {
     MEMBER_SCRIPTS = 31,
     MEMBER_SITE = 32,
     MEMBER_DELETIONS = 33,
+    MEMBER_PORT_PROBE = 34,
 };
 
 /* How much of its WAL a node has synced: member_watermarks.h. */
@@ -253,6 +255,16 @@ struct member_peering {
     bool rejects_site; /* in a status: those two fields of the query do not fit the topology */
 };
 
+/* Permanent. */
+enum port_state { PORT_UNKNOWN, PORT_OPEN, PORT_CLOSED };
+
+/* A request to connect to a node's client port, or its answer: member_port.c. */
+struct member_port_probe {
+    uint64_t number;
+    struct raft_id node;
+    enum port_state state; /* PORT_UNKNOWN in a request */
+};
+
 struct member_message {
     enum member_message_kind kind;
     struct raft_id group;
@@ -267,6 +279,7 @@ struct member_message {
         struct member_addresses addresses;
         struct member_relay relay;
         struct member_peering peering;
+        struct member_port_probe port_probe;
         uint64_t map_index; /* STRANGER */
     };
     uint64_t census_index;

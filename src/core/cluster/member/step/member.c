@@ -440,6 +440,9 @@ static void own_received(struct member *member, struct member_node *node,
     case MEMBER_CENSUS:
         member_census_received(member, message);
         break;
+    case MEMBER_PORT_PROBE:
+        member_port_received(member, &node->id, &message->port_probe);
+        break;
     case MEMBER_BALANCE:
     case MEMBER_FIGURES:
         member_balance_received(member, node, message);

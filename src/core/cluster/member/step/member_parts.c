@@ -154,6 +154,7 @@ struct member_parts {
     struct placement_state placement;
     struct member_yield yield;
     struct member_step_down step_down;
+    struct port_check port_check;
     struct told_state told;
     struct lease_state lease;
     struct sync_state sync;
@@ -188,6 +189,7 @@ struct member *member_parts_new(void) {
     member->placement = &parts->placement;
     member->yield = &parts->yield;
     member->step_down = &parts->step_down;
+    member->port_check = &parts->port_check;
     member->told = &parts->told;
     member->lease = &parts->lease;
     member->sync = &parts->sync;

@@ -117,6 +117,13 @@ bool member_repair_files(struct member *member, uint64_t now_ms) {
     return lacks_log || lacks_file;
 }
 
+void member_check_port(struct member *member, struct member_port_news news, uint64_t now_ms) {
+    advance_clock(member, now_ms);
+    if (member_port_advance(member, news)) {
+        member_settle(member);
+    }
+}
+
 void member_step_down(struct member *member, uint64_t ticket, uint16_t slot, uint64_t now_ms) {
     advance_clock(member, now_ms);
     member_step_down_begin(member, ticket, slot);

@@ -395,6 +395,43 @@ START_TEST(meet_waits_for_nodes_with_slow_disks) {
 }
 END_TEST
 
+/* Runs port checks on three nodes for 40 seconds. closed[i] lists the nodes to which node i cannot
+ * connect. */
+static void check_ports(const char *const closed[3], struct member_port_news news) {
+    for (int turn = 0; turn < 400; turn++) {
+        pass_ms(100);
+        for (size_t i = 0; i < 3; i++) {
+            member_check_port(at(i)->member, news, world_clock(at(i)));
+            const struct map_node *target = member_take_port_probe(at(i)->member);
+            for (size_t to = 0; target != NULL && to < 3; to++) {
+                if (memcmp(target->id, at(to)->id.bytes, MAP_ID_BYTES) == 0) {
+                    member_port_probed(at(i)->member, strchr(closed[i], '0' + (int)to) == NULL);
+                }
+            }
+        }
+    }
+}
+
+START_TEST(only_a_client_port_that_is_closed_for_all_causes_a_failover) {
+    form((struct layout){.count = 3, .members = 3, .quorum = 2});
+    const struct member_port_news doubt = {.is_doubted = true};
+    const uint64_t epoch = at(0)->epoch;
+    check_ports((const char *[]){"", "0", ""}, doubt);
+    check_ports((const char *[]){"", "02", "01"}, doubt);
+    check_ports((const char *[]){"12", "0", "0"}, doubt);
+    check_ports((const char *[]){"", "0", "0"},
+                (struct member_port_news){.is_doubted = true, .is_crowded = true});
+    ck_assert_uint_eq(at(0)->epoch, epoch);
+
+    check_ports((const char *[]){"1", "0", "01"}, doubt);
+    AWAIT(confirms(at(2)));
+    /* The periodic check needs no entry node. */
+    check_ports((const char *[]){"2", "2", ""}, (struct member_port_news){.is_doubted = false});
+    AWAIT(confirms(at(0)) || confirms(at(1)));
+    end();
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut,
@@ -411,6 +448,7 @@ int main(void) {
         restarted_primary_goes_on_without_its_reserve_and_keeps_it,
         lower_quorum_ends_the_reserves,
         primary_without_replication_links_yields,
+        only_a_client_port_that_is_closed_for_all_causes_a_failover,
         primary_stays_if_the_others_could_not_form_a_quorum,
         shard_without_any_replication_link_comes_to_rest_and_finds_a_mended_one,
         relayed_replicas_stay_in_sync_if_the_others_have_no_replication_link,

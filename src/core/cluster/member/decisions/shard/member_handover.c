@@ -48,8 +48,7 @@ static uint16_t place_of(const struct member *member, const struct raft_id *id) 
     return map_of(member) == NULL ? (uint16_t)MAP_NOBODY : map_find(map_of(member), id->bytes);
 }
 
-/* Begins a hand-over to the replica. This primary's writes wait from now on. */
-static void hand_begin(struct member *member, const struct raft_id *to) {
+void member_hand_begin(struct member *member, const struct raft_id *to) {
     ASSERT(member->role == MEMBER_PRIMARY);
     ASSERT(!member->handover->hand.is_active);
     member->handover->hand = (struct member_wish){
@@ -161,7 +160,7 @@ static void hand_begin_if_ready(struct member *member, uint16_t place) {
     if (!member_lacks_data_link(member, node)) {
         node->mate->reconnect_due_ms = 0;
         if (node->replica->is_follower && map_of(member)->nodes[place].is_in_sync) {
-            hand_begin(member, &node->id);
+            member_hand_begin(member, &node->id);
         }
     } else if (node->mate->reconnect_due_ms == 0 ||
                member->now_ms >= node->mate->reconnect_due_ms + RECONNECT_MS) {
@@ -334,15 +333,20 @@ static bool is_trusted(const struct member *member, const struct member_node *no
             member->now_ms - node->mate->trouble_ms >= DISK_TRUSTED_MS);
 }
 
+bool member_can_hand_to(struct member *member, uint16_t place) {
+    const struct member_node *node = member_node_at(member, place);
+    return member_is_mate(member, place) && map_of(member)->nodes[place].is_in_sync &&
+           !map_of(member)->nodes[place].no_failover && node->replica->is_follower &&
+           node->stops_ms == 0 && !member_lacks_data_link(member, node) &&
+           !member_is_silent(member, node, member->timing.silent_ms);
+}
+
 /* The one in sync that holds most, and first of those whose disks are trusted. */
 static const struct member_node *successor(struct member *member, bool must_be_trusted) {
     const struct member_node *best = NULL;
     for (uint16_t i = 0; map_of(member) != NULL && i < map_of(member)->nodes_count; i++) {
         const struct member_node *node = member_node_at(member, i);
-        if (!member_is_mate(member, i) || !map_of(member)->nodes[i].is_in_sync ||
-            map_of(member)->nodes[i].no_failover || !node->replica->is_follower ||
-            node->stops_ms != 0 || member_lacks_data_link(member, node) ||
-            member_is_silent(member, node, member->timing.silent_ms)) {
+        if (!member_can_hand_to(member, i)) {
             continue;
         }
         int trust = is_trusted(member, node) - (best != NULL && is_trusted(member, best));
@@ -364,7 +368,7 @@ bool member_hand_to_best(struct member *member, const struct raft_id *asker) {
     member_say(member, MEMBER_NOTICE,
                "SENTINEL FAILOVER requested on node %s: failing over to replica %s.",
                map_id_format(asker_text, asker->bytes), map_id_format(to_text, to->id.bytes));
-    hand_begin(member, &to->id);
+    member_hand_begin(member, &to->id);
     member->handover->hand_asker = *asker;
     return true;
 }
@@ -418,7 +422,7 @@ static bool relief_settle(struct member *member) {
                "This primary accepts no writes because its disk %s. Failing over to replica %s.",
                fails ? "is failing" : "is full", map_id_format(text, to->id.bytes));
     member->handover->relief_ms = member->now_ms + RELIEF_RETRY_MS;
-    hand_begin(member, &to->id);
+    member_hand_begin(member, &to->id);
     return true;
 }
 
@@ -464,7 +468,7 @@ static bool switchover_settle(struct member *member) {
             char text[MAP_ID_TEXT_BYTES];
             member_say(member, MEMBER_NOTICE, "Failing over to replica %s in the home site, %s.",
                        map_id_format(text, node->id.bytes), map_site_name(map, map->sites.home));
-            hand_begin(member, &node->id);
+            member_hand_begin(member, &node->id);
             return true;
         }
     }
@@ -595,7 +599,7 @@ static bool leave_settle(struct member *member) {
     }
     const struct member_node *to = member->role == MEMBER_PRIMARY ? successor(member, false) : NULL;
     if (to != NULL) {
-        hand_begin(member, &to->id);
+        member_hand_begin(member, &to->id);
         return true;
     }
     if ((member->role == MEMBER_PRIMARY && await_successor(member)) || leave_vote(member)) {

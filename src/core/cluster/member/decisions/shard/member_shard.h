@@ -57,6 +57,25 @@ struct member_step_down {
     uint64_t asked_ms; /* when the primary was asked last; 0: not yet */
 };
 
+/* member_port.c */
+enum port_party { PARTY_PRIMARY, PARTY_SUCCESSOR, PARTY_WITNESS, PARTY_ANY, PORT_PARTIES };
+struct port_check {
+    /* The check of this primary's port. */
+    bool is_active;
+    uint64_t epoch;
+    struct raft_id parties[PORT_PARTIES];
+    size_t step;
+    uint64_t asked_ms; /* when the last probe was requested; also its number */
+    enum port_state answer;
+    uint64_t rests_until_ms; /* after a failover, no check begins before then */
+    unsigned doublings;      /* of that pause */
+
+    /* The probe that this node runs for a primary. */
+    struct raft_id asker; /* none: there is no probe */
+    struct member_port_probe probe;
+    bool is_connecting;
+};
+
 /* member_yield.c */
 struct member_yield {
     uint64_t lacks_ms; /* this primary has too few replication links since then; 0: it has enough */
@@ -174,12 +193,24 @@ bool member_handover_settle(struct member *member);
 bool member_relief_is_stuck(const struct member *member);
 /* Begins a hand-over to the best replica, for the asker. Returns false if no replica is fit. */
 bool member_hand_to_best(struct member *member, const struct raft_id *asker);
+/* Whether this primary could now begin a planned failover to the node. */
+bool member_can_hand_to(struct member *member, uint16_t place);
+/* Begins a planned failover to the replica. This primary's writes wait from now on. */
+void member_hand_begin(struct member *member, const struct raft_id *to);
 /* Starts member_fail_over(). */
 void member_fail_over_begin(struct member *member, uint64_t ticket, enum member_failover how);
 /* Starts member_leave(). */
 void member_leave_begin(struct member *member, uint64_t ticket, uint64_t timeout_ms);
 /* Implements member_stay(). */
 void member_leave_cancel(struct member *member);
+
+/* ---- member_port.c ---- */
+
+/* Implements member_check_port(). Returns true if a planned failover has begun. */
+bool member_port_advance(struct member *member, struct member_port_news news);
+/* Takes a request for a probe, or its answer. */
+void member_port_received(struct member *member, const struct raft_id *source,
+                          const struct member_port_probe *probe);
 
 /* ---- member_step_down.c ---- */
 
