@@ -3,6 +3,10 @@
 #include "core/store/adaptive/adaptive.h"
 #include "core/store/shadow_cache.h"
 
+/* A time of use up to this far ahead comes from another node's clock, or from before a clock
+ * correction. It must not look almost a whole cycle old, or the hottest keys are evicted first. */
+#define AHEAD_MINUTES_MAX 10U
+
 static uint32_t lfu_minutes(const struct store *store) {
     return (uint32_t)(store->now_ms / 60000) & 0xffff;
 }
@@ -12,11 +16,13 @@ static uint32_t lfu_pack(uint32_t minutes, uint32_t counter) {
 }
 
 uint32_t access_idle_seconds(const struct store *store, uint32_t access) {
-    return (store->lru_clock - access) & ENTRY_ACCESS_MAX;
+    const uint32_t seconds = (store->lru_clock - access) & ENTRY_ACCESS_MAX;
+    return seconds > ENTRY_ACCESS_MAX - 60 * AHEAD_MINUTES_MAX ? 0 : seconds;
 }
 
 uint32_t access_idle_minutes(const struct store *store, uint32_t access) {
-    return (lfu_minutes(store) - (access >> 8)) & 0xffff;
+    const uint32_t minutes = (lfu_minutes(store) - (access >> 8)) & 0xffff;
+    return minutes > 0xffff - AHEAD_MINUTES_MAX ? 0 : minutes;
 }
 
 uint8_t access_frequency(const struct store *store, uint32_t access) {
