@@ -79,8 +79,7 @@ static int compare_keys(const void *sought, struct span element) {
 }
 
 uint64_t json_tree_name_key(const struct json_tree *tree, struct span name, uint64_t serial) {
-    ASSERT(serial <= JSON_SERIAL_MASK);
-    return (hash_bytes(name, tree->secret) & ~JSON_SERIAL_MASK) | serial;
+    return (hash_bytes(name, tree->secret) & ~JSON_SERIAL_MASK) | (serial & JSON_SERIAL_MASK);
 }
 
 uint64_t json_tree_name_index(const struct json_tree *tree, uint64_t key) {
@@ -105,6 +104,15 @@ static struct span find_leaf(const struct json_tree *tree, uint64_t serial, size
     return node_content(node);
 }
 
+/* Returns the serial number of the last leaf. The tree must have children. */
+static uint64_t last_serial(const struct json_tree *tree) {
+    const struct json_branch *branch = &tree->root;
+    while (!branch->node->is_leaf) {
+        branch = node_branches(branch->node) + node_branch_count(branch->node) - 1;
+    }
+    return branch->serial;
+}
+
 struct span json_tree_find(const struct json_tree *tree, struct span name, size_t *index) {
     ASSERT(tree->kind == JSON_OBJECT);
     if (tree->root.node != NULL && tree->root.node->is_leaf) {
@@ -118,7 +126,12 @@ struct span json_tree_find(const struct json_tree *tree, struct span name, size_
         if ((key & ~JSON_SERIAL_MASK) != hash) {
             break;
         }
-        found = json_pack_find(find_leaf(tree, key & JSON_SERIAL_MASK, index), name, index);
+        /* In an object that has changed for years, the key lacks the serial number's high bits. */
+        uint64_t serial = key & JSON_SERIAL_MASK;
+        do {
+            found = json_pack_find(find_leaf(tree, serial, index), name, index);
+            serial += JSON_SERIAL_MASK + 1;
+        } while (found.length == 0 && serial <= last_serial(tree));
     }
     return found;
 }
