@@ -2,15 +2,12 @@
 
 #include "base/io/clock.h"
 #include "core/store/pinned_slots.h"
+#include "core/transactions/wait_mark.h"
 #include "node/worker/cluster.h"
 #include "node/worker/databases.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/route.h"
 #include "node/worker/script_needs.h"
-
-/* A mark has the ticket, in microseconds, above the low bits of the milliseconds of its renewal. */
-#define RENEWAL_BITS 16
-#define RENEWAL_MASK ((UINT64_C(1) << RENEWAL_BITS) - 1)
 
 /* ---- the slots of a request ---- */
 
@@ -128,8 +125,7 @@ struct wait {
 static struct wait wait_of(const struct node *node, int64_t ticket_us, int64_t now_us) {
     return (struct wait){
         .node = node,
-        .mark =
-            (uint64_t)ticket_us << RENEWAL_BITS | ((uint64_t)(now_us / US_PER_MS) & RENEWAL_MASK),
+        .mark = wait_mark_of(ticket_us, now_us),
         .is_too_long = (now_us - ticket_us) / US_PER_MS >= node->options->cluster_forward_timeout,
     };
 }
@@ -137,8 +133,12 @@ static struct wait wait_of(const struct node *node, int64_t ticket_us, int64_t n
 /* Whether the place has a mark in force that is older than the request's own. */
 static bool has_older_mark(const struct wait *wait, const atomic_uint_least64_t *place) {
     const uint64_t mark = atomic_load_explicit(place, memory_order_relaxed);
-    return mark != 0 && mark >> RENEWAL_BITS < wait->mark >> RENEWAL_BITS &&
-           ((wait->mark - mark + PIN_WAITS_LOOK_MS) & RENEWAL_MASK) < PIN_WAITS_MARK_MS;
+    const struct wait_mark_limits limits = {
+        .lead_ms = PIN_WAITS_LOOK_MS,
+        .lapse_ms = PIN_WAITS_MARK_MS,
+        .wait_ms_max = (uint64_t)wait->node->options->cluster_forward_timeout,
+    };
+    return mark != 0 && wait_mark_precedes(mark, wait->mark, limits);
 }
 
 /* Returns the result of the attempt. */
@@ -154,8 +154,8 @@ static void update_mark(struct wait *wait, atomic_uint_least64_t *place) {
         if (!has_older_mark(wait, place)) {
             atomic_store_explicit(place, wait->mark, memory_order_relaxed);
         }
-    } else if (atomic_load_explicit(place, memory_order_relaxed) >> RENEWAL_BITS ==
-               wait->mark >> RENEWAL_BITS) {
+    } else if (wait_mark_ticket(atomic_load_explicit(place, memory_order_relaxed)) ==
+               wait_mark_ticket(wait->mark)) {
         atomic_store_explicit(place, 0, memory_order_relaxed);
         wait->has_unmarked = true;
     }
