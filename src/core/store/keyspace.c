@@ -29,6 +29,9 @@ struct keyspace *keyspace_new(const struct store_options *options, uint32_t stor
         keyspace->stores[i]->versions = store_count == 1 ? NULL : keyspace->versions;
         memset(&keyspace->owners[first], (int)i, next - first);
     }
+    for (uint32_t slot = 0; store_count > 1 && slot < SLOTS; slot++) {
+        atomic_init(&keyspace->versions[slot], UINT32_MAX - 1); /* Like store.change_count. */
+    }
     return keyspace;
 }
 

@@ -63,6 +63,8 @@ struct store *store_new(const struct store_plan *plan) {
     store->databases =
         memory_alloc_zeroed(2 * (size_t)plan->database_count * sizeof(struct database *));
     store->is_dropped = memory_alloc_zeroed(2 * (size_t)plan->database_count * sizeof(bool));
+    /* A busy store wraps this counter every few hours. Wrapping at once lets all tests see it. */
+    store->change_count = UINT32_MAX - 1;
     store->expiry_earliest_ms = STORE_NO_EARLIEST;
     random_seed(&store->random, plan->seed);
     watch_table_init(&store->watches, plan->secret);
