@@ -625,6 +625,28 @@ START_TEST(a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answ
 }
 END_TEST
 
+START_TEST(a_node_that_was_removed_before_a_recovery_gets_a_deletion) {
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        start_nodes(seed, 4);
+        form();
+        commit(at(0), OVERRIDE_SET, "a");
+        world_stop(at(3), false);
+        remove_last();
+        commit(at(0), OVERRIDE_DELETE, "a");
+        world_stop(at(1), false);
+        world_stop(at(2), false);
+        restart_as(at(0), FEATURES_KNOWN);
+        AWAIT(is_usable(at(0)));
+        world->is_overridden = true;
+        member_override(at(0)->member, TICKET, world_clock(at(0)));
+        ck_assert_str_eq(await(), "");
+        world_start(at(3));
+        expect_deletion_before_logins(at(3));
+        end();
+    }
+}
+END_TEST
+
 START_TEST(a_removed_node_hides_only_the_reset_users_that_the_members_lack) {
     static const char *const names[] = {"default", "gone"};
     start_nodes(2, 4);
@@ -836,6 +858,7 @@ int main(void) {
         a_node_that_joins_before_the_purge_is_asked_too,
         no_fault_purges_a_deletion_without_every_member,
         a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answers_first,
+        a_node_that_was_removed_before_a_recovery_gets_a_deletion,
         a_removed_node_hides_only_the_reset_users_that_the_members_lack,
         a_cloned_or_restored_node_checks_logins_against_the_current_users,
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,

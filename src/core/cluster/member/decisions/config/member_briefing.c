@@ -49,6 +49,14 @@ static bool is_outdated(const struct member *member) {
     return member->file.outdated_index != 0 || member->next.outdated_index != 0;
 }
 
+/* Whether this node has started with the overrides of one group, and now waits for the topology of
+ * another. It waits forever if it was removed before CLUSTER OVERRIDE created that group. */
+static bool is_between_groups(const struct member *member) {
+    const struct overrides_view *view = member_overrides(member);
+    return view->set.version != 0 && view->freshness != OVERRIDES_USABLE &&
+           (member->next.phase == MEMBER_JOINS || member->state.map == NULL);
+}
+
 /* Implements invariant 3. If the sender's users are unknown, only earlier deletions stay. */
 static void keep_hidden(struct overrides *newer, const struct overrides *older,
                         struct span encoded_profile) {
@@ -115,8 +123,8 @@ static void ask(struct member *member, struct member_node *node) {
 
 void member_briefing_settle(struct member *member, bool is_removed) {
     struct briefing_state *own = &member->overrides->briefing;
-    if (!(is_removed || is_outdated(member)) || member->plan.features < FEATURES_AGING ||
-        !may_have_overrides(member)) {
+    if (!(is_removed || is_outdated(member) || is_between_groups(member)) ||
+        member->plan.features < FEATURES_AGING || !may_have_overrides(member)) {
         *own = (struct briefing_state){.deadline_ms = 0};
         return;
     }

@@ -3,6 +3,7 @@
  *
  *   removed while down   asks the members, and leaves the group once the leader has answered
  *   outdated             asks the members until its fence is lifted
+ *   between two groups   asks the members of the new group until it has their topology
  *   a clone              gets a briefing with each BUS_DUPLICATE
  *
  * Invariants
@@ -52,7 +53,8 @@ struct briefing_peer {
     bool has_answered;
 };
 
-/* Asks the members while this node is outdated, or knows that it was removed. */
+/* Asks the members while this node is outdated, is between two groups, or knows that it was
+ * removed. */
 void member_briefing_settle(struct member *member, bool is_removed);
 /* Whether logins, and the departure of a removed node, must wait for an answer. */
 bool member_briefing_is_awaited(const struct member *member);

@@ -106,14 +106,16 @@ static void update_freshness(struct member *member) {
     if (own->view.freshness == OVERRIDES_MISSING) {
         own->joined_ms = member->now_ms;
     }
+    const enum overrides_freshness restricted =
+        member_briefing_is_awaited(member) ? OVERRIDES_UNCONFIRMED : OVERRIDES_MISSING;
     enum overrides_freshness freshness = OVERRIDES_UNCONFIRMED;
     if (member_overrides_are_expected(member) && member_distrusts_users(member)) {
-        freshness = member_briefing_is_awaited(member) ? OVERRIDES_UNCONFIRMED : OVERRIDES_MISSING;
+        freshness = restricted;
     } else if (own->view.freshness == OVERRIDES_USABLE || !member_overrides_are_expected(member) ||
                is_confirmed(member)) {
         freshness = OVERRIDES_USABLE;
     } else if (!has_joined(member)) {
-        freshness = OVERRIDES_MISSING;
+        freshness = restricted;
     } else if (is_confirmation_overdue(member) && !member_briefing_is_awaited(member)) {
         freshness = OVERRIDES_USABLE;
         member_say(member, MEMBER_WARNING,
