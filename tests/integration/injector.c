@@ -20,7 +20,6 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/time.h>
 #include <sys/uio.h>
 #include <time.h>
 
@@ -242,11 +241,11 @@ WRAP_64(int, statvfs, (const char *name, struct statvfs *status),
         allow(INJECTION_LOOKUP, AT_FDCWD, name) ? hide_free_space(next(name, status), name, status)
                                                 : -1)
 
+/* gettimeofday() keeps the real time. The server does not call it, but jemalloc derives deadlines
+ * for the kernel from it, and would stop returning memory. */
 WRAP(int, clock_gettime, (clockid_t id, struct timespec *now),
      shift_clock(next(id, now),
                  id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE ? &now->tv_sec : NULL))
-WRAP(int, gettimeofday, (struct timeval * now, void *zone),
-     shift_clock(next(now, zone), now == NULL ? NULL : &now->tv_sec))
 
 /* A call without a buffer only asks for the signature's size. */
 WRAP(int, EVP_DigestSign,
