@@ -22,6 +22,7 @@ TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "utils/helm/tarn"
 PRODUCTION = "docs/production.md"
 ZONES = 3
+ADDITION = re.compile("standby|tls|workers|compression|aged|x[1-6]")
 
 
 @dataclass(frozen=True)
@@ -175,10 +176,10 @@ class Variant:
     def __init__(self, text: str) -> None:
         self.text = text
         self.source, *words = text.split("+")
-        if self.source not in sources() or not all(re.fullmatch("standby|tls|workers|compression|x[1-6]", word) for word in words):
+        if self.source not in sources() or not all(ADDITION.fullmatch(word) for word in words):
             raise ValueError(text)
         self.has_standby, self.has_tls, self.has_workers = (word in words for word in ("standby", "tls", "workers"))
-        self.has_compression = "compression" in words
+        self.has_compression, self.is_aged = "compression" in words, "aged" in words
         self.scale = next((int(word[1:]) for word in words if word.startswith("x")), 1)
 
     def read(self) -> Documented | Chart:

@@ -42,6 +42,7 @@ class Deployment:
         self.violations: list[str] = []     # found by other threads
         self.members: list[Machine] = []
         self.strangers: list[Machine] = []
+        self.survivor: Machine | None = None    # a member that must never be stopped
         lines = ("enable-debug-command yes", f"user {FILE_USER[0]} on >{FILE_USER[1]} ~* +@all",
                  *(["workers 3"] if variant.has_workers else []),
                  *(["maxmemory 32mb"] if variant.has_compression else []),
@@ -86,6 +87,10 @@ class Deployment:
         """Returns the members of the home site or of the standby site."""
         return [machine for machine in self.members if (machine.settings.site == self.home) == is_home]
 
+    def stoppable(self) -> list[Machine]:
+        """Returns all members except the survivor."""
+        return [machine for machine in self.members if machine is not self.survivor]
+
     @staticmethod
     def edit(machines: Sequence[Machine], **changes: Any) -> None:
         """Changes settings, which take effect at the next startup."""
@@ -102,6 +107,7 @@ class Deployment:
     def stop(self, *machines: Machine, is_clean: bool = True) -> None:
         """Stops servers at the same time."""
         self.note(f"{'stop' if is_clean else 'kill'} {list(machines)}")
+        assert self.survivor not in machines, f"{self.survivor} must never be restarted"
         for machine in machines:
             machine.send(signal.SIGTERM if is_clean else signal.SIGKILL)
         for machine in machines:

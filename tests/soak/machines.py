@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import subprocess
+import time
 import unittest
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
@@ -77,6 +78,7 @@ class Machine:
         self.output = self.path("/var/log/tarn/tarn-server.log")
         self.process: subprocess.Popen[bytes] | None = None
         self.ip = ""
+        self.added_uptime_seconds = 0
         self._installed: list[Path] = []
         self._enter = ["nsenter", f"--net={self.root}/net"]
         self.output.touch()
@@ -121,9 +123,11 @@ class Machine:
         environment = {**os.environ, **SANITIZERS, "PATH": f"{self.network.root}/bin:{os.environ['PATH']}",
                        **self.network.clocks.environment(self.label),
                        **{name: relocate(value) for name, value in installation.environment.items()}}
+        added = self.added_uptime_seconds
+        aging = ["unshare", "--time", f"--monotonic={added}", f"--boottime={added}"] if added else []
         with self.output.open("ab") as output:
             self.process = subprocess.Popen(  # pylint: disable=consider-using-with
-                [*self._enter, "setpriv", "--pdeathsig", "KILL", *map(relocate, installation.command)],
+                [*self._enter, *aging, "setpriv", "--pdeathsig", "KILL", *map(relocate, installation.command)],
                 env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
 
     def send(self, number: signal.Signals) -> None:
@@ -166,6 +170,12 @@ class Machine:
         shutil.rmtree(self.data, ignore_errors=True)
         if source:
             run("cp", "-a", source, self.data)
+
+    def cpu_seconds(self) -> float:
+        """Returns the CPU time of the server, including its threads that have ended."""
+        clock = ctypes.c_int()
+        assert self.process and ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)) == 0
+        return time.clock_gettime(clock.value)
 
     def is_healthy(self, check: str) -> bool:
         """Whether /health/CHECK returns 200."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Callable, Iterator
@@ -109,7 +110,8 @@ def empty_disk(session: Session) -> None:
 
 def empty_most_disks(session: Session) -> None:
     """Leaves only one node of the home site with its data, which needs manual recovery."""
-    lost = session.shuffled(session.deployment.site())[1:]
+    lost = session.shuffled(session.deployment.site())
+    lost.remove(session.deployment.survivor if session.deployment.survivor in lost else lost[0])
     session.workload.allow(Loss.LATEST if len(lost) == 2 else Loss.ALL)
     session.deployment.stop(*lost, is_clean=False)
     for machine in lost:
@@ -179,7 +181,7 @@ def _move(session: Session, machines: list[Machine]) -> None:
 
 def change_addresses(session: Session) -> None:
     """Restarts one machine or all at other addresses. DNS follows."""
-    machines = session.random.choice(([session.victim()], session.shuffled(session.deployment.members)))
+    machines = session.random.choice(([session.victim()], session.shuffled(session.deployment.stoppable())))
     session.stop_somehow(*machines)
     _move(session, machines)
     _start_in_any_order(session, machines)
@@ -234,6 +236,28 @@ def restart_everything(session: Session) -> None:
         session.deployment.stop(machines.pop())
     session.stop_somehow(*machines)
     _start_in_any_order(session, session.deployment.members)
+
+
+def freeze_node(session: Session) -> None:
+    """Suspends a primary for longer than the node timeout, as a paused container or a debugger does."""
+    deployment = session.deployment
+    machine = max(session.shuffled(deployment.site()), key=lambda each: each.is_healthy("primary"))
+    if not session.has_quorum:
+        session.workload.allow(Loss.LATEST)
+    deployment.note(f"freeze {machine}")
+    machine.send(signal.SIGSTOP)
+    deployment.watch(LINGER_SECONDS)
+    machine.send(signal.SIGCONT)
+
+
+def crash_node(session: Session) -> None:
+    """Kills a server, and starts it again at once or after a failover."""
+    machine = session.victim()
+    if not session.has_quorum:
+        session.workload.allow(Loss.LATEST)
+    session.deployment.stop(machine, is_clean=False)
+    session.deployment.watch(session.random.choice((0, LINGER_SECONDS)))
+    session.deployment.start(machine)
 
 
 def unplug_network(session: Session) -> None:
@@ -351,7 +375,7 @@ def possible(variant: Variant) -> dict[str, Callable[[Session], None]]:
     """Returns the mistakes that apply to a variant, by name."""
     mistakes = [restore_disk, clone_node, empty_disk, empty_most_disks, delete_cluster_directory, start_alone_with_keys,
                 delete_wal, copy_configuration, change_addresses, change_names, change_option, restart_everything,
-                rename_site, unplug_network, change_secret, rotate_secrets]
+                rename_site, freeze_node, crash_node, unplug_network, change_secret, rotate_secrets]
     if variant.has_tls:
         mistakes += change_certificate, rotate_ca
     if variant.has_standby:

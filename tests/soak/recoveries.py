@@ -25,6 +25,7 @@ from tarn_cluster.wire import SILENCE_SECONDS_MAX, Wire
 OFFSETS_SECONDS = (0, 3, 40, 3600, 90_000)
 REDIS = Address(f"{SUBNET}.1", PORT)    # on the operator's machine
 PAUSE_MS = 8000
+BACKUP_REPEATS_MAX = 2
 
 
 class Incident:
@@ -98,6 +99,10 @@ class Incident:
     def tool(self, *words: str) -> None:
         """Runs tarn-cluster, which must succeed."""
         code, said = self.deployment.tool(*words, at=self.session.victim())
+        for _ in range(BACKUP_REPEATS_MAX):
+            if code and "run the backup again" in said:     # The cache rebalances by itself.
+                self.deployment.watch(mistakes.LINGER_SECONDS)
+                code, said = self.deployment.tool(*words, at=self.session.victim())
         assert code == 0, f"tarn-cluster {words[0]} exited with code {code}:\n{said}"
 
     def program(self, *words: object) -> None:

@@ -35,8 +35,8 @@ class Session:
         return self.random.sample(machines, len(machines))
 
     def victim(self) -> Machine:
-        """Returns a primary half of the time, and otherwise any member."""
-        machines, wants_primary = self.shuffled(self.deployment.members), self.random.random() < 0.5
+        """Returns a primary half of the time, and otherwise any member that may be stopped."""
+        machines, wants_primary = self.shuffled(self.deployment.stoppable()), self.random.random() < 0.5
         return next((machine for machine in machines if wants_primary and machine.is_healthy("primary")), machines[0])
 
     def stop_somehow(self, *machines: Machine) -> None:
@@ -121,7 +121,7 @@ class Session:
 
     def roll(self) -> None:
         """Restarts all members as Kubernetes does, guided only by the health checks."""
-        for machine in self.shuffled(self.deployment.members):
+        for machine in self.shuffled(self.deployment.stoppable()):
             self.deployment.wait(f"{machine} is stoppable", lambda machine=machine: machine.is_healthy("stoppable"))
             self.restart_harmlessly(machine)
             self.deployment.wait(f"{machine} is ready", lambda machine=machine: machine.is_healthy("ready"))
