@@ -90,6 +90,8 @@ struct member_hooks {
     /* This node has closed the log of its old group, and is about to open that of another. */
     void (*group_left)(struct member *member);
     void (*group_entered)(struct member *member);
+    /* Returns the overrides with which a promotion or recovery continues. */
+    const struct overrides *(*latest_overrides)(const struct member *member);
 };
 
 struct member {

@@ -28,10 +28,16 @@ struct member_entry note_entry(const struct member_state *state, unsigned key, s
     return entry;
 }
 
-void notes_mark_fork(struct buffer *state, const struct raft_id *old_group) {
+void notes_mark_fork(struct buffer *state, const struct raft_id *old_group,
+                     const struct overrides *latest) {
     struct member_state first = MEMBER_STATE_EMPTY;
     const bool is_read = member_state_read(&first, buffer_span(state));
     ASSERT(is_read);
+    if (latest->version > first.overrides.version) {
+        overrides_free(&first.overrides);
+        first.overrides = overrides_copy(latest);
+        first.features = first.features > FEATURES_OVERRIDES ? first.features : FEATURES_OVERRIDES;
+    }
     if (first.features >= FEATURES_OVERRIDES) {
         const struct note fork = {.major = bytes_load_u64(old_group->bytes),
                                   .minor = first.overrides.version};

@@ -32,8 +32,10 @@ void notes_read(const struct member_state *state, unsigned first_key, struct not
                 size_t count);
 /* Returns an entry that writes the note. */
 struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note);
-/* Adds NOTE_FORK to the encoded first state of a group that replaces OLD_GROUP. */
-void notes_mark_fork(struct buffer *state, const struct raft_id *old_group);
+/* Adds NOTE_FORK to the encoded first state of a group that replaces OLD_GROUP. The group begins
+ * with LATEST if those overrides are newer than the state's. */
+void notes_mark_fork(struct buffer *state, const struct raft_id *old_group,
+                     const struct overrides *latest);
 /* Adds the users that an applied batch has reset to NOTE_RESETS, if the group has NOTE_FORK.
  * Version 0.3.0 does not, so applying an entry must never depend on that note. */
 void notes_mark_resets(struct member_state *state, struct span changes);

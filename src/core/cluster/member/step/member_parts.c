@@ -128,6 +128,7 @@ static const struct member_hooks hooks = {
     .may_remove = member_retire,
     .group_left = group_left,
     .group_entered = group_entered,
+    .latest_overrides = member_overrides_latest,
 };
 
 /* ---- the member ---- */

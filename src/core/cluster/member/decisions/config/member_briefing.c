@@ -8,6 +8,8 @@
 
 /* The pause between two requests to one node. */
 #define ASK_MS 500
+/* A node that still delays logins asks this many members in each poll. Later it asks one. */
+#define STARTUP_ASKS 8
 
 _Static_assert(OVERRIDES_BYTES_MAX + (PROFILE_USERS_MAX + PROFILE_DIGESTS) * sizeof(uint64_t) +
                        128 <=
@@ -23,7 +25,7 @@ void member_briefing_write(const struct member *member, struct buffer *out) {
     }
     fields_put_id(out, &member->file.group);
     fields_put_u8(out, member->leads_since_ms != 0);
-    overrides_write(&member->state.overrides, out);
+    overrides_write(member_overrides_latest(member), out);
     if (member_self(member)->profile != NULL) {
         profile_write(member_self(member)->profile, out);
     }
@@ -33,7 +35,7 @@ void member_briefing_requested(struct member *member, const struct member_node *
                                struct span body) {
     struct fields fields = {.rest = body};
     struct buffer briefing = BUFFER_EMPTY;
-    if (fields_take_u64(&fields) <= member->state.overrides.version && !fields.is_bad) {
+    if (fields_take_u64(&fields) <= member_overrides_latest(member)->version && !fields.is_bad) {
         member_briefing_write(member, &briefing);
     }
     if (briefing.length != 0) {
@@ -85,6 +87,7 @@ void member_briefing_take(struct member *member, struct span bytes) {
         if (told.version > used->version || (is_outdated(member) && !own->has_answer)) {
             keep_hidden(&told, used, fields.rest);
             member_overrides_adopt(member, &told);
+            member->overrides->briefed_group = is_outdated(member) ? RAFT_ID_NONE : group;
         }
         own->has_answer = true;
         own->has_leader_answer |= is_from_leader;
@@ -92,8 +95,21 @@ void member_briefing_take(struct member *member, struct span bytes) {
     overrides_free(&told);
 }
 
+/* Whether this member may be missing changes, because it lacks a leader or its disk hangs. */
+static bool lacks_updates(const struct member *member) {
+    const struct member_overrides *own = member->overrides;
+    uint64_t since_ms =
+        own->view.freshness == OVERRIDES_UNCONFIRMED ? own->joined_ms : member->lost_ms;
+    if (since_ms == 0 && member_is_saving(member)) {
+        since_ms = member->save_began_ms;
+    }
+    return since_ms != 0 && member->now_ms - since_ms >= ASK_MS &&
+           member->plan.features >= FEATURES_AGING && member->next.phase == 0 &&
+           member_me(member) != MAP_NOBODY;
+}
+
 void member_briefing_received(struct member *member, struct member_node *node, struct span body) {
-    if (member->overrides->briefing.deadline_ms != 0) {
+    if (member->overrides->briefing.deadline_ms != 0 || lacks_updates(member)) {
         node->config->briefing.has_answered = true;
         member_briefing_take(member, body);
     }
@@ -108,16 +124,36 @@ static bool may_have_overrides(const struct member *member) {
     return may;
 }
 
-/* Sends a request to the node if one is due, and the node's version can answer it. */
-static void ask(struct member *member, struct member_node *node) {
+/* Sends a request to the node if one is due, and the node's version can answer it. With ONLY_NEWER,
+ * a node that has no newer overrides does not answer. Returns true if the request was sent. */
+static bool ask(struct member *member, struct member_node *node, bool only_newer) {
     struct briefing_peer *peer = &node->config->briefing;
-    if (member_reaches(node) && node->has_current_features && !node->has_diverged &&
-        node->features.known >= FEATURES_AGING && member->now_ms >= peer->ask_due_ms) {
-        char wanted[sizeof(uint64_t)];
-        bytes_store_u64(wanted, peer->has_answered ? member_overrides(member)->set.version + 1 : 0);
-        peer->ask_due_ms = member->now_ms + ASK_MS;
-        member_overrides_send(member, node, OVERRIDES_BRIEFING_REQUEST,
-                              span_of(wanted, sizeof(wanted)));
+    if (!member_reaches(node) || !node->has_current_features || node->has_diverged ||
+        node->features.known < FEATURES_AGING || member->now_ms < peer->ask_due_ms) {
+        return false;
+    }
+    char wanted[sizeof(uint64_t)];
+    bytes_store_u64(wanted, only_newer ? member_overrides(member)->set.version + 1 : 0);
+    peer->ask_due_ms = member->now_ms + ASK_MS;
+    member_overrides_send(member, node, OVERRIDES_BRIEFING_REQUEST,
+                          span_of(wanted, sizeof(wanted)));
+    return true;
+}
+
+/* Asks the next members in turn for newer overrides, while this node may be missing some. */
+static void poll_members(struct member *member) {
+    struct member_overrides *own = member->overrides;
+    if (member->now_ms < own->poll_due_ms || !lacks_updates(member)) {
+        return;
+    }
+    own->poll_due_ms = member->now_ms + BRIEFING_POLL_MS;
+    if (!may_have_overrides(member)) {
+        return;
+    }
+    unsigned left = own->view.freshness == OVERRIDES_UNCONFIRMED ? STARTUP_ASKS : 1;
+    for (size_t i = 1; i < member->node_count && left > 0; i++) {
+        own->polled = own->polled % (member->node_count - 1) + 1;
+        left -= ask(member, &member->nodes[own->polled], true);
     }
 }
 
@@ -126,6 +162,7 @@ void member_briefing_settle(struct member *member, bool is_removed) {
     if (!(is_removed || is_outdated(member) || is_between_groups(member)) ||
         member->plan.features < FEATURES_AGING || !may_have_overrides(member)) {
         *own = (struct briefing_state){.deadline_ms = 0};
+        poll_members(member);
         return;
     }
     if (own->deadline_ms == 0) {
@@ -135,7 +172,7 @@ void member_briefing_settle(struct member *member, bool is_removed) {
         }
     }
     for (size_t i = 1; i < member->node_count; i++) {
-        ask(member, &member->nodes[i]);
+        (void)ask(member, &member->nodes[i], member->nodes[i].config->briefing.has_answered);
     }
 }
 

@@ -5,6 +5,8 @@
  *   outdated             asks the members until its fence is lifted
  *   between two groups   asks the members of the new group until it has their topology
  *   a clone              gets a briefing with each BUS_DUPLICATE
+ *   without a leader     asks the members in turn, and passes on what it gets
+ *   with a hung disk     likewise
  *
  * Invariants
  *  1. Only a member that is not fenced gives a briefing.
@@ -33,6 +35,9 @@ struct member_node;
 /* The longest time for which a node waits for a briefing. */
 #define BRIEFING_WAIT_MS 3000
 
+/* A member without a leader asks others at this interval, whatever the size of the cluster. */
+#define BRIEFING_POLL_MS 250
+
 /* ---- for the node ---- */
 
 /* Appends a briefing, or nothing if this node cannot give one. */
@@ -53,8 +58,8 @@ struct briefing_peer {
     bool has_answered;
 };
 
-/* Asks the members while this node is outdated, is between two groups, or knows that it was
- * removed. */
+/* Asks the members while this node is outdated, is between two groups, lacks a leader, or knows
+ * that it was removed. */
 void member_briefing_settle(struct member *member, bool is_removed);
 /* Whether logins, and the departure of a removed node, must wait for an answer. */
 bool member_briefing_is_awaited(const struct member *member);

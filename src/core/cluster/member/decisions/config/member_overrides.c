@@ -46,6 +46,7 @@ void member_overrides_confirmed(struct member *member) {
 void member_overrides_doubt(struct member *member) {
     member->overrides->confirmed_group = RAFT_ID_NONE;
     member->overrides->view_group = RAFT_ID_NONE;
+    member->overrides->briefed_group = RAFT_ID_NONE;
 }
 
 /* Whether a Raft read has completed since this node started or entered its current group. */
@@ -59,6 +60,21 @@ void member_overrides_adopt(struct member *member, const struct overrides *set) 
     view->set = overrides_copy(set);
     view->serial++;
     member_overrides_doubt(member);
+}
+
+const struct overrides *member_overrides_latest(const struct member *member) {
+    const struct member_overrides *own = member->overrides;
+    return own->view.set.version > member->state.overrides.version &&
+                   raft_id_equal(&own->briefed_group, &member->file.group)
+               ? &own->view.set
+               : &member->state.overrides;
+}
+
+void member_overrides_recall(struct member *member, const struct overrides *set) {
+    if (set->version > member->state.overrides.version && member->file.outdated_index == 0) {
+        member_overrides_adopt(member, set);
+        member->overrides->briefed_group = member->file.group;
+    }
 }
 
 bool member_overrides_are_expected(const struct member *member) {
@@ -83,6 +99,7 @@ static void update_view(struct member *member) {
         is_confirmed(member) && !raft_id_equal(&own->view_group, &member->file.group);
     if (has_new_group) {
         own->view_group = member->file.group;
+        own->briefed_group = RAFT_ID_NONE;
     }
     if (has_new_group || member->state.overrides.version > own->view.set.version) {
         overrides_free(&own->view.set);
@@ -119,8 +136,8 @@ static void update_freshness(struct member *member) {
     } else if (is_confirmation_overdue(member) && !member_briefing_is_awaited(member)) {
         freshness = OVERRIDES_USABLE;
         member_say(member, MEMBER_WARNING,
-                   "No leader has confirmed the cluster's users and options. This node uses its "
-                   "stored copy, which may be out of date.");
+                   "No leader has confirmed the cluster's users and options. This node uses the "
+                   "newest copy that it can reach, which may be out of date.");
     }
     own->view.serial += freshness != own->view.freshness;
     own->view.freshness = freshness;

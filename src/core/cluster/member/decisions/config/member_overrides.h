@@ -76,6 +76,9 @@ struct member_overrides {
     uint64_t committed;     /* the version that the nodes must apply */
     uint64_t ask_due_ms;
     struct briefing_state briefing;
+    struct raft_id briefed_group; /* whose briefing is in the view, until a leader confirms it */
+    uint64_t poll_due_ms;
+    size_t polled; /* the place in member.nodes that was last asked for newer overrides */
     struct salvage_state salvage;
 };
 
@@ -94,6 +97,10 @@ void member_overrides_confirmed(struct member *member);
 void member_overrides_doubt(struct member *member);
 /* Uses a copy of SET until the Raft log has newer or confirmed overrides. */
 void member_overrides_adopt(struct member *member, const struct overrides *set);
+/* Returns the newest known overrides of this group, from its Raft log or from a briefing. */
+const struct overrides *member_overrides_latest(const struct member *member);
+/* Uses the overrides of a briefing that an earlier process has stored, if they are still newer. */
+void member_overrides_recall(struct member *member, const struct overrides *set);
 /* Whether the cluster has overrides, or may have acquired some while this node was down. */
 bool member_overrides_are_expected(const struct member *member);
 /* Sends a MEMBER_OVERRIDES message. */

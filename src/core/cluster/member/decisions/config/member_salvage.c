@@ -237,8 +237,8 @@ static void report_missing(struct member *member) {
 
 void member_salvage_save(struct member *member) {
     struct salvage_state *own = &member->overrides->salvage;
-    const struct overrides *set = &member->state.overrides;
-    if (member->next.phase != MEMBER_JOINS || set->version == 0 ||
+    const struct overrides *set = member_overrides_latest(member);
+    if (member->next.phase != MEMBER_JOINS || set->version == 0 || member->state.map == NULL ||
         member->state.map->slots_owned == 0 || member->plan.features < FEATURES_AGING) {
         return;
     }
