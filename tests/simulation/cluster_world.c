@@ -284,6 +284,8 @@ void world_stop(struct node *node, bool loses_power) {
     }
     simulated_disk_stop(node->simulated);
     member_close(node->member);
+    member_file_free(&node->hints.file);
+    node->hints = (struct member_hints){.due_ms = 0};
     node->member = NULL;
     node->role = MEMBER_WAITS;
     map_return(node->map);
@@ -605,6 +607,10 @@ static void node_turn(struct node *node) {
     }
     learn_name(node);
     server_turn(node);
+    if (node->server.synced_ms == world->now_ms &&
+        member_hints_collect(node->member, &node->hints)) {
+        member_hints_save(&node->disk, &node->hints);
+    }
 }
 
 void world_turn(struct world *world) {

@@ -15,6 +15,7 @@
 #include "core/cluster/map/map_change.h"
 #include "core/cluster/member/bus/duplicate.h"
 #include "core/cluster/member/member.h"
+#include "core/cluster/member/step/member_hints.h"
 #include "tests/simulation/cluster_history.h"
 #include "tests/simulation/cluster_server.h"
 #include "tests/simulation/disk.h"
@@ -72,6 +73,7 @@ struct node {
     struct member_capacity capacity;
     uint64_t disk_latency_ms; /* of each write to the WAL or the Raft log; UINT64_MAX: it hangs */
     struct pending_save save;
+    struct member_hints hints;
     uint16_t weight;        /* cluster-rebalance-weight */
     bool is_to_be_measured; /* its member waits for figures: cluster_balancing.h */
     struct member_peers_plan peers;

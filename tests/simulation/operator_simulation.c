@@ -25,11 +25,12 @@
 #define WAIT_MS_MAX 90000
 #define SHUTDOWN_MS 10000
 
-static const char *const file_names[] = {MEMBER_FILE_NAME, RAFT_STORE_NAME};
+static const char *const file_names[] = {MEMBER_FILE_NAME, RAFT_STORE_NAME, HINTS_FILE_NAME};
+#define FILES (sizeof(file_names) / sizeof(*file_names))
 
 /* A copy of a node's disk. Its WAL is a list of write numbers. */
 struct image {
-    struct buffer files[2];
+    struct buffer files[FILES];
     struct buffer writes;
     struct history history;
 };
@@ -124,7 +125,7 @@ static bool forms_any(struct run *run) {
 
 static void save_image(struct run *run, const struct node *node) {
     struct image *image = &run->images[node->number];
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < FILES; i++) {
         int error = 0;
         struct disk_file *file = node->disk.open(node->disk.context, file_names[i], false, &error);
         const size_t size = (size_t)node->disk.size(file);
@@ -152,7 +153,7 @@ static void restore_data(const struct image *image, struct node *node) {
 /* Restarts the node with an image, which may be that of another node. */
 static void restart_from(const struct image *image, struct node *node) {
     restore_data(image, node);
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < FILES; i++) {
         const struct buffer *bytes = &image->files[i];
         int error = 0;
         struct disk_file *file = node->disk.open(node->disk.context, file_names[i], true, &error);
@@ -663,6 +664,82 @@ static void restore_another_shard(struct run *run) {
     recovers(run, "the data of another shard wins no election");
 }
 
+/* Keeps the only other copy of the latest writes down for a while, and then starts it. */
+static void expect_wait_for(struct run *run, struct node *stopped, const struct node *restored) {
+    stopped->down_until = 0;
+    pass(run->world, 8000);
+    AWAIT(run->world, world_status(restored).is_rolled_back, "a node learns that it was restored");
+    for (size_t i = 0; i < NODES_MAX; i++) {
+        set_isolated(&run->world->nodes[i], false);
+        run->world->nodes[i].server.lags_until = 0;
+    }
+    restart_soon(stopped);
+    recovers(run, "the shard waits for the copy with the acknowledged writes");
+}
+
+/* Only the disks of the other nodes know the watermark. */
+static void restore_in_a_power_failure(struct run *run) {
+    if (!forms_with_old_images(run)) {
+        return;
+    }
+    struct node *restored = any_member(run);
+    world_stop(mate_of(restored, 2), false);
+    pass(run->world, 8000);
+    restart_from_image(run, restored);
+    restart_all(run, 1000);
+    expect_wait_for(run, mate_of(restored, 1), restored);
+}
+
+/* The restored node's only link is to a node that knows no watermark. */
+static void restore_behind_a_relay(struct run *run) {
+    struct world *world = run->world;
+    if (!forms_with_old_images(run)) {
+        return;
+    }
+    struct node *restored = &world->nodes[(world_leader(world)->number + COPIES) % NODES_MAX];
+    struct node *relay = mate_of(restored, 2);
+    world_stop(relay, false);
+    pass(world, 8000);
+    world_stop(mate_of(restored, 1), false);
+    restart_from_image(run, relay);
+    restart_from_image(run, restored);
+    set_isolated(restored, true);
+    world->network.is_cut[relay->number][restored->number] = false;
+    world->network.is_cut[restored->number][relay->number] = false;
+    expect_wait_for(run, mate_of(restored, 1), restored);
+}
+
+/* Whether the leader's topology shows the node as a reserve. */
+static bool is_reserve(const struct node *node) {
+    const struct node *leader = world_leader(node->world);
+    return leader != NULL && leader->map->nodes[map_find(leader->map, node->id.bytes)].is_reserve;
+}
+
+/* The replica has become a reserve in an election, and has not followed the winner since. */
+static void restore_a_reserve_after_a_failover(struct run *run) {
+    struct world *world = run->world;
+    if (!forms_with_old_images(run)) {
+        return;
+    }
+    struct node *primary = primary_of(any_member(run));
+    struct node *restored = mate_of(primary, 1);
+    world_stop(mate_of(primary, 2), false);
+    pass(world, 8000);
+    world->is_data_cut[primary->number][restored->number] = true;
+    pass(world, 200);
+    if (world_below(world, 2) == 0) {
+        world_stop(restored, false);
+    }
+    restart_soon(primary);
+    AWAIT(world, is_reserve(restored), "a replica that lags in an election becomes a reserve");
+    pass(world, 200);
+    world_stop(primary, false);
+    world->is_data_cut[primary->number][restored->number] = false;
+    restart_from_image(run, restored);
+    restart_soon(mate_of(primary, 2));
+    expect_wait_for(run, primary, restored);
+}
+
 /* No watermark survives, and the first leader hears the only replica a little later than the
  * primary. */
 static void restore_a_primary_in_a_full_restart(struct run *run) {
@@ -677,6 +754,7 @@ static void restore_a_primary_in_a_full_restart(struct run *run) {
     restart_from_image(run, primary);
     for (struct node *node = world->nodes; node < world->nodes + NODES_MAX; node++) {
         world_stop(node, false);
+        node->disk.remove(node->disk.context, HINTS_FILE_NAME);
         node->down_until = world->now_ms + 1;
     }
     pass(world, 50);
@@ -1015,8 +1093,9 @@ static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
         world_print(world);
     }
     for (size_t i = 0; i < NODES_MAX; i++) {
-        buffer_free(&run.images[i].files[0]);
-        buffer_free(&run.images[i].files[1]);
+        for (size_t j = 0; j < FILES; j++) {
+            buffer_free(&run.images[i].files[j]);
+        }
         buffer_free(&run.images[i].writes);
     }
     world_free(world);
@@ -1049,6 +1128,9 @@ static bool run_seed(uint64_t seed, void *totals) {
         restart_everything,
         rename_the_peers,
         stop_when_approved,
+        restore_in_a_power_failure,
+        restore_behind_a_relay,
+        restore_a_reserve_after_a_failover,
     };
     bool has_passed = true;
     for (size_t i = 0; i < sizeof(scenarios) / sizeof(*scenarios); i++) {

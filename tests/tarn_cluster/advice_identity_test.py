@@ -12,6 +12,9 @@ from tarn_cluster.link import Access, Link, NodeError
 from tarn_cluster.node import parse_info
 from tarn_cluster.trouble import Trouble
 
+# A running node renames these files while its directory is copied.
+TEMPORARY = shutil.ignore_patterns("*.tmp")
+
 
 class CopiedDisks(advice.Scenarios):
     """An operator starts a node from a copy of a data directory."""
@@ -67,7 +70,7 @@ class CopiedDisks(advice.Scenarios):
         """Of a shard's two nodes, stops one and restores the other. Returns them in that order."""
         nodes = self.create(6, "write-quorum 2", "appendfsync always", "cluster-allow-replica-migration no", shards=3)
         lost, restored = nodes[restores_primary], nodes[not restores_primary]
-        shutil.copytree(restored.directory, f"{self.folder}/copy")
+        shutil.copytree(restored.directory, f"{self.folder}/copy", ignore=TEMPORARY)
         self.write("later")
         time.sleep(3)   # The other nodes learn within a second what a node has synced.
         self.lose(lost, restored)
@@ -76,7 +79,14 @@ class CopiedDisks(advice.Scenarios):
         return lost, restored
 
     def test_a_restored_replica_waits_for_its_primary(self) -> None:
-        lost, _ = self.restore_beside_a_lost_copy(False)
+        lost, restored = self.restore_beside_a_lost_copy(False)
+        time.sleep(3)   # The other nodes store their watermarks every five seconds.
+        others = [node for node in self.running if node is not restored]
+        self.lose(restored, *others)
+        self.start_from_copy(restored)
+        for node in others:
+            node.start()
+        eventually(lambda: restored.info("tarn_cluster_is_rolled_back") == "1")
         self.advice("recover", Trouble.SHARD_DOWN)
         lost.start()
         self.verify()
@@ -103,7 +113,7 @@ class CopiedDisks(advice.Scenarios):
         self.save(original)
         self.verify()
         member.kill()
-        shutil.copytree(member.directory, f"{self.folder}/own")
+        shutil.copytree(member.directory, f"{self.folder}/own", ignore=TEMPORARY)
         self.start_from_copy(member)
         self.follow("its own data directory", lambda: self.start_from_copy(member, "own"))
 
@@ -149,7 +159,7 @@ class CopiedDisks(advice.Scenarios):
             admin.ask("ACL", "OVERRIDE", "SET", "default", "off")
             admin.ask("CONFIG", "OVERRIDE", "SET", "timeout", 900)      # Its disk now has the commit of the users.
             shutil.rmtree(clone.directory)
-            shutil.copytree(f"{original.directory}/cluster", f"{clone.directory}/cluster")
+            shutil.copytree(f"{original.directory}/cluster", f"{clone.directory}/cluster", ignore=TEMPORARY)
             admin.ask("ACL", "OVERRIDE", "RESET", "default")
         clone.start("appendonly no", waits=False)
         eventually(lambda: "same ID" in clone.log())

@@ -113,7 +113,7 @@ enum thread_trait {
         "one sync of a new snapshot or RDB file. The thread that writes the file waits for it",    \
         "the disk")                                                                                \
     ROW(DISK_PROBE, "disk-probe", THREAD_PLAIN,                                                    \
-        "one measurement of the free disk space",                                                  \
+        "one measurement or check of the disk, or one save of member.hints",                       \
         "the disk")                                                                                \
     ROW(LOGGER, "logger", THREAD_PLAIN,                                                            \
         "the writing of the server log. Any thread may wait for it, with a time limit",            \

@@ -5,10 +5,12 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/cluster/member/formats/member_file.h"
+#include "core/cluster/member/step/member_hints.h"
 #include "core/cluster/member/step/member_repair.h"
 #include "node/config/data_folder.h"
 #include "node/config/parts.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 
@@ -27,6 +29,8 @@ struct cluster_files {
     struct file_stamp member_stamp; /* as of the previous check */
     atomic_bool are_missing;
     atomic_uint_least64_t losses;
+    struct member_hints hints; /* the checker's thread also saves these, and owns them meanwhile */
+    bool is_saving;
 };
 
 struct cluster_files *cluster_files_new(struct cluster_seat *seat) {
@@ -40,6 +44,7 @@ struct cluster_files *cluster_files_new(struct cluster_seat *seat) {
 
 void cluster_files_free(struct cluster_files *files) {
     offload_free(files->checker);
+    member_file_free(&files->hints.file);
     memory_free(files);
 }
 
@@ -63,6 +68,19 @@ static void check(void *argument) {
                            file_stamp_detect_change(&files->log_stamp, disk, RAFT_STORE_NAME);
 }
 
+/* Saves the hints. Logs an error when it first occurs, but leaves a deleted directory to
+ * check(). */
+static void save_hints(void *argument) {
+    struct cluster_files *files = argument;
+    const int previous = files->hints.error;
+    member_hints_save(&files->seat->disk, &files->hints);
+    const int error = files->hints.error;
+    if (error != 0 && error != previous && error != -ENOENT) {
+        log_warning("Cannot write %s/" HINTS_FILE_NAME ": %s. Retrying in the background.",
+                    files->path, strerror(-error));
+    }
+}
+
 /* Acts on a finished check. The member confirms a loss, because it also replaces the files
  * itself. Returns true if a loss has ended. */
 static bool repair(struct cluster_files *files, struct member *member, uint64_t now_ms) {
@@ -80,6 +98,7 @@ static bool repair(struct cluster_files *files, struct member *member, uint64_t 
         return false;
     }
     log_warning("The cluster state files are complete again.");
+    files->hints.error = -ENOENT;
     /* The cluster thread then creates its marker files again. */
     files->seat->has_notes_mark = false;
     files->seat->has_removal_mark = false;
@@ -91,11 +110,18 @@ bool cluster_files_step(struct cluster_files *files, struct member *member, uint
         files->is_checking = !offload_wait(files->checker, 0);
         return !files->is_checking && repair(files, member, now_ms);
     }
+    files->is_saving = files->is_saving && !offload_wait(files->checker, 0);
+    if (files->is_saving) {
+        return false;
+    }
     if (now_ms >= files->due_ms) {
         files->due_ms = now_ms + CHECK_PERIOD_MS;
         files->is_checking = true;
         files->log_stamp = member_log_stamp(member);
         offload_start(files->checker, check, files);
+    } else if (member_hints_collect(member, &files->hints)) {
+        files->is_saving = true;
+        offload_start(files->checker, save_hints, files);
     }
     return false;
 }
@@ -106,6 +132,10 @@ void cluster_files_finish(struct cluster_files *files, struct member *member, ui
     files->member_stamp.kind = FILE_STAMP_BLANK; /* The last result may not have been used. */
     check(files);
     (void)repair(files, member, now_ms);
+    files->hints.due_ms = 0;
+    if (member_hints_collect(member, &files->hints)) {
+        save_hints(files);
+    }
 }
 
 bool cluster_files_are_missing(const struct cluster_files *files) {

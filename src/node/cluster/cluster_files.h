@@ -1,6 +1,6 @@
 /* Watches the directory cluster/, and writes the node's identity and Raft log again if another
  * process deletes or alters them. A helper thread checks once per second, so a slow disk delays no
- * heartbeat.
+ * heartbeat. The same thread saves the member's hints (member_hints.h).
  *
  * Thread: the cluster thread, except where noted.
  */
@@ -16,10 +16,10 @@ struct cluster_files *cluster_files_new(struct cluster_seat *seat);
 /* After the cluster thread has ended. */
 void cluster_files_free(struct cluster_files *files);
 
-/* Starts a check when one is due, and acts on the previous one. Returns true when a loss has just
- * been repaired. */
+/* Starts a check or save when one is due, and acts on the previous check. Returns true when a loss
+ * has just been repaired. */
 bool cluster_files_step(struct cluster_files *files, struct member *member, uint64_t now_ms);
-/* Checks and repairs once more before shutdown. Blocks. */
+/* Checks, repairs and saves once more before shutdown. Blocks. */
 void cluster_files_finish(struct cluster_files *files, struct member *member, uint64_t now_ms);
 
 /* Whether a startup would not find the files. Any thread. */

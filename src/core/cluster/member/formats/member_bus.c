@@ -20,6 +20,8 @@ void member_watermark_write(const struct member_watermark *watermark, struct buf
     fields_put_u64(out, watermark->epoch);
     fields_put_u64(out, watermark->history);
     fields_put_u64(out, watermark->position);
+    fields_put_u64(out, watermark->quorum_position);
+    fields_put_u64(out, watermark->serial);
 }
 
 /* Appends a hello with the optional fields that the sender has. */
@@ -227,6 +229,8 @@ struct member_watermark member_watermark_take(struct fields *fields) {
     watermark.epoch = fields_take_u64(fields);
     watermark.history = fields_take_u64(fields);
     watermark.position = fields_take_u64(fields);
+    watermark.quorum_position = fields_take_u64(fields);
+    watermark.serial = fields_take_u64(fields);
     return watermark;
 }
 

@@ -18,7 +18,7 @@
  *                        that knows FEATURES_AGING always has that, and then timeline_write() and
  *                        whether its cluster is provisional 1, its migration barrier 2, its
  *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, is_move_due 1,
- *                        the receiver's struct member_watermark: 8, 8, 8, 8, and struct
+ *                        the receiver's struct member_watermark: 6 times 8, and struct
  *                        member_timeouts: 2, 2
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
@@ -119,10 +119,12 @@ enum member_message_kind {
 
 /* How much of its WAL a node has synced: member_watermarks.h. */
 struct member_watermark {
-    uint64_t shard;    /* a hash of its ID */
-    uint64_t epoch;    /* of that shard; 0: there is no watermark */
-    uint64_t history;  /* a hash of the WAL's struct history; 0: it is too new to count */
-    uint64_t position; /* 0: nothing is known to be synced */
+    uint64_t shard;           /* a hash of its ID */
+    uint64_t epoch;           /* of that shard; 0: there is no watermark */
+    uint64_t history;         /* a hash of the WAL's struct history; 0: it is too new to count */
+    uint64_t position;        /* 0: nothing is known to be synced */
+    uint64_t quorum_position; /* the part that a write quorum has synced, which elections keep */
+    uint64_t serial;          /* higher in each later watermark of the node */
 };
 
 /* How a node's WAL falls short of its watermark. Permanent. */
@@ -306,7 +308,7 @@ struct member_count {
 void member_count_write(const struct member_count *count, struct buffer *out);
 struct member_count member_count_at(struct span list, size_t i);
 
-#define MEMBER_WATERMARK_BYTES 32
+#define MEMBER_WATERMARK_BYTES 48
 void member_watermark_write(const struct member_watermark *watermark, struct buffer *out);
 struct member_watermark member_watermark_take(struct fields *fields);
 

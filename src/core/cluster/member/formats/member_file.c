@@ -110,9 +110,9 @@ bool member_file_read(struct member_file *file, struct span bytes) {
 
 /* ---- disk ---- */
 
-static int write_whole(const struct disk *disk, struct span bytes) {
+static int write_whole(const struct disk *disk, const char *name, struct span bytes) {
     int error = 0;
-    struct disk_file *file = disk->open(disk->context, MEMBER_FILE_TEMPORARY_NAME, true, &error);
+    struct disk_file *file = disk->open(disk->context, name, true, &error);
     if (file == NULL) {
         return error;
     }
@@ -130,15 +130,20 @@ int member_file_save(const struct disk *disk, const struct member_file *file) {
 }
 
 int member_file_save_as(const struct disk *disk, const char *name, const struct member_file *file) {
+    return member_file_save_via(disk, name, file, MEMBER_FILE_TEMPORARY_NAME);
+}
+
+int member_file_save_via(const struct disk *disk, const char *name, const struct member_file *file,
+                         const char *temporary) {
     struct buffer bytes = BUFFER_EMPTY;
     member_file_write(file, &bytes);
-    int status = own_file_remove(disk, MEMBER_FILE_TEMPORARY_NAME, OWN_FILE_MAGIC);
+    int status = own_file_remove(disk, temporary, OWN_FILE_MAGIC);
     if (status == 0 || status == -ENOENT) {
-        status = write_whole(disk, buffer_span(&bytes));
+        status = write_whole(disk, temporary, buffer_span(&bytes));
     }
     buffer_free(&bytes);
     if (status == 0) {
-        status = disk->rename(disk->context, MEMBER_FILE_TEMPORARY_NAME, name);
+        status = disk->rename(disk->context, temporary, name);
     }
     return status == 0 ? disk->sync_names(disk->context) : status;
 }

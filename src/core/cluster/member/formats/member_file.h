@@ -66,6 +66,9 @@ int member_file_load(const struct disk *disk, struct member_file *file);
 /* The same for a file with another name. */
 int member_file_save_as(const struct disk *disk, const char *name, const struct member_file *file);
 int member_file_load_from(const struct disk *disk, const char *name, struct member_file *file);
+/* Saves through another temporary file, as a second thread must. */
+int member_file_save_via(const struct disk *disk, const char *name, const struct member_file *file,
+                         const char *temporary);
 
 /* Its bytes, and back. False: these are none. */
 void member_file_write(const struct member_file *file, struct buffer *out);

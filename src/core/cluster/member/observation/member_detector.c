@@ -67,6 +67,7 @@ void member_observations_forget(struct member *member) {
         node->census_ms = 0;
         node->verdict = (struct profile_verdict){.lacks_user = false};
     }
+    member->watermark->was_outdated = member->file.outdated_index != 0;
     *member->profiles = (struct member_profiles){.is_compared = false};
 }
 

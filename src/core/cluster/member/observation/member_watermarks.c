@@ -3,6 +3,7 @@
 #include "base/hash/hash.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/store/features.h"
 
 /* A new history counts after this time, in which its first WAL segment reaches the disk. */
 #define HISTORY_SETTLE_MS 1000
@@ -21,15 +22,24 @@ static uint64_t shard_tag(const struct member *member, const struct member_node 
                                : XXH3_64bits(map->shards[map->nodes[place].shard].id, MAP_ID_BYTES);
 }
 
-/* Whether the node has lost its in-sync status in a later epoch than that of its watermark. It then
- * discards the writes that the new primary lacks. */
-static bool is_void(const struct member *member, const struct member_node *node,
-                    struct member_watermark mark) {
+/* Returns the offset that an out-of-sync node must keep while it discards the writes that a new
+ * primary lacks. Only a reserve can still be elected, so other nodes need no such bound. */
+static uint64_t kept_position(const struct map_node *node, const struct member_watermark *mark) {
+    return node->is_reserve ? mark->quorum_position : 0;
+}
+
+/* Returns the watermark, lowered if the node is out of sync in a later epoch. */
+static struct member_watermark adjusted(const struct member *member, const struct member_node *node,
+                                        struct member_watermark mark) {
     const struct map *map = member->state.map;
-    const uint16_t place = map == NULL ? MAP_NOBODY : map_find(map, node->id.bytes);
-    return place != MAP_NOBODY && !map->nodes[place].is_in_sync &&
-           mark.epoch < map->shards[map->nodes[place].shard].epoch &&
-           mark.shard == shard_tag(member, node);
+    const uint16_t place =
+        map == NULL || mark.position == 0 ? MAP_NOBODY : map_find(map, node->id.bytes);
+    if (place != MAP_NOBODY && !map->nodes[place].is_in_sync &&
+        mark.epoch < map->shards[map->nodes[place].shard].epoch &&
+        mark.shard == shard_tag(member, node)) {
+        mark.position = kept_position(&map->nodes[place], &mark);
+    }
+    return mark;
 }
 
 /* Offsets continue through all epochs of a shard. The history changes with each epoch, and
@@ -38,7 +48,6 @@ enum member_rollback member_rollback(const struct member *member) {
     const struct member_watermark *mark = &member_self(member)->watermark;
     if (member->watermark->is_own || !member->replication.is_loaded ||
         !member->replication.is_whole || mark->position == 0 || mark->shard == 0 ||
-        is_void(member, member_self(member), *mark) ||
         mark->shard != shard_tag(member, member_self(member))) {
         return ROLLBACK_NONE;
     }
@@ -48,7 +57,9 @@ enum member_rollback member_rollback(const struct member *member) {
         mark->history != member->watermark->loaded_history) {
         return ROLLBACK_OTHER_HISTORY;
     }
-    return member->replication.position < mark->position ? ROLLBACK_SHORTER : ROLLBACK_NONE;
+    return member->replication.position < adjusted(member, member_self(member), *mark).position
+               ? ROLLBACK_SHORTER
+               : ROLLBACK_NONE;
 }
 
 /* Whether this node is the primary, or has the history of a running primary and lacks nothing that
@@ -78,6 +89,31 @@ static bool has_current_topology(const struct member *member) {
            leader->pulse.map_index <= member->state.map->index;
 }
 
+/* Counts the shard's other in-sync nodes that have synced this offset in the current epoch. */
+static unsigned count_holders(struct member *member, uint64_t position) {
+    unsigned count = 0;
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_watermark *mark = &member_node_at(member, i)->watermark;
+        count += member->state.map->nodes[i].is_in_sync && mark->epoch == member->epoch &&
+                 mark->position >= position;
+    }
+    return count;
+}
+
+/* Returns how much of this node's WAL a write quorum has synced. KNOWN is the previous result. */
+static uint64_t quorum_position(struct member *member, uint64_t known) {
+    const uint16_t quorum = member_shard(member)->quorum;
+    if (quorum > 1 && member->state.map->nodes[member_me(member)].is_in_sync) {
+        MEMBER_FOR_MATES(member, i) {
+            const uint64_t position = member_node_at(member, i)->watermark.position;
+            if (position > known && 1 + count_holders(member, position) >= quorum) {
+                known = position;
+            }
+        }
+    }
+    return known < member->replication.durable ? known : member->replication.durable;
+}
+
 /* Sets the watermark from this process's own WAL. */
 static void advance(struct member *member, struct member_watermark *mark) {
     struct watermark_state *state = member->watermark;
@@ -91,9 +127,16 @@ static void advance(struct member *member, struct member_watermark *mark) {
                is_current(member)) {
         mark->history = history;
     }
-    const bool may_diverge =
-        mark->history == 0 && !member->state.map->nodes[member_me(member)].is_in_sync;
-    mark->position = may_diverge ? 0 : member->replication.durable;
+    const struct map_node *me = &member->state.map->nodes[member_me(member)];
+    const bool may_diverge = mark->history == 0 && !me->is_in_sync;
+    mark->quorum_position = quorum_position(member, mark->quorum_position);
+    mark->position = may_diverge ? kept_position(me, mark) : member->replication.durable;
+}
+
+/* Returns a higher serial. The clock also puts it above those that only stopped nodes know. */
+static uint64_t serial_after(const struct member *member, uint64_t serial) {
+    const uint64_t wall_ms = member->plan.outlet.wall_ms(member->plan.outlet.context);
+    return wall_ms > serial ? wall_ms : serial + 1;
 }
 
 void member_watermark_update(struct member *member) {
@@ -104,12 +147,23 @@ void member_watermark_update(struct member *member) {
     if (state->loaded_history == 0 && member->replication.is_loaded) {
         state->loaded_history = history_hash(member);
     }
-    state->is_own = shard != 0 && ((state->is_own && mark->shard == shard) || is_current(member));
+    /* The watermark of an outdated node may be from a lost history. Its fence lasts until no
+     * election could prefer it to another copy, so it then starts afresh. */
+    const bool is_readmitted = state->was_outdated && member->file.outdated_index == 0;
+    state->was_outdated = member->file.outdated_index != 0;
+    state->is_own = shard != 0 && ((state->is_own && mark->shard == shard) || is_readmitted ||
+                                   is_current(member));
     if (state->is_own) {
+        const struct member_watermark before = *mark;
+        mark->quorum_position = mark->shard == shard && !is_readmitted ? mark->quorum_position : 0;
+        mark->history = is_readmitted ? 0 : mark->history;
         mark->shard = shard;
         advance(member, mark);
-    } else if (!state->has_warned && member_rollback(member) != ROLLBACK_NONE &&
-               has_current_topology(member)) {
+        if (memcmp(&before, mark, sizeof(before)) != 0) {
+            mark->serial = serial_after(member, mark->serial);
+        }
+    } else if (!state->has_warned && !state->was_outdated &&
+               member_rollback(member) != ROLLBACK_NONE && has_current_topology(member)) {
         state->has_warned = true;
         member_say(member, MEMBER_WARNING,
                    "This node lacks writes that it had on disk before its restart, so its data "
@@ -121,33 +175,34 @@ void member_watermark_update(struct member *member) {
 void member_watermarks_follow(struct member *member) {
     for (struct member_node *node = member->nodes; node < member->nodes + member->node_count;
          node++) {
-        if (node->watermark.position != 0 && is_void(member, node, node->watermark)) {
-            node->watermark.position = 0;
-        }
+        node->watermark = adjusted(member, node, node->watermark);
     }
 }
 
 void member_watermark_note(const struct member *member, struct member_node *node,
                            struct member_watermark watermark) {
-    if (watermark.epoch != 0 && !is_void(member, node, watermark)) {
-        node->watermark = watermark;
+    if (watermark.epoch != 0 && watermark.serial >= node->watermark.serial) {
+        node->watermark = adjusted(member, node, watermark);
     }
 }
 
-struct member_watermark member_watermark_for(const struct member *member,
-                                             const struct member_node *node) {
-    const uint64_t shard = shard_tag(member, node);
-    const bool gets_updates = member_is_voter(member, &member->file.id) ||
-                              shard == shard_tag(member, member_self(member));
-    return gets_updates && node->watermark.shard == shard ? node->watermark
-                                                          : (struct member_watermark){.epoch = 0};
+bool member_report_is_premature(const struct member *member, const struct member_node *node,
+                                const struct member_pulse *pulse) {
+    return (pulse->flags & MEMBER_PULSE_REPORTS) != 0 &&
+           pulse->watermark.serial < node->watermark.serial &&
+           member->plan.features >= FEATURES_AGING && node->features.known >= FEATURES_AGING;
 }
 
 void member_watermark_told(struct member *member, struct member_watermark watermark) {
     struct member_watermark *mark = &member_self(member)->watermark;
-    if (!member->watermark->is_own && !is_void(member, member_self(member), watermark) &&
-        (watermark.epoch != mark->epoch ? watermark.epoch > mark->epoch
-                                        : watermark.position > mark->position)) {
-        *mark = watermark;
+    if (watermark.epoch == 0 || (mark->epoch != 0 && watermark.serial <= mark->serial)) {
+        return;
+    }
+    /* A node that has just discarded its Raft log has no watermark to reissue. */
+    member->watermark->is_own &= mark->epoch != 0;
+    if (member->watermark->is_own) {
+        mark->serial = serial_after(member, watermark.serial);
+    } else {
+        *mark = adjusted(member, member_self(member), watermark);
     }
 }

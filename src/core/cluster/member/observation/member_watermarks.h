@@ -7,8 +7,10 @@
  * Invariants
  *  1. A watermark covers only synced data, so neither a crash nor a power failure is a rollback.
  *  2. A process that has served, or has caught up with its primary, is not rolled back.
+ *  3. Only the node itself issues a watermark, and the latest one counts, even if it is lower.
+ *  4. An election report counts only if its sender knows the receiver's watermark of it.
  *
- * Watermarks are kept in memory, so they are lost if all of those nodes restart together.
+ * Each node stores the watermarks that it knows, including its own (member_hints.h).
  */
 #ifndef TARN_MEMBER_MEMBER_WATERMARKS_H
 #define TARN_MEMBER_MEMBER_WATERMARKS_H
@@ -17,23 +19,24 @@
 
 /* The state of this node's own watermark. */
 struct watermark_state {
-    bool is_own;             /* this process has set it; otherwise it comes from a hello */
+    bool is_own;             /* this process has set it; otherwise it comes from a hello or file */
     uint64_t history;        /* the hash of the present history, which may not count yet */
     uint64_t loaded_history; /* the hash of the history at startup; 0 while loading */
     uint64_t changed_ms;     /* when its epoch or history last changed */
+    bool was_outdated;       /* since the last update */
     bool has_warned;
 };
 
 /* Advances this node's watermark. Call it with each new member->replication. */
 void member_watermark_update(struct member *member);
-/* Drops the watermarks that a new topology makes invalid. */
+/* Lowers the watermarks of nodes that a new topology allows to discard writes. */
 void member_watermarks_follow(struct member *member);
-/* Stores another node's watermark from a pulse or a census. */
+/* Stores a node's watermark from a pulse, a census or the disk, unless it is older. */
 void member_watermark_note(const struct member *member, struct member_node *node,
                            struct member_watermark watermark);
-/* Returns the watermark for a hello to this node. Its epoch is 0 if none is known to be current. */
-struct member_watermark member_watermark_for(const struct member *member,
-                                             const struct member_node *node);
+/* Whether the pulse has an election report whose sender must first get its watermark. */
+bool member_report_is_premature(const struct member *member, const struct member_node *node,
+                                const struct member_pulse *pulse);
 /* Takes this node's watermark from a hello. */
 void member_watermark_told(struct member *member, struct member_watermark watermark);
 /* Compares this node's WAL with what it had synced before its restart. */

@@ -17,6 +17,7 @@
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/observation/member_watermarks.h"
+#include "core/cluster/member/step/member_hints.h"
 #include "core/cluster/member/step/member_step.h"
 
 #include <errno.h>
@@ -304,6 +305,7 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     *opened = member;
     if (has_log) {
         member_identity_open(member);
+        member_hints_load(member);
     }
     member_settle(member);
     if (member->map == NULL) {
@@ -413,15 +415,27 @@ void member_link_down(struct member *member, const struct raft_id *id, bool is_d
     settle_news(member, is_distant(member, id));
 }
 
+/* Takes a pulse. The sender gets a hello if it lacks its watermark, or if it is a new process that
+ * no link has greeted. */
+static void pulse_received(struct member *member, struct member_node *node,
+                           struct member_pulse pulse) {
+    const bool is_premature = member_report_is_premature(member, node, &pulse);
+    if (is_premature) {
+        pulse.flags &= ~(unsigned)MEMBER_PULSE_REPORTS;
+    }
+    if (is_premature ||
+        (node->route->is_used && !raft_id_equal(&node->pulse.start, &pulse.start))) {
+        member_hello_relay(member, node);
+    }
+    member_pulse_received(member, node, &pulse);
+}
+
 /* Passes a message of this node's group to the part that it is for. */
 static void own_received(struct member *member, struct member_node *node,
                          const struct member_message *message) {
     switch (message->kind) {
     case MEMBER_PULSE:
-        if (node->route->is_used && !raft_id_equal(&node->pulse.start, &message->pulse.start)) {
-            member_hello_relay(member, node); /* No link brings the new process a hello. */
-        }
-        member_pulse_received(member, node, &message->pulse);
+        pulse_received(member, node, message->pulse);
         break;
     case MEMBER_FORWARD:
         member_forward_received(member, message->bytes);
@@ -504,8 +518,8 @@ static bool is_routine(const struct member *member, const struct raft_id *source
 }
 
 /* Takes in a frame that has come through relays. A frame that makes no sense is dropped: the
- * relay's link is not to blame. Of a hello only the version and the timeline count; the rest is
- * about a link. */
+ * relay's link is not to blame. Of a hello only the version, timeline and watermark count; the rest
+ * is about a link. */
 static void relayed_received(struct member *member, const struct member_node *sender,
                              struct member_node *source, struct member_message *message) {
     const struct member_outlet *outlet = &member->plan.outlet;
@@ -527,6 +541,9 @@ static void relayed_received(struct member *member, const struct member_node *se
     if (message->kind == MEMBER_HELLO) {
         member_features_told(member, source, &message->hello);
         member_history_compare(member, source, &message->hello.timeline);
+        if (!source->has_diverged) {
+            member_watermark_told(member, message->hello.watermark);
+        }
     } else if (!source->has_diverged) {
         own_received(member, source, message);
     }

@@ -12,7 +12,7 @@
 
 #define SEEDS 6
 #define ROUNDS 20
-#define NODES_MAX 5
+#define NODES_MAX 7
 /* Names are this long in the tests of purging, so that a few deletions fill the overrides. */
 #define LONG_NAME_BYTES 10000
 #define LONG_NAMES 26
@@ -716,6 +716,60 @@ START_TEST(a_cloned_or_restored_node_checks_logins_against_the_current_users) {
 }
 END_TEST
 
+/* Deletes user "a" without nodes 3 and 4, and then leaves only those and node 2, with no leader.
+ * Node 3 is down, and node 4 is cut off. */
+static void lose_leader_after_deletion(uint64_t seed) {
+    start_nodes(seed, 5);
+    form();
+    commit(at(0), OVERRIDE_SET, "a");
+    world_stop(at(3), false);
+    pass_ms(8000);
+    for (size_t i = 0; i < 4; i++) {
+        set_cut(i, 4, true);
+    }
+    pass_ms(8000);
+    commit(at(0), OVERRIDE_DELETE, "a");
+    world_stop(at(0), true);
+    world_stop(at(1), true);
+}
+
+START_TEST(a_deletion_spreads_without_a_leader_and_survives_a_restart_and_a_recovery) {
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        lose_leader_after_deletion(seed);
+        if (seed % 2 == 0) {
+            restart_as(at(2), FEATURES_KNOWN);
+        }
+        world_start(at(3));
+        expect_deletion_before_logins(at(3));
+        world_stop(at(2), true);
+        world_stop(at(3), true);
+        world_start(at(3));
+        expect_deletion_before_logins(at(3));
+        ck_assert(is_usable(at(3)) && has(at(4), OVERRIDE_SET, "a"));
+        set_cut(3, 4, false);
+        AWAIT(has(at(4), OVERRIDE_DELETE, "a"));
+        ck_assert_ptr_null(world_leader(world));
+        world->is_overridden = true;
+        member_override(at(4)->member, TICKET, world_clock(at(4)));
+        ck_assert_str_eq(await(), "");
+        expect_deletion_before_logins(at(4));
+        commit(at(4), OVERRIDE_SET, "a");
+        AWAIT(has(at(3), OVERRIDE_SET, "a"));
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_node_with_a_hung_disk_gets_a_deletion) {
+    start_nodes(2, 4);
+    form();
+    at(3)->disk_latency_ms = UINT64_MAX;
+    commit(at(0), OVERRIDE_DELETE, "a");
+    AWAIT(has(at(3), OVERRIDE_DELETE, "a"));
+    end();
+}
+END_TEST
+
 /* ---- two sites, and salvage ---- */
 
 #define STANDBY 3
@@ -861,6 +915,8 @@ int main(void) {
         a_node_that_was_removed_before_a_recovery_gets_a_deletion,
         a_removed_node_hides_only_the_reset_users_that_the_members_lack,
         a_cloned_or_restored_node_checks_logins_against_the_current_users,
+        a_deletion_spreads_without_a_leader_and_survives_a_restart_and_a_recovery,
+        a_node_with_a_hung_disk_gets_a_deletion,
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
         changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
         a_missed_change_that_does_not_fit_is_listed_as_lost,

@@ -23,7 +23,7 @@ static struct member_message hello_of(const struct member *member, const struct 
     message.hello.capacity = member_self(member)->capacity;
     message.hello.is_move_due = member_self(member)->is_move_due;
     message.hello.timeouts = member_self(member)->timeouts;
-    message.hello.watermark = member_watermark_for(member, node);
+    message.hello.watermark = node->watermark;
     message.hello.features = member_features(member);
     message.hello.databases = member_databases(member);
     message.hello.generation = site_generation(member);

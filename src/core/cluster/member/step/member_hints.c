@@ -1,0 +1,102 @@
+#include "core/cluster/member/step/member_hints.h"
+
+#include "base/hash/hash.h"
+#include "core/cluster/member/decisions/config/member_overrides.h"
+#include "core/cluster/member/observation/member_watermarks.h"
+#include "core/store/features.h"
+
+#include <errno.h>
+
+/* Whether the node uses hints. A cluster of one node has no other copy to prefer. */
+static bool has_hints(const struct member *member) {
+    return member->plan.features >= FEATURES_AGING && member->state.map != NULL &&
+           member->state.map->nodes_count > 1;
+}
+
+/* Passes the contents of the file to their owners. */
+static void decode(struct member *member, struct span bytes) {
+    struct fields fields = {.rest = bytes};
+    struct overrides set = {.count = 0};
+    overrides_take(&fields, &set);
+    if (!fields.is_bad) {
+        member_overrides_recall(member, &set);
+    }
+    overrides_free(&set);
+    for (size_t i = 0; i < MAP_NODES_MAX; i++) {
+        const struct raft_id id = fields_take_id(&fields);
+        const struct member_watermark watermark = member_watermark_take(&fields);
+        if (fields.is_bad) {
+            return;
+        }
+        member_watermark_note(member, member_node_get(member, &id), watermark);
+    }
+}
+
+void member_hints_load(struct member *member) {
+    if (!has_hints(member) || member->file.outdated_index != 0) {
+        return;
+    }
+    struct member_file file = MEMBER_FILE_EMPTY;
+    const int status = member_file_load_from(member->plan.disk, HINTS_FILE_NAME, &file);
+    if (status == 0 && raft_id_equal(&file.id, &member->file.id) &&
+        raft_id_equal(&file.group, &member->file.group)) {
+        decode(member, buffer_span(&file.state));
+    } else if (status != 0 && status != -ENOENT) {
+        member_say(member, MEMBER_WARNING,
+                   "Ignoring " HINTS_FILE_NAME ": %s. It will be rebuilt from the other nodes.",
+                   status == -EBADMSG ? "the file is corrupt" : strerror(-status));
+    }
+    member_file_free(&file);
+}
+
+/* Returns the overrides of a briefing that is ahead of the Raft log, or an empty set. */
+static const struct overrides *briefed_overrides(const struct member *member) {
+    static const struct overrides none;
+    const struct overrides *latest = member_overrides_latest(member);
+    return latest == &member->state.overrides ? &none : latest;
+}
+
+/* Hashes the facts whose old values would admit a revoked user, or make this node seem restored. */
+static uint64_t urgent_hash(const struct member *member) {
+    const struct member_watermark *own = &member_self(member)->watermark;
+    const uint64_t facts[] = {briefed_overrides(member)->version, own->shard, own->epoch,
+                              own->history, own->position == 0};
+    return XXH3_64bits(facts, sizeof(facts));
+}
+
+/* Appends the state of the file. */
+static void encode(const struct member *member, struct buffer *out) {
+    overrides_write(briefed_overrides(member), out);
+    for (size_t i = 0; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (node->watermark.epoch != 0 &&
+            map_find(member->state.map, node->id.bytes) != MAP_NOBODY) {
+            fields_put_id(out, &node->id);
+            member_watermark_write(&node->watermark, out);
+        }
+    }
+}
+
+bool member_hints_collect(const struct member *member, struct member_hints *hints) {
+    if (!has_hints(member)) {
+        return false;
+    }
+    const uint64_t hash = urgent_hash(member);
+    if (member->now_ms < hints->due_ms && hash == hints->urgent_hash) {
+        return false;
+    }
+    hints->due_ms = member->now_ms + HINTS_PERIOD_MS;
+    hints->urgent_hash = hash;
+    struct member_file file = {
+        .phase = MEMBER_FOUNDS, .id = member->file.id, .group = member->file.group};
+    encode(member, &file.state);
+    const bool has_changed = !span_equal(buffer_span(&file.state), buffer_span(&hints->file.state));
+    member_file_free(&hints->file);
+    hints->file = file;
+    return has_changed || hints->error != 0;
+}
+
+void member_hints_save(const struct disk *disk, struct member_hints *hints) {
+    hints->error =
+        member_file_save_via(disk, HINTS_FILE_NAME, &hints->file, HINTS_FILE_NAME ".tmp");
+}
