@@ -100,21 +100,25 @@ class LostChanges(SiteScenarios):
     """Revocations that the cluster cannot apply when the old site returns."""
 
     @covers(Trouble.DELETION_LOST, nodes=1)
-    def revocations_miss_a_promotion_and_a_recovery(self) -> None:
+    def revocations_miss_a_promotion_and_do_not_fit(self) -> None:
         names = ["deleted", "kept", "rotated"]
-        east, west = self.create_sites(3, 3, "cluster-shared-config yes", *(f"user {name} on >old +@all" for name in names))
-        eventually(lambda: east[0].ask("ACL", "OVERRIDE", "SET", "kept", "~*"))
+        wide = "w" * 20_000     # Its deletion cannot be purged, and fills the space that is reserved for deletions.
+        east, west = self.create_sites(3, 3, "cluster-shared-config yes", f"user {wide} off",
+                                       *(f"user {name} on >old +@all" for name in names))
+        eventually(lambda: east[0].ask("ACL", "OVERRIDE", "SET", "other", "~*"))
         self.lose(*west)
         east[0].ask("ACL", "OVERRIDE", "DELETE", "deleted", "kept")
         east[0].ask("ACL", "OVERRIDE", "SET", "rotated", "resetpass", ">new")
         self.lose(*east)
         self.restart(west)
         self.follow("is lost", kind=Trouble.HOME_UNREACHABLE)
-        eventually(lambda: all(node.info("tarn_cluster_voters") == "3" for node in west))
-        self.lose(*west[1:])
-        eventually(lambda: west[0].ask("CLUSTER", "OVERRIDE"))
-        self.restart([*west[1:], *east])
+        eventually(lambda: west[0].ask("ACL", "OVERRIDE", "SET", "filler", "~x"))
+        used = int(west[0].ask("CLUSTER", "INFO").partition(b"cluster_overrides_bytes:")[2].split()[0])
+        west[0].ask("ACL", "OVERRIDE", "SET", "filler", "resetkeys", "~" + "x" * (128 * 1024 - used - len(wide) - 20))
+        west[0].ask("ACL", "OVERRIDE", "DELETE", wide)
+        self.restart(east)
         eventually(lambda: all(node.ask("ACL", "OVERRIDES", "LOST") for node in east))
+        west[0].ask("ACL", "OVERRIDE", "RESET", "filler")
         self.restart(east)
         self.follow("users delete deleted")
         self.follow("users set kept")

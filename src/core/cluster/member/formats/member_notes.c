@@ -28,7 +28,19 @@ struct member_entry note_entry(const struct member_state *state, unsigned key, s
     return entry;
 }
 
-void notes_mark_fork(struct buffer *state, const struct raft_id *old_group,
+/* Copies the parent's notes about its ancestors, each one level deeper. */
+static void inherit_ancestors(struct member_state *state, const struct member_state *parent) {
+    for (unsigned key = NOTE_FORK; key < note_key_at(NOTE_FORK, NOTE_ANCESTORS_MAX - 1); key++) {
+        struct note note;
+        notes_read(parent, key, &note, 1);
+        if (note.major != 0) {
+            const struct member_entry entry = note_entry(state, note_key_at(key, 1), note);
+            member_state_put_ticket(state, &entry);
+        }
+    }
+}
+
+void notes_mark_fork(struct buffer *state, const struct member_state *parent,
                      const struct overrides *latest) {
     struct member_state first = MEMBER_STATE_EMPTY;
     const bool is_read = member_state_read(&first, buffer_span(state));
@@ -39,10 +51,11 @@ void notes_mark_fork(struct buffer *state, const struct raft_id *old_group,
         first.features = first.features > FEATURES_OVERRIDES ? first.features : FEATURES_OVERRIDES;
     }
     if (first.features >= FEATURES_OVERRIDES) {
-        const struct note fork = {.major = bytes_load_u64(old_group->bytes),
+        const struct note fork = {.major = bytes_load_u64(parent->map->group),
                                   .minor = first.overrides.version};
         const struct member_entry entry = note_entry(&first, NOTE_FORK, fork);
         member_state_put_ticket(&first, &entry);
+        inherit_ancestors(&first, parent);
         buffer_clear(state);
         member_state_write(&first, state);
     }
@@ -75,11 +88,16 @@ void notes_mark_resets(struct member_state *state, struct span changes) {
     }
 }
 
-bool notes_show_reset(const struct member_state *state, struct span name) {
+bool notes_show_reset(const struct member_state *state, unsigned depth, struct span name) {
     const struct note bits = bits_of(name);
-    struct note resets;
-    notes_read(state, NOTE_RESETS, &resets, 1);
-    return (resets.major & bits.major) != 0 && (resets.minor & bits.minor) != 0;
+    for (unsigned i = 0; i <= depth; i++) {
+        struct note resets;
+        notes_read(state, note_key_at(NOTE_RESETS, i), &resets, 1);
+        if ((resets.major & bits.major) != 0 && (resets.minor & bits.minor) != 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool notes_may_vanish(const struct member_state *state) {

@@ -21,6 +21,14 @@ enum note_key {
     NOTE_TIMELINE = 128, /* the first of TIMELINE_MARKS_MAX keys: identity/timeline.h */
 };
 
+/* NOTE_FORK, NOTE_SALVAGE and NOTE_RESETS repeat for this many ancestors of a group. */
+#define NOTE_ANCESTORS_MAX 8
+
+/* Returns one of those keys for an ancestor. The parent has depth 0. */
+static inline unsigned note_key_at(unsigned key, unsigned depth) {
+    return key + depth * (NOTE_RESETS - NOTE_FORK + 1);
+}
+
 /* Both numbers are 0 in a note that was never written. */
 struct note {
     uint64_t major;
@@ -32,15 +40,16 @@ void notes_read(const struct member_state *state, unsigned first_key, struct not
                 size_t count);
 /* Returns an entry that writes the note. */
 struct member_entry note_entry(const struct member_state *state, unsigned key, struct note note);
-/* Adds NOTE_FORK to the encoded first state of a group that replaces OLD_GROUP. The group begins
- * with LATEST if those overrides are newer than the state's. */
-void notes_mark_fork(struct buffer *state, const struct raft_id *old_group,
+/* Adds the notes about its ancestors to the encoded first state of a group that replaces PARENT.
+ * The group begins with LATEST if those overrides are newer than the state's. */
+void notes_mark_fork(struct buffer *state, const struct member_state *parent,
                      const struct overrides *latest);
 /* Adds the users that an applied batch has reset to NOTE_RESETS, if the group has NOTE_FORK.
  * Version 0.3.0 does not, so applying an entry must never depend on that note. */
 void notes_mark_resets(struct member_state *state, struct span changes);
-/* Whether the user's override was reset or purged since the fork. False positives are possible. */
-bool notes_show_reset(const struct member_state *state, struct span name);
+/* Whether the user's override was reset or purged since the fork from the ancestor at DEPTH. False
+ * positives are possible. */
+bool notes_show_reset(const struct member_state *state, unsigned depth, struct span name);
 /* Whether the table of tickets is nearly full. All notes are dropped when it overflows, which takes
  * MEMBER_TICKETS_MAX different nodes. */
 bool notes_may_vanish(const struct member_state *state);

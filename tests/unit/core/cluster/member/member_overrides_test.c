@@ -877,6 +877,54 @@ START_TEST(changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unles
 }
 END_TEST
 
+/* Stops all nodes, and continues with only this one in a new group. */
+static void recover_from(struct node *node) {
+    for (size_t i = 0; i < world->count; i++) {
+        world_stop(at(i), false);
+    }
+    world->is_overridden = true;
+    world_start(node);
+    pass_ms(3000);
+    member_override(node->member, TICKET, world_clock(node));
+    ck_assert_str_eq(await(), "");
+}
+
+START_TEST(changes_of_users_that_missed_two_recoveries_apply_unless_superseded) {
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        start_nodes(seed, NODES_MAX);
+        form();
+        for (size_t i = 3; i < NODES_MAX; i++) {
+            world_stop(at(i), false);
+            pass_ms(8000);
+        }
+        commit(at(0), OVERRIDE_DELETE, "deleted");
+        commit(at(0), OVERRIDE_DELETE, "renewed");
+        commit(at(0), OVERRIDE_SET, "created");
+        commit(at(0), OVERRIDE_SET, "revoked");
+        commit(at(0), OVERRIDE_SET, "withdrawn");
+        recover_from(at(4));
+        world_start(at(5));
+        world_start(at(6));
+        AWAIT(world_status(at(4)).voters == 3);
+        world_start(at(3));
+        run_ms(3000, world->count);
+        commit(at(4), OVERRIDE_SET, "renewed");
+        commit(at(4), OVERRIDE_SET, "withdrawn");
+        commit(at(4), OVERRIDE_RESET, "withdrawn");
+        world_stop(at(3), false);
+        commit(at(4), OVERRIDE_DELETE, "revoked");
+        recover_from(at(3));
+        return_with_crash(at(seed % 2 == 0 ? 0 : 4));
+        return_with_crash(at(seed % 2 == 0 ? 4 : 0));
+        return_with_crash(at(1));
+        ck_assert(has(at(3), OVERRIDE_DELETE, "deleted") && has(at(3), OVERRIDE_DELETE, "revoked"));
+        ck_assert(has(at(3), OVERRIDE_SET, "renewed") && has(at(3), OVERRIDE_SET, "created"));
+        ck_assert_ptr_null(user_at(at(3), "withdrawn"));
+        end();
+    }
+}
+END_TEST
+
 START_TEST(a_missed_change_that_does_not_fit_is_listed_as_lost) {
     form_sites(2);
     lose_changes(true);
@@ -919,6 +967,7 @@ int main(void) {
         a_node_with_a_hung_disk_gets_a_deletion,
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
         changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
+        changes_of_users_that_missed_two_recoveries_apply_unless_superseded,
         a_missed_change_that_does_not_fit_is_listed_as_lost,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));

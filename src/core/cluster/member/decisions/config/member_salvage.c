@@ -14,7 +14,8 @@
 
 /* What the notes of this group say about an earlier group. */
 struct ancestry {
-    bool is_parent;    /* this group was created from it; otherwise the versions are 0 */
+    bool is_ancestor;  /* this group descends from it; otherwise the numbers are 0 */
+    unsigned depth;    /* the number of groups in between */
     uint64_t forked;   /* the last version that both have */
     uint64_t salvaged; /* its last version whose changes were considered here */
     uint64_t written;  /* this group's version of all salvaged items, or 0 */
@@ -22,17 +23,20 @@ struct ancestry {
 
 /* Reads the notes about GROUP. */
 static struct ancestry ancestry_of(const struct member *member, const struct raft_id *group) {
-    struct note fork;
-    struct note salvage;
-    notes_read(&member->state, NOTE_FORK, &fork, 1);
-    notes_read(&member->state, NOTE_SALVAGE, &salvage, 1);
-    if (fork.major == 0 || fork.major != bytes_load_u64(group->bytes)) {
-        return (struct ancestry){.is_parent = false};
+    for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
+        struct note fork;
+        struct note salvage;
+        notes_read(&member->state, note_key_at(NOTE_FORK, depth), &fork, 1);
+        notes_read(&member->state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
+        if (fork.major != 0 && fork.major == bytes_load_u64(group->bytes)) {
+            return (struct ancestry){.is_ancestor = true,
+                                     .depth = depth,
+                                     .forked = fork.minor,
+                                     .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
+                                     .written = salvage.minor};
+        }
     }
-    return (struct ancestry){.is_parent = true,
-                             .forked = fork.minor,
-                             .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
-                             .written = salvage.minor};
+    return (struct ancestry){.is_ancestor = false};
 }
 
 /* Logs a warning about one change of a user. */
@@ -61,6 +65,18 @@ static bool is_inherited(const struct ancestry *ancestry, const struct override 
     return item == NULL || item->version <= ancestry->forked || item->version == ancestry->written;
 }
 
+/* Whether an item of this group was salvaged from a group that preceded the old one. */
+static bool is_from_earlier_group(const struct comparison *sets, const struct override *item) {
+    for (unsigned depth = sets->ancestry.depth + 1; depth < NOTE_ANCESTORS_MAX; depth++) {
+        struct note salvage;
+        notes_read(sets->state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
+        if (item->version == salvage.minor) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Appends the missed changes. Items of an earlier salvage are written again, so that one version
  * identifies all salvaged items. */
 static void write_missed(const struct comparison *sets, bool only_deletions, struct buffer *batch) {
@@ -68,8 +84,10 @@ static void write_missed(const struct comparison *sets, bool only_deletions, str
     for (size_t i = 0; i < sets->old->count; i++) {
         struct override change = sets->old->items[i];
         const struct override *item = overrides_find(sets->current, change.subject, change.name);
-        const bool was_reset = item == NULL && notes_show_reset(sets->state, change.name);
-        if (change.subject == OVERRIDE_USER && is_inherited(ancestry, item) &&
+        const bool was_reset =
+            item == NULL && notes_show_reset(sets->state, ancestry->depth, change.name);
+        if (change.subject == OVERRIDE_USER &&
+            (is_inherited(ancestry, item) || is_from_earlier_group(sets, item)) &&
             change.version > (item == NULL ? ancestry->salvaged : ancestry->forked) &&
             (change.action == OVERRIDE_DELETE || !(only_deletions || was_reset))) {
             change.version = item == NULL ? 0 : item->version;
@@ -100,7 +118,8 @@ static void propose(struct member *member, const struct comparison *sets) {
         }
     }
     const struct note note = {.major = sets->old->version, .minor = sets->current->version + 1};
-    struct member_entry entry = note_entry(&member->state, NOTE_SALVAGE, note);
+    struct member_entry entry =
+        note_entry(&member->state, note_key_at(NOTE_SALVAGE, sets->ancestry.depth), note);
     entry.kind = MEMBER_ENTRY_OVERRIDES;
     entry.changes = buffer_span(&batch);
     if (member_submit(member, &entry)) {
@@ -126,7 +145,7 @@ void member_salvage_received(struct member *member, struct span body) {
                                     .current = &member->state.overrides,
                                     .state = &member->state,
                                     .ancestry = ancestry_of(member, &group)};
-    if (fields_end(&fields) && sets.ancestry.is_parent && old.version > sets.ancestry.salvaged) {
+    if (fields_end(&fields) && sets.ancestry.is_ancestor && old.version > sets.ancestry.salvaged) {
         propose(member, &sets);
     }
     overrides_free(&old);
@@ -221,11 +240,11 @@ static void report_missing(struct member *member) {
         const bool differs =
             item == NULL || item->action != old->action || !span_equal(item->value, old->value);
         if (old->subject == OVERRIDE_USER && old->version > ancestry.forked && differs &&
-            (ancestry.is_parent || item == NULL || item->version <= old->version)) {
+            (ancestry.is_ancestor || item == NULL || item->version <= old->version)) {
             report(member, old,
                    "That change is lost or superseded. Review the user, and repeat the change if "
                    "it is still needed.");
-            if (ancestry.is_parent ? is_inherited(&ancestry, item) : !is_old_disk) {
+            if (ancestry.is_ancestor ? is_inherited(&ancestry, item) : !is_old_disk) {
                 struct override listed = *old;
                 listed.version = version_of(member, old->name);
                 overrides_add(&lost, &listed);
@@ -282,7 +301,7 @@ void member_salvage_settle(struct member *member) {
     const struct ancestry ancestry = ancestry_of(member, &own->group);
     const struct raft_id id = member_leader(member);
     const struct member_node *leader = member_node_find(member, &id);
-    if (!ancestry.is_parent || own->set.version <= ancestry.salvaged) {
+    if (!ancestry.is_ancestor || own->set.version <= ancestry.salvaged) {
         report_missing(member);
         overrides_free(&own->set);
         /* A file that survives is harmless, by invariant 2. */

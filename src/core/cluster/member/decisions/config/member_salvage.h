@@ -12,7 +12,8 @@
  *  1. A user that the new group has set or deleted does not change. After a reset or a purge
  *     there, only a deletion is salvaged.
  *  2. A change is salvaged once. A later change of the old group replaces an earlier one, in
- *     whichever order the nodes return.
+ *     whichever order the nodes return. After several forks, the same holds for the changes of
+ *     successive ancestors.
  *  3. The returning node logs the users whose changes were not salvaged. That includes groups
  *     without a matching NOTE_FORK, such as one that was restored from old disks.
  *  4. Unless such a change is known to be superseded, the node lists it for tarn-cluster check,

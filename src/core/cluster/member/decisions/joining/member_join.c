@@ -712,7 +712,7 @@ static void found_survivors(struct member *member) {
     buffer_clear(&bytes);
     member_state_write(&state, &bytes);
     member_state_free(&state);
-    notes_mark_fork(&bytes, &member->file.group, member_overrides_latest(member));
+    notes_mark_fork(&bytes, &member->state, member_overrides_latest(member));
     member_group_found(member, &member->file.id, &bytes);
     buffer_free(&bytes);
 }

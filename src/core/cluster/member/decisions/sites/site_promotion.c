@@ -331,7 +331,7 @@ static void create_group(struct member *member) {
     ASSERT(state.map->sites.generation.number > site_generation(member).number);
     struct buffer bytes = BUFFER_EMPTY;
     member_state_write(&state, &bytes);
-    notes_mark_fork(&bytes, &member->file.group, member->hooks->latest_overrides(member));
+    notes_mark_fork(&bytes, &member->state, member->hooks->latest_overrides(member));
     member_group_found(member, &member->file.id, &bytes);
     leave_generation(member, &state.map->sites.generation);
     map_return(state.map);
