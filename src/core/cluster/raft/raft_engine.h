@@ -47,6 +47,7 @@ struct raft {
     uint64_t deadline_ms;
     uint64_t heard_ms;          /* of the leader */
     uint64_t commit_heard;      /* ... and the most that one was said to have committed */
+    uint64_t commit_heard_term; /* the term of that leader */
     uint64_t floor;             /* raft_set_floor() */
     uint64_t contradicted_term; /* its leader lacks entries that are committed here; 0: none */
     struct raft_id granted[RAFT_VOTERS_MAX];

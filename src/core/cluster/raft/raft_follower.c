@@ -80,13 +80,25 @@ static bool contradicts_commit(const struct raft *raft, const struct raft_append
                : theirs > raft->log.base_term;
 }
 
+/* Records the leader's commit index. An entry of the leader's own term follows all earlier commits,
+ * so a higher index from an earlier term belongs to a lost history, and is dropped. */
+static void note_commit(struct raft *raft, uint64_t commit) {
+    uint64_t term = 0;
+    if (commit > raft->commit_heard ||
+        (raft->commit_heard_term < raft->term && raft_log_term(&raft->log, commit, &term) &&
+         term == raft->term)) {
+        raft->commit_heard = commit;
+        raft->commit_heard_term = raft->term;
+    }
+}
+
 /* Takes the leader's entries if they continue this log, and answers. */
 void raft_append_receive(struct raft *raft, const struct raft_message *message) {
     const struct raft_append *append = &message->append;
     if (!leader_heard(raft, &message->source)) {
         return;
     }
-    raft->commit_heard = append->commit > raft->commit_heard ? append->commit : raft->commit_heard;
+    note_commit(raft, append->commit);
     if (contradicts_commit(raft, append)) {
         raft->contradicted_term = raft->term;
         return;
