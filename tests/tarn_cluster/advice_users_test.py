@@ -77,6 +77,20 @@ class Users(advice.Scenarios):
             self.assertFalse(accepts(node, name, "old"))
         self.assertEqual([accepts(node, "twice", password) for password in ("stored", "newest")], [False, True])
 
+    def test_a_node_that_restarts_without_a_leader_rejects_a_deleted_user(self) -> None:
+        voter, witness, late = self.create(3, "cluster-shared-config yes", "user gone on >old +@all")
+        eventually(lambda: voter.ask("ACL", "OVERRIDE", "SET", "gone", "~*"))
+        self.lose(late)
+        eventually(lambda: [node.info("tarn_cluster_is_voter") for node in (voter, witness)] == ["1", "0"])
+        eventually(lambda: voter.ask("ACL", "OVERRIDE", "DELETE", "gone"))
+        eventually(lambda: not accepts(witness, "gone", "old"))
+        for stopped in voter, witness:
+            self.lose(stopped)
+            late.start()
+            self.assertEqual(eventually(lambda: late.ask("ACL", "USERS")), [b"default"])
+        late.ask("CLUSTER", "OVERRIDE")
+        self.assertFalse(accepts(late, "gone", "old"))
+
     def test_the_first_example_of_the_manual_survives_a_restart(self) -> None:
         example = re.findall(r"^tarn-cluster (.*)", Path(advice.TOP, "docs/access.md").read_text("utf-8").split("```")[1], re.M)
         self.use_password("PASSWORD")
