@@ -1,4 +1,4 @@
-"""A real etcd, API server and controller manager on loopback, and the clients for them."""
+"""A real etcd, API server and controller manager, and the clients for them."""
 
 import http.client
 import json
@@ -50,19 +50,12 @@ class Clients:
 class ControlPlane(Clients):
     """Uses fixed ports, so it must run in a network namespace of its own."""
 
-    def __init__(self, work: Path, cleanup: ExitStack) -> None:
+    def __init__(self, work: Path, cleanup: ExitStack, bind: str = "127.0.0.1", controllers: str = CONTROLLERS) -> None:
         super().__init__(work, PORT)
+        self.cleanup = cleanup
         subprocess.run([TOP / "utils/certificates", work], check=True)
         self.tls = ssl.create_default_context(cafile=work / "ca.crt")
         (work / "tokens").write_text(f"{self.token},test,test,system:masters\n")
-
-        def start(program: str, options: str) -> subprocess.Popen[bytes]:
-            with open(work / f"{program}.out", "wb") as log:
-                # pylint: disable=consider-using-with
-                process = cleanup.enter_context(
-                    subprocess.Popen([TOOLS / program, *options.split()], cwd=work, env={}, stdout=log, stderr=log))
-            cleanup.callback(process.kill)
-            return process
 
         def is_ready() -> bool:
             assert server.poll() is None, (work / "kube-apiserver.out").read_text()
@@ -70,15 +63,25 @@ class ControlPlane(Clients):
                 return self.request("GET", "/api/v1/namespaces/default")["kind"] == "Namespace"
             return False
 
-        start("etcd", "--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 "
-                      "--listen-peer-urls http://127.0.0.1:2380")
-        server = start("kube-apiserver", f"""--etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --secure-port {PORT}
+        self.start("etcd", "--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 "
+                           "--listen-peer-urls http://127.0.0.1:2380")
+        server = self.start("kube-apiserver", f"""--etcd-servers http://127.0.0.1:2379 --bind-address {bind} --secure-port {PORT}
             --advertise-address {BRIDGE_ADDRESS} --service-cluster-ip-range 10.98.0.0/24 --token-auth-file tokens
             --tls-cert-file server.crt --tls-private-key-file server.key --service-account-issuer test
+            --kubelet-preferred-address-types InternalIP
             --service-account-key-file client.crt --service-account-signing-key-file client.key""")
         wait("the API server is ready", is_ready)
-        start("kube-controller-manager",
-              f"--kubeconfig kubeconfig --secure-port 0 --leader-elect=false --controllers {CONTROLLERS}")
+        self.start("kube-controller-manager",
+                   f"--kubeconfig kubeconfig --secure-port 0 --leader-elect=false --controllers {controllers}")
+
+    def start(self, program: str, options: str) -> subprocess.Popen[bytes]:
+        """Runs a program until the cleanup. Its output goes to PROGRAM.out."""
+        with open(self.work / f"{program}.out", "wb") as log:
+            # pylint: disable=consider-using-with
+            process = self.cleanup.enter_context(
+                subprocess.Popen([TOOLS / program, *options.split()], cwd=self.work, env={}, stdout=log, stderr=log))
+        self.cleanup.callback(process.kill)
+        return process
 
     def request(self, method: str, path: str, body: Any = None) -> Any:
         """Returns an object, or a Status. A relative path is in the current namespace."""
