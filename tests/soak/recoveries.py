@@ -164,6 +164,8 @@ def migrate_out_and_in(session: Session) -> None:
     deployment = session.deployment
     directory = deployment.root / f"redis-{next(session.numbers)}"
     directory.mkdir()
+    # The repair after change_option can leave this override, which move-from-redis tells the operator to remove.
+    deployment.tool("config", "reset", "min-replicas-to-write", at=deployment.site()[0])
     with subprocess.Popen(["setpriv", "--pdeathsig", "KILL", REDIS_SERVER, "--bind", REDIS.host, "--port", str(REDIS.port),
                            "--requirepass", deployment.password, "--repl-diskless-sync-delay", "0", "--logfile", "log"],
                           cwd=directory) as process:
