@@ -10,13 +10,14 @@ import os
 import random
 import re
 import shutil
+import signal
 import statistics
 import time
 from contextlib import suppress
 from typing import Callable, Iterator, NamedTuple, Sequence
 
 import mistakes
-from machines import STANDALONE_PORT
+from machines import STANDALONE_PORT, Machine
 from session import Session
 from tarn_cluster.link import NodeError
 from tarn_cluster.wire import Command
@@ -121,6 +122,8 @@ class Endurance:
             if self.survivor not in self.deployment.site():
                 mistakes.switch_sites(self.session)
             self.session.settle()
+            self._give_up_leadership()
+            self.session.settle()
             self.deployment.wait(f"{self.survivor} is a primary", self._take_over)
             try:
                 self._choose_keys()
@@ -134,6 +137,16 @@ class Endurance:
                     file.write(f"== {sample}\n".encode() + self.deployment.ask(self.survivor, "INFO", "everything"))
                 return sample
         raise AssertionError(f"{self.survivor} does not serve the standard load as a primary")
+
+    def _give_up_leadership(self) -> None:
+        """Suspends the survivor until another node is the Raft leader, because that role costs CPU time."""
+        def leads(machine: Machine) -> bool:
+            return self.deployment.info(machine, "cluster")["tarn_cluster_is_leader"] == "1"
+        if leads(self.survivor):
+            self.deployment.note(f"freeze {self.survivor}, which is the Raft leader")
+            self.survivor.send(signal.SIGSTOP)
+            self.deployment.wait("another node leads", lambda: any(map(leads, self.deployment.stoppable())))
+            self.survivor.send(signal.SIGCONT)
 
     def _take_over(self) -> bool:
         if not self.survivor.is_healthy("primary"):
