@@ -109,6 +109,32 @@ START_TEST(a_write_during_the_snapshot_reaches_the_target_atomically) {
 }
 END_TEST
 
+/* After its restart, the target does not know the version of the third node. */
+START_TEST(batches_grow_while_an_unrelated_node_is_down) {
+    for (size_t i = 0; i < NODES; i++) {
+        nodes[i] = server_start(OPTIONS, SAVES, NODE_TIMEOUT, NULL);
+    }
+    nodes_meet(nodes, NODES);
+    ask(SOURCE, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    nodes_expect_voters(nodes, NODES);
+    barrier_cluster(nodes, NODES);
+    struct reply_text id = move_begin(&nodes[TARGET], "0 8191");
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    server_kill(&nodes[NODES - 1]);
+    server_kill(&nodes[TARGET]);
+    server_restart(&nodes[TARGET], OPTIONS, SAVES, NODE_TIMEOUT, NULL);
+    node_expect_soon(&nodes[TARGET], ":120000001", "SETRANGE b 120000000 x");
+    node_expect_soon(&nodes[SOURCE], ":9000001", "SETRANGE a 9000000 x");
+    node_expect_soon(&nodes[SOURCE], ":9000001", "SETRANGE t 9000000 x");
+    const size_t before = server_log_count(&nodes[TARGET], SAVE_LINE);
+    id = move_begin(&nodes[TARGET], "9000 16383");
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    ck_assert_uint_eq(server_log_count(&nodes[TARGET], SAVE_LINE) - before, 1);
+    server_restart(&nodes[NODES - 1], OPTIONS, SAVES, NODE_TIMEOUT, NULL);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 START_TEST(a_cache_without_save_rules_saves_nothing) {
     start("--save \"\"");
     const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
@@ -127,6 +153,7 @@ int main(void) {
     tcase_add_loop_test(tcase, the_source_keeps_its_slots_until_a_failed_snapshot_succeeds, TARGET,
                         NODES);
     tcase_add_test(tcase, a_write_during_the_snapshot_reaches_the_target_atomically);
+    tcase_add_test(tcase, batches_grow_while_an_unrelated_node_is_down);
     tcase_add_test(tcase, a_cache_without_save_rules_saves_nothing);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

@@ -30,6 +30,7 @@
 /* Each so many bytes of the batch add one more: whole databases can fill a node. */
 #define STALL_BYTES (UINT64_C(64) * 1024 * 1024)
 
+/* Limits the shift in batch_bytes_max(). */
 #define HALVINGS_MAX 32
 
 enum dialling { DIAL_NONE, DIAL_BEGUN, DIAL_CONNECTED, DIAL_GREETED, DIAL_LOST };
@@ -74,7 +75,7 @@ struct move_source {
     char cause[MAP_MOVE_ERROR_BYTES]; /* of the link's loss */
     bool is_denied;
     bool is_target_free;
-    uint64_t snapshot_bytes; /* of the target's view */
+    uint64_t snapshot_bytes; /* that the target saves for each batch; 0: none, or unknown */
     uint32_t data_failures;  /* of this node's stream, such as an overflow of its backlog */
     uint64_t mark;           /* number of the last mark or end */
 

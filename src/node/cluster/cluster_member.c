@@ -23,6 +23,7 @@
 #include "node/cluster/cluster_scripts.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
+#include "node/moves/moves.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 
@@ -503,6 +504,26 @@ static void timer_arm(struct cluster_member *part) {
     }
 }
 
+/* Publishes the lowest feature level of the nodes that migrate slots to this one. The cluster's
+ * level would not do: any node that has been down since this node's startup lowers it. */
+static void publish_source_features(const struct cluster_member *part) {
+    const struct map *map = member_map(part->member);
+    uint16_t lowest = FEATURES_KNOWN;
+    for (uint32_t i = 0; map != NULL && i < map->moves_count; i++) {
+        const struct map_move *move = &map->moves[i];
+        if (move->state == MAP_MOVE_RUNNING &&
+            memcmp(move->target_node, part->seat->id, MAP_ID_BYTES) == 0) {
+            struct raft_id source;
+            memcpy(source.bytes, move->source_node, MAP_ID_BYTES);
+            const uint16_t level = member_features_of_link(part->member, &source);
+            lowest = level < lowest ? level : lowest;
+        }
+    }
+    const uint16_t common = member_features(part->member).known_by_group;
+    moves_set_source_features(part->seat->server->replicator->moves,
+                              lowest > common ? lowest : common);
+}
+
 /* Takes what an event has led to where it belongs. The map goes first: whoever is answered sees
  * it. */
 static void settle(struct cluster_member *part) {
@@ -510,6 +531,7 @@ static void settle(struct cluster_member *part) {
         report(part);
     }
     part->has_map |= cluster_overrides_offer(part->seat, part->member);
+    publish_source_features(part); /* before the topology that starts a migration */
     if (part->has_map) {
         publish(part);
     }

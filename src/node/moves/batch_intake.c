@@ -108,7 +108,8 @@ static bool is_durable(struct batch_intake *intake) {
                intake->position;
 }
 
-/* Has the shard save the batch, if it relies on snapshots. The copy must be complete. */
+/* Requests the shard's snapshots if it relies on them, and checks their result in later calls. The
+ * copy must be complete. */
 static void save(struct batch_intake *intake) {
     struct replicator *replicator = intake->moves->replicator;
     if (!moves_need_snapshots(intake->moves)) {

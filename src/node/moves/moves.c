@@ -166,6 +166,10 @@ void moves_show(struct moves *moves, const struct moves_cluster *cluster) {
     loop_wake(moves->replicator->loop);
 }
 
+void moves_set_source_features(struct moves *moves, unsigned level) {
+    atomic_store(&moves->source_features, level);
+}
+
 static void take_shown(struct moves *moves) {
     mutex_lock(&moves->mutex);
     if (moves->shown.map != NULL) {
@@ -191,7 +195,7 @@ static struct move_view view_of(const struct moves *moves) {
     const bool acts = !node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
                       atomic_load(&moves->replicator->server->saving) != NULL;
     const bool announces_size =
-        moves_need_snapshots(moves) && atomic_load(&node->features.known) >= FEATURES_AGING;
+        moves_need_snapshots(moves) && atomic_load(&moves->source_features) >= FEATURES_AGING;
     return (struct move_view){
         .map = cluster->map,
         .node = cluster->node,
