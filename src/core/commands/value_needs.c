@@ -1,5 +1,29 @@
 #include "core/commands/value_needs.h"
 
+#include "base/memory.h"
+
+#define KEYS_AT_ONCE 64
+
+void value_needs_visit(const struct command *command, const struct span *args, uint32_t args_count,
+                       bool (*visit)(void *context, struct span key), void *context) {
+    uint32_t few[KEYS_AT_ONCE];
+    uint32_t *indexes = few;
+    const int count = command_keys(command, args, args_count, few, KEYS_AT_ONCE);
+    if (count > KEYS_AT_ONCE) {
+        indexes = memory_alloc((size_t)count * sizeof(*indexes));
+        command_keys(command, args, args_count, indexes, count);
+    }
+    for (int i = 0; i < count; i++) {
+        const struct span key = args[indexes[i]];
+        if (value_is_needed(command, args, args_count, key) && !visit(context, key)) {
+            break;
+        }
+    }
+    if (indexes != few) {
+        memory_free(indexes);
+    }
+}
+
 bool value_skip_all(const struct span *args, uint32_t args_count, struct span key) {
     (void)args;
     (void)args_count;

@@ -17,6 +17,10 @@ static inline bool value_is_needed(const struct command *command, const struct s
            !command->skips_value(args, args_count, key);
 }
 
+/* Calls `visit` for each key whose value the command needs, until it returns false. */
+void value_needs_visit(const struct command *command, const struct span *args, uint32_t args_count,
+                       bool (*visit)(void *context, struct span key), void *context);
+
 /* ---- for command.skips_value ---- */
 
 /* The command needs no value at all: DEL, TTL, MSET. */

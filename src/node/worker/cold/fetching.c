@@ -8,8 +8,6 @@
 #include "node/worker/mail.h"
 #include "node/worker/slots/removal.h"
 
-#define KEYS_AT_ONCE 64
-
 /* The cold values of one list of requests. */
 struct fetch {
     struct list link;              /* in fetching.queued or fetching.reading */
@@ -110,26 +108,14 @@ static inline void search_key(struct search *search, struct span key, uint16_t s
     }
 }
 
-/* Searches the keys of a data command, or the declared keys of a script. */
-static void search_keys(struct search *search, const struct queued_command *command) {
-    const struct command *row = command->command->command;
-    uint32_t few[KEYS_AT_ONCE];
-    uint32_t *indexes = few;
-    const int count = command_keys(row, command->args, command->args_count, few, KEYS_AT_ONCE);
-    if (count > KEYS_AT_ONCE) {
-        indexes = memory_alloc((size_t)count * sizeof(*indexes));
-        command_keys(row, command->args, command->args_count, indexes, count);
+/* Searches a key of a data command, or a declared key of a script, unless the search is over. */
+static bool search_needed_key(void *context, struct span key) {
+    struct search *search = context;
+    if (!search->is_over) {
+        search_key(search, key, slot_of_key(key),
+                   hash_bytes(key, search->worker->node->keyspace->secret));
     }
-    for (int i = 0; i < count && !search->is_over; i++) {
-        const struct span key = command->args[indexes[i]];
-        if (value_is_needed(row, command->args, command->args_count, key)) {
-            search_key(search, key, slot_of_key(key),
-                       hash_bytes(key, search->worker->node->keyspace->secret));
-        }
-    }
-    if (indexes != few) {
-        memory_free(indexes);
-    }
+    return !search->is_over;
 }
 
 /* Searches one command. SELECT counts for the commands behind it. */
@@ -140,7 +126,7 @@ static void search_command(struct search *search, const struct connection *conne
         return;
     }
     if (row->session == NULL || (row->rules & RULE_RUNS_SCRIPT) != 0) {
-        search_keys(search, command);
+        value_needs_visit(row, command->args, command->args_count, search_needed_key, search);
     }
     search->database = databases_behind(connection, command, search->database);
 }
