@@ -5,6 +5,7 @@
 #include "core/commands/value_needs.h"
 #include "core/store/access.h"
 #include "core/store/cold/cold.h"
+#include "core/store/compression/compression.h"
 #include "core/store/hash/expiring_value.h"
 
 /* Deletes the key at place because its time has come. */
@@ -58,6 +59,10 @@ static void let_hash_go(struct call *call, struct place *place) {
  * value was fetched ahead. */
 static __attribute__((noinline)) void warm(const struct call *call, const struct place *place) {
     struct call_environment *environment = call->environment;
+    if (call->command != NULL && (call->command->rules & RULE_COPIES_STRINGS) != 0 &&
+        compression_visit_avoid(place)) {
+        return;
+    }
     if (value_is_needed(call->command, call->args, call->args_count, place->key) &&
         (environment->warm_fetched == NULL || !environment->warm_fetched(environment, place))) {
         cold_warm(place);
@@ -254,7 +259,23 @@ void call_emit_record(struct call *call, uint16_t slot, struct span name,
     call->changes++;
 }
 
+/* Decompresses a string directly into the reply. */
+static __attribute__((noinline)) void reply_compressed(struct call *call,
+                                                       const struct entry *entry) {
+    struct buffer *buffer = &call->reply->buffer;
+    const size_t length = entry_locator(entry).length;
+    reply_header(call->reply, '$', (int64_t)length);
+    compression_read(call_store(call, slot_of_key(entry_key(entry))), entry,
+                     buffer_reserve(buffer, length + 2));
+    buffer_commit(buffer, length);
+    buffer_append(buffer, "\r\n", 2);
+}
+
 void call_reply_string(struct call *call, const struct entry *entry) {
+    if (UNLIKELY(entry_is_cold(entry))) {
+        reply_compressed(call, entry);
+        return;
+    }
     if (UNLIKELY(entry_kind_bits(entry) == ENTRY_BLOCK)) {
         struct block *block = entry_block(entry);
         reply_bulk_block(call->reply, block, 0, block->length);

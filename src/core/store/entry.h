@@ -414,8 +414,8 @@ static inline bool entry_is_on_disk(const struct entry *entry) {
 
 /* Describes a cold value. A compressed one has its original length, but no file and no offset. */
 struct cold_locator entry_locator(const struct entry *entry);
-/* Returns the memory that a compressed value took before. For a collection, that differs from its
- * length. */
+/* Returns the memory that a compressed value needs when it is plain. For a collection, that differs
+ * from its serialized length. */
 size_t entry_plain_bytes(const struct entry *entry);
 
 /* The type of a cold entry's value. */

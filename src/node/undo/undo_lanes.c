@@ -408,8 +408,8 @@ static bool is_busy(const struct lane *lane) {
     return is_busy;
 }
 
-/* Takes a step of compression in each store. Lanes that have finished may have taken this lane's
- * share of memory, so their stores must compress thoroughly too. */
+/* Takes a step of compression in each store. All lanes share maxmemory, so the stores of finished
+ * lanes must shrink too. */
 static void compress(struct lane *lane) {
     struct worker *worker = lane->task.worker;
     const uint64_t before = node_heap_bytes(worker->node);

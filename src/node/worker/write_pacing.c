@@ -79,11 +79,6 @@ bool write_pacing_begin_tick(struct worker *worker) {
 
 /* ---- heavy writes ---- */
 
-static bool is_exec(const struct connection *connection, const struct request *request) {
-    return (request->command->command->rules & RULE_RUNS_QUEUE) != 0 &&
-           connection_in_multi(connection);
-}
-
 /* Whether the request may change data now, and rule 5 allows it to wait. */
 static bool may_wait(const struct worker *worker, const struct connection *connection,
                      const struct request *request) {
@@ -94,8 +89,9 @@ static bool may_wait(const struct worker *worker, const struct connection *conne
         return false;
     }
     const struct queued_command command = request_command(connection, request);
-    const unsigned flags = is_exec(connection, request) ? transaction_flags(worker, connection)
-                                                        : queued_command_flags(worker, &command);
+    const unsigned flags = transaction_is_exec(connection, request->command->command)
+                               ? transaction_flags(worker, connection)
+                               : queued_command_flags(worker, &command);
     return (flags & COMMAND_WRITE) != 0 ||
            ((flags & COMMAND_MAY_REPLICATE) != 0 && transaction_runs_script(connection, row));
 }
@@ -112,8 +108,9 @@ static void decay(struct client_pacing *client, int64_t now_ms) {
 /* Estimates what the connection will log if the request is admitted. Recent bytes may be the sum of
  * many writes, so they count only up to a limit. */
 static uint64_t estimate_bytes(const struct connection *connection, const struct request *request) {
-    const uint64_t bytes =
-        is_exec(connection, request) ? connection->transaction->queued_bytes : request->bytes;
+    const uint64_t bytes = transaction_is_exec(connection, request->command->command)
+                               ? connection->transaction->queued_bytes
+                               : request->bytes;
     const uint64_t recent = connection->pacing.recent_bytes < OPLOG_SYNC_BYTES
                                 ? connection->pacing.recent_bytes
                                 : OPLOG_SYNC_BYTES;

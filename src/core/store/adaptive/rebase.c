@@ -109,12 +109,7 @@ static bool sweep_visit(void *context, const struct cold_walk *walk, struct tabl
 
 /* Visits the next keys. The end of a round completes its tasks. */
 static void sweep(struct store *store) {
-    const struct cold_walk_plan plan = {
-        .slot_min = (uint16_t)store->slot_first,
-        .slot_max = (uint16_t)(store->slot_first + store->slot_count - 1),
-        .visit = sweep_visit,
-        .context = store,
-    };
+    const struct cold_walk_plan plan = cold_walk_plan_all(store, sweep_visit, store);
     if (cold_walk_step(&store->rebase->walk, store, &plan)) {
         store->rebase->changes_policy = false;
         store->rebase->ends_replay = false;

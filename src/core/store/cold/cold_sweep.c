@@ -100,12 +100,7 @@ void cold_sweep_step(struct store *store) {
     if (step.threshold != COLD_SCORES) {
         set_threshold(store, step.threshold);
     }
-    const struct cold_walk_plan plan = {
-        .slot_min = (uint16_t)store->slot_first,
-        .slot_max = (uint16_t)(store->slot_first + store->slot_count - 1),
-        .visit = step_visit,
-        .context = &step,
-    };
+    const struct cold_walk_plan plan = cold_walk_plan_all(store, step_visit, &step);
     if (cold_walk_step(&sweep->walk, store, &plan)) {
         cold_ranking_end_round(&sweep->ranking);
         sweep->spillable_bytes = sweep->round_bytes;

@@ -27,11 +27,16 @@ void compression_detach(struct store *store) {
     while (store->compression->visits.count > 0) {
         compression_visit_end(store, false);
     }
-    dictionaries_reset(&store->compression->dictionaries);
+    compression_drop_samples(store);
     ASSERT(store->compression->dictionaries.count == 0);
     ASSERT(compression_totals(store).bytes == 0);
     memory_free(store->compression);
     store->compression = NULL;
+}
+
+void compression_drop_samples(struct store *store) {
+    regrouping_reset(store);
+    dictionaries_reset(&store->compression->dictionaries);
 }
 
 void compression_note_flush(struct store *store) {
@@ -40,34 +45,38 @@ void compression_note_flush(struct store *store) {
             return;
         }
     }
-    dictionaries_reset(&store->compression->dictionaries);
+    compression_drop_samples(store);
 }
 
 /* ---- counting ---- */
 
 struct compressed_sums compression_totals(const struct store *store) {
-    struct compressed_sums totals = {0};
-    for (uint32_t i = 0; i < DICTIONARIES_MAX; i++) {
-        const struct compressed_sums *sums = &store->compression->sums[i];
-        totals.keys += sums->keys;
-        totals.bytes += sums->bytes;
-        totals.original_bytes += sums->original_bytes;
-        totals.plain_bytes += sums->plain_bytes;
-        totals.quick_bytes += sums->quick_bytes;
-    }
-    return totals;
+    return store->compression->totals;
 }
 
-/* Adds a compressed entry to the sums, or subtracts it if `sign` is -1. */
+/* Adds `part` to the sums, or subtracts it if `sign` is -1. */
+static void sums_add(struct compressed_sums *sums, const struct compressed_sums *part,
+                     int64_t sign) {
+    sums->keys += (uint64_t)sign * part->keys;
+    sums->bytes += (uint64_t)sign * part->bytes;
+    sums->original_bytes += (uint64_t)sign * part->original_bytes;
+    sums->plain_bytes += (uint64_t)sign * part->plain_bytes;
+    sums->quick_bytes += (uint64_t)sign * part->quick_bytes;
+}
+
+/* Counts a compressed entry in the sums of its dictionary and in the totals. */
 static void count_entry(struct store *store, const struct entry *entry, int64_t sign) {
     const struct compressed_head head = entry_compressed_head(entry);
-    struct compressed_sums *sums = &store->compression->sums[head.dictionary];
-    const uint64_t bytes = (uint64_t)sign * entry_value(entry).length;
-    sums->keys += (uint64_t)sign;
-    sums->bytes += bytes;
-    sums->original_bytes += (uint64_t)sign * (head.last_offset + 1U);
-    sums->plain_bytes += (uint64_t)sign * entry_plain_bytes(entry);
-    sums->quick_bytes += head.is_thorough ? 0 : bytes;
+    const size_t bytes = entry_value(entry).length;
+    const struct compressed_sums part = {
+        .keys = 1,
+        .bytes = bytes,
+        .original_bytes = head.last_offset + 1U,
+        .plain_bytes = entry_plain_bytes(entry),
+        .quick_bytes = head.is_thorough ? 0 : bytes,
+    };
+    sums_add(&store->compression->sums[head.dictionary], &part, sign);
+    sums_add(&store->compression->totals, &part, sign);
 }
 
 void compression_forget(struct store *store, const struct entry *entry) {
@@ -78,13 +87,16 @@ void compression_forget(struct store *store, const struct entry *entry) {
 
 /* ---- decompressing ---- */
 
+struct span compression_payload(const struct entry *entry) {
+    const struct span content = entry_value(entry);
+    const size_t at = compressed_head_bytes(entry_compressed_head(entry));
+    return span_of(content.bytes + at, content.length - at);
+}
+
 void compression_read(const struct store *store, const struct entry *entry, char *target) {
     const struct compressed_head head = entry_compressed_head(entry);
-    const struct span content = entry_value(entry);
-    const size_t at = compressed_head_bytes(head);
     dictionary_decompress(&store->compression->dictionaries.rows[head.dictionary],
-                          span_of(content.bytes + at, content.length - at), target,
-                          head.last_offset + 1U);
+                          compression_payload(entry), target, head.last_offset + 1U);
 }
 
 uint64_t compression_expand(const struct place *place) {
@@ -206,10 +218,11 @@ size_t compression_try(const struct place *place, size_t plain_bytes) {
     struct entry *entry = table_cell_element(*place->cell);
     struct buffer scratch = BUFFER_EMPTY;
     const struct span value = cold_codec_encode(entry, &scratch);
-    if (scratch.length == 0 && compression_take_skip(store, value)) {
+    const bool is_random = scratch.length == 0 && looks_random(value);
+    if (is_random && compression->random_skips_left > 0) {
+        compression->random_skips_left--;
         return 0;
     }
-    const bool is_random = scratch.length == 0 && looks_random(value);
     const bool is_done =
         value.length <= COMPRESSION_VALUE_BYTES_MAX && compress(place, value, plain_bytes);
     buffer_free(&scratch);
@@ -228,25 +241,32 @@ size_t compression_try(const struct place *place, size_t plain_bytes) {
     return value.length;
 }
 
-void compression_tighten(const struct place *place) {
-    struct store *store = place->store;
+void compression_replace(const struct place *place, struct span payload, uint32_t dictionary,
+                         bool is_thorough) {
     const struct entry *entry = table_cell_element(*place->cell);
-    const struct span old = entry_value(entry);
     struct compressed_head head = entry_compressed_head(entry);
-    const size_t length = entry_locator(entry).length;
-    char *value = memory_alloc(length);
-    compression_read(store, entry, value);
+    head.dictionary = dictionary & (DICTIONARIES_MAX - 1);
+    head.is_thorough = is_thorough;
     struct buffer content = BUFFER_EMPTY;
-    buffer_append(&content, old.bytes, compressed_head_bytes(head));
-    dictionaries_compress_thoroughly(&store->compression->dictionaries, head.dictionary,
-                                     span_of(value, length), &content);
-    if (content.length > old.length) {
-        buffer_clear(&content);
-        buffer_append_span(&content, old);
-    }
-    head.is_thorough = true;
+    buffer_append(&content, entry_value(entry).bytes, compressed_head_bytes(head));
     memcpy(content.bytes, &head, sizeof(head));
+    buffer_append_span(&content, payload);
     compression_put(place, buffer_span(&content));
     buffer_free(&content);
+}
+
+void compression_tighten(const struct place *place) {
+    const struct entry *entry = table_cell_element(*place->cell);
+    const uint32_t dictionary = entry_compressed_head(entry).dictionary;
+    const size_t length = entry_locator(entry).length;
+    char *value = memory_alloc(length);
+    compression_read(place->store, entry, value);
+    struct buffer tight = BUFFER_EMPTY;
+    dictionaries_compress_thoroughly(&place->store->compression->dictionaries, dictionary,
+                                     span_of(value, length), &tight);
+    const struct span old = compression_payload(entry);
+    compression_replace(place, tight.length < old.length ? buffer_span(&tight) : old, dictionary,
+                        true);
+    buffer_free(&tight);
     memory_free(value);
 }

@@ -17,6 +17,7 @@
 #include "core/store/compression/compression_sweep.h"
 #include "core/store/compression/compression_visits.h"
 #include "core/store/compression/dictionaries.h"
+#include "core/store/compression/regrouping.h"
 
 #define COMPRESSION_VALUE_BYTES_MIN ((size_t)64)
 #define COMPRESSION_VALUE_BYTES_MAX ((size_t)1 << COMPRESSED_LENGTH_BITS)
@@ -39,9 +40,11 @@ struct compression_statistics {
 struct compression {
     struct dictionaries dictionaries;
     struct compressed_sums sums[DICTIONARIES_MAX];
+    struct compressed_sums totals;
     struct compression_statistics statistics;
     struct compression_visits visits;
     struct compression_sweep sweep;
+    struct regrouping regrouping;
     atomic_uint_least64_t hidden_bytes; /* published by the node: compressing_hidden_bytes() */
     /* After each failure with a value that looks random, more such values are skipped. */
     uint32_t random_skips;
@@ -54,6 +57,8 @@ void compression_attach(struct store *store);
 void compression_detach(struct store *store);
 /* Returns the sums over all dictionaries. */
 struct compressed_sums compression_totals(const struct store *store);
+/* Forgets all samples. Only the dictionaries of existing values remain. */
+void compression_drop_samples(struct store *store);
 /* A database has been flushed. Forgets the samples of its values if no key is left. */
 void compression_note_flush(struct store *store);
 
@@ -73,11 +78,16 @@ bool compression_take_skip(struct store *store, struct span value);
 size_t compression_try(const struct place *place, size_t plain_bytes);
 /* Compresses a compressed value again, thoroughly and with the same dictionary. */
 void compression_tighten(const struct place *place);
+/* Replaces the payload of a compressed value by one that uses this dictionary. */
+void compression_replace(const struct place *place, struct span payload, uint32_t dictionary,
+                         bool is_thorough);
 /* Frees the value at the place, and puts the content of a compressed entry there. */
 void compression_put(const struct place *place, struct span content);
 
 /* ---- decompressing ---- */
 
+/* Returns the bytes that LZ4 has produced for a compressed entry. */
+struct span compression_payload(const struct entry *entry);
 /* Writes the value of a compressed entry, which has entry_locator().length bytes. */
 void compression_read(const struct store *store, const struct entry *entry, char *target);
 /* Makes the compressed value at the place a plain one. Returns the store_hash() of its bytes. */

@@ -56,6 +56,19 @@ static bool may_tighten(const struct store *store) {
            compression_totals(store).quick_bytes > store->heap.used_bytes / CACHE_ROUND_PART;
 }
 
+/* Whether arrived data calls for regrouping, which runs only if no round is due. */
+static bool may_regroup(const struct store *store) {
+    return store->compression->sweep.owed_bytes > 0 && !compression_sweep_is_full_cache(store) &&
+           regrouping_is_due(store);
+}
+
+bool compression_sweep_uses_reserve(const struct store *store) {
+    const struct compression_sweep *sweep = &store->compression->sweep;
+    return sweep->round.is_running
+               ? sweep->round.is_thorough
+               : sweep->pending_bytes < round_bytes(store) && may_regroup(store);
+}
+
 /* Returns the heap size from which the store promises memory. */
 static size_t find_promising_heap_bytes(const struct store *store) {
     const struct compression_sweep *sweep = &store->compression->sweep;
@@ -65,7 +78,8 @@ static size_t find_promising_heap_bytes(const struct store *store) {
     if (!store->options->value_compression) {
         return SIZE_MAX;
     }
-    if (sweep->round.is_expected || sweep->round.is_fruitful || may_tighten(store)) {
+    if (sweep->round.is_expected || sweep->round.is_fruitful || may_tighten(store) ||
+        may_regroup(store)) {
         return 0;
     }
     if (sweep->fruitless_rounds > 0) {
@@ -116,6 +130,15 @@ void compression_sweep_note_eviction(struct store *store) {
     if (UNLIKELY(store->compression != NULL)) {
         store->compression->sweep.evicted_ms = store->now_ms;
     }
+}
+
+void compression_sweep_note_free_memory(struct store *store) {
+    struct compression_sweep *sweep = &store->compression->sweep;
+    sweep->fruitless_rounds = 0;
+    sweep->fruitless_bytes = 0;
+    sweep->is_unselective = false;
+    sweep->evicted_ms = 0;
+    regrouping_reset(store);
 }
 
 bool compression_sweep_promises(const struct store *store, size_t heap_bytes) {
@@ -227,15 +250,8 @@ struct step {
     size_t keys;
 };
 
-static struct place place_of(const struct step *step, const struct cold_walk *walk,
-                             struct table_cell *cell) {
-    return (struct place){.store = step->store,
-                          .cell = cell,
-                          .database = walk->database,
-                          .slot = (uint16_t)walk->slot};
-}
-
-/* Tries to compress a plain value, unless it must stay plain or `may_spare` finds it too hot. */
+/* Tries to compress a plain value. With `may_spare`, a value that ranks as hot is left for the next
+ * round. */
 static void consider_plain(struct step *step, const struct place *place, bool may_spare) {
     struct compression_sweep *sweep = &step->store->compression->sweep;
     const struct entry *entry = table_cell_element(*place->cell);
@@ -276,55 +292,74 @@ static bool step_visit(void *context, const struct cold_walk *walk, struct table
     const struct entry *entry = table_cell_element(*cell);
     step->keys++;
     if (!entry_is_cold(entry) && (round->ignores_marks || !entry_is_marked(entry))) {
-        const struct place place = place_of(step, walk, cell);
+        const struct place place = cold_walk_place(walk, step->store, cell);
         consider_plain(step, &place, round->is_selective);
     } else if (round->dictionaries != 0 && entry_is_compressed(entry)) {
-        const struct place place = place_of(step, walk, cell);
+        const struct place place = cold_walk_place(walk, step->store, cell);
         consider_compressed(step, &place);
     }
     return step->work < COMPRESSION_STEP_WORK;
 }
 
 /* Returns true at the end of the store. */
-static bool walk_step(struct step *step,
-                      bool (*visit)(void *, const struct cold_walk *, struct table_cell *)) {
-    struct store *store = step->store;
-    const struct cold_walk_plan plan = {
-        .slot_min = (uint16_t)store->slot_first,
-        .slot_max = (uint16_t)(store->slot_first + store->slot_count - 1),
-        .visit = visit,
-        .context = step,
-    };
-    return cold_walk_step(&store->compression->sweep.walk, store, &plan);
+static bool walk_step(struct step *step, cold_walk_visit visit) {
+    const struct cold_walk_plan plan = cold_walk_plan_all(step->store, visit, step);
+    return cold_walk_step(&step->store->compression->sweep.walk, step->store, &plan);
 }
 
-bool compression_sweep_step(struct store *store, struct compression_progress *progress) {
+/* Accounts for a step, before which the heap had this size. Returns the memory that it freed. */
+static size_t count_freed(struct store *store, size_t before) {
+    struct compression_sweep *sweep = &store->compression->sweep;
+    compression_sweep_ignore(store, before);
+    const size_t freed = before > store->heap.used_bytes ? before - store->heap.used_bytes : 0;
+    sweep->owed_bytes -= freed < sweep->owed_bytes ? freed : sweep->owed_bytes;
+    return freed;
+}
+
+/* Takes a step of the running round. */
+static struct compression_progress round_step(struct store *store) {
     struct compression_sweep *sweep = &store->compression->sweep;
     struct compression_round *round = &sweep->round;
-    compression_sweep_review(store);
-    if (round->is_thorough && sweep->pending_bytes >= round_bytes(store)) {
-        round->is_running = false; /* New plain values are a much cheaper source of memory. */
-    }
-    if (!round->is_running && !round_begin(store)) {
-        return false;
-    }
     const size_t before = store->heap.used_bytes;
     struct step step = {.store = store};
     if (round->is_selective) {
         step.threshold = cold_ranking_renew(&sweep->ranking, store->now_ms);
     }
     const bool is_last = walk_step(&step, step_visit);
-    compression_sweep_ignore(store, before);
-    const size_t freed = before > store->heap.used_bytes ? before - store->heap.used_bytes : 0;
-    *progress = (struct compression_progress){
-        .freed_bytes = freed,
+    const struct compression_progress progress = {
+        .freed_bytes = count_freed(store, before),
         .expected_bytes = before / (round->keys + step.keys + 1) * step.keys / FRUITFUL_PART,
     };
-    round->freed_bytes += freed;
-    round->is_fruitful = freed > progress->expected_bytes;
-    sweep->owed_bytes -= freed < sweep->owed_bytes ? freed : sweep->owed_bytes;
+    round->freed_bytes += progress.freed_bytes;
+    round->is_fruitful = progress.freed_bytes > progress.expected_bytes;
     if (is_last) {
         round_end(store);
+    }
+    return progress;
+}
+
+/* Takes a step of regrouping, which can pass each key once for every failure. */
+static struct compression_progress regroup(struct store *store) {
+    const size_t before = store->heap.used_bytes;
+    const size_t passed_bytes = before / (count_keys(store) + 1) * regrouping_step(store);
+    return (struct compression_progress){
+        .freed_bytes = count_freed(store, before),
+        .expected_bytes = passed_bytes / FRUITFUL_PART / REGROUPING_FAILURES_MAX,
+    };
+}
+
+bool compression_sweep_step(struct store *store, struct compression_progress *progress) {
+    struct compression_sweep *sweep = &store->compression->sweep;
+    compression_sweep_review(store);
+    if (sweep->round.is_thorough && sweep->pending_bytes >= round_bytes(store)) {
+        sweep->round.is_running = false; /* New plain values are a much cheaper source of memory. */
+    }
+    if (sweep->round.is_running || round_begin(store)) {
+        *progress = round_step(store);
+    } else if (may_regroup(store)) {
+        *progress = regroup(store);
+    } else {
+        return false;
     }
     compression_sweep_review(store);
     return true;
@@ -350,7 +385,7 @@ static bool expand_visit(void *context, const struct cold_walk *walk, struct tab
     struct step *step = context;
     const struct entry *entry = table_cell_element(*cell);
     if (entry_is_compressed(entry)) {
-        const struct place place = place_of(step, walk, cell);
+        const struct place place = cold_walk_place(walk, step->store, cell);
         step->work += COMPRESSION_VALUE_WORK + entry_locator(entry).length;
         compression_expand(&place);
     }

@@ -37,8 +37,8 @@ struct compression_sweep {
     struct cold_walk walk;
     struct cold_ranking ranking;
     struct compression_round round;
-    /* An estimate of the plain bytes for the next round: the growth of the heap since the last one
-     * began, and the values that it spared. */
+    /* Estimates the plain data that awaits the next round. It is the heap's growth since the last
+     * round began, plus the hot values that this round left plain. */
     uint64_t pending_bytes;
     size_t heap_bytes;         /* at the last review */
     unsigned fruitless_rounds; /* in a row; each doubles the growth that starts a round */
@@ -47,18 +47,18 @@ struct compression_sweep {
     int64_t round_ended_ms;
     int64_t marks_checked_ms; /* when a round last ignored marks; 0 makes the next one do so */
     uint64_t adoptions;       /* of dictionaries, at that time */
-    /* The memory that thorough compression may free for data that has arrived. The node lowers this
-     * to its shortage. */
+    /* The memory that thorough compression and regrouping may free for data that has arrived. The
+     * node lowers this to its shortage. */
     uint64_t owed_bytes;
     int64_t evicted_ms;
     bool is_tight;                      /* the last round was thorough, and freed nothing */
     atomic_size_t promising_heap_bytes; /* the store promises memory if its heap has this size */
 };
 
-/* What a step has achieved. */
+/* The result of one step, from which the node derives how much clients may write. */
 struct compression_progress {
     size_t freed_bytes;
-    size_t expected_bytes; /* the least that a fruitful step over these keys would free */
+    size_t expected_bytes; /* a small fraction of the memory of the keys that it passed */
 };
 
 /* Notes the growth of the heap, and renews the promise. Call it before and after eviction or
@@ -72,13 +72,17 @@ void compression_sweep_note_arrival(struct store *store);
 
 /* A key has been evicted, here or by the primary. store.compression may be NULL. */
 void compression_sweep_note_eviction(struct store *store);
+/* Memory is plentiful, so earlier failures and evictions say nothing about the next shortage. */
+void compression_sweep_note_free_memory(struct store *store);
 /* Whether a key was evicted recently, and memory has not been plentiful since. */
 bool compression_sweep_is_full_cache(const struct store *store);
 
 /* Whether the sweep or the visits promise memory, if the heap has this size. Any thread. */
 bool compression_sweep_promises(const struct store *store, size_t heap_bytes);
 
-/* Takes one bounded step. Returns false if no round is running or due. */
+/* Whether the next step is one of the slow ones for arrived data. */
+bool compression_sweep_uses_reserve(const struct store *store);
+/* Takes one bounded step of a round or of regrouping. Returns false if neither is due. */
 bool compression_sweep_step(struct store *store, struct compression_progress *progress);
 /* Between rounds: tries a few values, and makes a round due if they compress. This notices data
  * that has changed without growing. */

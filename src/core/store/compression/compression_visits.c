@@ -12,6 +12,7 @@
 
 /* Checking a value is about this many times as fast as compressing it. */
 #define CHECK_SPEEDUP 8
+#define READS_PER_VISIT 16
 
 struct visit {
     struct list link;
@@ -71,6 +72,17 @@ static void visit_enqueue(struct store *store, struct visit *visit, size_t heap_
     visits->added_bytes += visit->added_bytes;
     compression_sweep_ignore(store, heap_bytes);
     compression_sweep_review(store);
+}
+
+bool compression_visit_avoid(const struct place *place) {
+    struct compression *compression = place->store->compression;
+    const struct entry *entry = table_cell_element(*place->cell);
+    if (!entry_is_compressed(entry) || entry_compressed_head(entry).kind != ENTRY_BYTES ||
+        ++compression->visits.copying_reads % READS_PER_VISIT == 0) {
+        return false;
+    }
+    compression->statistics.decompressions++;
+    return true;
 }
 
 void compression_visit_begin(const struct place *place) {

@@ -16,15 +16,20 @@
 
 #define COMPRESSION_VISIT_MS 2000
 /* Visits keep this fraction of a full store, even if keys must be evicted for them. */
-#define COMPRESSION_VISITS_PART 64
+#define COMPRESSION_VISITS_PART 256
 
 struct compression_visits {
     struct list queue; /* the oldest first */
     uint64_t count;
-    size_t bytes;       /* the memory that the visits added when they began */
-    size_t added_bytes; /* the part since the last housekeeping or repayment */
+    uint32_t copying_reads; /* for compression_visit_avoid(); may wrap */
+    size_t bytes;           /* the memory that the visits added when they began */
+    size_t added_bytes;     /* the part since the last housekeeping or repayment */
 };
 
+/* For a command that only copies the value to its reply. Returns true, and counts a decompression,
+ * if the command should use compression_read(). A visit costs more than decompressing a short
+ * string, so only a sample of such reads begins one. */
+bool compression_visit_avoid(const struct place *place);
 /* Decompresses the value at the place, and begins its visit. */
 void compression_visit_begin(const struct place *place);
 /* A new or cold key has been given a string, and the heap had this size before. In a full cache,

@@ -3,11 +3,8 @@
 #include "base/assertion.h"
 #include "base/memory.h"
 
-#include <lz4.h>
 #include <lz4hc.h>
 
-/* A long value contributes only its beginning, so that a dictionary covers several values. */
-#define SAMPLE_BYTES_MAX (DICTIONARY_BYTES / 8)
 /* Ratios are compared over windows of at least this many values and bytes. */
 #define WINDOW_VALUES 64
 #define WINDOW_BYTES ((uint64_t)64 * 1024)
@@ -35,9 +32,9 @@ struct window {
 struct dictionary_class {
     enum stage stage;
     uint32_t current;
-    LZ4_stream_t *index; /* of the current dictionary */
+    struct dictionary_index *index; /* of the current dictionary */
     struct dictionary candidate;
-    LZ4_stream_t *candidate_index; /* while testing */
+    struct dictionary_index *candidate_index; /* while testing */
     struct window window;
     uint32_t windows_left; /* until the next sample */
     double usual_share;    /* compressed bytes per original byte in the last test */
@@ -54,6 +51,18 @@ _Static_assert(sizeof(struct thorough_encoder) <= ENCODER_BYTES, "the encoder fi
 
 /* ---- references ---- */
 
+uint32_t dictionaries_adopt(struct dictionaries *dictionaries, struct dictionary *draft) {
+    ASSERT(dictionaries->count + 1 < DICTIONARIES_MAX);
+    uint32_t number = DICTIONARY_EMPTY + 1;
+    while (dictionaries->rows[number].bytes != NULL) {
+        number++;
+    }
+    dictionaries->rows[number] = *draft;
+    dictionaries->count++;
+    *draft = (struct dictionary){0};
+    return number;
+}
+
 void dictionaries_hold(struct dictionaries *dictionaries, uint32_t number) {
     ASSERT(number == DICTIONARY_EMPTY || dictionaries->rows[number].bytes != NULL);
     dictionaries->rows[number].references++;
@@ -64,8 +73,7 @@ void dictionaries_release(struct dictionaries *dictionaries, uint32_t number) {
     ASSERT(dictionary->references > 0);
     if (--dictionary->references == 0 && number != DICTIONARY_EMPTY) {
         dictionaries_trim(dictionaries); /* The encoder may refer to these bytes. */
-        memory_free(dictionary->bytes);
-        *dictionary = (struct dictionary){0};
+        dictionary_clear(dictionary);
         dictionaries->count--;
     }
 }
@@ -79,25 +87,7 @@ bool dictionaries_is_current(const struct dictionaries *dictionaries, uint32_t n
     return false;
 }
 
-/* ---- LZ4 ---- */
-
-static LZ4_stream_t *index_new(const struct dictionary *dictionary) {
-    LZ4_stream_t *index = LZ4_initStream(memory_alloc(sizeof(*index)), sizeof(*index));
-    LZ4_loadDict(index, dictionary->bytes, (int)dictionary->length);
-    return index;
-}
-
-/* Compresses into the free space of `target`, and returns the length. Compression changes the
- * index, so it works on a copy: the shared library of LZ4 1.9 lacks LZ4_attach_dictionary(). */
-static size_t encode(const LZ4_stream_t *index, struct span value, struct buffer *target) {
-    LZ4_stream_t work;
-    memcpy(&work, index, sizeof(work));
-    const int bound = LZ4_compressBound((int)value.length);
-    const int length = LZ4_compress_fast_continue(
-        &work, value.bytes, buffer_reserve(target, (size_t)bound), (int)value.length, bound, 1);
-    ASSERT(length > 0);
-    return (size_t)length;
-}
+/* ---- thorough compression ---- */
 
 void dictionaries_compress_thoroughly(struct dictionaries *dictionaries, uint32_t number,
                                       struct span value, struct buffer *target) {
@@ -126,15 +116,6 @@ void dictionaries_trim(struct dictionaries *dictionaries) {
         memory_unmap(dictionaries->thorough, ENCODER_BYTES);
     }
     dictionaries->thorough = NULL;
-}
-
-void dictionary_decompress(const struct dictionary *dictionary, struct span compressed,
-                           char *target, size_t length) {
-    ASSERT(dictionary->references > 0);
-    const int written =
-        LZ4_decompress_safe_usingDict(compressed.bytes, target, (int)compressed.length, (int)length,
-                                      dictionary->bytes, (int)dictionary->length);
-    ASSERT(written == (int)length);
 }
 
 /* ---- classes ---- */
@@ -182,39 +163,24 @@ uint32_t dictionaries_route(struct dictionaries *dictionaries, uint32_t key_hash
 }
 
 static void candidate_drop(struct dictionary_class *class) {
-    memory_free(class->candidate.bytes);
+    dictionary_clear(&class->candidate);
     memory_free(class->candidate_index);
-    class->candidate = (struct dictionary){0};
     class->candidate_index = NULL;
-}
-
-static void candidate_add(struct dictionary *candidate, struct span value) {
-    if (candidate->bytes == NULL) {
-        candidate->bytes = memory_alloc(DICTIONARY_BYTES);
-    }
-    const size_t space = DICTIONARY_BYTES - candidate->length;
-    const size_t most = space < SAMPLE_BYTES_MAX ? space : SAMPLE_BYTES_MAX;
-    const size_t length = value.length < most ? value.length : most;
-    memcpy(candidate->bytes + candidate->length, value.bytes, length);
-    candidate->length += length;
 }
 
 /* Makes the candidate the current dictionary, if a number is free. */
 static void candidate_adopt(struct dictionaries *dictionaries, struct dictionary_class *class) {
-    for (uint32_t number = DICTIONARY_EMPTY + 1; number < DICTIONARIES_MAX; number++) {
-        if (dictionaries->rows[number].bytes == NULL) {
-            dictionaries->rows[number] = class->candidate;
-            dictionaries->count++;
-            dictionaries->adoptions++;
-            dictionaries_hold(dictionaries, number);
-            dictionaries_release(dictionaries, class->current);
-            memcpy(class->index, class->candidate_index, sizeof(*class->index));
-            class->current = number;
-            class->candidate.bytes = NULL;
-            class->window.current_bytes = class->window.candidate_bytes;
-            return;
-        }
+    if (dictionaries->count + 1 == DICTIONARIES_MAX) {
+        return;
     }
+    dictionaries_release(dictionaries, class->current);
+    class->current = dictionaries_adopt(dictionaries, &class->candidate);
+    dictionaries_hold(dictionaries, class->current);
+    dictionaries->adoptions++;
+    memory_free(class->index);
+    class->index = class->candidate_index;
+    class->candidate_index = NULL;
+    class->window.current_bytes = class->window.candidate_bytes;
 }
 
 static bool window_is_complete(const struct dictionaries *dictionaries,
@@ -222,7 +188,7 @@ static bool window_is_complete(const struct dictionaries *dictionaries,
     if (dictionaries->is_restless) {
         return class->window.values >= RESTLESS_VALUES;
     }
-    return class->stage == STAGE_SAMPLING ? class->candidate.length == DICTIONARY_BYTES
+    return class->stage == STAGE_SAMPLING ? dictionary_is_full(&class->candidate)
                                           : class->window.values >= WINDOW_VALUES &&
                                                 class->window.original_bytes >= WINDOW_BYTES;
 }
@@ -236,7 +202,7 @@ static void window_end(struct dictionaries *dictionaries, struct dictionary_clas
     const struct window *window = &class->window;
     switch (class->stage) {
     case STAGE_SAMPLING:
-        class->candidate_index = index_new(&class->candidate);
+        class->candidate_index = dictionary_index_new(&class->candidate);
         class->stage = STAGE_TESTING;
         break;
     case STAGE_TESTING:
@@ -265,18 +231,18 @@ uint32_t dictionaries_compress(struct dictionaries *dictionaries, uint32_t class
     struct dictionary_class *class = dictionaries->classes[class_number];
     if (class == NULL) {
         class = dictionaries->classes[class_number] = memory_alloc_zeroed(sizeof(*class));
-        class->index = index_new(&dictionaries->rows[DICTIONARY_EMPTY]);
+        class->index = dictionary_index_new(&dictionaries->rows[DICTIONARY_EMPTY]);
         dictionaries_hold(dictionaries, DICTIONARY_EMPTY);
     }
     if (window_is_complete(dictionaries, class)) {
         window_end(dictionaries, class);
     }
     if (class->stage == STAGE_SAMPLING) {
-        candidate_add(&class->candidate, value);
+        dictionary_add(&class->candidate, value);
     } else if (class->stage == STAGE_TESTING) {
-        class->window.candidate_bytes += encode(class->candidate_index, value, target);
+        class->window.candidate_bytes += dictionary_compress(class->candidate_index, value, target);
     }
-    const size_t length = encode(class->index, value, target);
+    const size_t length = dictionary_compress(class->index, value, target);
     target->length += length;
     class->window.values++;
     class->window.original_bytes += value.length;

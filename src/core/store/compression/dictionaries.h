@@ -15,26 +15,18 @@
 #ifndef TARN_STORE_DICTIONARIES_H
 #define TARN_STORE_DICTIONARIES_H
 
-#include "base/buffer.h"
+#include "core/store/compression/dictionary.h"
 
 #include <stdint.h>
 
-/* LZ4 cannot refer further back. */
-#define DICTIONARY_BYTES ((size_t)64 * 1024)
 #define DICTIONARIES_MAX 32U
 /* The number of the empty dictionary, which always exists. */
 #define DICTIONARY_EMPTY 0U
 #define DICTIONARY_CLASSES_MAX 8U
 #define DICTIONARY_ROUTES 256U
 
-struct dictionary {
-    char *bytes; /* NULL: the number is free, or DICTIONARY_EMPTY */
-    size_t length;
-    uint64_t references;
-};
-
 struct dictionaries {
-    struct dictionary rows[DICTIONARIES_MAX];
+    struct dictionary rows[DICTIONARIES_MAX];                 /* empty if the number is free */
     struct dictionary_class *classes[DICTIONARY_CLASSES_MAX]; /* NULL until first used */
     struct thorough_encoder *thorough;                        /* likewise */
     uint32_t count;                                           /* without DICTIONARY_EMPTY */
@@ -61,10 +53,10 @@ void dictionaries_compress_thoroughly(struct dictionaries *dictionaries, uint32_
                                       struct span value, struct buffer *target);
 /* Frees the 512 KiB that dictionaries_compress_thoroughly() keeps between calls. */
 void dictionaries_trim(struct dictionaries *dictionaries);
-/* Writes exactly `length` bytes, which must be the length of the original. */
-void dictionary_decompress(const struct dictionary *dictionary, struct span compressed,
-                           char *target, size_t length);
 
+/* Gives a draft a number, which must be available, and leaves the draft empty. Returns the number,
+ * which the caller must hold. */
+uint32_t dictionaries_adopt(struct dictionaries *dictionaries, struct dictionary *draft);
 void dictionaries_hold(struct dictionaries *dictionaries, uint32_t number);
 void dictionaries_release(struct dictionaries *dictionaries, uint32_t number);
 bool dictionaries_is_current(const struct dictionaries *dictionaries, uint32_t number);

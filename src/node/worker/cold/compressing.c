@@ -2,6 +2,7 @@
 
 #include "core/store/compression/compression.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/session/transactions.h"
 
 /* Values stay or become plain only if this much memory is free beyond the margins. One step can
  * decompress a value of the maximum size in each store. */
@@ -16,7 +17,7 @@
 #define PROBE_PERIODS 4
 /* Far less than a tick compresses, so that exempt writes cannot starve the others. */
 #define TICK_EXEMPT_BYTES_MAX 32768
-/* A client with more unprocessed input is a bulk writer. */
+/* A client with more bytes in its input buffer is a bulk writer. */
 #define MODEST_INPUT_BYTES 4096
 #define NO_CEILING UINT64_MAX
 
@@ -103,17 +104,17 @@ static void move_ceiling(struct node *node, uint64_t used,
 
 bool compressing_exempts(struct worker *worker, const struct connection *connection,
                          const struct request *request) {
-    const size_t bytes =
-        request->bytes +
-        (connection->transaction == NULL ? 0 : connection->transaction->queued_bytes);
+    const size_t bytes = transaction_is_exec(connection, request->command->command)
+                             ? connection->transaction->queued_bytes
+                             : request->bytes;
     const struct node *node = worker->node;
     const uint64_t ceiling = ceiling_of(node);
-    const bool exempts =
-        connection->input_length <= MODEST_INPUT_BYTES &&
-        worker->work.exempt_bytes + bytes <= TICK_EXEMPT_BYTES_MAX &&
-        compressing_is_possible(node) &&
-        (ceiling == NO_CEILING ||
-         node_counted_memory(node) <= ceiling + (uint64_t)spilling_margin(node) / 2);
+    const uint64_t limit =
+        ceiling == NO_CEILING ? (uint64_t)node->store_options->maxmemory : ceiling;
+    const bool exempts = connection->input_length <= MODEST_INPUT_BYTES &&
+                         worker->work.exempt_bytes + bytes <= TICK_EXEMPT_BYTES_MAX &&
+                         compressing_is_possible(node) &&
+                         node_counted_memory(node) <= limit + (uint64_t)spilling_margin(node) / 2;
     worker->work.exempt_bytes += exempts ? bytes : 0;
     return exempts;
 }
@@ -196,18 +197,30 @@ size_t compressing_free_some(struct store *store) {
  * if the option is off. Returns whether more work is left. */
 static bool relax(struct store *store) {
     struct compression *compression = store->compression;
-    compression->sweep.fruitless_rounds = 0;
-    compression->sweep.fruitless_bytes = 0;
-    compression->sweep.is_unselective = false;
-    compression->sweep.evicted_ms = 0;
+    compression_sweep_note_free_memory(store);
     if (compression->is_drilled) {
         return false;
     }
     if (compression_totals(store).keys == 0) {
-        dictionaries_reset(&compression->dictionaries);
+        compression_drop_samples(store);
         return false;
     }
     return !store->options->value_compression && compression_sweep_expand(store);
+}
+
+/* Near the limit: takes a step, or now and then probes for changed data. Returns whether more work
+ * is left. */
+static bool shrink(struct worker *worker, struct store *store) {
+    if (step_in_tick(worker, store) &&
+        (store->compression->sweep.round.is_running ||
+         compression_sweep_promises(store, store->heap.used_bytes))) {
+        return true;
+    }
+    if (worker->cron_is_due && worker->cron_runs % PROBE_PERIODS == 0 &&
+        store->options->value_compression) {
+        compression_sweep_probe(store);
+    }
+    return false;
 }
 
 /* Returns how far below maxmemory compression begins. */
@@ -232,21 +245,15 @@ void compressing_step(struct worker *worker) {
     if (is_free) {
         goes_on |= (worker->cron_is_due || !store->options->value_compression) && relax(store);
     } else if (removal_is_short_by(worker, -margin)) {
-        goes_on |= step_in_tick(worker, store) &&
-                   (store->compression->sweep.round.is_running ||
-                    compression_sweep_promises(store, store->heap.used_bytes));
-        if (worker->cron_is_due && worker->cron_runs % PROBE_PERIODS == 0 && !goes_on &&
-            store->options->value_compression) {
-            compression_sweep_probe(store);
-        }
+        goes_on |= shrink(worker, store);
     }
     if (worker->cron_is_due) {
         publish(store);
+        if (!goes_on) {
+            dictionaries_trim(&store->compression->dictionaries);
+        }
     }
     note_hidden(worker);
-    if (worker->cron_is_due && !goes_on) {
-        dictionaries_trim(&store->compression->dictionaries);
-    }
     if (!removal_is_short_by(worker, 0)) {
         lift_ceiling(node);
     }
@@ -257,8 +264,8 @@ void compressing_step(struct worker *worker) {
 }
 
 bool compressing_exempts_records(struct worker *worker) {
-    if (worker_store(worker)->compression->sweep.round.is_thorough) {
-        lift_ceiling(worker->node); /* The next round must not hold records for this excess. */
+    if (compression_sweep_uses_reserve(worker_store(worker))) {
+        lift_ceiling(worker->node); /* No store may hold records for this excess. */
         return true;
     }
     return !promises(worker);

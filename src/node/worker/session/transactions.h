@@ -48,6 +48,12 @@ bool transaction_writes_have_rule(const struct connection *connection, unsigned 
 /* The flags of the queued commands together. On `worker`. */
 unsigned transaction_flags(const struct worker *worker, const struct connection *connection);
 
+/* Whether the command is an EXEC that follows MULTI. */
+static inline bool transaction_is_exec(const struct connection *connection,
+                                       const struct command *row) {
+    return (row->rules & RULE_RUNS_QUEUE) != 0 && connection_in_multi(connection);
+}
+
 /* Whether the command is a script, or an EXEC with a script in its queue. */
 static inline bool transaction_runs_script(const struct connection *connection,
                                            const struct command *row) {

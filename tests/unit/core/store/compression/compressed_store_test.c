@@ -44,9 +44,10 @@ static void add(unsigned kind, unsigned count) {
     }
 }
 
+/* Unlike GET, this command always begins a visit. */
 static void read_first(unsigned count) {
     for (unsigned i = 0; i < count; i++) {
-        fixture_run(&fixture, "GET %s", name_of(i).text);
+        fixture_run(&fixture, "GETRANGE %s 0 9", name_of(i).text);
     }
 }
 
@@ -237,6 +238,30 @@ START_TEST(only_arrived_data_is_compressed_thoroughly) {
 }
 END_TEST
 
+START_TEST(kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another) {
+    enum { KINDS = 8, KIND_KEYS = 1000 };
+    open_store();
+    for (unsigned kind = 0; kind < KINDS; kind++) {
+        add(SAMPLE_TEXT + kind, KIND_KEYS);
+        sweep_later();
+    }
+    const uint64_t sorted_bytes = fixture.store->heap.used_bytes;
+    fixture_close(&fixture);
+    open_store();
+    for (unsigned kind = 0; kind < KINDS; kind++) {
+        add(SAMPLE_TEXT + kind, KIND_KEYS);
+    }
+    sweep();
+    sweep_later();
+    ck_assert_uint_gt(fixture.store->heap.used_bytes, sorted_bytes * 3 / 2);
+    compression_sweep_note_arrival(fixture.store);
+    sweep();
+    ck_assert(!promises());
+    ck_assert_uint_le(fixture.store->heap.used_bytes, sorted_bytes);
+    fixture_close(&fixture);
+}
+END_TEST
+
 START_TEST(flushall_frees_all_dictionaries) {
     open_compressed();
     read_first(HOT_KEYS);
@@ -272,12 +297,27 @@ START_TEST(the_sweep_leaves_hot_values_plain) {
 }
 END_TEST
 
+START_TEST(get_makes_only_hot_values_plain) {
+    open_compressed();
+    for (unsigned i = 0; i < KEYS; i++) {
+        fixture_run(&fixture, "GET %s", name_of(i).text);
+    }
+    ck_assert_uint_gt(compressed_keys(), KEYS * 9 / 10);
+    end_visits();
+    for (unsigned i = 0; i < 100; i++) {
+        fixture_run(&fixture, "GET %s", name_of(0).text);
+    }
+    ck_assert_uint_eq(compressed_keys(), KEYS - 1);
+    fixture_close(&fixture);
+}
+END_TEST
+
 START_TEST(reading_every_key_needs_little_memory_and_no_compression) {
     open_compressed();
     const size_t heap_bytes = fixture.store->heap.used_bytes;
     const uint64_t before = attempts();
     for (unsigned i = 0; i < KEYS; i++) {
-        fixture_run(&fixture, "GET %s", name_of(i).text);
+        fixture_run(&fixture, "GETRANGE %s 0 -1", name_of(i).text);
         compression_visits_repay(fixture.store);
         ck_assert_uint_lt(fixture.store->heap.used_bytes, heap_bytes * 11 / 10);
     }
@@ -313,8 +353,10 @@ int main(void) {
         text_that_replaces_incompressible_values_is_compressed,
         new_data_is_compressed_after_more_changes_than_there_are_dictionaries,
         only_arrived_data_is_compressed_thoroughly,
+        kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another,
         flushall_frees_all_dictionaries,
         the_sweep_leaves_hot_values_plain,
+        get_makes_only_hot_values_plain,
         reading_every_key_needs_little_memory_and_no_compression,
         values_that_change_or_move_during_a_visit_are_compressed_again,
     };

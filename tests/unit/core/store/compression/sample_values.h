@@ -10,7 +10,7 @@
 #define SAMPLE_VALUE_BYTES_MIN 600
 #define SAMPLE_VALUE_BYTES_MAX 1400
 #define SAMPLE_PHRASE_WORDS 4
-#define SAMPLE_PHRASE_CHOICES 4
+#define SAMPLE_PHRASE_CHOICES 8
 
 /* Each kind from SAMPLE_TEXT on is text with its own phrases. A value repeats none of them, so it
  * compresses well only with a dictionary of its kind. */

@@ -1,0 +1,248 @@
+#include "core/store/compression/regrouping.h"
+
+#include "base/memory.h"
+#include "core/store/compression/compression.h"
+
+/* Each sample is the most similar one of this many values. */
+#define CHOICE_VALUES 32
+/* The saving is judged after this many values, and must exceed this fraction of their size. */
+#define WINDOW_VALUES 256
+#define SAVING_PART 128
+/* A rest ends when the compressed data has grown by this fraction. */
+#define RESTING_PART 32
+/* Regrouping leaves this many dictionary numbers for new data. */
+#define SPARE_NUMBERS 4
+
+enum stage { STAGE_SEEDING, STAGE_SAMPLING, STAGE_TESTING, STAGE_MOVING };
+
+struct regrouping_attempt {
+    enum stage stage;
+    struct dictionary draft;
+    uint32_t number;                /* of the dictionary that STAGE_MOVING holds */
+    struct dictionary_index *index; /* of the draft, or of that dictionary */
+    struct dictionary_index *empty_index;
+    struct buffer best_sample;
+    struct window {
+        unsigned values;
+        double best_similarity;
+        uint64_t bytes;
+        uint64_t saved_bytes;
+    } window;
+};
+
+struct step {
+    struct place place; /* of the current value */
+    struct compression *compression;
+    struct compressed_sums totals;
+    struct buffer value;
+    size_t old_bytes; /* the compressed size of the value, without its head */
+    struct buffer output;
+    size_t work;
+    size_t keys;
+};
+
+/* ---- attempts ---- */
+
+static void attempt_free(struct compression *compression) {
+    struct regrouping_attempt *attempt = compression->regrouping.attempt;
+    if (attempt == NULL) {
+        return;
+    }
+    if (attempt->stage == STAGE_MOVING) {
+        dictionaries_release(&compression->dictionaries, attempt->number);
+    }
+    dictionary_clear(&attempt->draft);
+    memory_free(attempt->index);
+    memory_free(attempt->empty_index);
+    buffer_free(&attempt->best_sample);
+    memory_free(attempt);
+    compression->regrouping.attempt = NULL;
+}
+
+/* Begins a window of this stage, with this dictionary. */
+static void attempt_enter(struct step *step, enum stage stage,
+                          const struct dictionary *dictionary) {
+    struct regrouping_attempt *attempt = step->compression->regrouping.attempt;
+    memory_free(attempt->index);
+    attempt->index = dictionary_index_new(dictionary);
+    attempt->stage = stage;
+    attempt->window = (struct window){0};
+    step->work += dictionary->length / 4;
+}
+
+static void attempt_move_to(struct step *step, uint32_t number) {
+    struct dictionaries *dictionaries = &step->compression->dictionaries;
+    dictionaries_hold(dictionaries, number);
+    step->compression->regrouping.attempt->number = number;
+    attempt_enter(step, STAGE_MOVING, &dictionaries->rows[number]);
+}
+
+/* The skips spread the permitted failures over the whole store. */
+static void attempt_fail(struct step *step) {
+    attempt_free(step->compression);
+    step->compression->regrouping.failures++;
+    step->compression->regrouping.skips_left = step->totals.keys / REGROUPING_FAILURES_MAX;
+}
+
+/* ---- stages ---- */
+
+/* Compresses into the free space of step.output, and returns the length. */
+static size_t measure(struct step *step, const struct dictionary_index *index, struct span value) {
+    step->work += COMPRESSION_VALUE_WORK + value.length;
+    return dictionary_compress(index, value, &step->output);
+}
+
+/* Returns the best dictionary for the value if it saves a quarter, or else DICTIONARY_EMPTY. */
+static uint32_t find_better_dictionary(struct step *step) {
+    uint32_t best = DICTIONARY_EMPTY;
+    size_t best_bytes = step->old_bytes - step->old_bytes / 4;
+    for (uint32_t number = DICTIONARY_EMPTY + 1; number < DICTIONARIES_MAX; number++) {
+        const struct dictionary *dictionary = &step->compression->dictionaries.rows[number];
+        if (dictionary->bytes == NULL) {
+            continue;
+        }
+        struct dictionary_index *index = dictionary_index_new(dictionary);
+        const size_t bytes = measure(step, index, buffer_span(&step->value));
+        memory_free(index);
+        if (bytes < best_bytes) {
+            best = number;
+            best_bytes = bytes;
+        }
+    }
+    return best;
+}
+
+/* The seed is the first value with a worse ratio than the store's, or the last one of a window. */
+static void seed(struct step *step, struct regrouping_attempt *attempt) {
+    if (step->old_bytes * step->totals.original_bytes < step->value.length * step->totals.bytes &&
+        attempt->window.values < WINDOW_VALUES) {
+        return;
+    }
+    const uint32_t number = find_better_dictionary(step);
+    if (number != DICTIONARY_EMPTY) {
+        attempt_move_to(step, number);
+        return;
+    }
+    attempt->empty_index = dictionary_index_new(&attempt->draft);
+    dictionary_add(&attempt->draft, buffer_span(&step->value));
+    attempt_enter(step, STAGE_SAMPLING, &attempt->draft);
+}
+
+/* A value's similarity to the draft is the factor by which the draft improves its compression. */
+static void sample(struct step *step, struct regrouping_attempt *attempt) {
+    const struct span value = dictionary_sample_of(buffer_span(&step->value));
+    const double similarity = (double)measure(step, attempt->empty_index, value) /
+                              (double)measure(step, attempt->index, value);
+    if (similarity > attempt->window.best_similarity) {
+        attempt->window.best_similarity = similarity;
+        buffer_clear(&attempt->best_sample);
+        buffer_append_span(&attempt->best_sample, value);
+    }
+    if (attempt->window.values == CHOICE_VALUES) {
+        dictionary_add(&attempt->draft, buffer_span(&attempt->best_sample));
+        attempt_enter(step, dictionary_is_full(&attempt->draft) ? STAGE_TESTING : STAGE_SAMPLING,
+                      &attempt->draft);
+    }
+}
+
+/* Ends a window of TESTING or MOVING. A draft must also promise to save its own memory. */
+static void judge(struct step *step, struct regrouping_attempt *attempt) {
+    struct dictionaries *dictionaries = &step->compression->dictionaries;
+    const double share = (double)attempt->window.saved_bytes / (double)attempt->window.bytes;
+    const bool is_fruitful = share * SAVING_PART > 1;
+    if (is_fruitful && attempt->stage == STAGE_MOVING) {
+        step->compression->regrouping.failures = 0;
+        attempt->window = (struct window){0};
+    } else if (is_fruitful && dictionaries->count + SPARE_NUMBERS < DICTIONARIES_MAX &&
+               share * (double)step->totals.bytes > (double)attempt->draft.capacity) {
+        attempt_move_to(step, dictionaries_adopt(dictionaries, &attempt->draft));
+    } else {
+        attempt_fail(step);
+    }
+}
+
+/* Counts what the attempt's dictionary saves on the value. MOVING also stores the result. */
+static void compare(struct step *step, struct regrouping_attempt *attempt) {
+    const size_t bytes = measure(step, attempt->index, buffer_span(&step->value));
+    attempt->window.bytes += step->old_bytes;
+    if (compression_is_worthwhile(step->old_bytes, bytes)) {
+        attempt->window.saved_bytes += step->old_bytes - bytes;
+        if (attempt->stage == STAGE_MOVING) {
+            compression_replace(&step->place, span_of(step->output.bytes, bytes), attempt->number,
+                                false);
+        }
+    }
+    if (attempt->window.values == WINDOW_VALUES) {
+        judge(step, attempt);
+    }
+}
+
+/* ---- steps ---- */
+
+/* Decompresses a copy of the value, and passes it to the current stage. */
+static void consider(struct step *step, const struct entry *entry) {
+    struct regrouping *regrouping = &step->compression->regrouping;
+    if (regrouping->attempt == NULL) {
+        regrouping->attempt = memory_alloc_zeroed(sizeof(*regrouping->attempt));
+    }
+    const size_t length = entry_locator(entry).length;
+    buffer_clear(&step->value);
+    compression_read(step->place.store, entry, buffer_reserve(&step->value, length));
+    buffer_commit(&step->value, length);
+    step->old_bytes = compression_payload(entry).length;
+    step->work += length / 4;
+    struct regrouping_attempt *attempt = regrouping->attempt;
+    attempt->window.values++;
+    if (attempt->stage == STAGE_SEEDING) {
+        seed(step, attempt);
+    } else if (attempt->stage == STAGE_SAMPLING) {
+        sample(step, attempt);
+    } else {
+        compare(step, attempt);
+    }
+}
+
+/* A value that is larger than a dictionary hardly depends on it, and is ignored. */
+static bool step_visit(void *context, const struct cold_walk *walk, struct table_cell *cell) {
+    struct step *step = context;
+    const struct entry *entry = table_cell_element(*cell);
+    step->keys++;
+    if (!entry_is_compressed(entry)) {
+        return true;
+    }
+    if (step->compression->regrouping.skips_left > 0) {
+        step->compression->regrouping.skips_left--;
+    } else if (entry_locator(entry).length <= DICTIONARY_BYTES) {
+        step->place = cold_walk_place(walk, step->place.store, cell);
+        consider(step, entry);
+    }
+    return step->work < COMPRESSION_STEP_WORK;
+}
+
+bool regrouping_is_due(const struct store *store) {
+    return compression_totals(store).bytes > store->compression->regrouping.resting_bytes;
+}
+
+size_t regrouping_step(struct store *store) {
+    struct regrouping *regrouping = &store->compression->regrouping;
+    struct step step = {
+        .place = {.store = store},
+        .compression = store->compression,
+        .totals = compression_totals(store),
+    };
+    const struct cold_walk_plan plan = cold_walk_plan_all(store, step_visit, &step);
+    /* The end of the store counts as a failure, because there may be no suitable value. */
+    regrouping->failures += cold_walk_step(&regrouping->walk, store, &plan);
+    if (regrouping->failures >= REGROUPING_FAILURES_MAX) {
+        regrouping_reset(store);
+        regrouping->resting_bytes = step.totals.bytes + step.totals.bytes / RESTING_PART;
+    }
+    buffer_free(&step.value);
+    buffer_free(&step.output);
+    return step.keys;
+}
+
+void regrouping_reset(struct store *store) {
+    attempt_free(store->compression);
+    store->compression->regrouping = (struct regrouping){0};
+}
