@@ -56,11 +56,11 @@ static void let_hash_go(struct call *call, struct place *place) {
 }
 
 /* Warms the cold value at the place, if the command needs the value. Waits for the disk unless the
- * value was fetched ahead. */
+ * value was fetched ahead. With RULE_COPIES_STRINGS, a string may stay compressed. */
 static __attribute__((noinline)) void warm(const struct call *call, const struct place *place) {
     struct call_environment *environment = call->environment;
     if (call->command != NULL && (call->command->rules & RULE_COPIES_STRINGS) != 0 &&
-        compression_visit_avoid(place)) {
+        compression_visit_try_skip(place)) {
         return;
     }
     if (value_is_needed(call->command, call->args, call->args_count, place->key) &&
@@ -259,9 +259,10 @@ void call_emit_record(struct call *call, uint16_t slot, struct span name,
     call->changes++;
 }
 
-/* Decompresses a string directly into the reply. */
+/* Decompresses a string directly into the reply, for RULE_COPIES_STRINGS. */
 static __attribute__((noinline)) void reply_compressed(struct call *call,
                                                        const struct entry *entry) {
+    ASSERT(entry_is_compressed(entry));
     struct buffer *buffer = &call->reply->buffer;
     const size_t length = entry_locator(entry).length;
     reply_header(call->reply, '$', (int64_t)length);

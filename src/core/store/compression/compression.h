@@ -88,7 +88,8 @@ void compression_put(const struct place *place, struct span content);
 
 /* Returns the bytes that LZ4 has produced for a compressed entry. */
 struct span compression_payload(const struct entry *entry);
-/* Writes the value of a compressed entry, which has entry_locator().length bytes. */
+/* Writes the value of a compressed entry, which has entry_locator().length bytes. It uses the
+ * dictionary's work space, so it needs exclusive access to the store. */
 void compression_read(const struct store *store, const struct entry *entry, char *target);
 /* Makes the compressed value at the place a plain one. Returns the store_hash() of its bytes. */
 uint64_t compression_expand(const struct place *place);

@@ -29,6 +29,8 @@
 #define FULL_CACHE_PERIODS 8
 /* A store that has evicted keys this recently is a full cache, in which nothing has to fit. */
 #define FULL_CACHE_MS 60000
+/* The search for a dictionary frees nothing. Each of its steps still admits this much new data. */
+#define SEARCH_CREDIT_BYTES 1024
 #define ELEMENT_WORK 8
 #define THOROUGH_SLOWDOWN 5
 #define THOROUGH_VALUE_WORK 2048
@@ -58,8 +60,8 @@ static bool may_tighten(const struct store *store) {
 
 /* Whether arrived data calls for regrouping, which runs only if no round is due. */
 static bool may_regroup(const struct store *store) {
-    return store->compression->sweep.owed_bytes > 0 && !compression_sweep_is_full_cache(store) &&
-           regrouping_is_due(store);
+    return store->compression->sweep.owed_bytes > 0 && store->options->value_compression &&
+           !compression_sweep_is_full_cache(store) && regrouping_is_due(store);
 }
 
 bool compression_sweep_uses_reserve(const struct store *store) {
@@ -101,6 +103,7 @@ void compression_sweep_review(struct store *store) {
     if (sweep->round.is_thorough && sweep->owed_bytes == 0) {
         sweep->round.is_fruitful = false;
     }
+    regrouping_review(store, may_regroup(store));
     atomic_store_explicit(&sweep->promising_heap_bytes, find_promising_heap_bytes(store),
                           memory_order_relaxed);
 }
@@ -156,10 +159,12 @@ static uint32_t choose_outdated(const struct compression *compression) {
     uint64_t least_bytes = UINT64_MAX;
     for (uint32_t i = DICTIONARY_EMPTY + 1; i < DICTIONARIES_MAX; i++) {
         const struct compressed_sums *sums = &compression->sums[i];
-        if (sums->keys == 0 || dictionaries_is_current(&compression->dictionaries, i)) {
+        if (sums->keys == 0 || i == regrouping_target(&compression->regrouping) ||
+            dictionaries_is_current(&compression->dictionaries, i)) {
             continue;
         }
-        outdated |= sums->original_bytes < sums->bytes + DICTIONARY_BYTES ? 1U << i : 0;
+        const size_t own_bytes = compression->dictionaries.rows[i].capacity;
+        outdated |= sums->original_bytes < sums->bytes + own_bytes ? 1U << i : 0;
         if (sums->original_bytes < least_bytes) {
             least_bytes = sums->original_bytes;
             least_used = 1U << i;
@@ -342,9 +347,11 @@ static struct compression_progress round_step(struct store *store) {
 static struct compression_progress regroup(struct store *store) {
     const size_t before = store->heap.used_bytes;
     const size_t passed_bytes = before / (count_keys(store) + 1) * regrouping_step(store);
+    const bool searches = regrouping_target(&store->compression->regrouping) == DICTIONARY_EMPTY;
     return (struct compression_progress){
         .freed_bytes = count_freed(store, before),
-        .expected_bytes = passed_bytes / FRUITFUL_PART / REGROUPING_FAILURES_MAX,
+        .expected_bytes = passed_bytes / FRUITFUL_PART / REGROUPING_FAILURES_MAX +
+                          (searches ? SEARCH_CREDIT_BYTES : 0),
     };
 }
 

@@ -74,7 +74,7 @@ static void visit_enqueue(struct store *store, struct visit *visit, size_t heap_
     compression_sweep_review(store);
 }
 
-bool compression_visit_avoid(const struct place *place) {
+bool compression_visit_try_skip(const struct place *place) {
     struct compression *compression = place->store->compression;
     const struct entry *entry = table_cell_element(*place->cell);
     if (!entry_is_compressed(entry) || entry_compressed_head(entry).kind != ENTRY_BYTES ||

@@ -21,7 +21,7 @@
 struct compression_visits {
     struct list queue; /* the oldest first */
     uint64_t count;
-    uint32_t copying_reads; /* for compression_visit_avoid(); may wrap */
+    uint32_t copying_reads; /* for compression_visit_try_skip(); may wrap */
     size_t bytes;           /* the memory that the visits added when they began */
     size_t added_bytes;     /* the part since the last housekeeping or repayment */
 };
@@ -29,7 +29,7 @@ struct compression_visits {
 /* For a command that only copies the value to its reply. Returns true, and counts a decompression,
  * if the command should use compression_read(). A visit costs more than decompressing a short
  * string, so only a sample of such reads begins one. */
-bool compression_visit_avoid(const struct place *place);
+bool compression_visit_try_skip(const struct place *place);
 /* Decompresses the value at the place, and begins its visit. */
 void compression_visit_begin(const struct place *place);
 /* A new or cold key has been given a string, and the heap had this size before. In a full cache,

@@ -7,7 +7,7 @@
  *       ^-------------------(the ratio has fallen, or many windows have passed)------------'
  *
  * Invariants
- *  1. The bytes of a numbered dictionary never change.
+ *  1. The samples of a numbered dictionary never change.
  *  2. A dictionary is freed with its last reference. Its class holds one while it is current.
  *
  * A zeroed struct dictionaries is ready for use. One thread at a time.

@@ -10,6 +10,8 @@
 #define SAVING_PART 128
 /* A rest ends when the compressed data has grown by this fraction. */
 #define RESTING_PART 32
+/* Compressed values must take this fraction of the store, or there is too little to gain. */
+#define COMPRESSED_PART 8
 /* Regrouping leaves this many dictionary numbers for new data. */
 #define SPARE_NUMBERS 4
 
@@ -193,6 +195,7 @@ static void consider(struct step *step, const struct entry *entry) {
     step->work += length / 4;
     struct regrouping_attempt *attempt = regrouping->attempt;
     attempt->window.values++;
+    regrouping->has_met_value = true;
     if (attempt->stage == STAGE_SEEDING) {
         seed(step, attempt);
     } else if (attempt->stage == STAGE_SAMPLING) {
@@ -219,8 +222,30 @@ static bool step_visit(void *context, const struct cold_walk *walk, struct table
     return step->work < COMPRESSION_STEP_WORK;
 }
 
+/* Returns the size of the compressed values at which a rest that begins now would end. */
+static uint64_t waking_bytes(const struct store *store) {
+    const uint64_t bytes = store->compression->totals.bytes;
+    return bytes + bytes / RESTING_PART;
+}
+
+void regrouping_review(struct store *store, bool is_wanted) {
+    struct regrouping *regrouping = &store->compression->regrouping;
+    if (regrouping->resting_bytes > waking_bytes(store)) {
+        regrouping->resting_bytes = waking_bytes(store);
+    }
+    if (!is_wanted) {
+        attempt_free(store->compression);
+    }
+}
+
 bool regrouping_is_due(const struct store *store) {
-    return compression_totals(store).bytes > store->compression->regrouping.resting_bytes;
+    const uint64_t bytes = store->compression->totals.bytes;
+    return bytes > store->compression->regrouping.resting_bytes &&
+           bytes > store->heap.used_bytes / COMPRESSED_PART;
+}
+
+uint32_t regrouping_target(const struct regrouping *regrouping) {
+    return regrouping->attempt == NULL ? DICTIONARY_EMPTY : regrouping->attempt->number;
 }
 
 size_t regrouping_step(struct store *store) {
@@ -231,11 +256,13 @@ size_t regrouping_step(struct store *store) {
         .totals = compression_totals(store),
     };
     const struct cold_walk_plan plan = cold_walk_plan_all(store, step_visit, &step);
-    /* The end of the store counts as a failure, because there may be no suitable value. */
-    regrouping->failures += cold_walk_step(&regrouping->walk, store, &plan);
+    if (cold_walk_step(&regrouping->walk, store, &plan)) {
+        /* There may be too few suitable values to complete an attempt. */
+        regrouping->failures += regrouping->has_met_value ? 1 : REGROUPING_FAILURES_MAX;
+    }
     if (regrouping->failures >= REGROUPING_FAILURES_MAX) {
         regrouping_reset(store);
-        regrouping->resting_bytes = step.totals.bytes + step.totals.bytes / RESTING_PART;
+        regrouping->resting_bytes = waking_bytes(store);
     }
     buffer_free(&step.value);
     buffer_free(&step.output);

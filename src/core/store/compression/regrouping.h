@@ -27,9 +27,15 @@ struct regrouping {
     struct regrouping_attempt *attempt; /* NULL between attempts */
     uint64_t skips_left;
     unsigned failures;
+    bool has_met_value;     /* that is suitable */
     uint64_t resting_bytes; /* no step is due until the compressed values exceed this size */
 };
 
+/* Notes deleted data, so that data which replaces it ends a rest. Abandons the attempt unless it is
+ * wanted. */
+void regrouping_review(struct store *store, bool is_wanted);
+/* Returns the dictionary of the stage MOVING, or DICTIONARY_EMPTY in other stages. */
+uint32_t regrouping_target(const struct regrouping *regrouping);
 /* Whether further steps may free memory. */
 bool regrouping_is_due(const struct store *store);
 /* Takes one bounded step. Returns the number of keys that it has passed. */
