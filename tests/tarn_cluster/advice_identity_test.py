@@ -97,6 +97,34 @@ class CopiedDisks(advice.Scenarios):
         self.assertIn("may be far behind", self.tool("recover", "--node", restored, "--yes"))
         eventually(lambda: self.write("again") is None)
 
+    def restore_beside_an_empty_replica(self, changes_history: bool) -> None:
+        """Stops a primary and its replica without persistence, and restores the primary's data files."""
+        primary, replica = self.create(2, "appendfsync always", 'save ""')
+        replica.start("appendonly no")
+        eventually(self._has_all_data)
+        shutil.copytree(primary.directory, f"{self.folder}/copy", ignore=shutil.ignore_patterns("*.tmp", "cluster"))
+        if changes_history:
+            primary.start()
+        eventually(lambda: primary.ask("SET", "lost", 1))
+        time.sleep(3)   # The replica learns what the primary has synced, and stores that at shutdown.
+        primary.kill()
+        assert replica.process
+        replica.process.terminate()
+        replica.process.wait(advice.PATIENCE_SECONDS)
+        os.rename(replica.directory, f"{self.folder}/replica")
+        os.renames(f"{self.folder}/replica/cluster", f"{replica.directory}/cluster")
+        os.rename(f"{primary.directory}/cluster", f"{self.folder}/copy/cluster")
+        replica.start()
+        self.start_from_copy(primary)
+        eventually(lambda: self.write("again") is None)
+        eventually(self._has_all_data)
+
+    def test_an_empty_replica_does_not_replace_a_restored_primary(self) -> None:
+        self.restore_beside_an_empty_replica(False)
+
+    def test_an_empty_replica_does_not_replace_a_primary_with_an_earlier_history(self) -> None:
+        self.restore_beside_an_empty_replica(True)
+
     def test_a_clone_of_the_only_voter_never_serves(self) -> None:
         primary, replica = self.save_the_only_voter()
         clone = self.start()

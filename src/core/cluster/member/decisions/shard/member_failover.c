@@ -136,12 +136,12 @@ static bool is_missing(struct member *member, const struct election *election) {
            (is_of_epoch(election, primary) && (primary->pulse.flags & MEMBER_PULSE_WAITS) != 0);
 }
 
-/* Orders two reports by their data. A restored WAL of another history comes last, because it may
- * belong to another shard. */
+/* Orders two reports by their data. A restored WAL of another history may belong to another shard,
+ * so it is preferred only to a node that has started without data of any epoch. */
 static int compare(const struct member_node *a, const struct member_node *b) {
     const int order = (b->pulse.rollback == ROLLBACK_OTHER_HISTORY) -
                       (a->pulse.rollback == ROLLBACK_OTHER_HISTORY);
-    if (order != 0) {
+    if (order != 0 && (a->pulse.history_epoch == 0) == (b->pulse.history_epoch == 0)) {
         return order;
     }
     if (a->pulse.history_epoch != b->pulse.history_epoch) {
@@ -209,7 +209,8 @@ static bool is_of_set(const struct election *election, uint16_t i) {
     return node->is_in_sync || (election->has_reserves && node->is_reserve);
 }
 
-/* Counts the members' reports, and finds the best candidate. */
+/* Counts the members' reports, and finds the best candidate. A candidate without a synced WAL may
+ * have lost its data unnoticed, so it is rejected if a rolled-back node holds more. */
 static void election_hold(struct member *member, struct election *election) {
     const struct map *map = election->map;
     MAP_FOR_SHARD(map, election->shard, i) {
@@ -219,9 +220,16 @@ static void election_hold(struct member *member, struct election *election) {
     }
     MAP_FOR_SHARD(map, election->shard, i) {
         const struct member_node *node = member_node_at(member, i);
-        election->above += election->best != MAP_NOBODY && is_of_set(election, i) &&
-                           has_reported(member, election, node) && !is_distrusted(election, node) &&
-                           compare(node, member_node_at(member, election->best)) > 0;
+        if (election->best == MAP_NOBODY || !is_of_set(election, i) ||
+            !has_reported(member, election, node) ||
+            compare(node, member_node_at(member, election->best)) <= 0) {
+            continue;
+        }
+        if (!is_distrusted(election, node)) {
+            election->above++;
+        } else if (member_node_at(member, election->best)->pulse.watermark.position == 0) {
+            election->best = MAP_NOBODY;
+        }
     }
 }
 
