@@ -21,8 +21,10 @@
 
 #define CHECK_PERIOD_MS UINT64_C(30000) /* unless an entry node doubts the port earlier */
 #define STEP_MS_MIN 1000
-#define DOUBLINGS_MAX 6
+#define DOUBLINGS_MAX 6 /* of the pause after a failover */
 
+/* The witness is a third node. PARTY_ANY may also be the witness or the successor. The witness
+ * probes the primary last, after it has shown that its own network works. */
 static const struct port_step {
     enum port_party source;
     enum port_party target;
