@@ -24,7 +24,7 @@ KEEP_LOGS = "cp -alf /var/log/pods /root || true"
 # Six pods share one slow CPU.
 VALUES = {"image": {"repository": "localhost/tarn", "pullPolicy": "Never"}, "auth": {"password": PASSWORD},
           "resources": {"requests": {"cpu": "100m"}}, "jobResources": {"requests": {"cpu": "100m"}}, "backup": {"enabled": True},
-          "commonConfiguration": "cluster-node-timeout 30000"}
+          "commonConfiguration": "cluster-node-timeout 30000\nappendfsync always"}
 # Answers are cached for 30 seconds, as in many clusters. No query is forwarded.
 COREFILE = """cluster.local {
     errors
@@ -54,7 +54,7 @@ class Cluster:
         self.create("v1", "Namespace", self.api.namespace)
         self.kubectl("label", "namespace", self.api.namespace, "pod-security.kubernetes.io/enforce=restricted")
         self._add_volumes()
-        self._start_node()
+        self._add_node()
 
     def kubectl(self, *words: object, stdin: str = "") -> str:
         return self.api.run("kubectl", *words, stdin=stdin)
@@ -74,24 +74,28 @@ class Cluster:
                 "storageClassName": "local", "capacity": {"storage": "20Gi"}, "accessModes": ["ReadWriteOnce"],
                 "local": {"path": f"/volumes/{number}"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [any_node]}}})
 
-    def _start_node(self) -> None:
+    def _add_node(self) -> None:
         shell('ip route add "$2" via "$1"; ip route add "$3" via "$1"', GUEST_ADDRESS, POD_NETWORK, SERVICE_NETWORK)
         config = json.loads(self.api.kubeconfig.read_text())
         config["clusters"][0]["cluster"] = {"server": f"https://{HOST_ADDRESS}:{PORT}", "tls-server-name": "localhost",
                                             "certificate-authority": "ca.crt"}
         self.machine.run(f"""cd /etc/kubernetes
             echo '{json.dumps(config)}' >kubeconfig
-            echo '{(self.api.work / "ca.crt").read_text()}' >ca.crt
+            echo '{(self.api.work / "ca.crt").read_text()}' >ca.crt""")
+        self.start_node()
+        self.kubectl("wait", TIMEOUT, "--for=create", "node/guest")
+        self.kubectl("wait", TIMEOUT, "--for=condition=ready", "node/guest")
+        # The controller that removes this taint does not run, because it would evict the pods of a slow node.
+        self.kubectl("taint", "node", "guest", "node.kubernetes.io/not-ready-")
+
+    def start_node(self) -> None:
+        self.machine.run(f"""cd /etc/kubernetes
             modprobe -a br_netfilter nf_conntrack
             systemctl set-environment GOGC=800 GODEBUG=asyncpreemptoff=1   # saves CPU time
             systemctl start containerd
             systemd-run --same-dir -u kubelet kubelet --kubeconfig kubeconfig --config kubelet.yaml \
                 --node-ip {GUEST_ADDRESS} --housekeeping-interval 10m
             systemd-run --same-dir -u kube-proxy kube-proxy --kubeconfig kubeconfig --proxy-mode nftables --iptables-sync-period 10m""")
-        self.kubectl("wait", TIMEOUT, "--for=create", "node/guest")
-        self.kubectl("wait", TIMEOUT, "--for=condition=ready", "node/guest")
-        # The controller that removes this taint does not run, because it would evict the pods of a slow node.
-        self.kubectl("taint", "node", "guest", "node.kubernetes.io/not-ready-")
 
     def deploy(self, version: str, *options: str) -> None:
         """Installs or upgrades to the chart and the image of a version: "released" or "current"."""
@@ -112,10 +116,12 @@ class Cluster:
         with connect(self.pods()[pod]["podIP"]) as client:
             return client.execute_command(*command)
 
-    def wait_for_shards(self, shards: int) -> None:
+    def wait_for_shards(self, shards: int, restarts: int = 0) -> None:
         """Waits until the shards have three ready pods each, no other nodes, and similar numbers of slots."""
         def is_so() -> bool:
-            if sum(status["ready"] for pod in self.pods().values() for status in pod.get("containerStatuses", ())) != 3 * shards:
+            containers = [status for pod in self.pods().values() for status in pod.get("containerStatuses", ())]
+            assert all(status["restartCount"] <= restarts for status in containers), containers
+            if sum(status["ready"] and status["restartCount"] == restarts for status in containers) != 3 * shards:
                 return False
             rows = [line.split() for line in self.ask("tarn-0", "CLUSTER", "NODES").splitlines()]
             slots = {row[0]: sum(int(span.split("-")[-1]) - int(span.split("-")[0]) + 1 for span in row[8:] if "[" not in span)
@@ -123,8 +129,6 @@ class Cluster:
             return len(slots) == shards and all(count > 12000 / shards and sum(row[3] == primary for row in rows) == 2
                                                 for primary, count in slots.items())
         wait(f"there are {shards} complete shards", is_so)
-        restarts = {name: pod["containerStatuses"][0]["restartCount"] for name, pod in self.pods().items()}
-        assert not any(restarts.values()), restarts
 
 
 def install(cluster: Cluster) -> Writer:
@@ -164,6 +168,27 @@ def back_up(cluster: Cluster) -> None:
     cluster.kubectl("create", "job", "backup", "--from=cronjob/tarn-backup")
     cluster.kubectl("wait", TIMEOUT, "--for=condition=complete", "job/backup")
     cluster.machine.expect("2", 'ls "$(dirname /volumes/*/tarn/*/cluster.json)"/*.rdb | wc -l')
+    assert not cluster.kubectl("get", "pods", "--field-selector=status.phase=Failed"), "a Job needed a second attempt"
+
+
+def cut_power(cluster: Cluster) -> None:
+    step("after a power cut, all pods find each other at new addresses")
+    cluster.machine.cut_power()
+    cluster.machine.boot()
+    cluster.start_node()
+    cluster.wait_for_shards(2, restarts=1)
+
+
+def delete_all_pods(cluster: Cluster) -> None:
+    step("all pods are deleted together, and return")
+    cluster.kubectl("delete", TIMEOUT, "pods", *cluster.pods())
+    cluster.wait_for_shards(2)
+
+
+def uninstall(cluster: Cluster) -> None:
+    step("uninstalling stops all pods")
+    cluster.api.run("helm", "uninstall", "tarn")
+    wait("the pods are gone", lambda: not cluster.pods())
 
 
 def main() -> None:
@@ -172,12 +197,13 @@ def main() -> None:
         cluster = Cluster(machine, cleanup)
         writer = install(cluster)
         with writer.writing():
-            for change in (upgrade, lose_volume, add_shard, back_up):
+            for change in (upgrade, lose_volume, add_shard, back_up, cut_power, delete_all_pods):
                 machine.run(KEEP_LOGS)
                 change(cluster)
                 writer.wait_for_writes(10)
                 writer.verify()
-        machine.expect_no_oom_kill()
+                machine.expect_no_oom_kill()
+        uninstall(cluster)
 
 
 if __name__ == "__main__":
