@@ -325,6 +325,26 @@ START_TEST(data_fits_after_a_restart_from_the_wal_and_from_a_snapshot) {
 }
 END_TEST
 
+START_TEST(loaded_data_fits_while_it_is_overwritten_in_mixed_order) {
+    struct cache cache = cache_start(_i, WAL);
+    fill(&cache);
+    EXPECT(cache.client, "+OK", "SAVE");
+    cache_restart(&cache);
+    const int stride = cache.keys / PIPELINE_KEYS;
+    for (int first = 0; first < stride; first++) {
+        for (int i = first; i < cache.keys; i += stride) {
+            const struct sample value = value_of(&cache, i);
+            redisAppendCommand(cache.client, "SET " KEY " %b", i % TAGS, i, value.bytes,
+                               value.length);
+        }
+        collections_expect_done(cache.client, PIPELINE_KEYS);
+    }
+    expect_writable(&cache);
+    expect_fitting(&cache);
+    cache_stop(&cache);
+}
+END_TEST
+
 /* The data fits on the replica, before and after a planned failover. */
 static void expect_failover(struct cache *primary, struct cache *replica) {
     replica->keys = primary->keys;
@@ -432,6 +452,7 @@ int main(int argc, char **argv) {
         unread_replies_that_exceed_maxmemory_evict_nothing,
         small_log_records_that_create_large_values_are_replayed_within_the_limit,
         data_fits_after_a_restart_from_the_wal_and_from_a_snapshot,
+        loaded_data_fits_while_it_is_overwritten_in_mixed_order,
         data_fits_on_a_replica_and_after_a_failover,
         data_fits_after_a_full_sync,
         data_fits_after_a_slot_migration,

@@ -31,6 +31,8 @@
 #define FULL_CACHE_MS 60000
 /* The search for a dictionary frees nothing. Each of its steps still admits this much new data. */
 #define SEARCH_CREDIT_BYTES 1024
+/* Arrived data that has grown by less than this fraction counts as overwritten. */
+#define REWRITE_PART 16
 #define ELEMENT_WORK 8
 #define THOROUGH_SLOWDOWN 5
 #define THOROUGH_VALUE_WORK 2048
@@ -117,10 +119,20 @@ bool compression_sweep_is_full_cache(const struct store *store) {
     return llabs(store->now_ms - store->compression->sweep.evicted_ms) <= FULL_CACHE_MS;
 }
 
-/* Tiered storage makes any data fit, so it needs no such effort. */
+/* Whether arrived data gets the reserve. Tiered storage makes any data fit without it. */
+static bool must_fit(const struct store *store) {
+    return store->options->cold_size_max == 0 && !compression_sweep_is_full_cache(store);
+}
+
+/* Returns the size that the heap would have without compression. */
+static uint64_t expanded_bytes(const struct store *store) {
+    const struct compressed_sums *totals = &store->compression->totals;
+    return store->heap.used_bytes + totals->plain_bytes - totals->bytes;
+}
+
 void compression_sweep_note_arrival(struct store *store) {
-    if (UNLIKELY(store->compression != NULL) && store->options->cold_size_max == 0 &&
-        !compression_sweep_is_full_cache(store)) {
+    if (UNLIKELY(store->compression != NULL) && must_fit(store)) {
+        store->compression->sweep.arrived_bytes = expanded_bytes(store);
         const bool was_owed = store->compression->sweep.owed_bytes > 0;
         store->compression->sweep.owed_bytes = UINT64_MAX;
         if (!was_owed) {
@@ -222,6 +234,8 @@ static bool round_begin(struct store *store) {
     return true;
 }
 
+/* Judges the round. Values that have only replaced arrived data inherit its right to the
+ * reserve. */
 static void round_end(struct store *store) {
     struct compression_sweep *sweep = &store->compression->sweep;
     const struct compression_round *round = &sweep->round;
@@ -239,6 +253,10 @@ static void round_end(struct store *store) {
         sweep->fruitless_rounds = 0;
         sweep->fruitless_bytes = 0;
         sweep->is_unselective = false;
+    }
+    if (round->new_bytes > 0 && must_fit(store) &&
+        expanded_bytes(store) <= sweep->arrived_bytes + sweep->arrived_bytes / REWRITE_PART) {
+        sweep->owed_bytes = UINT64_MAX;
     }
     sweep->is_tight = round->is_thorough && round->freed_bytes == 0;
     sweep->round_ended_ms = store->now_ms;

@@ -50,6 +50,7 @@ struct compression_sweep {
     /* The memory that thorough compression and regrouping may free for data that has arrived. The
      * node lowers this to its shortage. */
     uint64_t owed_bytes;
+    uint64_t arrived_bytes; /* the uncompressed size of the store when data last arrived */
     int64_t evicted_ms;
     bool is_tight;                      /* the last round was thorough, and freed nothing */
     atomic_size_t promising_heap_bytes; /* the store promises memory if its heap has this size */

@@ -53,7 +53,7 @@ void memory_warning_before_eviction(const struct worker *worker) {
 }
 
 void memory_warning_cron(struct node *node) {
-    if (node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
+    if ((node_is_led(node) || node_compresses(node)) && !node_has_flag(node, NODE_IS_LOADING) &&
         is_oversized(node, RUNNING_MARGIN_PART)) {
         warn(node, clock_monotonic_us() / US_PER_MS);
     }

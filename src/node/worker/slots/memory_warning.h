@@ -15,7 +15,9 @@ void memory_warning_after_load(struct node *node);
 /* The worker is about to evict a key. Warns if many keys must follow, or if the node is evicting
  * what its primary has sent, as during a full sync. */
 void memory_warning_before_eviction(const struct worker *worker);
-/* Warns while a replica holds more data than it could keep as a primary. Called periodically. */
+/* Warns while a replica holds more data than it could keep as a primary. With compression, it also
+ * covers a primary, which may find out only after loading that its data does not fit. Called
+ * periodically. */
 void memory_warning_cron(struct node *node);
 
 #endif
