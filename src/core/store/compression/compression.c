@@ -46,6 +46,7 @@ void compression_note_flush(struct store *store) {
         }
     }
     compression_drop_samples(store);
+    store->compression->sweep.arrived_bytes = 0;
 }
 
 /* ---- counting ---- */

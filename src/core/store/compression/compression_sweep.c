@@ -32,7 +32,7 @@
 /* The search for a dictionary frees nothing. Each of its steps still admits this much new data. */
 #define SEARCH_CREDIT_BYTES 1024
 /* Arrived data that has grown by less than this fraction counts as overwritten. */
-#define REWRITE_PART 16
+#define OVERWRITE_PART 16
 #define ELEMENT_WORK 8
 #define THOROUGH_SLOWDOWN 5
 #define THOROUGH_VALUE_WORK 2048
@@ -255,7 +255,7 @@ static void round_end(struct store *store) {
         sweep->is_unselective = false;
     }
     if (round->new_bytes > 0 && must_fit(store) &&
-        expanded_bytes(store) <= sweep->arrived_bytes + sweep->arrived_bytes / REWRITE_PART) {
+        expanded_bytes(store) <= sweep->arrived_bytes + sweep->arrived_bytes / OVERWRITE_PART) {
         sweep->owed_bytes = UINT64_MAX;
     }
     sweep->is_tight = round->is_thorough && round->freed_bytes == 0;
