@@ -234,8 +234,7 @@ static bool round_begin(struct store *store) {
     return true;
 }
 
-/* Judges the round. Values that have only replaced arrived data inherit its right to the
- * reserve. */
+/* Judges the round. A store that has hardly grown since data arrived may use the reserve again. */
 static void round_end(struct store *store) {
     struct compression_sweep *sweep = &store->compression->sweep;
     const struct compression_round *round = &sweep->round;
