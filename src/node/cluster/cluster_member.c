@@ -512,7 +512,7 @@ static void publish_source_features(const struct cluster_member *part) {
     for (uint32_t i = 0; map != NULL && i < map->moves_count; i++) {
         const struct map_move *move = &map->moves[i];
         if (move->state == MAP_MOVE_RUNNING &&
-            memcmp(move->target_node, part->seat->id, MAP_ID_BYTES) == 0) {
+            memcmp(move->target_node, part->self.bytes, MAP_ID_BYTES) == 0) {
             struct raft_id source;
             memcpy(source.bytes, move->source_node, MAP_ID_BYTES);
             const uint16_t level = member_features_of_link(part->member, &source);
