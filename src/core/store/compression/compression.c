@@ -197,8 +197,11 @@ static bool compress(const struct place *place, struct span value, size_t plain_
         &compression->dictionaries, class_of(place, entry_key(entry), value), value, &content);
     head.dictionary = number & (DICTIONARIES_MAX - 1);
     memcpy(content.bytes, &head, sizeof(head));
-    const bool is_worthwhile =
-        compression->is_drilled || compression_is_worthwhile(plain_bytes, content.length);
+    /* Thorough compression and regrouping can improve a poor result, but they ignore plain
+     * values. */
+    const bool may_improve = compression->sweep.owed_bytes > 0 && content.length < plain_bytes;
+    const bool is_worthwhile = compression->is_drilled || may_improve ||
+                               compression_is_worthwhile(plain_bytes, content.length);
     if (is_worthwhile) {
         compression_put(place, buffer_span(&content));
     }
@@ -242,12 +245,11 @@ size_t compression_try(const struct place *place, size_t plain_bytes) {
     return value.length;
 }
 
-void compression_replace(const struct place *place, struct span payload, uint32_t dictionary,
-                         bool is_thorough) {
+void compression_replace(const struct place *place, struct span payload, uint32_t dictionary) {
     const struct entry *entry = table_cell_element(*place->cell);
     struct compressed_head head = entry_compressed_head(entry);
     head.dictionary = dictionary & (DICTIONARIES_MAX - 1);
-    head.is_thorough = is_thorough;
+    head.is_thorough = true;
     struct buffer content = BUFFER_EMPTY;
     buffer_append(&content, entry_value(entry).bytes, compressed_head_bytes(head));
     memcpy(content.bytes, &head, sizeof(head));
@@ -266,8 +268,7 @@ void compression_tighten(const struct place *place) {
     dictionaries_compress_thoroughly(&place->store->compression->dictionaries, dictionary,
                                      span_of(value, length), &tight);
     const struct span old = compression_payload(entry);
-    compression_replace(place, tight.length < old.length ? buffer_span(&tight) : old, dictionary,
-                        true);
+    compression_replace(place, tight.length < old.length ? buffer_span(&tight) : old, dictionary);
     buffer_free(&tight);
     memory_free(value);
 }

@@ -78,9 +78,8 @@ bool compression_take_skip(struct store *store, struct span value);
 size_t compression_try(const struct place *place, size_t plain_bytes);
 /* Compresses a compressed value again, thoroughly and with the same dictionary. */
 void compression_tighten(const struct place *place);
-/* Replaces the payload of a compressed value by one that uses this dictionary. */
-void compression_replace(const struct place *place, struct span payload, uint32_t dictionary,
-                         bool is_thorough);
+/* Replaces the payload of a compressed value by a thorough one that uses this dictionary. */
+void compression_replace(const struct place *place, struct span payload, uint32_t dictionary);
 /* Frees the value at the place, and puts the content of a compressed entry there. */
 void compression_put(const struct place *place, struct span content);
 

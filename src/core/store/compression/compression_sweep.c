@@ -34,8 +34,6 @@
 /* Arrived data that has grown by less than this fraction counts as overwritten. */
 #define OVERWRITE_PART 16
 #define ELEMENT_WORK 8
-#define THOROUGH_SLOWDOWN 5
-#define THOROUGH_VALUE_WORK 2048
 
 /* ---- when a round is due ---- */
 
@@ -304,7 +302,7 @@ static void consider_compressed(struct step *step, const struct place *place) {
         consider_plain(step, place, false);
     } else if (!head.is_thorough && sweep->owed_bytes > 0) {
         compression_tighten(place);
-        step->work += THOROUGH_VALUE_WORK + (size_t)head.last_offset * THOROUGH_SLOWDOWN;
+        step->work += compression_thorough_work(head.last_offset);
     }
 }
 

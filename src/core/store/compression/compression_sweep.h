@@ -20,6 +20,11 @@
 /* The fixed work for each value. */
 #define COMPRESSION_VALUE_WORK ((size_t)128)
 
+/* Returns the work of compressing a value of this length thoroughly. */
+static inline size_t compression_thorough_work(size_t length) {
+    return 16 * COMPRESSION_VALUE_WORK + 5 * length;
+}
+
 struct compression_round {
     bool is_running;
     bool is_expected;      /* it began because of new data, and recent rounds were fruitful */

@@ -3,8 +3,10 @@
 #include "base/memory.h"
 #include "core/store/compression/compression.h"
 
-/* Each sample is the most similar one of this many values. */
+/* Each sample is chosen from this many values. It needs this share of their highest similarity.
+ * Always taking the most similar one would leave the draft without variety. */
 #define CHOICE_VALUES 32
+#define SIMILAR_SHARE 0.6
 /* The saving is judged after this many values, and must exceed this fraction of their size. */
 #define WINDOW_VALUES 256
 #define SAVING_PART 128
@@ -20,10 +22,10 @@ enum stage { STAGE_SEEDING, STAGE_SAMPLING, STAGE_TESTING, STAGE_MOVING };
 struct regrouping_attempt {
     enum stage stage;
     struct dictionary draft;
-    uint32_t number;                /* of the dictionary that STAGE_MOVING holds */
+    uint32_t number;                /* of the dictionary that TESTING and MOVING hold */
     struct dictionary_index *index; /* of the draft, or of that dictionary */
     struct dictionary_index *empty_index;
-    struct buffer best_sample;
+    struct buffer chosen_sample;
     struct window {
         unsigned values;
         double best_similarity;
@@ -50,13 +52,13 @@ static void attempt_free(struct compression *compression) {
     if (attempt == NULL) {
         return;
     }
-    if (attempt->stage == STAGE_MOVING) {
+    if (attempt->number != DICTIONARY_EMPTY) {
         dictionaries_release(&compression->dictionaries, attempt->number);
     }
     dictionary_clear(&attempt->draft);
     memory_free(attempt->index);
     memory_free(attempt->empty_index);
-    buffer_free(&attempt->best_sample);
+    buffer_free(&attempt->chosen_sample);
     memory_free(attempt);
     compression->regrouping.attempt = NULL;
 }
@@ -72,11 +74,12 @@ static void attempt_enter(struct step *step, enum stage stage,
     step->work += dictionary->length / 4;
 }
 
-static void attempt_move_to(struct step *step, uint32_t number) {
+/* Begins TESTING or MOVING with a numbered dictionary. */
+static void attempt_hold(struct step *step, enum stage stage, uint32_t number) {
     struct dictionaries *dictionaries = &step->compression->dictionaries;
     dictionaries_hold(dictionaries, number);
     step->compression->regrouping.attempt->number = number;
-    attempt_enter(step, STAGE_MOVING, &dictionaries->rows[number]);
+    attempt_enter(step, stage, &dictionaries->rows[number]);
 }
 
 /* The skips spread the permitted failures over the whole store. */
@@ -94,10 +97,11 @@ static size_t measure(struct step *step, const struct dictionary_index *index, s
     return dictionary_compress(index, value, &step->output);
 }
 
-/* Returns the best dictionary for the value if it saves a quarter, or else DICTIONARY_EMPTY. */
+/* Returns the best dictionary for the value if even quick compression with it beats the stored
+ * form, or else DICTIONARY_EMPTY. */
 static uint32_t find_better_dictionary(struct step *step) {
     uint32_t best = DICTIONARY_EMPTY;
-    size_t best_bytes = step->old_bytes - step->old_bytes / 4;
+    size_t best_bytes = step->old_bytes;
     for (uint32_t number = DICTIONARY_EMPTY + 1; number < DICTIONARIES_MAX; number++) {
         const struct dictionary *dictionary = &step->compression->dictionaries.rows[number];
         if (dictionary->bytes == NULL) {
@@ -122,7 +126,7 @@ static void seed(struct step *step, struct regrouping_attempt *attempt) {
     }
     const uint32_t number = find_better_dictionary(step);
     if (number != DICTIONARY_EMPTY) {
-        attempt_move_to(step, number);
+        attempt_hold(step, STAGE_MOVING, number);
         return;
     }
     attempt->empty_index = dictionary_index_new(&attempt->draft);
@@ -130,49 +134,66 @@ static void seed(struct step *step, struct regrouping_attempt *attempt) {
     attempt_enter(step, STAGE_SAMPLING, &attempt->draft);
 }
 
-/* A value's similarity to the draft is the factor by which the draft improves its compression. */
+/* A value's similarity to the draft is the relative gain in its compression ratio. */
 static void sample(struct step *step, struct regrouping_attempt *attempt) {
+    struct dictionaries *dictionaries = &step->compression->dictionaries;
+    struct window *window = &attempt->window;
     const struct span value = dictionary_sample_of(buffer_span(&step->value));
     const double similarity = (double)measure(step, attempt->empty_index, value) /
-                              (double)measure(step, attempt->index, value);
-    if (similarity > attempt->window.best_similarity) {
-        attempt->window.best_similarity = similarity;
-        buffer_clear(&attempt->best_sample);
-        buffer_append_span(&attempt->best_sample, value);
+                                  (double)measure(step, attempt->index, value) -
+                              1;
+    if (similarity > window->best_similarity) {
+        window->best_similarity = similarity;
     }
-    if (attempt->window.values == CHOICE_VALUES) {
-        dictionary_add(&attempt->draft, buffer_span(&attempt->best_sample));
-        attempt_enter(step, dictionary_is_full(&attempt->draft) ? STAGE_TESTING : STAGE_SAMPLING,
-                      &attempt->draft);
+    if (window->values == 1 || similarity > SIMILAR_SHARE * window->best_similarity) {
+        buffer_clear(&attempt->chosen_sample);
+        buffer_append_span(&attempt->chosen_sample, value);
     }
-}
-
-/* Ends a window of TESTING or MOVING. A draft must also promise to save its own memory. */
-static void judge(struct step *step, struct regrouping_attempt *attempt) {
-    struct dictionaries *dictionaries = &step->compression->dictionaries;
-    const double share = (double)attempt->window.saved_bytes / (double)attempt->window.bytes;
-    const bool is_fruitful = share * SAVING_PART > 1;
-    if (is_fruitful && attempt->stage == STAGE_MOVING) {
-        step->compression->regrouping.failures = 0;
-        attempt->window = (struct window){0};
-    } else if (is_fruitful && dictionaries->count + SPARE_NUMBERS < DICTIONARIES_MAX &&
-               share * (double)step->totals.bytes > (double)attempt->draft.capacity) {
-        attempt_move_to(step, dictionaries_adopt(dictionaries, &attempt->draft));
+    if (window->values < CHOICE_VALUES) {
+        return;
+    }
+    dictionary_add(&attempt->draft, buffer_span(&attempt->chosen_sample));
+    if (!dictionary_is_full(&attempt->draft)) {
+        attempt_enter(step, STAGE_SAMPLING, &attempt->draft);
+    } else if (dictionaries->count + SPARE_NUMBERS < DICTIONARIES_MAX) {
+        attempt_hold(step, STAGE_TESTING, dictionaries_adopt(dictionaries, &attempt->draft));
     } else {
         attempt_fail(step);
     }
 }
 
-/* Counts what the attempt's dictionary saves on the value. MOVING also stores the result. */
+/* Ends a window of TESTING or MOVING. A new dictionary must also save twice its own memory. */
+static void judge(struct step *step, struct regrouping_attempt *attempt) {
+    const double share = (double)attempt->window.saved_bytes / (double)attempt->window.bytes;
+    const size_t own_bytes = step->compression->dictionaries.rows[attempt->number].capacity;
+    if (share * SAVING_PART <= 1 || (attempt->stage == STAGE_TESTING &&
+                                     share * (double)step->totals.bytes <= 2 * (double)own_bytes)) {
+        attempt_fail(step);
+        return;
+    }
+    if (attempt->stage == STAGE_MOVING) {
+        step->compression->regrouping.failures = 0;
+    }
+    attempt->stage = STAGE_MOVING;
+    attempt->window = (struct window){0};
+}
+
+/* Counts what the attempt's dictionary saves on the value. MOVING also stores the result. The
+ * stored value is compressed thoroughly, so quick compression only rules out hopeless ones. */
 static void compare(struct step *step, struct regrouping_attempt *attempt) {
-    const size_t bytes = measure(step, attempt->index, buffer_span(&step->value));
+    const struct span value = buffer_span(&step->value);
     attempt->window.bytes += step->old_bytes;
-    if (compression_is_worthwhile(step->old_bytes, bytes)) {
-        attempt->window.saved_bytes += step->old_bytes - bytes;
-        if (attempt->stage == STAGE_MOVING) {
-            compression_replace(&step->place, span_of(step->output.bytes, bytes), attempt->number,
-                                false);
+    if (measure(step, attempt->index, value) < step->old_bytes + step->old_bytes / 4) {
+        dictionaries_compress_thoroughly(&step->compression->dictionaries, attempt->number, value,
+                                         &step->output);
+        step->work += compression_thorough_work(value.length);
+        if (compression_is_worthwhile(step->old_bytes, step->output.length)) {
+            attempt->window.saved_bytes += step->old_bytes - step->output.length;
         }
+        if (attempt->stage == STAGE_MOVING && step->output.length < step->old_bytes) {
+            compression_replace(&step->place, buffer_span(&step->output), attempt->number);
+        }
+        buffer_clear(&step->output);
     }
     if (attempt->window.values == WINDOW_VALUES) {
         judge(step, attempt);
@@ -205,7 +226,8 @@ static void consider(struct step *step, const struct entry *entry) {
     }
 }
 
-/* A value that is larger than a dictionary hardly depends on it, and is ignored. */
+/* A value that is larger than a dictionary hardly depends on it, and is ignored. So is a quickly
+ * compressed one, which would make any dictionary look good. */
 static bool step_visit(void *context, const struct cold_walk *walk, struct table_cell *cell) {
     struct step *step = context;
     const struct entry *entry = table_cell_element(*cell);
@@ -215,7 +237,8 @@ static bool step_visit(void *context, const struct cold_walk *walk, struct table
     }
     if (step->compression->regrouping.skips_left > 0) {
         step->compression->regrouping.skips_left--;
-    } else if (entry_locator(entry).length <= DICTIONARY_BYTES) {
+    } else if (entry_compressed_head(entry).is_thorough &&
+               entry_locator(entry).length <= DICTIONARY_BYTES) {
         step->place = cold_walk_place(walk, step->place.store, cell);
         consider(step, entry);
     }
@@ -245,7 +268,9 @@ bool regrouping_is_due(const struct store *store) {
 }
 
 uint32_t regrouping_target(const struct regrouping *regrouping) {
-    return regrouping->attempt == NULL ? DICTIONARY_EMPTY : regrouping->attempt->number;
+    return regrouping->attempt == NULL || regrouping->attempt->stage != STAGE_MOVING
+               ? DICTIONARY_EMPTY
+               : regrouping->attempt->number;
 }
 
 size_t regrouping_step(struct store *store) {
