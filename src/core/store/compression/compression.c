@@ -173,7 +173,7 @@ static uint32_t class_of(const struct place *place, struct span key, struct span
                               dictionaries_classify(place->database, key), value, affordable);
 }
 
-/* Compresses the encoded value of the place. Returns false if that is not worthwhile. */
+/* Compresses the encoded value of the place. Returns false if that saves too little. */
 static bool compress(const struct place *place, struct span value, size_t plain_bytes) {
     struct compression *compression = place->store->compression;
     const struct entry *entry = table_cell_element(*place->cell);

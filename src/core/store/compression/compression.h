@@ -73,7 +73,7 @@ static inline bool compression_is_worthwhile(size_t plain_bytes, size_t compress
 }
 /* Returns true, and counts that, if the value looks random and recent such values have failed. */
 bool compression_take_skip(struct store *store, struct span value);
-/* Compresses a candidate if that is worthwhile, and otherwise marks it (entry_with_mark()). Returns
+/* Compresses a candidate if that saves enough, and otherwise marks it (entry_with_mark()). Returns
  * the number of bytes that were processed. The place needs no key and no hash. */
 size_t compression_try(const struct place *place, size_t plain_bytes);
 /* Compresses a compressed value again, thoroughly and with the same dictionary. */

@@ -2,7 +2,7 @@
  *
  * A node that receives one kind after another collects a dictionary for each. Its snapshot mixes
  * the kinds, so the node that loads it may find only one dictionary for all. Regrouping walks over
- * the compressed values, and makes attempts with these stages:
+ * the thoroughly compressed values, and makes attempts with these stages:
  *
  *   SEEDING    finds a value that has compressed badly, and tries the existing dictionaries on it.
  *              If one is much better, MOVING follows
