@@ -7,6 +7,9 @@
  * on to its replicas, including those that connect later. A node that does not rely on snapshots
  * succeeds at once.
  *
+ * A request outlives its migration, even a canceled one: a replica that was disconnected may still
+ * lack a snapshot of this or an earlier batch. Each process makes only one attempt per request.
+ *
  * Thread: the replicator's.
  */
 #ifndef TARN_REPLICATOR_SHARD_SAVE_H

@@ -52,7 +52,8 @@ struct saving_links {
     bool (*is_whole)(void *context);
     /* From now on this log is on. What was on before is not used any more when this returns. */
     void (*set_log)(void *context, const struct served_log *log);
-    /* A log that was full takes more, or a job has ended. Does not wait. */
+    /* Wakes the replicator's thread, without blocking. Called when a full WAL accepts writes again,
+     * and when a job ends. */
     void (*wake)(void *context);
     /* The log has been changed as saving_request_change() asked. */
     void (*log_changed)(void *context);
