@@ -1,4 +1,5 @@
-/* Slot migrations to a shard that has snapshots, but no WAL on disk. */
+/* Slot migrations to a shard that has snapshots, but no WAL on disk, and what a crash can leave of
+ * writes during a migration. */
 #include "tests/integration/injection.h"
 #include "tests/integration/move_load.h"
 #include "tests/integration/replicas.h"
@@ -109,6 +110,56 @@ START_TEST(a_write_during_the_snapshot_reaches_the_target_atomically) {
 }
 END_TEST
 
+START_TEST(a_write_waits_for_all_its_values_in_tiered_storage) {
+    start("--appendonly yes --appendfsync no --log-direct no --cold-size-max 1gb "
+          "--cold-spills-all yes");
+    ask(SOURCE, ":30001", "SETRANGE {t}cold 30000 x");
+    ask(SOURCE, ":2", "DEL {t}list {t}string");
+    ask(SOURCE, "+OK", "DEBUG PAUSE-MOVES copying");
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    server_expect_log(&nodes[SOURCE], "has stopped migration");
+    redisContext *client = server_connect(&nodes[TARGET]);
+    struct injection *faults = injection_of(&nodes[TARGET]);
+    faults->calls[INJECTION_SYNC].stall = true; /* delays the cutover */
+    ask(SOURCE, "+OK", "DEBUG PAUSE-MOVES off");
+    eventually_int(info(client, "tarn_cold_keys"), >=, 1);
+    const long long copied = info(client, "rdb_changes_since_last_save");
+    ask(SOURCE, "+OK", "SET {t}after-digest 1");
+    eventually_int(info(client, "rdb_changes_since_last_save"), >, copied);
+    faults->calls[INJECTION_READ].stall = true;
+    const long long before = info(client, "rdb_changes_since_last_save");
+    ask(SOURCE, ":30002",
+        "EVAL redis.call('SET',KEYS[1],1);return(redis.call('APPEND',KEYS[2],1)) 2 {t}new {t}cold");
+    eventually_int(faults->calls[INJECTION_READ].waiting, >=, 1);
+    ck_assert_int_eq(info(client, "rdb_changes_since_last_save"), before);
+    injection_heal_disk(&nodes[TARGET]);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    node_expect_soon(&nodes[TARGET], ":30002", "STRLEN {t}cold");
+    redisFree(client);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+/* The write comes too late for the sync of the copy, and takes several record batches. */
+START_TEST(a_target_with_a_wal_syncs_a_split_write_before_the_cutover) {
+    start("--appendonly yes --appendfsync no --log-direct no");
+    struct injection *faults = injection_of(&nodes[TARGET]);
+    struct cold_disk_calls *syncs = &faults->calls[INJECTION_SYNC];
+    (void)snprintf(faults->path_part, sizeof(faults->path_part), "/log/");
+    syncs->stall = true;
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    eventually_int(syncs->waiting, >=, 1);
+    fill("{t}later");
+    syncs->stall = false;
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    redisContext *client = server_connect(&nodes[TARGET]);
+    const long long synced = info(client, "tarn_log_synced");
+    ck_assert_int_lt(info(client, "tarn_log_position") - synced, 10000); /* Only notes follow. */
+    redisFree(client);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 /* After its restart, the target does not know the version of the third node. */
 START_TEST(batches_grow_while_an_unrelated_node_is_down) {
     for (size_t i = 0; i < NODES; i++) {
@@ -156,5 +207,10 @@ int main(void) {
     tcase_add_test(tcase, batches_grow_while_an_unrelated_node_is_down);
     tcase_add_test(tcase, a_cache_without_save_rules_saves_nothing);
     suite_add_tcase(suite, tcase);
+    TCase *wal = tcase_create("wal");
+    tcase_set_timeout(wal, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(wal, a_write_waits_for_all_its_values_in_tiered_storage);
+    tcase_add_test(wal, a_target_with_a_wal_syncs_a_split_write_before_the_cutover);
+    suite_add_tcase(suite, wal);
     return unit_run(suite);
 }

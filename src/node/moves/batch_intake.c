@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "base/random.h"
+#include "core/commands/effect_codec.h"
 #include "node/moves/move_libraries.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
@@ -26,7 +27,8 @@ struct batch_intake {
     bool has_position;
     uint64_t position;    /* of the log, behind the payloads' effects */
     uint64_t log_changes; /* of moves, when that was read */
-    bool lacks_sync;      /* images have come since the log was last synced for them */
+    bool lacks_sync;      /* images or split writes have come since the last sync for them */
+    bool has_split_write; /* see may_split_write() */
 };
 
 static void fail(struct batch_intake *intake, bool is_final, const char *what, const char *detail) {
@@ -51,8 +53,25 @@ static void take_libraries(struct batch_intake *intake) {
     buffer_free(&error);
 }
 
+/* Whether a write in these log records began in an earlier payload, or spans slots. Such a write
+ * can take several record batches of this node's WAL, and a power failure must not keep only
+ * some. */
+static bool may_split_write(struct span records) {
+    struct effect_record record;
+    for (uint32_t slot = SLOTS; effect_read(&records, &record) == EFFECT_READ_DONE;
+         slot = record.slot) {
+        if (record.is_joined && record.slot != slot) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void batch_intake_take(struct batch_intake *intake, struct span payload) {
     const int kind = payload.length == 0 ? 0 : (unsigned char)payload.bytes[0];
+    if (kind == MOVE_PAYLOAD_EFFECTS && !intake->has_split_write) {
+        intake->has_split_write = may_split_write(span_of(payload.bytes + 1, payload.length - 1));
+    }
     if (kind != MOVE_PAYLOAD_LIBRARIES) {
         intake->lacks_sync |= kind != MOVE_PAYLOAD_EFFECTS && kind != MOVE_PAYLOAD_DIGEST;
         move_work_add(intake->work, payload);
@@ -79,6 +98,8 @@ void batch_intake_keep(struct batch_intake *intake) {
     move_work_check(intake->work);
     intake->is_kept = false;
     intake->has_position = false;
+    intake->lacks_sync |= intake->has_split_write;
+    intake->has_split_write = false;
     set_keeping(intake, true);
 }
 

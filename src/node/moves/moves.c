@@ -30,7 +30,6 @@ static void work_progressed(void *context) {
 struct move_work *moves_begin_work(struct moves *moves, const struct slot_set *slots) {
     return move_work_new(&(struct move_work_plan){.node = moves->node,
                                                   .slots = slots,
-                                                  .applies_atomically = moves_need_snapshots(moves),
                                                   .progress = work_progressed,
                                                   .context = moves->replicator->loop});
 }

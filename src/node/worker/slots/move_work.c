@@ -230,8 +230,14 @@ static void fetch_done(struct worker *worker, void *task) {
     store_task_wake(task);
 }
 
-/* Has the cold value of the next effect read, and with it those of later effects. False: the lane
- * rests until fetch_done(). */
+/* Whether the first of these log records belongs to the same write as the record before it. */
+static bool continues_write(struct span records) {
+    struct effect_record record;
+    return effect_read(&records, &record) == EFFECT_READ_DONE && record.is_joined;
+}
+
+/* Starts to read the cold values of the next write, along with those of later writes. Returns false
+ * if the lane must wait for fetch_done(). */
 static bool fetch_values(struct lane *lane) {
     if (replay_fetch_is_reading(&lane->fetch)) {
         return false;
@@ -240,19 +246,20 @@ static bool fetch_values(struct lane *lane) {
     struct effect_record record;
     while (effect_read(&rest, &record) == EFFECT_READ_DONE) {
         replay_fetch_list_effect(&lane->fetch, &record);
-        if (!replay_fetch_wants_more(&lane->fetch)) {
+        if (!replay_fetch_wants_more(&lane->fetch) && !continues_write(rest)) {
             break;
         }
     }
     return !replay_fetch_start(&lane->fetch, lane->task.worker);
 }
 
-/* Applies the next effects of the lane's part, as far as the budget goes, or all atomically. */
+/* Applies the next writes of the lane's part, as far as the budget goes. A step never ends inside a
+ * write, because a snapshot or a recovered WAL can end after any step. */
 static enum outcome replay_effects(struct lane *lane) {
     struct worker *worker = lane->task.worker;
-    const bool is_atomic = lane->work->plan.applies_atomically && has_budget(lane);
-    while (is_atomic || has_budget(lane)) {
-        if (replay_fetch_is_needed(worker->node) && !fetch_values(lane)) {
+    for (bool is_in_write = false; is_in_write || has_budget(lane);
+         is_in_write = continues_write(lane->rest)) {
+        if (!is_in_write && replay_fetch_is_needed(worker->node) && !fetch_values(lane)) {
             return PART_RESTS;
         }
         struct effect_record record;

@@ -8,8 +8,8 @@
  *
  * Invariants
  *  1. Each lane takes all payloads in their order, and skips what belongs to other stores.
- *  2. A step is bounded by MOVE_WORK_STEP_BYTES, plus one record or effect. Its effects are in the
- *     log when it ends.
+ *  2. A step is bounded by MOVE_WORK_STEP_BYTES, plus one record of an image, or the rest of one
+ *     write in the same payload. Its effects are in the log when it ends.
  *  3. No key is changed that the node's shard owns, and none on a node that is no primary.
  *  4. After a failure or move_work_stop(), no further step changes anything.
  *
@@ -35,9 +35,6 @@ struct move_work;
 struct move_work_plan {
     struct node *node;
     const struct slot_set *slots; /* copied */
-    /* A lane applies each payload of effects in one step, despite invariant 2. Otherwise a snapshot
-     * could end inside a write, and keep a truncated value. */
-    bool applies_atomically;
     /* Workers call this when a payload is done or the work has failed. It must not block. */
     void (*progress)(void *context);
     void *context;
