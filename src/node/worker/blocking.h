@@ -2,7 +2,7 @@
  * said: WAIT and WAITAOF, and data commands that wait for a key (waiter.h).
  *
  *   run -> blocked -> [there | due | CLIENT UNBLOCK | the role goes] -> reply, next request
- *             \-> the client leaves: closed
+ *             \-> the client leaves: closed after the earlier replies
  *
  *  1. A blocked connection is at home, in one of its worker's lists, or on its way there. Its
  *     command is copied, so that an idle client keeps no input.

@@ -58,7 +58,7 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
     }
     /* What it sent behind the held request waits unread, so the loop does not tell of its end. */
     if (connection_is_kept(connection) && !connection->is_reading) {
-        connection_close_if_left(connection);
+        connection_end_wait_if_left(connection);
         if (connection->closes) {
             return;
         }

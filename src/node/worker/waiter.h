@@ -30,7 +30,7 @@ enum waiter_state {
     WAITER_WAITS,
     WAITER_RUNS,
     WAITER_RUNS_ONCE_MORE, /* another of its keys became ready meanwhile */
-    WAITER_IS_LEFT,        /* its client has gone, and it stands in its queues for a moment yet */
+    WAITER_IS_LEFT,        /* its client has gone, but it stays queued until the close */
     WAITER_IS_OVER,
 };
 

@@ -449,6 +449,9 @@ bool connection_is_kept(const struct connection *connection);
 /* Closes a kept connection whose client has ended its side, even behind requests that wait unread.
  * The wait may be long, and an element that it took would be lost. At home. */
 void connection_close_if_left(struct connection *connection);
+/* Like connection_close_if_left(), for a blocked or suspended connection. Its request is abandoned
+ * at once, but the connection stays open for the pending replies of earlier requests. */
+void connection_end_wait_if_left(struct connection *connection);
 
 /* Nothing stands behind the request that runs, nor is it one of a transaction. */
 static inline bool connection_is_at_last_request(const struct connection *connection) {

@@ -1,9 +1,11 @@
 /* Input of connections: reading, and parsing ahead. */
 #include "base/headroom.h"
+#include "base/io/tls/tls_transport.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/paging.h"
 #include "base/protocol/http.h"
+#include "node/worker/blocking.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/link_candidate.h"
@@ -201,8 +203,8 @@ static bool is_sending(const struct connection *connection) {
            (list_is_linked(&connection->write_link) || !connection->is_writable);
 }
 
-/* Handles a read that returned no input. After a half-close, the client still gets the replies that
- * are being sent or that wait for the WAL, a quorum or a read lease. */
+/* Handles the end of the input, or a read that would block. After a half-close, the client still
+ * gets the replies that are being sent or that wait for the WAL, a quorum or a read lease. */
 static void end_input(struct connection *connection, enum network_status status) {
     if (status == NETWORK_CLOSED &&
         (quorum_gate_is_empty(connection) ? connection->is_gated || is_sending(connection)
@@ -210,6 +212,21 @@ static void end_input(struct connection *connection, enum network_status status)
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     } else if (status != NETWORK_WOULD_BLOCK) {
         connection_close(connection);
+    }
+}
+
+void connection_end_wait_if_left(struct connection *connection) {
+    tls_transport_read_ahead(&connection->transport);
+    if (!transport_peer_has_left(&connection->transport)) {
+        return;
+    }
+    /* Only closing cancels a wait on another node. */
+    if (connection->face == FACE_TUNNEL || connection->remote.is_blocked ||
+        connection->remote.operation != NULL) {
+        connection_close(connection);
+    } else {
+        blocking_abandon(connection);
+        end_input(connection, NETWORK_CLOSED);
     }
 }
 

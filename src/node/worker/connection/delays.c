@@ -138,10 +138,14 @@ void delay_sweep(struct connection *connection) {
 
 /* ---- replies that this node holds ---- */
 
-/* A tunnel has no half-close. connection_close() decrements the counter. */
+/* A tunnel never lingers, because it closes in both directions at once. A connection over the limit
+ * is counted too, until the caller's connection_close() subtracts it. */
 bool delay_try_linger(struct connection *connection) {
     if (connection->face == FACE_TUNNEL) {
         return false;
+    }
+    if (connection->is_lingering) {
+        return true;
     }
     struct node *node = connection->home->node;
     const int64_t others = atomic_fetch_add(&node->counters.lingering_clients, 1);

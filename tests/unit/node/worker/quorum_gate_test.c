@@ -1,8 +1,10 @@
 #include "node/worker/connection/quorum_gate.h"
 
 #include "base/io/clock.h"
+#include "core/commands/list/list.h"
 #include "node/worker/blocking.h"
 
+#define WORKERS_OWN_COMMANDS list_commands, list_pop_commands
 #include "tests/unit/node/worker/logged.h"
 
 #define UNKNOWN_TEXT                                                                               \
@@ -98,6 +100,35 @@ START_TEST(a_disconnected_client_does_not_wait_forever) {
     ck_assert_uint_eq(worker->connections_count, 0);
     confirm(&logged);
     logged_free(&logged);
+}
+END_TEST
+
+START_TEST(a_half_close_abandons_a_blocking_command_but_not_earlier_replies) {
+    for (int has_quorum = 1; has_quorum >= 0; has_quorum--) {
+        struct logged logged;
+        logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
+        struct worker *worker = logged.workers->node.workers[0];
+        worker->node->features.allowed = FEATURES_KNOWN;
+        struct peer peer = has_quorum ? peer_of_two(&logged) : peer_new(logged.workers, 0);
+        struct peer other = peer_new(logged.workers, 0);
+        peer_say(&peer, "SET a 1\r\nBLPOP list 0\r\nSET b 1\r\n");
+        settle(&logged);
+        shutdown(peer.fd, SHUT_WR);
+        settle(&logged);
+        worker->cron_is_due = true;
+        peer_say(&other, "RPUSH list x\r\n");
+        settle(&logged);
+        confirm(&logged);
+        peer_expect(&peer, "+OK\r\n");
+        peer_say(&other, "LLEN list\r\nSTRLEN b\r\n");
+        settle(&logged);
+        peer_expect(&other, ":1\r\n:1\r\n:0\r\n");
+        ck_assert_uint_eq(worker->connections_count, 1);
+        ck_assert_uint_eq(worker->node->counters.lingering_clients, 0);
+        close(peer.fd);
+        close(other.fd);
+        logged_free(&logged);
+    }
 }
 END_TEST
 
@@ -920,6 +951,7 @@ int main(void) {
         a_read_that_changes_something_by_the_way_is_a_read,
         a_read_waits_for_both_quorums,
         a_disconnected_client_does_not_wait_forever,
+        a_half_close_abandons_a_blocking_command_but_not_earlier_replies,
         a_replica_confirms_no_read,
         a_slow_reader_gets_in_order_what_has_passed_and_what_was_held,
         wishes_that_make_no_sense_are_refused,
