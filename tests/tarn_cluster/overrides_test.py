@@ -51,10 +51,11 @@ class Peer(undo_test.Node):
         self.entry.close()
 
     def restart(self, *options: str) -> None:
-        """Kills the server, and waits until it accepts logins again."""
+        """Kills the server, and waits until it has loaded its data and accepts logins again."""
         self.kill()
         self.launch(*options)
         self.login("nobody", "none")
+        wait_until("the data is loaded", lambda: b"\nloading:1" not in self.raw("INFO persistence")[0])
 
     def reload(self) -> None:
         """Sends SIGHUP, and waits until the server handles it."""
@@ -162,6 +163,7 @@ class Overrides(undo_test.Tools):
             self.assertIn(f"--node {first} and logged in with the old password", self.say(*words, status=1))
         first.launch()
         self.assertTrue(first.login("default", "sesame-old"))
+        wait_until("the data is loaded", lambda: b"+PONG\r\n" in first.raw("AUTH sesame-old", "PING"))
         self.assertIn("Changed on 3 of 3 nodes, and stored on 3.", self.say(*words))
         self.assertTrue(all(peer.login("default", "sesame-new") for peer in peers))
 
