@@ -97,8 +97,8 @@ static void entry_applied(struct member *member, const struct map *before,
 }
 
 static void read_confirmed(struct member *member, uint64_t id) {
-    if (id == MEMBER_READ_OVERRIDES) {
-        member_overrides_confirmed(member);
+    if ((id & MEMBER_READ_OVERRIDES) != 0) {
+        member_overrides_confirmed(member, id);
     } else {
         member_lease_confirmed(member, id);
     }

@@ -39,11 +39,14 @@ const struct overrides_view *member_overrides(const struct member *member) {
     return &member->overrides->view;
 }
 
-void member_overrides_confirmed(struct member *member) {
-    member->overrides->confirmed_group = member->file.group;
+void member_overrides_confirmed(struct member *member, uint64_t read_id) {
+    if (read_id == (MEMBER_READ_OVERRIDES | member->overrides->doubts)) {
+        member->overrides->confirmed_group = member->file.group;
+    }
 }
 
 void member_overrides_doubt(struct member *member) {
+    member->overrides->doubts++;
     member->overrides->confirmed_group = RAFT_ID_NONE;
     member->overrides->view_group = RAFT_ID_NONE;
     member->overrides->briefed_group = RAFT_ID_NONE;
@@ -86,7 +89,7 @@ bool member_overrides_are_expected(const struct member *member) {
 static void request_confirmation(struct member *member) {
     struct member_overrides *own = member->overrides;
     if (!is_confirmed(member) && member->now_ms >= own->read_due_ms && has_leader(member) &&
-        raft_member_read(member->log, MEMBER_READ_OVERRIDES) == RAFT_ACCEPTED) {
+        raft_member_read(member->log, MEMBER_READ_OVERRIDES | own->doubts) == RAFT_ACCEPTED) {
         own->read_due_ms = member->now_ms + member->timing.heartbeat_ms;
     }
 }

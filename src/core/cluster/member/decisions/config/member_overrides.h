@@ -68,6 +68,7 @@ struct member_overrides {
     struct raft_id confirmed_group; /* the group in which a Raft read last completed */
     uint64_t joined_ms;             /* when the wait for the first such read began */
     uint64_t read_due_ms;
+    uint32_t doubts;         /* counts the calls of member_overrides_doubt() */
     struct member_wish wish; /* the active change; is_done once it is committed */
     struct buffer changes;   /* its batch */
     bool is_proposed;
@@ -88,11 +89,12 @@ struct config_peer {
     struct briefing_peer briefing;
 };
 
-/* The id of the Raft read that confirms a node's overrides. */
+/* Set in the ID of a Raft read that confirms a node's overrides. The low bits are `doubts`. */
 #define MEMBER_READ_OVERRIDES (UINT64_C(1) << 62)
 
-/* Notes that this read has succeeded. */
-void member_overrides_confirmed(struct member *member);
+/* Notes that this read has succeeded. Ignores a read that began before the latest doubt, because
+ * its result may be older than the overrides that the node has adopted since. */
+void member_overrides_confirmed(struct member *member, uint64_t read_id);
 /* Has the next leader confirm the overrides again, even if its version of them is lower. */
 void member_overrides_doubt(struct member *member);
 /* Uses a copy of SET until the Raft log has newer or confirmed overrides. */
