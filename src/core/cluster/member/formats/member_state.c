@@ -311,7 +311,7 @@ static bool apply_overrides(struct member_state *state, const struct member_entr
                             ? "TRYAGAIN The cluster has not yet enabled support for overrides"
                             : overrides_apply(&state->overrides, entry->changes);
     if (error == NULL) {
-        notes_mark_resets(state, entry->changes);
+        notes_mark_resets(state, entry);
     }
     return error == NULL || refuse(report, error);
 }

@@ -770,6 +770,29 @@ START_TEST(a_node_with_a_hung_disk_gets_a_deletion) {
 }
 END_TEST
 
+START_TEST(a_read_that_began_before_a_briefing_does_not_undo_it) {
+    start_nodes(2, 4);
+    form();
+    commit(at(0), OVERRIDE_SET, "a");
+    struct node *late = world_leader(world) == at(3) ? at(2) : at(3);
+    /* The briefing has a deletion that the leader commits only after it has answered the read. */
+    struct overrides newer = overrides_copy(&member_overrides(late->member)->set);
+    newer.items[0].action = OVERRIDE_DELETE;
+    newer.items[0].version = ++newer.version;
+    restart_as(late, FEATURES_KNOWN);
+    AWAIT(late->member->overrides->read_due_ms != 0);
+    ck_assert(!is_usable(late));
+    member_overrides_recall(late->member, &newer);
+    overrides_free(&newer);
+    for (const uint64_t due_ms = late->member->overrides->read_due_ms;
+         late->member->overrides->read_due_ms == due_ms; turn(world->count)) {
+        ck_assert(has(late, OVERRIDE_DELETE, "a"));
+    }
+    AWAIT(is_usable(late));
+    end();
+}
+END_TEST
+
 /* ---- two sites, and salvage ---- */
 
 #define STANDBY 3
@@ -925,6 +948,82 @@ START_TEST(changes_of_users_that_missed_two_recoveries_apply_unless_superseded) 
 }
 END_TEST
 
+/* Loses changes in each of two recoveries. Node 0 has those of the first group, and node 4 those of
+ * the second. With RELAYS, the second group has salvaged all but the last changes of the first. */
+static void lose_changes_twice(uint64_t seed, bool relays) {
+    start_nodes(seed, NODES_MAX);
+    form();
+    commit(at(0), OVERRIDE_SET, "reset");
+    commit(at(0), OVERRIDE_SET, "disabled");
+    for (size_t i = 3; i < NODES_MAX; i++) {
+        world_stop(at(i), false);
+        pass_ms(8000);
+    }
+    commit(at(0), OVERRIDE_SET, "reset");
+    commit(at(0), OVERRIDE_RESET, "disabled");
+    commit(at(0), OVERRIDE_SET, "created");
+    commit(at(0), OVERRIDE_SET, "repeated");
+    commit(at(0), OVERRIDE_SET, "deleted");
+    commit(at(0), OVERRIDE_SET, "temporary");
+    world_stop(at(2), false);
+    commit(at(0), OVERRIDE_DELETE, "deleted");
+    commit(at(0), OVERRIDE_RESET, "temporary");
+    recover_from(at(4));
+    world_start(at(5));
+    world_start(at(6));
+    AWAIT(world_status(at(4)).voters == 3);
+    world_start(at(3));
+    run_ms(3000, world->count);
+    world_stop(at(3), false);
+    if (relays) {
+        world_start(at(2));
+        AWAIT(has(at(4), OVERRIDE_SET, "deleted"));
+    }
+    commit(at(4), OVERRIDE_RESET, "reset");
+    commit(at(4), OVERRIDE_SET, "disabled");
+    commit(at(4), OVERRIDE_SET, "repeated");
+    commit(at(4), OVERRIDE_RESET, "repeated");
+    recover_from(at(3));
+}
+
+START_TEST(the_last_change_that_two_recoveries_lost_prevails_in_any_order) {
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        lose_changes_twice(seed, seed > 2);
+        return_with_crash(at(seed % 2 == 0 ? 0 : 4));
+        ck_assert(has(at(3), OVERRIDE_SET, "created") || seed == 1);
+        return_with_crash(at(seed % 2 == 0 ? 4 : 0));
+        ck_assert(has(at(3), OVERRIDE_SET, "created") && has(at(3), OVERRIDE_SET, "disabled"));
+        ck_assert(has(at(3), OVERRIDE_DELETE, "deleted"));
+        ck_assert_uint_eq(member_overrides(at(3)->member)->set.count, 3);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_missed_change_that_needs_no_space_applies_to_full_overrides) {
+    start_nodes(2, STANDBY + 1);
+    form();
+    commit(at(0), OVERRIDE_SET, "deleted");
+    commit(at(0), OVERRIDE_SET, "rotated");
+    const uint64_t version = user_at(at(0), "rotated")->version;
+    world_stop(at(STANDBY), false);
+    pass_ms(5000);
+    commit(at(0), OVERRIDE_DELETE, "deleted");
+    commit(at(0), OVERRIDE_SET, "rotated");
+    commit(at(0), OVERRIDE_DELETE, long_name(LONG_NAMES - 1));
+    commit(at(0), OVERRIDE_DELETE, long_name(LONG_NAMES - 2));
+    recover_from(at(STANDBY));
+    for (size_t user = 0; user < LONG_NAMES_FITTING - 1; user++) {
+        commit(at(STANDBY), OVERRIDE_SET, long_name(user));
+    }
+    return_with_crash(at(0));
+    ck_assert(has(at(0), OVERRIDE_DELETE, "deleted"));
+    ck_assert_uint_gt(user_at(at(0), "rotated")->version, version);
+    ck_assert_uint_eq(member_overrides(at(0)->member)->lost.count, 2);
+    end();
+}
+END_TEST
+
 START_TEST(a_missed_change_that_does_not_fit_is_listed_as_lost) {
     form_sites(2);
     lose_changes(true);
@@ -965,9 +1064,12 @@ int main(void) {
         a_cloned_or_restored_node_checks_logins_against_the_current_users,
         a_deletion_spreads_without_a_leader_and_survives_a_restart_and_a_recovery,
         a_node_with_a_hung_disk_gets_a_deletion,
+        a_read_that_began_before_a_briefing_does_not_undo_it,
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
         changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
         changes_of_users_that_missed_two_recoveries_apply_unless_superseded,
+        the_last_change_that_two_recoveries_lost_prevails_in_any_order,
+        a_missed_change_that_needs_no_space_applies_to_full_overrides,
         a_missed_change_that_does_not_fit_is_listed_as_lost,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));

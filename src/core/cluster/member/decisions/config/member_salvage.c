@@ -21,22 +21,64 @@ struct ancestry {
     uint64_t written;  /* this group's version of all salvaged items, or 0 */
 };
 
+/* Returns the note with this key for the ancestor at DEPTH, or zeros. */
+static struct note note_at(const struct member_state *state, enum note_key key, unsigned depth) {
+    struct note note = {.major = 0};
+    if (depth < NOTE_ANCESTORS_MAX) {
+        notes_read(state, note_key_at(key, depth), &note, 1);
+    }
+    return note;
+}
+
+/* Reads the notes about the ancestor at DEPTH. */
+static struct ancestry ancestry_at(const struct member_state *state, unsigned depth) {
+    const struct note fork = note_at(state, NOTE_FORK, depth);
+    const struct note salvage = note_at(state, NOTE_SALVAGE, depth);
+    if (fork.major == 0) {
+        return (struct ancestry){.is_ancestor = false};
+    }
+    return (struct ancestry){.is_ancestor = true,
+                             .depth = depth,
+                             .forked = fork.minor,
+                             .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
+                             .written = salvage.minor};
+}
+
 /* Reads the notes about GROUP. */
 static struct ancestry ancestry_of(const struct member *member, const struct raft_id *group) {
     for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
-        struct note fork;
-        struct note salvage;
-        notes_read(&member->state, note_key_at(NOTE_FORK, depth), &fork, 1);
-        notes_read(&member->state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
-        if (fork.major != 0 && fork.major == bytes_load_u64(group->bytes)) {
-            return (struct ancestry){.is_ancestor = true,
-                                     .depth = depth,
-                                     .forked = fork.minor,
-                                     .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
-                                     .written = salvage.minor};
+        if (note_at(&member->state, NOTE_FORK, depth).major == bytes_load_u64(group->bytes)) {
+            return ancestry_at(&member->state, depth);
         }
     }
     return (struct ancestry){.is_ancestor = false};
+}
+
+/* An old group's NOTE_SALVAGE and NOTE_RESETS, by depth. */
+struct salvage_notes {
+    struct note salvages[NOTE_ANCESTORS_MAX];
+    struct note resets[NOTE_ANCESTORS_MAX];
+};
+
+/* Appends those notes of the state. */
+static void write_notes(const struct member_state *state, struct buffer *out) {
+    for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
+        for (enum note_key key = NOTE_SALVAGE; key <= NOTE_RESETS; key++) {
+            const struct note note = note_at(state, key, depth);
+            fields_put_u64(out, note.major);
+            fields_put_u64(out, note.minor);
+        }
+    }
+}
+
+/* Reads what write_notes() has written. */
+static void take_notes(struct fields *fields, struct salvage_notes *notes) {
+    for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
+        notes->salvages[depth].major = fields_take_u64(fields);
+        notes->salvages[depth].minor = fields_take_u64(fields);
+        notes->resets[depth].major = fields_take_u64(fields);
+        notes->resets[depth].minor = fields_take_u64(fields);
+    }
 }
 
 /* Logs a warning about one change of a user. */
@@ -52,12 +94,16 @@ static void report(struct member *member, const struct override *change, const c
 
 /* ---- the leader ---- */
 
-/* The overrides of an old group, and those of this group. */
+/* The overrides of an old group, and those of this group. The source is the group whose changes are
+ * salvaged next: the old group, or one of its ancestors. */
 struct comparison {
     const struct overrides *old;
+    struct salvage_notes notes; /* of the old group */
     const struct overrides *current;
     const struct member_state *state;
-    struct ancestry ancestry;
+    struct ancestry ancestry; /* of the source */
+    unsigned distance;        /* the number of forks from the source to the old group */
+    uint64_t version;         /* the source's last version that the old group has */
 };
 
 /* Whether an item of this group, which may be NULL, is as the old group has left it. */
@@ -65,31 +111,77 @@ static bool is_inherited(const struct ancestry *ancestry, const struct override 
     return item == NULL || item->version <= ancestry->forked || item->version == ancestry->written;
 }
 
-/* Whether an item of this group was salvaged from a group that preceded the old one. */
+/* Whether an item of this group was salvaged from a group that preceded the source. */
 static bool is_from_earlier_group(const struct comparison *sets, const struct override *item) {
     for (unsigned depth = sets->ancestry.depth + 1; depth < NOTE_ANCESTORS_MAX; depth++) {
-        struct note salvage;
-        notes_read(sets->state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
-        if (item->version == salvage.minor) {
+        if (item->version == note_at(sets->state, NOTE_SALVAGE, depth).minor) {
             return true;
         }
     }
     return false;
 }
 
-/* Appends the missed changes. Items of an earlier salvage are written again, so that one version
- * identifies all salvaged items. */
-static void write_missed(const struct comparison *sets, bool only_deletions, struct buffer *batch) {
+/* Returns the distance of the ancestor from which the old group has salvaged its item, or 0. */
+static unsigned origin_of(const struct comparison *sets, const struct override *old) {
+    const unsigned old_depth = sets->ancestry.depth - sets->distance;
+    for (unsigned distance = 1; old_depth + distance < NOTE_ANCESTORS_MAX; distance++) {
+        if (old->version == sets->notes.salvages[distance - 1].minor) {
+            return distance;
+        }
+    }
+    return 0;
+}
+
+/* Whether the old group's item is a change of the source that replaces ITEM, which may be NULL. */
+static bool is_missed(const struct comparison *sets, const struct override *old,
+                      const struct override *item) {
     const struct ancestry *ancestry = &sets->ancestry;
+    const unsigned origin = origin_of(sets, old);
+    const bool is_earlier = item != NULL && is_from_earlier_group(sets, item);
+    /* A change of an earlier group was considered before, and that group may have replaced it. */
+    if (origin < sets->distance || (origin > sets->distance && (item == NULL || is_earlier))) {
+        return false;
+    }
+    const bool was_reset =
+        item == NULL && notes_show_reset(sets->state, ancestry->depth, old->name);
+    const uint64_t version = sets->distance == 0 ? old->version : sets->version;
+    return (is_inherited(ancestry, item) || is_earlier) &&
+           version > (item == NULL ? ancestry->salvaged : ancestry->forked) &&
+           (old->action == OVERRIDE_DELETE || !was_reset);
+}
+
+/* Whether the source has removed an item of this group. If the item comes from an earlier group,
+ * its absence proves nothing, because the source may never have had it. */
+static bool was_removed(const struct comparison *sets, const struct override *item) {
+    return overrides_find(sets->old, item->subject, item->name) == NULL &&
+           (is_inherited(&sets->ancestry, item) ||
+            (is_from_earlier_group(sets, item) &&
+             note_has_reset(sets->notes.resets[sets->distance], item->name)));
+}
+
+/* Kinds of changes, as flags. A deletion may also be CHANGES_NO_LARGER. */
+enum change_kinds { CHANGES_NO_LARGER = 1, CHANGES_DELETIONS = 2, CHANGES_ALL = 4 };
+
+/* Returns the kinds of a change that replaces ITEM, which may be NULL. */
+static unsigned kinds_of(const struct override *change, const struct override *item) {
+    const bool is_no_larger = item != NULL && change->value.length <= item->value.length;
+    return CHANGES_ALL | (change->action == OVERRIDE_DELETE ? CHANGES_DELETIONS : 0U) |
+           (is_no_larger ? CHANGES_NO_LARGER : 0U);
+}
+
+/* Appends the missed changes of these kinds. Items of an earlier salvage are written again, so that
+ * one version identifies all salvaged items. */
+static void write_missed(const struct comparison *sets, unsigned kinds, struct buffer *batch) {
     for (size_t i = 0; i < sets->old->count; i++) {
         struct override change = sets->old->items[i];
         const struct override *item = overrides_find(sets->current, change.subject, change.name);
-        const bool was_reset =
-            item == NULL && notes_show_reset(sets->state, ancestry->depth, change.name);
-        if (change.subject == OVERRIDE_USER &&
-            (is_inherited(ancestry, item) || is_from_earlier_group(sets, item)) &&
-            change.version > (item == NULL ? ancestry->salvaged : ancestry->forked) &&
-            (change.action == OVERRIDE_DELETE || !(only_deletions || was_reset))) {
+        if (change.subject != OVERRIDE_USER || !is_missed(sets, &change, item)) {
+            if (item == NULL || item->version != sets->ancestry.written) {
+                continue;
+            }
+            change = *item;
+        }
+        if ((kinds_of(&change, item) & kinds) != 0) {
             change.version = item == NULL ? 0 : item->version;
             override_write(&change, batch);
         }
@@ -98,8 +190,7 @@ static void write_missed(const struct comparison *sets, bool only_deletions, str
     for (size_t i = 0; i < sets->current->count; i++) {
         struct override item = sets->current->items[i];
         if (item.subject == OVERRIDE_USER && item.action == OVERRIDE_SET &&
-            is_inherited(ancestry, &item) &&
-            overrides_find(sets->old, item.subject, item.name) == NULL) {
+            was_removed(sets, &item)) {
             item.action = OVERRIDE_RESET;
             item.value.length = 0;
             override_write(&item, batch);
@@ -107,28 +198,65 @@ static void write_missed(const struct comparison *sets, bool only_deletions, str
     }
 }
 
-/* Appends the entry that salvages the old set. If space is short, deletions take precedence. */
+/* Records the source's resets, so that no change of an earlier group undoes them. Returns false if
+ * that needs no entry. */
+static bool propose_resets(struct member *member, const struct comparison *sets,
+                           struct span batch) {
+    const unsigned depth = sets->ancestry.depth + 1;
+    const struct note known = note_at(sets->state, NOTE_RESETS, depth);
+    struct note resets = note_with_resets(sets->notes.resets[sets->distance], batch);
+    resets.major |= known.major;
+    resets.minor |= known.minor;
+    if (!ancestry_at(sets->state, depth).is_ancestor ||
+        (resets.major == known.major && resets.minor == known.minor)) {
+        return false;
+    }
+    const struct member_entry entry =
+        note_entry(sets->state, note_key_at(NOTE_RESETS, depth), resets);
+    (void)member_submit(member, &entry);
+    return true;
+}
+
+/* Appends the next entry that salvages the source. If space is short, deletions take precedence,
+ * and then the changes that need no space. */
 static void propose(struct member *member, const struct comparison *sets) {
     ASSERT(member_has_applied_log(member));
     struct buffer batch = BUFFER_EMPTY;
-    for (int attempt = 0; attempt < 2 && batch.length == 0; attempt++) {
-        write_missed(sets, attempt == 1, &batch);
+    static const unsigned attempts[] = {CHANGES_ALL, CHANGES_DELETIONS | CHANGES_NO_LARGER,
+                                        CHANGES_DELETIONS, CHANGES_NO_LARGER};
+    for (size_t i = 0; i < sizeof(attempts) / sizeof(*attempts) && batch.length == 0; i++) {
+        write_missed(sets, attempts[i], &batch);
         if (overrides_exceed_limit(sets->current, buffer_span(&batch))) {
             buffer_clear(&batch);
         }
     }
-    const struct note note = {.major = sets->old->version, .minor = sets->current->version + 1};
+    const struct note note = {.major = sets->version, .minor = sets->current->version + 1};
     struct member_entry entry =
         note_entry(&member->state, note_key_at(NOTE_SALVAGE, sets->ancestry.depth), note);
     entry.kind = MEMBER_ENTRY_OVERRIDES;
     entry.changes = buffer_span(&batch);
-    if (member_submit(member, &entry)) {
+    if (!propose_resets(member, sets, entry.changes) && member_submit(member, &entry)) {
         struct fields fields = {.rest = entry.changes};
         for (struct override change; override_take(&fields, &change);) {
             report(member, &change, "Applying that lost change now.");
         }
     }
     buffer_free(&batch);
+}
+
+/* Makes the source the earliest ancestor of which the old group knows more than this one, if
+ * any. */
+static void choose_source(struct comparison *sets) {
+    const unsigned old_depth = sets->ancestry.depth;
+    for (unsigned distance = 1; distance < NOTE_ANCESTORS_MAX; distance++) {
+        const struct ancestry ancestry = ancestry_at(sets->state, old_depth + distance);
+        const uint64_t version = sets->notes.salvages[distance - 1].major;
+        if (ancestry.is_ancestor && version > ancestry.salvaged) {
+            sets->ancestry = ancestry;
+            sets->distance = distance;
+            sets->version = version;
+        }
+    }
 }
 
 void member_salvage_received(struct member *member, struct span body) {
@@ -141,11 +269,14 @@ void member_salvage_received(struct member *member, struct span body) {
     struct overrides old = {.count = 0};
     const struct raft_id group = fields_take_id(&fields);
     overrides_take(&fields, &old);
-    const struct comparison sets = {.old = &old,
-                                    .current = &member->state.overrides,
-                                    .state = &member->state,
-                                    .ancestry = ancestry_of(member, &group)};
+    struct comparison sets = {.old = &old,
+                              .current = &member->state.overrides,
+                              .state = &member->state,
+                              .ancestry = ancestry_of(member, &group),
+                              .version = old.version};
+    take_notes(&fields, &sets.notes);
     if (fields_end(&fields) && sets.ancestry.is_ancestor && old.version > sets.ancestry.salvaged) {
+        choose_source(&sets);
         propose(member, &sets);
     }
     overrides_free(&old);
@@ -153,13 +284,18 @@ void member_salvage_received(struct member *member, struct span body) {
 
 /* ---- the returning node ---- */
 
-/* Reads a file into an empty set, if the file exists. Returns its group. */
-static struct raft_id read_set(struct member *member, const char *name, struct overrides *set) {
+/* Reads a file into an empty set, if the file exists. Returns its group. NOTES may be NULL. */
+static struct raft_id read_set(struct member *member, const char *name, struct overrides *set,
+                               struct buffer *notes) {
     struct member_file file = MEMBER_FILE_EMPTY;
     const int status = member_file_load_from(member->plan.disk, name, &file);
     const struct raft_id group = file.group;
     if (status == 0) {
-        overrides_take(&(struct fields){.rest = buffer_span(&file.state)}, set);
+        struct fields fields = {.rest = buffer_span(&file.state)};
+        overrides_take(&fields, set);
+        if (notes != NULL) {
+            buffer_append_span(notes, fields.rest);
+        }
     } else if (status != -ENOENT) {
         member_say(member, MEMBER_WARNING,
                    "Cannot read %s: %s. Changes of users may be lost. Review them with "
@@ -170,11 +306,15 @@ static struct raft_id read_set(struct member *member, const char *name, struct o
     return group;
 }
 
-/* Replaces a file with the set and the node's current group, or logs a warning. */
-static void write_set(struct member *member, const char *name, const struct overrides *set) {
+/* Replaces a file with the set, any notes and the node's current group, or logs a warning. */
+static void write_set(struct member *member, const char *name, const struct overrides *set,
+                      const struct buffer *notes) {
     struct member_file file = {
         .phase = MEMBER_FOUNDS, .id = member->file.id, .group = member->file.group};
     overrides_write(set, &file.state);
+    if (notes != NULL) {
+        buffer_append_span(&file.state, buffer_span(notes));
+    }
     const int status = member_file_save_as(member->plan.disk, name, &file);
     if (status != 0) {
         member_say(
@@ -191,8 +331,8 @@ static void load(struct member *member) {
     struct overrides_view *view = &member->overrides->view;
     if (!own->is_loaded) {
         own->is_loaded = true;
-        own->group = read_set(member, SALVAGE_FILE_NAME, &own->set);
-        (void)read_set(member, LOST_FILE_NAME, &view->lost);
+        own->group = read_set(member, SALVAGE_FILE_NAME, &own->set, &own->notes);
+        (void)read_set(member, LOST_FILE_NAME, &view->lost, NULL);
         view->serial += view->lost.count != 0;
     }
 }
@@ -218,7 +358,7 @@ static void update_lost(struct member *member, struct overrides added) {
         if (next.count == 0) {
             (void)own_file_remove(member->plan.disk, LOST_FILE_NAME, OWN_FILE_MAGIC);
         } else {
-            write_set(member, LOST_FILE_NAME, &next);
+            write_set(member, LOST_FILE_NAME, &next, NULL);
         }
     }
     overrides_free(&view->lost);
@@ -267,9 +407,11 @@ void member_salvage_save(struct member *member) {
     }
     report_missing(member);
     overrides_free(&own->set);
+    buffer_free(&own->notes);
     *own = (struct salvage_state){
         .is_loaded = true, .group = member->file.group, .set = overrides_copy(set)};
-    write_set(member, SALVAGE_FILE_NAME, set);
+    write_notes(&member->state, &own->notes);
+    write_set(member, SALVAGE_FILE_NAME, set, &own->notes);
 }
 
 /* Sends the saved overrides to the leader, which may be this node. */
@@ -278,6 +420,7 @@ static void offer(struct member *member, const struct member_node *leader) {
     struct buffer body = BUFFER_EMPTY;
     fields_put_id(&body, &own->group);
     overrides_write(&own->set, &body);
+    buffer_append_span(&body, buffer_span(&own->notes));
     if (leader == member_self(member)) {
         member_salvage_received(member, buffer_span(&body));
     } else if (leader->features.known >= FEATURES_AGING) {

@@ -6,6 +6,9 @@
  *                       and offers them to the leader until NOTE_SALVAGE covers their version
  *   the leader          appends the missed changes and NOTE_SALVAGE as one entry
  *
+ * An old group may itself have salvaged changes from its ancestors. The leader takes those first,
+ * as if a node of that ancestor had offered them. Each offer results in at most one entry.
+ *
  * New users are salvaged too, because one of them may have replaced a deleted administrator.
  *
  * Invariants
@@ -22,9 +25,12 @@
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
  * NOTE_SALVAGE: the salvaged version of the old group, and the version that the entry has written.
- * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed.
- * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write().
- * Each file is a member file (member_file.h) whose state is overrides_write().
+ * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed. At
+ * depth N + 1, it has the removals of the ancestor at depth N, including the salvaged ones.
+ * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write(), and the notes: for each
+ * depth, the two numbers (8 each) of its NOTE_SALVAGE and of its NOTE_RESETS.
+ * Each file is a member file (member_file.h) whose state is overrides_write(). In
+ * SALVAGE_FILE_NAME, the notes follow.
  *
  * Thread: the member's.
  */
@@ -43,6 +49,7 @@ struct salvage_state {
     bool has_warned;      /* that the leader's version cannot salvage */
     struct raft_id group; /* that the node has left */
     struct overrides set; /* of that group; version 0: nothing is pending */
+    struct buffer notes;  /* of that group, encoded */
     uint64_t offer_due_ms;
 };
 
