@@ -68,12 +68,20 @@ static void find_addresses(const char *name, struct lookup_result *result) {
     freeaddrinfo(found);
 }
 
+/* Whether an error of network_connect() means that this host could not start the connection. */
+static bool is_local_error(int error) {
+    return error == EMFILE || error == ENFILE || error == ENOBUFS || error == ENOMEM ||
+           error == EAGAIN || error == EADDRNOTAVAIL || error == EADDRINUSE;
+}
+
+/* Connects, and stores the socket or the cause of the failure. */
 static void connect_to_host(const struct attempt *attempt, struct lookup_result *result) {
     const struct network_connect_options options = {
         .host = attempt->host, .port = attempt->port, .source_host = attempt->source_host};
     const char *reason = NULL;
     result->fd = network_connect(&options, attempt->timeout_ms, &reason);
     result->failure = result->fd < 0 ? reason : NULL;
+    result->is_local_failure = result->fd < 0 && is_local_error(errno);
 }
 
 static void attempt_main(void *context) {

@@ -28,6 +28,8 @@ struct lookup_result {
     size_t count;
     int fd;              /* of lookup_connect(): a connected socket; otherwise -1 */
     const char *failure; /* why the attempt has failed, as a constant text; or NULL */
+    /* Of lookup_connect(): this host lacked a descriptor, memory, or a source address or port. */
+    bool is_local_failure;
 };
 
 /* LOOP is woken for each result. With NULL the owner has to poll. */

@@ -56,7 +56,9 @@ static bool resolve(const char *host, uint16_t port, const struct addrinfo *hint
     snprintf(port_text, sizeof(port_text), "%u", (unsigned)port);
     int result = getaddrinfo(host, port_text, hints, found);
     if (result != 0) {
+        const int error = result == EAI_SYSTEM ? errno : EHOSTUNREACH;
         *reason = gai_strerror(result);
+        errno = error;
     }
     return result == 0;
 }
@@ -353,7 +355,9 @@ int network_connect(const struct network_connect_options *options, int timeout_m
         }
         *reason = strerror(errno);
     }
+    const int error = errno;
     freeaddrinfo(found);
+    errno = error;
     return fd;
 }
 

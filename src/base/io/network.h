@@ -64,7 +64,7 @@ struct network_connect_options {
 int network_connect_start(const struct network_connect_options *options);
 int network_connect_unix_start(const char *path);
 /* Waits for the name to be resolved, and up to timeout_ms for each of its addresses, one after the
- * other: the fd of a connection that is there, or -1 and why. */
+ * other: the fd of a connection that is there, or -1 with errno and a reason. */
 int network_connect(const struct network_connect_options *options, int timeout_ms,
                     const char **reason);
 /* 0: connected; EINPROGRESS: not yet; else the errno that ended it. */

@@ -131,6 +131,7 @@ void cluster_settings_read(const struct cluster_seat *seat, struct cluster_setti
     settings->member.ports = cluster_announced_ports(seat->server->options);
     facts_read(seat, &settings->facts);
     links_read(seat->server->options, &settings->links);
+    settings->replicates_with_tls = seat->server->options->tls.replication;
     settings->links.trials = seat->trials;
     settings->links.tls =
         tls_options_are_on(&seat->server->options->tls) ? seat->server->node.tls : NULL;

@@ -82,6 +82,7 @@ struct cluster_settings {
     struct map_facts facts;
     struct member_settings member;
     struct cluster_links_settings links;
+    bool replicates_with_tls;
 };
 
 /* ---- the seat ---- */

@@ -21,6 +21,7 @@
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/cluster/cluster_scripts.h"
+#include "node/cluster/port_probes.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
 #include "node/moves/moves.h"
@@ -63,6 +64,7 @@ struct cluster_member {
     struct raft_id self;
     struct cluster_links *links;
     struct address_checks *address_checks;
+    struct port_probes *port_probes;
     struct cluster_balance *balance;
     struct cluster_scripts *scripts;
     struct cluster_deletions *deletions;
@@ -694,7 +696,7 @@ void cluster_member_step(struct cluster_member *part) {
     if (now >= member_tick_ms(part->member)) {
         member_tick(part->member, now);
     }
-    link_trials_check_ports(part->seat->trials, part->member, now);
+    port_probes_step(part->port_probes, part->member, now);
     settle(part);
     if (now >= part->peers_ms + CLUSTER_PEERS_PERIOD_MS) {
         address_check(part);
@@ -742,6 +744,7 @@ void cluster_member_configure(struct cluster_member *part,
     cluster_connectivity_announce(&part->connectivity, part->seat, part->member);
     member_set_facts(part->member, &settings->facts, now_ms(part));
     cluster_links_configure(part->links, &settings->links);
+    port_probes_configure(part->port_probes, settings);
     settle(part);
 }
 
@@ -828,6 +831,7 @@ void cluster_member_end(struct cluster_member *part) {
 }
 
 void cluster_member_close(struct cluster_member *part) {
+    port_probes_free(part->port_probes);
     address_checks_free(part->address_checks);
     cluster_links_free(part->links);
     if (part->member != NULL) {
@@ -870,6 +874,7 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
                    .brief = link_brief},
         .settings = &settings->links,
     });
+    part->port_probes = port_probes_new(seat, settings);
     part->address_checks = address_checks_new(seat->loop, part->links);
     return part;
 }

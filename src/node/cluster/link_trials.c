@@ -10,7 +10,6 @@
 #include "node/cluster/cluster_links.h"
 #include "node/config/parts.h"
 #include "node/dial/node_greeting.h"
-#include "node/forwarding/connectivity.h"
 
 #include <stdio.h>
 
@@ -29,7 +28,7 @@
 /* A private copy, because the cluster thread must not wait for the replica's mutex. */
 struct credentials {
     struct replica_identity identity;
-    struct cluster_links_settings bus; /* only the TLS flags and the extra times */
+    struct cluster_links_settings bus; /* only the TLS flags and extra_ms */
     bool can_hide_failure;
     bool is_confined; /* to its own host, for lack of a cluster-secret */
     uint64_t digest;  /* of the secrets, or of the login that replaces them */
@@ -57,8 +56,6 @@ struct link_trials {
     struct stream stream;
     struct node_dial dial;
     struct node_greeting greeting;
-
-    struct lookup *port_probe;
 };
 
 /* ---- credentials ---- */
@@ -102,8 +99,6 @@ void link_trials_configure(struct link_trials *trials) {
     const bool needs_login = options->server.masterauth[0] != '\0' ||
                              !users->default_user->has_no_password ||
                              !users->default_user->is_enabled;
-    const struct member_timing timing =
-        member_timing_of((uint64_t)options->cluster.node_timeout_ms);
     struct credentials *fresh = memory_alloc(sizeof(*fresh));
     *fresh = (struct credentials){
         .identity = {.user = memory_copy_string(options->server.masteruser),
@@ -114,8 +109,7 @@ void link_trials_configure(struct link_trials *trials) {
                      .wants_tls = options->tls.replication},
         .bus = {.wants_tls = options->tls.cluster,
                 .has_tls_port = options->tls.port != 0,
-                .extra_ms = timing.extra_ms,
-                .dial_extra_ms = timing.dial_extra_ms},
+                .extra_ms = member_timing_of((uint64_t)options->cluster.node_timeout_ms).extra_ms},
         .can_hide_failure = has_tls || (options->cluster.secret[0] == '\0' && needs_login),
         .is_confined =
             options->cluster.secret[0] == '\0' && !options->cluster.allow_unauthenticated_nodes,
@@ -428,49 +422,12 @@ void link_trials_report(struct link_trials *trials, struct cluster_figures *figu
              "%scannot_reconnect=%zu", used == 0 ? "" : ",", count);
 }
 
-/* ---- port probes ---- */
-
-/* Starts to connect to the port that a replica would use. Returns false if that is impossible. */
-static bool begin_port_probe(struct link_trials *trials, const struct map_facts *facts) {
-    const struct credentials *own = &trials->credentials;
-    const bool uses_tls =
-        node_dial_uses_tls(&own->identity, own->identity.wants_tls,
-                           (struct node_dial_ports){.plain = facts->port, .tls = facts->tls_port});
-    const struct network_connect_options options = {
-        .host = map_facts_host(facts),
-        .port = uses_tls || facts->port == 0 ? facts->tls_port : facts->port,
-        .source_host = own->identity.source_address,
-    };
-    return lookup_connect(trials->port_probe, &options,
-                          MEMBER_PORT_PROBE_MS + (int)own->bus.dial_extra_ms) == 0;
-}
-
-void link_trials_check_ports(struct link_trials *trials, struct member *member, uint64_t now_ms) {
-    struct lookup_result result;
-    if (lookup_take(trials->port_probe, &result)) {
-        member_port_probed(member, result.fd >= 0);
-        if (result.fd >= 0) {
-            network_close(result.fd);
-        }
-    }
-    const struct member_port_news news = {
-        .is_doubted = atomic_exchange(&trials->seat->face.connectivity->is_doubted, false),
-        .is_crowded = atomic_exchange(&trials->seat->server->node.counters.is_port_crowded, false),
-    };
-    member_check_port(member, news, now_ms);
-    const struct map_node *target = member_take_port_probe(member);
-    if (target != NULL && !begin_port_probe(trials, &target->facts)) {
-        member_port_probed(member, false);
-    }
-}
-
 /* ---- lifecycle ---- */
 
 struct link_trials *link_trials_new(struct cluster_seat *seat) {
     struct link_trials *trials = memory_alloc_zeroed(sizeof(*trials));
     trials->seat = seat;
     list_init(&trials->peers);
-    trials->port_probe = lookup_new(seat->loop);
     node_dial_init(&trials->dial,
                    &(struct node_dial_owner){.loop = seat->loop,
                                              .tls = &seat->server->node.tls,
@@ -484,7 +441,6 @@ struct link_trials *link_trials_new(struct cluster_seat *seat) {
 void link_trials_free(struct link_trials *trials) {
     ASSERT(list_is_empty(&trials->peers));
     node_dial_destroy(&trials->dial);
-    lookup_free(trials->port_probe);
     set_pending(trials, NULL);
     credentials_clear(&trials->credentials);
     memory_free(trials);

@@ -37,7 +37,6 @@
 struct cluster_figures;
 struct cluster_seat;
 struct link_trials;
-struct member;
 
 /* The state for one linked peer. The link owns it, and zeroes it at first. */
 struct trial_peer {
@@ -75,8 +74,6 @@ void link_trials_receive_ping(const struct link_trials *trials, struct trial_pee
 bool link_trials_are_partners(const struct map *map, uint16_t node, uint16_t other);
 /* Continues or starts a trial. Call after each run of the loop. */
 void link_trials_step(struct link_trials *trials);
-/* Runs member_check_port() and the member's port probes, which are independent of the trials. */
-void link_trials_check_ports(struct link_trials *trials, struct member *member, uint64_t now_ms);
 /* Appends cannot_reconnect to the health warnings, and sets the flag of rule 5. */
 void link_trials_report(struct link_trials *trials, struct cluster_figures *figures);
 

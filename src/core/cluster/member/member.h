@@ -323,10 +323,13 @@ uint64_t member_reading_period_ms(const struct member *member);
 void member_replication_set(struct member *member, const struct member_replication *replication,
                             uint64_t now_ms);
 
-/* What has happened at this node's client port since the last call of member_check_port(). */
+/* Events since the last call of member_check_port() that start or cancel a port check. */
 struct member_port_news {
-    bool is_doubted; /* another node got no answer there */
-    bool is_crowded; /* new connections have queued up there */
+    /* An entry node could not reach this node's client port, so a check starts early. */
+    bool is_doubted;
+    /* The listen queue may have overflowed. Probes of a healthy port can then fail, so the check is
+     * canceled. */
+    bool is_crowded;
 };
 /* Fails over if this primary's client port is unreachable. Call at least once per heartbeat. */
 void member_check_port(struct member *member, struct member_port_news news, uint64_t now_ms);
@@ -335,6 +338,8 @@ void member_check_port(struct member *member, struct member_port_news news, uint
 #define MEMBER_PORT_PROBE_MS 2000
 const struct map_node *member_take_port_probe(struct member *member);
 void member_port_probed(struct member *member, bool is_open);
+/* Replaces member_port_probed() after a local failure. The primary's check then times out. */
+void member_drop_port_probe(struct member *member);
 
 /* Facts or settings of the plan have changed. */
 void member_set_facts(struct member *member, const struct map_facts *facts, uint64_t now_ms);

@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <semaphore.h>
 #include <string.h>
+#include <sys/resource.h>
 
 /* ---- the system's resolver, which takes as long as a test wants for names ---- */
 
@@ -152,6 +153,22 @@ START_TEST(next_address_is_tried_when_one_refuses) {
     result = await_result(&fixture);
     ck_assert_int_eq(result.fd, -1);
     ck_assert_str_eq(result.failure, strerror(ECONNREFUSED));
+    ck_assert(!result.is_local_failure);
+    fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(lack_of_descriptors_is_a_local_failure) {
+    struct fixture fixture = fixture_open();
+    struct rlimit limit;
+    ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    const struct rlimit lowered = {.rlim_cur = (rlim_t)fixture.listener,
+                                   .rlim_max = limit.rlim_max};
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &lowered), 0);
+    start(&fixture, "127.0.0.1");
+    const struct lookup_result result = await_result(&fixture);
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
+    ck_assert(result.is_local_failure);
     fixture_close(&fixture);
 }
 END_TEST
@@ -207,6 +224,7 @@ int main(void) {
         name_without_address_is_told_in_the_resolvers_words,
         addresses_come_in_the_resolvers_order,
         next_address_is_tried_when_one_refuses,
+        lack_of_descriptors_is_a_local_failure,
         attempt_that_was_given_up_closes_its_socket_and_has_no_result,
         socket_that_was_not_taken_is_closed,
         threads_that_are_held_by_the_resolver_are_bounded_and_nobody_waits_for_them,

@@ -396,13 +396,17 @@ START_TEST(meet_waits_for_nodes_with_slow_disks) {
 END_TEST
 
 /* Runs port checks on three nodes for 40 seconds. closed[i] lists the nodes to which node i cannot
- * connect. */
+ * connect, or is NULL if its probes cannot start. */
 static void check_ports(const char *const closed[3], struct member_port_news news) {
     for (int turn = 0; turn < 400; turn++) {
         pass_ms(100);
         for (size_t i = 0; i < 3; i++) {
             member_check_port(at(i)->member, news, world_clock(at(i)));
             const struct map_node *target = member_take_port_probe(at(i)->member);
+            if (target != NULL && closed[i] == NULL) {
+                member_drop_port_probe(at(i)->member);
+                continue;
+            }
             for (size_t to = 0; target != NULL && to < 3; to++) {
                 if (memcmp(target->id, at(to)->id.bytes, MAP_ID_BYTES) == 0) {
                     member_port_probed(at(i)->member, strchr(closed[i], '0' + (int)to) == NULL);
@@ -419,6 +423,7 @@ START_TEST(only_a_client_port_that_is_closed_for_all_causes_a_failover) {
     check_ports((const char *[]){"", "0", ""}, doubt);
     check_ports((const char *[]){"", "02", "01"}, doubt);
     check_ports((const char *[]){"12", "0", "0"}, doubt);
+    check_ports((const char *[]){"", NULL, "0"}, doubt);
     check_ports((const char *[]){"", "0", "0"},
                 (struct member_port_news){.is_doubted = true, .is_crowded = true});
     ck_assert_uint_eq(at(0)->epoch, epoch);

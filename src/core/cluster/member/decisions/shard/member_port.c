@@ -76,10 +76,15 @@ const struct map_node *member_take_port_probe(struct member *member) {
 
 void member_port_probed(struct member *member, bool is_open) {
     struct port_check *check = member->port_check;
-    ASSERT(check->is_connecting);
-    check->is_connecting = false;
     check->probe.state = is_open ? PORT_OPEN : PORT_CLOSED;
     send_probe(member, &check->asker, &check->probe);
+    member_drop_port_probe(member);
+}
+
+void member_drop_port_probe(struct member *member) {
+    struct port_check *check = member->port_check;
+    ASSERT(check->is_connecting);
+    check->is_connecting = false;
     check->asker = RAFT_ID_NONE;
 }
 
