@@ -423,9 +423,9 @@ START_TEST(only_a_client_port_that_is_closed_for_all_causes_a_failover) {
     check_ports((const char *[]){"", "0", ""}, doubt);
     check_ports((const char *[]){"", "02", "01"}, doubt);
     check_ports((const char *[]){"12", "0", "0"}, doubt);
-    check_ports((const char *[]){"", NULL, "0"}, doubt);
     check_ports((const char *[]){"", "0", "0"},
                 (struct member_port_news){.is_doubted = true, .is_crowded = true});
+    check_ports((const char *[]){"", NULL, "0"}, doubt);
     ck_assert_uint_eq(at(0)->epoch, epoch);
 
     check_ports((const char *[]){"1", "0", "01"}, doubt);
@@ -433,6 +433,29 @@ START_TEST(only_a_client_port_that_is_closed_for_all_causes_a_failover) {
     /* The periodic check needs no entry node. */
     check_ports((const char *[]){"2", "2", ""}, (struct member_port_news){.is_doubted = false});
     AWAIT(confirms(at(0)) || confirms(at(1)));
+    end();
+}
+END_TEST
+
+/* Closes the client port of node 0, expects a failover, and makes node 0 the primary again. */
+static void fail_over_and_back(void) {
+    check_ports((const char *[]){"", "0", "0"}, (struct member_port_news){.is_doubted = true});
+    AWAIT(confirms(at(1)) || confirms(at(2)));
+    world->answers[TICKET].is_there = false;
+    member_fail_over(at(0)->member, TICKET, MEMBER_HAND_OVER, world_clock(at(0)));
+    AWAIT(confirms(at(0)));
+}
+
+/* Without the reset, the pause after the third failover would prevent the fourth. */
+START_TEST(the_backoff_of_port_failovers_resets_after_a_quiet_period) {
+    form((struct layout){.count = 3, .members = 3, .quorum = 2});
+    fail_over_and_back();
+    fail_over_and_back();
+    world->now_ms += UINT64_C(35) * 60 * 1000;
+    pass_ms(10000);
+    AWAIT(confirms(at(0)));
+    fail_over_and_back();
+    fail_over_and_back();
     end();
 }
 END_TEST
@@ -454,6 +477,7 @@ int main(void) {
         lower_quorum_ends_the_reserves,
         primary_without_replication_links_yields,
         only_a_client_port_that_is_closed_for_all_causes_a_failover,
+        the_backoff_of_port_failovers_resets_after_a_quiet_period,
         primary_stays_if_the_others_could_not_form_a_quorum,
         shard_without_any_replication_link_comes_to_rest_and_finds_a_mended_one,
         relayed_replicas_stay_in_sync_if_the_others_have_no_replication_link,

@@ -9,7 +9,8 @@
  *     check.
  *  2. At least two nodes must fail to connect, and one of them must reach the successor. So the
  *     broken network of one node, or a rule that blocks all nodes, causes no failover.
- *  3. The failover is a planned one, and loses no writes. Repetitions back off exponentially.
+ *  3. The failover is a planned one, and loses no writes. Repetitions back off exponentially,
+ *     until none has been needed for BACKOFF_RESET_MS after a pause.
  */
 #include "base/hash/hash.h"
 #include "core/cluster/map/map_sites.h"
@@ -22,6 +23,7 @@
 #define CHECK_PERIOD_MS UINT64_C(30000) /* unless an entry node doubts the port earlier */
 #define STEP_MS_MIN 1000
 #define DOUBLINGS_MAX 6 /* of the pause after a failover */
+#define BACKOFF_RESET_MS (CHECK_PERIOD_MS << DOUBLINGS_MAX)
 
 /* The witness is a third node. PARTY_ANY may also be the witness or the successor. The witness
  * probes the primary last, after it has shown that its own network works. */
@@ -157,6 +159,9 @@ static bool fail_over(struct member *member) {
                "Other nodes cannot connect to this primary's client port. Failing over to replica "
                "%s. Check bind, the announced address and the firewall.",
                map_id_format(text, successor->bytes));
+    if (member->now_ms >= check->rests_until_ms + BACKOFF_RESET_MS) {
+        check->doublings = 0;
+    }
     check->rests_until_ms = member->now_ms + (CHECK_PERIOD_MS << check->doublings);
     check->doublings += check->doublings < DOUBLINGS_MAX;
     member_hand_begin(member, successor);
