@@ -45,10 +45,14 @@ static void start(const char *save) {
     fill("{t}list");
 }
 
-static struct cold_disk_calls *snapshot_writes(size_t node) {
+static struct injection *snapshot_faults(size_t node) {
     struct injection *faults = injection_of(&nodes[node]);
     (void)snprintf(faults->path_part, sizeof(faults->path_part), ".snapshot");
-    return &faults->calls[INJECTION_WRITE];
+    return faults;
+}
+
+static struct cold_disk_calls *snapshot_writes(size_t node) {
+    return &snapshot_faults(node)->calls[INJECTION_WRITE];
 }
 
 /* Only one node of the shard returns at first, so its own snapshot must have the slots. */
@@ -186,6 +190,24 @@ START_TEST(batches_grow_while_an_unrelated_node_is_down) {
 }
 END_TEST
 
+/* The replica's only periodic check runs while it still loads its snapshot. */
+START_TEST(a_restarted_replica_saves_before_its_first_periodic_check) {
+    start(SAVES);
+    ask(REPLICA, "+OK", "SAVE");
+    server_kill(&nodes[REPLICA]);
+    snapshot_faults(REPLICA)->calls[INJECTION_READ].delay_us = 300000;
+    ck_assert_int_eq(setenv("TARN_TEST_PERIOD_MS", "3600000", 1), 0);
+    server_restart(&nodes[REPLICA], OPTIONS, SAVES, NULL);
+    ck_assert_int_eq(unsetenv("TARN_TEST_PERIOD_MS"), 0);
+    injection_heal_disk(&nodes[REPLICA]);
+    barrier_cluster(nodes, NODES);
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    server_expect_log(&nodes[REPLICA], SAVE_LINE);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 START_TEST(a_cache_without_save_rules_saves_nothing) {
     start("--save \"\"");
     const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
@@ -205,6 +227,7 @@ int main(void) {
                         NODES);
     tcase_add_test(tcase, a_write_during_the_snapshot_reaches_the_target_atomically);
     tcase_add_test(tcase, batches_grow_while_an_unrelated_node_is_down);
+    tcase_add_test(tcase, a_restarted_replica_saves_before_its_first_periodic_check);
     tcase_add_test(tcase, a_cache_without_save_rules_saves_nothing);
     suite_add_tcase(suite, tcase);
     TCase *wal = tcase_create("wal");
