@@ -176,6 +176,7 @@ START_TEST(the_log_is_kept_from_where_a_promoted_replica_left_its_primary) {
     wait_for_link(first, true);
     expect_same(second, first);
     ck_assert_int_eq(info(first, "tarn_syncs_of_all_slots"), 0);
+    EXPECT(second, "+OK", "SAVE"); /* Replay needs the WAL although no replica is absent. */
     char *output = malloc(OUTPUT_BYTES);
     tarn_log_run(output, "replay %s/divergence 127.0.0.1 %d --write", one.folder, two.port);
     tarn_log_expect(output, "1 keys restored, 0 skipped");

@@ -326,7 +326,8 @@ static void part_from_primary(struct replica *replica) {
 
 /* The primary that was may come back with what it wrote alone, and others with their logs; what was
  * cut off there is compared with what has been written here since. So the log is kept from the fork
- * on, as for a replica that is away: under the name of the history that was left. */
+ * on, as for a replica that is away: under the name of the history that was left. No returning
+ * replica ends this retention, because divergent writes are replayed only after that return. */
 static void expect_others(struct server *server, const struct history_origin *fork) {
     struct saving *saving = atomic_load(&server->saving);
     struct replication_absent others = {.position = fork->begin, .since_ms = clock_wall_ms()};
