@@ -71,6 +71,22 @@ START_TEST(nodes_that_meet_in_a_ring_agree) {
 }
 END_TEST
 
+static bool is_voter(const struct server *node) {
+    return strstr(node_ask(node, "INFO cluster").bytes, "tarn_cluster_is_voter:1") != NULL;
+}
+
+START_TEST(info_shows_the_voters_of_the_current_topology) {
+    struct server nodes[2];
+    nodes_start(nodes, 2);
+    nodes_meet(nodes, 2);
+    ck_assert_int_eq(is_voter(&nodes[0]) + is_voter(&nodes[1]), 1);
+    const struct server *learner = &nodes[is_voter(&nodes[0]) ? 1 : 0];
+    ck_assert_str_eq(node_ask(learner, "CLUSTER RESET HARD").bytes, "+OK");
+    ck_assert(is_voter(learner));
+    nodes_stop(nodes, 2);
+}
+END_TEST
+
 START_TEST(redis_cli_creates_a_cluster) {
     struct server nodes[6];
     char command[512] = "redis-cli --cluster create";
@@ -508,6 +524,7 @@ int main(void) {
     TCase *tcase = tcase_create("bus");
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(tcase, nodes_that_meet_in_a_ring_agree);
+    tcase_add_test(tcase, info_shows_the_voters_of_the_current_topology);
     tcase_add_test(tcase, redis_cli_creates_a_cluster);
     tcase_add_test(tcase, two_owners_of_a_slot_do_not_meet);
     tcase_add_test(tcase, a_node_that_restarts_takes_its_place_back_with_a_new_port);

@@ -610,12 +610,6 @@ void cluster_set_figures(struct cluster_seat *seat, const struct cluster_figures
     mutex_unlock(&seat->mutex);
 }
 
-void cluster_set_sites(struct cluster_seat *seat, const struct member_site_status *sites) {
-    mutex_lock(&seat->mutex);
-    seat->figures.sites = *sites;
-    mutex_unlock(&seat->mutex);
-}
-
 void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *figures) {
     *figures = (struct cluster_figures){.voters = 0};
     if (seat != NULL) {

@@ -292,8 +292,6 @@ void cluster_publish(struct cluster_seat *seat, struct map *map,
 void cluster_set_peers(struct cluster_seat *seat, const struct map *map,
                        const struct map_peer *peers);
 void cluster_set_figures(struct cluster_seat *seat, const struct cluster_figures *figures);
-/* Replaces only the sites in the figures. */
-void cluster_set_sites(struct cluster_seat *seat, const struct member_site_status *sites);
 /* NULL, or an error with its code word. It is given once the workers see what was published. Also
  * under a stop. */
 void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *error);

@@ -48,6 +48,13 @@ struct answered {
     char error[MEMBER_ERROR_BYTES];
 };
 
+/* The part of the member's status that Raft can change without a new topology. */
+struct voting {
+    struct raft_id leader;
+    uint16_t voters;
+    bool is_voter;
+};
+
 struct cluster_member {
     struct cluster_seat *seat;
     struct member *member;
@@ -60,7 +67,8 @@ struct cluster_member {
     bool has_map;  /* for the workers */
     struct answered answered[ANSWERS_MAX];
     size_t answered_count;
-    uint64_t peers_ms; /* when the workers were told of the peers */
+    uint64_t peers_ms;   /* when the workers were told of the peers */
+    struct voting shown; /* in INFO */
     struct raft_id self;
     struct cluster_links *links;
     struct address_checks *address_checks;
@@ -415,11 +423,82 @@ static void address_check(struct cluster_member *part) {
     }
 }
 
+/* ---- what is told of the group ---- */
+
+/* Whether a partner (link_trials.h) is running, but only relays reach it. */
+static bool has_unlinked_partner(const struct cluster_member *part) {
+    const struct map *map = member_map(part->member);
+    const uint16_t myself = map_find(map, part->self.bytes);
+    for (uint16_t i = 0; myself != MAP_NOBODY && i < map->nodes_count; i++) {
+        struct raft_id id;
+        struct member_peer peer;
+        memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
+        if (link_trials_are_partners(map, myself, i) &&
+            member_peer_read(part->member, &id, &peer) && peer.is_relayed && !peer.is_linked) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether the leader or the voters have changed since figures_show(). */
+static bool has_voting_changed(const struct cluster_member *part) {
+    struct member_status status;
+    member_status_read(part->member, &status);
+    return !raft_id_equal(&status.leader, &part->shown.leader) ||
+           status.voters != part->shown.voters || status.is_voter != part->shown.is_voter;
+}
+
+/* Publishes the member's status for INFO and CLUSTER INFO. */
+static void figures_show(struct cluster_member *part) {
+    struct member_status status;
+    member_status_read(part->member, &status);
+    part->shown = (struct voting){
+        .leader = status.leader, .voters = status.voters, .is_voter = status.is_voter};
+    const char *problem = status.problem == NULL ? "" : status.problem;
+    const char *weakness = status.weakness == NULL ? "" : status.weakness;
+    struct cluster_figures figures = {
+        .is_leader = status.is_leader,
+        .is_voter = status.is_voter,
+        .is_rolled_back = status.is_rolled_back,
+        .is_refilled = status.is_refilled,
+        .voters = status.voters,
+        .quorum = status.quorum,
+        .links = cluster_links_count(part->links),
+        .links_bytes = cluster_links_bytes(part->links),
+        .unknown_messages = part->unknown_messages + status.unknown_messages,
+        .has_other_config = status.has_other_config,
+        .has_unlinked_partner = has_unlinked_partner(part),
+        .awaits_swap = status.outlook != OUTLOOK_STABLE,
+        .has_weakness = problem[0] != '\0' || weakness[0] != '\0',
+    };
+    if (!raft_id_is_none(&status.leader)) {
+        map_id_format(figures.leader, status.leader.bytes);
+    }
+    snprintf(figures.weakness, sizeof(figures.weakness), "%s%s%s", problem,
+             problem[0] != '\0' && weakness[0] != '\0' ? WEAKNESS_SEPARATOR : "", weakness);
+    snprintf(figures.weaknesses, sizeof(figures.weaknesses), "%s", status.weakness_counts);
+    snprintf(figures.waiting_for, sizeof(figures.waiting_for), "%s", status.waiting_for);
+    member_site_status_read(part->member, &figures.sites);
+    cluster_set_figures(part->seat, &figures);
+}
+
 /* ---- after an event ---- */
 
 /* The workers see it with the map, which is published again if it has changed. */
 static void loss_tell(struct cluster_member *part, atomic_bool *seen, bool is_lacking) {
     part->has_map |= atomic_exchange(seen, is_lacking) != is_lacking;
+}
+
+/* Tells the workers which failures the member sees, and whether it may claim slots. */
+static void losses_tell(struct cluster_member *part) {
+    struct member_status status;
+    member_status_read(part->member, &status);
+    loss_tell(part, &part->seat->lacks_leader, status.lacks_leader);
+    loss_tell(part, &part->seat->lacks_primary, status.lacks_primary);
+    loss_tell(part, &part->seat->lacks_owner, status.lacks_owner);
+    loss_tell(part, &part->seat->is_held_up, status.is_held_up);
+    loss_tell(part, &part->seat->may_claim, status.may_claim);
 }
 
 /* Whether this node must serve no data, because its history or its site has been replaced, or its
@@ -454,10 +533,7 @@ static void publish(struct cluster_member *part) {
     }
     atomic_store(&part->seat->is_fenced, is_fenced(part));
     judge_connectivity(part);
-    /* INFO must name the sites of this topology at once, because tools place nodes by them. */
-    struct member_site_status sites;
-    member_site_status_read(part->member, &sites);
-    cluster_set_sites(part->seat, &sites);
+    figures_show(part); /* first, so that INFO is never older than the topology */
     atomic_store(&part->seat->stop_risk, (int)member_stop_risk(part->member));
     cluster_publish(part->seat, member_map(part->member), status.id.bytes);
 }
@@ -534,6 +610,10 @@ static void settle(struct cluster_member *part) {
     }
     part->has_map |= cluster_overrides_offer(part->seat, part->member);
     publish_source_features(part); /* before the topology that starts a migration */
+    if (has_voting_changed(part)) {
+        losses_tell(part); /* Tools expect service once INFO names a leader. */
+        part->has_map = true;
+    }
     if (part->has_map) {
         publish(part);
     }
@@ -582,61 +662,6 @@ static void peers_show(struct cluster_member *part) {
     cluster_set_peers(part->seat, map, peers);
     memory_free(peers);
     part->peers_ms = now;
-}
-
-/* ---- what is told of the group ---- */
-
-/* Whether a partner (link_trials.h) is running, but only relays reach it. */
-static bool has_unlinked_partner(const struct cluster_member *part) {
-    const struct map *map = member_map(part->member);
-    const uint16_t myself = map_find(map, part->self.bytes);
-    for (uint16_t i = 0; myself != MAP_NOBODY && i < map->nodes_count; i++) {
-        struct raft_id id;
-        struct member_peer peer;
-        memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
-        if (link_trials_are_partners(map, myself, i) &&
-            member_peer_read(part->member, &id, &peer) && peer.is_relayed && !peer.is_linked) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Publishes the member's status for INFO and CLUSTER INFO. */
-static void figures_show(struct cluster_member *part) {
-    struct member_status status;
-    member_status_read(part->member, &status);
-    loss_tell(part, &part->seat->lacks_leader, status.lacks_leader);
-    loss_tell(part, &part->seat->lacks_primary, status.lacks_primary);
-    loss_tell(part, &part->seat->lacks_owner, status.lacks_owner);
-    loss_tell(part, &part->seat->is_held_up, status.is_held_up);
-    loss_tell(part, &part->seat->may_claim, status.may_claim);
-    const char *problem = status.problem == NULL ? "" : status.problem;
-    const char *weakness = status.weakness == NULL ? "" : status.weakness;
-    struct cluster_figures figures = {
-        .is_leader = status.is_leader,
-        .is_voter = status.is_voter,
-        .is_rolled_back = status.is_rolled_back,
-        .is_refilled = status.is_refilled,
-        .voters = status.voters,
-        .quorum = status.quorum,
-        .links = cluster_links_count(part->links),
-        .links_bytes = cluster_links_bytes(part->links),
-        .unknown_messages = part->unknown_messages + status.unknown_messages,
-        .has_other_config = status.has_other_config,
-        .has_unlinked_partner = has_unlinked_partner(part),
-        .awaits_swap = status.outlook != OUTLOOK_STABLE,
-        .has_weakness = problem[0] != '\0' || weakness[0] != '\0',
-    };
-    if (!raft_id_is_none(&status.leader)) {
-        map_id_format(figures.leader, status.leader.bytes);
-    }
-    snprintf(figures.weakness, sizeof(figures.weakness), "%s%s%s", problem,
-             problem[0] != '\0' && weakness[0] != '\0' ? WEAKNESS_SEPARATOR : "", weakness);
-    snprintf(figures.weaknesses, sizeof(figures.weaknesses), "%s", status.weakness_counts);
-    snprintf(figures.waiting_for, sizeof(figures.waiting_for), "%s", status.waiting_for);
-    member_site_status_read(part->member, &figures.sites);
-    cluster_set_figures(part->seat, &figures);
 }
 
 /* ---- what nodes of earlier versions cannot read ---- */
@@ -702,6 +727,7 @@ void cluster_member_step(struct cluster_member *part) {
         address_check(part);
         cluster_profile_tell(&part->seat->profile, part->seat->server, part->member);
         peers_show(part);
+        losses_tell(part);
         figures_show(part);
         atomic_store(&part->seat->stop_risk, (int)member_stop_risk(part->member));
         part->has_features = true;
