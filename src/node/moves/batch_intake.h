@@ -4,7 +4,8 @@
  * The shard keeps the data when
  *  1. the log has the images on disk, whatever appendfsync says. The source drops its copy of old
  *     data on this word;
- *  2. the log has the later effects as safely as a client's write, and on disk if they split one;
+ *  2. the log has the later effects as safely as a client's write, and on disk if a write spans
+ *     payloads or slots;
  *  3. every replica that could succeed this node has all of it.
  *
  * With save rules and no WAL on disk, snapshots take the place of 1 (shard_save.h).
