@@ -168,8 +168,7 @@ static void readable(void *context, unsigned events) {
     if (!connection->is_away && connection_is_kept(connection)) {
         connection_end_wait_if_left(connection);
         /* A part of a TLS record is no request, and may begin the end: the watch stays on. */
-        if (connection->closes || ((connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0 &&
-                                   transport_is_tls(&connection->transport) &&
+        if (connection->closes || (transport_is_tls(&connection->transport) &&
                                    tls_transport_ahead_bytes(&connection->transport) == 0)) {
             return;
         }

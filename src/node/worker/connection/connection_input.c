@@ -217,16 +217,25 @@ static void end_input(struct connection *connection, enum network_status status)
 
 void connection_end_wait_if_left(struct connection *connection) {
     tls_transport_read_ahead(&connection->transport);
-    if (!transport_peer_has_left(&connection->transport)) {
+    if (connection->closes || !transport_peer_has_left(&connection->transport)) {
         return;
     }
     /* Only closing cancels a wait on another node. */
     if (connection->face == FACE_TUNNEL || connection->remote.is_blocked ||
         connection->remote.operation != NULL) {
         connection_close(connection);
-    } else {
-        blocking_abandon(connection);
-        end_input(connection, NETWORK_CLOSED);
+        return;
+    }
+    end_input(connection, NETWORK_CLOSED);
+    if (connection->closes) {
+        return;
+    }
+    /* The run stage discards the remaining requests. Neither caller runs while this thread serves a
+     * key's queue, so a waiter can leave its queues here. */
+    connection_end_suspension(connection);
+    if (connection->blocked != NULL) {
+        blocking_forget(connection);
+        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
     }
 }
 

@@ -9,8 +9,8 @@
 
 #include "core/commands/effect_codec.h"
 #include "core/oplog/reader.h"
-#include "node/worker/blocking.h"
 #include "node/worker/slots/key_holds.h"
+#include "node/worker/waiter.h"
 
 #define PEERS 4
 
@@ -191,6 +191,76 @@ START_TEST(who_has_left_takes_nothing) {
     say(&fixture, 2, "APPEND q 1,\r\n");
     expect(&fixture, 1, WORD("q", "1"));
     fixture.peers[0] = peer_new(fixture.workers, 0);
+    close_fixture(&fixture);
+}
+END_TEST
+
+/* Peer 0 leaves a large reply unread, and then waits in TAKE: for the key, or for a pause. */
+static struct fixture open_with_unread_reply(bool is_paused) {
+    struct fixture fixture = open_fixture();
+    const int socket_bytes = 16384;
+    setsockopt(fixture.peers[0].connection->transport.fd, SOL_SOCKET, SO_SNDBUF, &socket_bytes,
+               sizeof(socket_bytes));
+    say(&fixture, 1, "SETRANGE large 299999 x\r\n");
+    if (is_paused) {
+        say(&fixture, 1, "CLIENT PAUSE 600000 WRITE\r\n");
+    }
+    say(&fixture, 0, "GET large\r\nTAKE q 0\r\nSET b 1\r\n");
+    expect_blocked(&fixture, 1);
+    return fixture;
+}
+
+/* Peer 0 half-closes its connection, which stays open for the unread reply. */
+static void half_close(const struct fixture *fixture) {
+    shutdown(fixture->peers[0].fd, SHUT_WR);
+    workers_settle(fixture->workers);
+    ck_assert_uint_eq(workers_at(fixture->workers, 0)->connections_count, PEERS);
+}
+
+START_TEST(the_idle_timeout_applies_after_a_half_close_in_a_wait) {
+    for (int is_paused = 0; is_paused <= 1; is_paused++) {
+        struct fixture fixture = open_with_unread_reply(is_paused);
+        struct worker *worker = workers_at(fixture.workers, 0);
+        half_close(&fixture);
+        fixture.workers->options.timeout = 600;
+        fixture.peers[0].connection->last_active_ms -= 601000;
+        worker->cron_is_due = true;
+        workers_settle(fixture.workers);
+        ck_assert_uint_eq(worker->connections_count, PEERS - 1);
+        expect_blocked(&fixture, 0);
+        close_fixture(&fixture);
+    }
+}
+END_TEST
+
+START_TEST(a_half_close_drops_paused_requests_but_not_earlier_replies) {
+    struct fixture fixture = open_with_unread_reply(true);
+    half_close(&fixture);
+    expect_blocked(&fixture, 0);
+    say(&fixture, 2, "CLIENT UNPAUSE\r\nAPPEND q 1,\r\n");
+    char bytes[16384];
+    size_t total_bytes = 0;
+    for (ssize_t length; (length = recv(fixture.peers[0].fd, bytes, sizeof(bytes), 0)) != 0;) {
+        ck_assert_int_gt(length, 0);
+        total_bytes += (size_t)length;
+        workers_settle(fixture.workers);
+    }
+    ck_assert_uint_eq(total_bytes, strlen("$300000\r\n\r\n") + 300000);
+    say(&fixture, 3, "STRLEN q\r\nSTRLEN b\r\n");
+    expect(&fixture, 3, ":2\r\n:0\r\n");
+    close_fixture(&fixture);
+}
+END_TEST
+
+START_TEST(a_waiter_that_is_running_at_a_half_close_does_not_wait_again) {
+    struct fixture fixture = open_with_unread_reply(false);
+    struct waiter *waiter =
+        LIST_ENTRY(fixture.peers[0].connection->blocked, struct waiter, blocked);
+    ck_assert(waiter_take(waiter)); /* As another worker would. */
+    half_close(&fixture);
+    waiter_go_on(workers_at(fixture.workers, 0), waiter);
+    say(&fixture, 2, "APPEND q 1,\r\nSTRLEN q\r\n");
+    expect(&fixture, 2, ":2\r\n:2\r\n");
     close_fixture(&fixture);
 }
 END_TEST
@@ -520,6 +590,9 @@ int main(void) {
         a_wait_ends_with_nothing_when_its_time_is_over,
         client_unblock_ends_a_wait_for_a_key,
         who_has_left_takes_nothing,
+        the_idle_timeout_applies_after_a_half_close_in_a_wait,
+        a_half_close_drops_paused_requests_but_not_earlier_replies,
+        a_waiter_that_is_running_at_a_half_close_does_not_wait_again,
         who_is_about_to_be_closed_takes_nothing,
         whatever_brings_the_key_serves_it,
         a_slot_that_arrives_serves_those_who_wait_for_its_keys,
