@@ -47,6 +47,7 @@ void compression_note_flush(struct store *store) {
     }
     compression_drop_samples(store);
     store->compression->sweep.arrived_bytes = 0;
+    store->compression->sweep.owed_bytes = 0;
 }
 
 /* ---- counting ---- */

@@ -59,7 +59,8 @@ void compression_detach(struct store *store);
 struct compressed_sums compression_totals(const struct store *store);
 /* Forgets all samples. Only the dictionaries of existing values remain. */
 void compression_drop_samples(struct store *store);
-/* A database has been flushed. Forgets the samples of its values if no key is left. */
+/* A database has been flushed. If no key is left, drops the samples and any claim to the
+ * reserve. */
 void compression_note_flush(struct store *store);
 
 /* ---- compressing ---- */
@@ -78,7 +79,8 @@ bool compression_take_skip(struct store *store, struct span value);
 size_t compression_try(const struct place *place, size_t plain_bytes);
 /* Compresses a compressed value again, thoroughly and with the same dictionary. */
 void compression_tighten(const struct place *place);
-/* Replaces the payload of a compressed value by a thorough one that uses this dictionary. */
+/* Replaces the bytes of a compressed value with `payload`, which was compressed with this
+ * dictionary, and marks the value as thoroughly compressed. */
 void compression_replace(const struct place *place, struct span payload, uint32_t dictionary);
 /* Frees the value at the place, and puts the content of a compressed entry there. */
 void compression_put(const struct place *place, struct span content);

@@ -290,7 +290,8 @@ static void consider_plain(struct step *step, const struct place *place, bool ma
     }
 }
 
-/* Compresses a value again if it uses one of the round's dictionaries. */
+/* Compresses a value again if it uses one of the round's dictionaries. An outdated dictionary can
+ * become current again during the round, and then keeps its values. */
 static void consider_compressed(struct step *step, const struct place *place) {
     const struct compression_sweep *sweep = &step->store->compression->sweep;
     const struct compressed_head head = entry_compressed_head(table_cell_element(*place->cell));
@@ -298,8 +299,10 @@ static void consider_compressed(struct step *step, const struct place *place) {
         return;
     }
     if (!sweep->round.is_thorough) {
-        compression_expand(place);
-        consider_plain(step, place, false);
+        if (!dictionaries_is_current(&step->store->compression->dictionaries, head.dictionary)) {
+            compression_expand(place);
+            consider_plain(step, place, false);
+        }
     } else if (!head.is_thorough && sweep->owed_bytes > 0) {
         compression_tighten(place);
         step->work += compression_thorough_work(head.last_offset);

@@ -9,12 +9,14 @@
 #define WINDOW_VALUES 64
 #define WINDOW_BYTES ((uint64_t)64 * 1024)
 #define RESTLESS_VALUES 4
-/* A test compresses its window twice, so it is repeated only after this many windows ... */
+/* A test compresses its window several times, so it is repeated only after this many windows ... */
 #define WATCHED_WINDOWS 64
 /* ... or when the compressed values have grown by this factor. */
 #define WORSE_FACTOR 1.25
 /* A candidate must shrink the window by this factor. Smaller gains are mostly chance. */
 #define BETTER_FACTOR 0.94
+/* An existing dictionary is good enough if its output is within this factor of the candidate's. */
+#define RIVAL_FACTOR 1.25
 #define PREFIX_BYTES_MAX 32
 #define SIGNATURE_BYTES 8
 #define HASH_FACTOR 2654435761U
@@ -27,6 +29,7 @@ struct window {
     uint64_t original_bytes;
     uint64_t current_bytes;   /* compressed with the current dictionary */
     uint64_t candidate_bytes; /* compressed with the candidate */
+    uint64_t rival_bytes;     /* compressed with the rival */
 };
 
 struct dictionary_class {
@@ -35,6 +38,9 @@ struct dictionary_class {
     struct dictionary_index *index; /* of the current dictionary */
     struct dictionary candidate;
     struct dictionary_index *candidate_index; /* while testing */
+    /* While testing: the existing dictionary that suits the data best, which the class holds. */
+    uint32_t rival;
+    struct dictionary_index *rival_index; /* NULL if there is no rival */
     struct window window;
     uint32_t windows_left; /* until the next sample */
     double usual_share;    /* compressed bytes per original byte in the last test */
@@ -85,6 +91,24 @@ bool dictionaries_is_current(const struct dictionaries *dictionaries, uint32_t n
         }
     }
     return false;
+}
+
+uint32_t dictionaries_find_best(const struct dictionaries *dictionaries, struct span value,
+                                size_t limit, struct buffer *scratch) {
+    uint32_t best = DICTIONARY_EMPTY;
+    for (uint32_t number = DICTIONARY_EMPTY + 1; number < DICTIONARIES_MAX; number++) {
+        if (dictionaries->rows[number].bytes == NULL) {
+            continue;
+        }
+        struct dictionary_index *index = dictionary_index_new(&dictionaries->rows[number]);
+        const size_t bytes = dictionary_compress(index, value, scratch);
+        memory_free(index);
+        if (bytes < limit) {
+            best = number;
+            limit = bytes;
+        }
+    }
+    return best;
 }
 
 /* ---- thorough compression ---- */
@@ -162,25 +186,65 @@ uint32_t dictionaries_route(struct dictionaries *dictionaries, uint32_t key_hash
     return *route - 1U;
 }
 
-static void candidate_drop(struct dictionary_class *class) {
+/* Gives up the candidate and the rival. */
+static void test_drop(struct dictionaries *dictionaries, struct dictionary_class *class) {
     dictionary_clear(&class->candidate);
     memory_free(class->candidate_index);
     class->candidate_index = NULL;
+    if (class->rival_index != NULL) {
+        dictionaries_release(dictionaries, class->rival);
+        memory_free(class->rival_index);
+        class->rival_index = NULL;
+    }
 }
 
-/* Makes the candidate the current dictionary, if a number is free. */
-static void candidate_adopt(struct dictionaries *dictionaries, struct dictionary_class *class) {
-    if (dictionaries->count + 1 == DICTIONARIES_MAX) {
-        return;
+/* Measures a value that the current dictionary has compressed to current_bytes. The first value on
+ * which the candidate does much better selects the rival. For earlier values, the rival counts like
+ * the current dictionary. */
+static void test_value(struct dictionaries *dictionaries, struct dictionary_class *class,
+                       struct span value, size_t current_bytes, struct buffer *scratch) {
+    const size_t bytes = dictionary_compress(class->candidate_index, value, scratch);
+    if (class->rival_index == NULL && dictionaries->count > 0 &&
+        (double)current_bytes > RIVAL_FACTOR * (double)bytes) {
+        class->rival =
+            dictionaries_find_best(dictionaries, dictionary_sample_of(value), SIZE_MAX, scratch);
+        dictionaries_hold(dictionaries, class->rival);
+        class->rival_index = dictionary_index_new(&dictionaries->rows[class->rival]);
     }
+    class->window.candidate_bytes += bytes;
+    class->window.rival_bytes += class->rival_index == NULL
+                                     ? current_bytes
+                                     : dictionary_compress(class->rival_index, value, scratch);
+}
+
+/* Makes this dictionary the current one. It has compressed the test window to window_bytes. */
+static void class_switch(struct dictionaries *dictionaries, struct dictionary_class *class,
+                         uint32_t number, uint64_t window_bytes) {
+    dictionaries_hold(dictionaries, number);
     dictionaries_release(dictionaries, class->current);
-    class->current = dictionaries_adopt(dictionaries, &class->candidate);
-    dictionaries_hold(dictionaries, class->current);
-    dictionaries->adoptions++;
+    class->current = number;
     memory_free(class->index);
-    class->index = class->candidate_index;
-    class->candidate_index = NULL;
-    class->window.current_bytes = class->window.candidate_bytes;
+    class->index = dictionary_index_new(&dictionaries->rows[number]);
+    class->window.current_bytes = window_bytes;
+    dictionaries->adoptions++;
+}
+
+/* Makes the winner of the test current. The rival needs no additional memory, so it wins unless it
+ * is much worse than the candidate. A later test can replace the rival. */
+static void test_judge(struct dictionaries *dictionaries, struct dictionary_class *class) {
+    const struct window *window = &class->window;
+    const double better_bytes = BETTER_FACTOR * (double)window->current_bytes;
+    const bool may_adopt =
+        dictionaries->count + 1 < DICTIONARIES_MAX &&
+        (dictionaries->is_restless || (double)window->candidate_bytes < better_bytes);
+    if ((double)window->rival_bytes < better_bytes &&
+        (!may_adopt ||
+         (double)window->rival_bytes < RIVAL_FACTOR * (double)window->candidate_bytes)) {
+        class_switch(dictionaries, class, class->rival, window->rival_bytes);
+    } else if (may_adopt) {
+        class_switch(dictionaries, class, dictionaries_adopt(dictionaries, &class->candidate),
+                     window->candidate_bytes);
+    }
 }
 
 static bool window_is_complete(const struct dictionaries *dictionaries,
@@ -206,11 +270,8 @@ static void window_end(struct dictionaries *dictionaries, struct dictionary_clas
         class->stage = STAGE_TESTING;
         break;
     case STAGE_TESTING:
-        if (dictionaries->is_restless ||
-            (double)window->candidate_bytes < BETTER_FACTOR * (double)window->current_bytes) {
-            candidate_adopt(dictionaries, class);
-        }
-        candidate_drop(class);
+        test_judge(dictionaries, class);
+        test_drop(dictionaries, class);
         class->usual_share = window_share(window);
         class->windows_left = dictionaries->is_restless ? 1 : WATCHED_WINDOWS;
         class->stage = STAGE_WATCHING;
@@ -237,13 +298,13 @@ uint32_t dictionaries_compress(struct dictionaries *dictionaries, uint32_t class
     if (window_is_complete(dictionaries, class)) {
         window_end(dictionaries, class);
     }
+    const size_t length = dictionary_compress(class->index, value, target);
+    target->length += length;
     if (class->stage == STAGE_SAMPLING) {
         dictionary_add(&class->candidate, value);
     } else if (class->stage == STAGE_TESTING) {
-        class->window.candidate_bytes += dictionary_compress(class->candidate_index, value, target);
+        test_value(dictionaries, class, value, length, target);
     }
-    const size_t length = dictionary_compress(class->index, value, target);
-    target->length += length;
     class->window.values++;
     class->window.original_bytes += value.length;
     class->window.current_bytes += length;
@@ -254,7 +315,7 @@ void dictionaries_reset(struct dictionaries *dictionaries) {
     for (uint32_t i = 0; i < DICTIONARY_CLASSES_MAX; i++) {
         struct dictionary_class *class = dictionaries->classes[i];
         if (class != NULL) {
-            candidate_drop(class);
+            test_drop(dictionaries, class);
             dictionaries_release(dictionaries, class->current);
             memory_free(class->index);
             memory_free(class);

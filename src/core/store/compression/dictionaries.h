@@ -6,9 +6,13 @@
  *   SAMPLING --(candidate is full)--> TESTING --(one window; the winner is current)--> WATCHING
  *       ^-------------------(the ratio has fallen, or many windows have passed)------------'
  *
+ * A test also includes a rival, the existing dictionary that seems best. So data of a kind that
+ * returns needs no second dictionary.
+ *
  * Invariants
  *  1. The samples of a numbered dictionary never change.
- *  2. A dictionary is freed with its last reference. Its class holds one while it is current.
+ *  2. A dictionary is freed with its last reference. A class holds its current dictionary and its
+ *     rival, which other classes may share.
  *
  * A zeroed struct dictionaries is ready for use. One thread at a time.
  */
@@ -30,7 +34,7 @@ struct dictionaries {
     struct dictionary_class *classes[DICTIONARY_CLASSES_MAX]; /* NULL until first used */
     struct thorough_encoder *thorough;                        /* likewise */
     uint32_t count;                                           /* without DICTIONARY_EMPTY */
-    uint64_t adoptions;                                       /* of new dictionaries, so far */
+    uint64_t adoptions;                /* changes of current dictionaries, so far */
     uint8_t routes[DICTIONARY_ROUTES]; /* by signature: a class plus 1, or 0 */
     uint32_t routes_count;
     bool is_restless; /* for tests: a new dictionary follows every few values */
@@ -60,6 +64,10 @@ uint32_t dictionaries_adopt(struct dictionaries *dictionaries, struct dictionary
 void dictionaries_hold(struct dictionaries *dictionaries, uint32_t number);
 void dictionaries_release(struct dictionaries *dictionaries, uint32_t number);
 bool dictionaries_is_current(const struct dictionaries *dictionaries, uint32_t number);
+/* Returns the dictionary that compresses the value best, or DICTIONARY_EMPTY if none reaches fewer
+ * than `limit` bytes. Indexes every dictionary, and uses the free space of `scratch`. */
+uint32_t dictionaries_find_best(const struct dictionaries *dictionaries, struct span value,
+                                size_t limit, struct buffer *scratch);
 
 /* Forgets all samples and current dictionaries. Only the dictionaries that are held remain. */
 void dictionaries_reset(struct dictionaries *dictionaries);

@@ -82,7 +82,8 @@ static void attempt_hold(struct step *step, enum stage stage, uint32_t number) {
     attempt_enter(step, stage, &dictionaries->rows[number]);
 }
 
-/* The skips spread the permitted failures over the whole store. */
+/* Abandons the attempt, and counts a failure. The walk then skips some values, so that
+ * REGROUPING_FAILURES_MAX attempts cover the whole store. */
 static void attempt_fail(struct step *step) {
     attempt_free(step->compression);
     step->compression->regrouping.failures++;
@@ -100,22 +101,10 @@ static size_t measure(struct step *step, const struct dictionary_index *index, s
 /* Returns the best dictionary for the value if even quick compression with it beats the stored
  * form, or else DICTIONARY_EMPTY. */
 static uint32_t find_better_dictionary(struct step *step) {
-    uint32_t best = DICTIONARY_EMPTY;
-    size_t best_bytes = step->old_bytes;
-    for (uint32_t number = DICTIONARY_EMPTY + 1; number < DICTIONARIES_MAX; number++) {
-        const struct dictionary *dictionary = &step->compression->dictionaries.rows[number];
-        if (dictionary->bytes == NULL) {
-            continue;
-        }
-        struct dictionary_index *index = dictionary_index_new(dictionary);
-        const size_t bytes = measure(step, index, buffer_span(&step->value));
-        memory_free(index);
-        if (bytes < best_bytes) {
-            best = number;
-            best_bytes = bytes;
-        }
-    }
-    return best;
+    const struct dictionaries *dictionaries = &step->compression->dictionaries;
+    step->work += dictionaries->count * (COMPRESSION_VALUE_WORK + step->value.length);
+    return dictionaries_find_best(dictionaries, buffer_span(&step->value), step->old_bytes,
+                                  &step->output);
 }
 
 /* The seed is the first value with a worse ratio than the store's, or the last one of a window. */

@@ -72,6 +72,21 @@ START_TEST(the_dictionary_follows_changed_data) {
 }
 END_TEST
 
+START_TEST(a_kind_that_returns_gets_its_former_dictionary) {
+    struct held first[4];
+    for (unsigned i = 0; i < UNIT_COUNT(first); i++) {
+        learn(SAMPLE_TEXT + i);
+        first[i] = hold(0, SAMPLE_TEXT + i);
+    }
+    for (unsigned i = 0; i < UNIT_COUNT(first); i++) {
+        ck_assert_double_gt(learn(SAMPLE_TEXT + i), 2);
+        ck_assert(dictionaries_is_current(&dictionaries, first[i].dictionary));
+        release(&first[i]);
+    }
+    finish();
+}
+END_TEST
+
 START_TEST(steady_data_rarely_gets_another_dictionary) {
     for (unsigned i = 0; i < 30; i++) {
         learn(SAMPLE_TEXT);
@@ -147,6 +162,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_dictionary_follows_changed_data,
+        a_kind_that_returns_gets_its_former_dictionary,
         steady_data_rarely_gets_another_dictionary,
         incompressible_data_gets_no_dictionary_but_later_text_does,
         a_dictionary_is_freed_with_its_last_value,
