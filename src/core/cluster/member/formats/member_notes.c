@@ -69,41 +69,47 @@ static struct note bits_of(struct span name) {
                          .minor = UINT64_C(1) << (hash / 64 % 64)};
 }
 
-struct note note_with_resets(struct note resets, struct span changes) {
-    struct fields fields = {.rest = changes};
-    for (struct override change; override_take(&fields, &change);) {
+/* Returns the depth of the latest ancestor whose changes all precede those of the entry. */
+static unsigned depth_before(const struct member_state *state, const struct member_entry *entry) {
+    const bool is_note = memcmp(entry->asker.bytes, state->map->group, KEY_OFFSET) == 0;
+    for (unsigned depth = 0; is_note && depth < NOTE_ANCESTORS_MAX; depth++) {
+        if (entry->asker.bytes[KEY_OFFSET] == note_key_at(NOTE_SALVAGE, depth)) {
+            return depth + 1;
+        }
+    }
+    return 0;
+}
+
+void notes_mark_resets(struct member_state *state, const struct member_entry *entry) {
+    const unsigned depth = depth_before(state, entry);
+    if (depth == NOTE_ANCESTORS_MAX) {
+        return;
+    }
+    const unsigned key = note_key_at(NOTE_RESETS, depth);
+    struct note fork;
+    struct note resets;
+    notes_read(state, note_key_at(NOTE_FORK, depth), &fork, 1);
+    notes_read(state, key, &resets, 1);
+    struct fields fields = {.rest = entry->changes};
+    for (struct override change; fork.major != 0 && override_take(&fields, &change);) {
         if (change.subject == OVERRIDE_USER && change.action == OVERRIDE_RESET) {
             const struct note bits = bits_of(change.name);
             resets.major |= bits.major;
             resets.minor |= bits.minor;
         }
     }
-    return resets;
-}
-
-bool note_has_reset(struct note resets, struct span name) {
-    const struct note bits = bits_of(name);
-    return (resets.major & bits.major) != 0 && (resets.minor & bits.minor) != 0;
-}
-
-void notes_mark_resets(struct member_state *state, const struct member_entry *entry) {
-    struct note fork;
-    struct note resets;
-    notes_read(state, NOTE_FORK, &fork, 1);
-    notes_read(state, NOTE_RESETS, &resets, 1);
-    resets = note_with_resets(resets, entry->changes);
-    const bool is_salvage = memcmp(entry->asker.bytes, state->map->group, KEY_OFFSET) == 0;
-    if (fork.major != 0 && resets.major != 0 && !is_salvage) {
-        const struct member_entry update = note_entry(state, NOTE_RESETS, resets);
+    if (resets.major != 0) {
+        const struct member_entry update = note_entry(state, key, resets);
         member_state_put_ticket(state, &update);
     }
 }
 
 bool notes_show_reset(const struct member_state *state, unsigned depth, struct span name) {
+    const struct note bits = bits_of(name);
     for (unsigned i = 0; i <= depth; i++) {
         struct note resets;
         notes_read(state, note_key_at(NOTE_RESETS, i), &resets, 1);
-        if (note_has_reset(resets, name)) {
+        if ((resets.major & bits.major) != 0 && (resets.minor & bits.minor) != 0) {
             return true;
         }
     }

@@ -44,13 +44,9 @@ struct member_entry note_entry(const struct member_state *state, unsigned key, s
  * The group begins with LATEST if those overrides are newer than the state's. */
 void notes_mark_fork(struct buffer *state, const struct member_state *parent,
                      const struct overrides *latest);
-/* Returns the Bloom filter RESETS with the users added that the batch resets. */
-struct note note_with_resets(struct note resets, struct span changes);
-/* Whether such a filter has the user. False positives are possible. */
-bool note_has_reset(struct note resets, struct span name);
 /* Adds the users that an applied entry has reset to NOTE_RESETS, if the group has NOTE_FORK.
- * Version 0.3.0 does not, so applying an entry must never depend on that note. Salvaged resets are
- * left out, because they belong to an ancestor. */
+ * Version 0.3.0 does not, so applying an entry must never depend on that note. A salvaged reset
+ * counts only against the ancestors of the group that made it. */
 void notes_mark_resets(struct member_state *state, const struct member_entry *entry);
 /* Whether the user's override was reset or purged since the fork from the ancestor at DEPTH. False
  * positives are possible. */

@@ -4,6 +4,7 @@
 #include "core/access/users.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_deletions.h"
+#include "core/cluster/member/formats/member_notes.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 
@@ -948,9 +949,27 @@ START_TEST(changes_of_users_that_missed_two_recoveries_apply_unless_superseded) 
 }
 END_TEST
 
+/* Continues with nodes 3 to 6 in a new group, and then stops node 3. */
+static void form_second_group(void) {
+    recover_from(at(4));
+    world_start(at(5));
+    world_start(at(6));
+    AWAIT(world_status(at(4)).voters == 3);
+    world_start(at(3));
+    run_ms(3000, world->count);
+    world_stop(at(3), false);
+}
+
+/* Whether the node lists a change of this user as lost. */
+static bool lists_lost(const struct node *node, const char *name) {
+    return overrides_find(&member_overrides(node->member)->lost, OVERRIDE_USER,
+                          span_of_string(name)) != NULL;
+}
+
 /* Loses changes in each of two recoveries. Node 0 has those of the first group, and node 4 those of
- * the second. With RELAYS, the second group has salvaged all but the last changes of the first. */
-static void lose_changes_twice(uint64_t seed, bool relays) {
+ * the second. With SALVAGES, the second group has salvaged all but the last changes of the
+ * first. */
+static void lose_changes_twice(uint64_t seed, bool salvages) {
     start_nodes(seed, NODES_MAX);
     form();
     commit(at(0), OVERRIDE_SET, "reset");
@@ -962,39 +981,86 @@ static void lose_changes_twice(uint64_t seed, bool relays) {
     commit(at(0), OVERRIDE_SET, "reset");
     commit(at(0), OVERRIDE_RESET, "disabled");
     commit(at(0), OVERRIDE_SET, "created");
-    commit(at(0), OVERRIDE_SET, "repeated");
     commit(at(0), OVERRIDE_SET, "deleted");
     commit(at(0), OVERRIDE_SET, "temporary");
     world_stop(at(2), false);
     commit(at(0), OVERRIDE_DELETE, "deleted");
     commit(at(0), OVERRIDE_RESET, "temporary");
-    recover_from(at(4));
-    world_start(at(5));
-    world_start(at(6));
-    AWAIT(world_status(at(4)).voters == 3);
-    world_start(at(3));
-    run_ms(3000, world->count);
-    world_stop(at(3), false);
-    if (relays) {
+    form_second_group();
+    if (salvages) {
         world_start(at(2));
         AWAIT(has(at(4), OVERRIDE_SET, "deleted"));
     }
     commit(at(4), OVERRIDE_RESET, "reset");
     commit(at(4), OVERRIDE_SET, "disabled");
-    commit(at(4), OVERRIDE_SET, "repeated");
-    commit(at(4), OVERRIDE_RESET, "repeated");
     recover_from(at(3));
 }
 
-START_TEST(the_last_change_that_two_recoveries_lost_prevails_in_any_order) {
+START_TEST(the_last_change_that_two_recoveries_lost_prevails_or_is_reported) {
     for (uint64_t seed = 1; seed <= 4; seed++) {
         lose_changes_twice(seed, seed > 2);
-        return_with_crash(at(seed % 2 == 0 ? 0 : 4));
-        ck_assert(has(at(3), OVERRIDE_SET, "created") || seed == 1);
-        return_with_crash(at(seed % 2 == 0 ? 4 : 0));
+        if (seed % 2 == 0) {
+            return_with_crash(at(0));
+            world_start(at(4));
+            AWAIT(strstr(at(4)->warning, "'reset' was changed") != NULL);
+            run_ms(3000, world->count);
+            ck_assert(has(at(3), OVERRIDE_SET, "reset"));
+        } else {
+            return_with_crash(at(4));
+            ck_assert(lists_lost(at(4), "created") == (seed > 2));
+            return_with_crash(at(0));
+            ck_assert(user_at(at(3), "reset") == NULL && lists_lost(at(0), "reset"));
+        }
         ck_assert(has(at(3), OVERRIDE_SET, "created") && has(at(3), OVERRIDE_SET, "disabled"));
         ck_assert(has(at(3), OVERRIDE_DELETE, "deleted"));
-        ck_assert_uint_eq(member_overrides(at(3)->member)->set.count, 3);
+        ck_assert_ptr_null(user_at(at(3), "temporary"));
+        end();
+    }
+}
+END_TEST
+
+/* Loses a change of alice that nodes 0 to 2 have, and a later change that node 2 lacks. The second
+ * group then resets other users until its filter has a false positive for alice. */
+static void lose_change_of_alice(uint64_t seed) {
+    start_nodes(seed, NODES_MAX);
+    form();
+    for (size_t i = 3; i < NODES_MAX; i++) {
+        world_stop(at(i), false);
+        pass_ms(8000);
+    }
+    commit(at(0), OVERRIDE_SET, "alice");
+    world_stop(at(2), false);
+    commit(at(0), OVERRIDE_DELETE, "deleted");
+    form_second_group();
+    for (int i = 0; !notes_show_reset(&at(4)->member->state, 0, span_of_string("alice")); i++) {
+        char name[16];
+        snprintf(name, sizeof(name), "%d", i);
+        commit(at(4), OVERRIDE_SET, name);
+        commit(at(4), OVERRIDE_RESET, name);
+    }
+}
+
+START_TEST(a_false_positive_in_the_resets_of_a_returning_node_changes_no_user) {
+    for (uint64_t seed = 1; seed <= 2; seed++) {
+        lose_change_of_alice(seed);
+        recover_from(at(3));
+        return_with_crash(at(seed == 1 ? 0 : 4));
+        return_with_crash(at(seed == 1 ? 4 : 0));
+        ck_assert(has(at(3), OVERRIDE_SET, "alice"));
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_change_that_the_second_group_skipped_applies_in_the_third) {
+    for (uint64_t seed = 1; seed <= 2; seed++) {
+        lose_change_of_alice(seed);
+        world_start(at(0));
+        AWAIT(lists_lost(at(0), "alice") && has(at(4), OVERRIDE_DELETE, "deleted"));
+        recover_from(at(3));
+        return_with_crash(at(seed == 1 ? 2 : 4));
+        return_with_crash(at(seed == 1 ? 4 : 2));
+        ck_assert(has(at(3), OVERRIDE_SET, "alice") && has(at(3), OVERRIDE_DELETE, "deleted"));
         end();
     }
 }
@@ -1068,7 +1134,9 @@ int main(void) {
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
         changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
         changes_of_users_that_missed_two_recoveries_apply_unless_superseded,
-        the_last_change_that_two_recoveries_lost_prevails_in_any_order,
+        the_last_change_that_two_recoveries_lost_prevails_or_is_reported,
+        a_false_positive_in_the_resets_of_a_returning_node_changes_no_user,
+        a_change_that_the_second_group_skipped_applies_in_the_third,
         a_missed_change_that_needs_no_space_applies_to_full_overrides,
         a_missed_change_that_does_not_fit_is_listed_as_lost,
     };

@@ -92,8 +92,9 @@ struct config_peer {
 /* Set in the ID of a Raft read that confirms a node's overrides. The low bits are `doubts`. */
 #define MEMBER_READ_OVERRIDES (UINT64_C(1) << 62)
 
-/* Notes that this read has succeeded. Ignores a read that began before the latest doubt, because
- * its result may be older than the overrides that the node has adopted since. */
+/* Notes that this read has succeeded. Ignores a read that began before the latest call of
+ * member_overrides_doubt(), because its result may be older than the overrides that the node has
+ * adopted since. */
 void member_overrides_confirmed(struct member *member, uint64_t read_id);
 /* Has the next leader confirm the overrides again, even if its version of them is lower. */
 void member_overrides_doubt(struct member *member);

@@ -11,6 +11,8 @@
 
 /* Bounds a user's name in the server log. */
 #define NAME_BYTES_MAX 128
+/* Set in the version of a saved item that its group may have salvaged from an ancestor. */
+#define VERSION_INDIRECT (UINT64_C(1) << 63)
 
 /* What the notes of this group say about an earlier group. */
 struct ancestry {
@@ -21,64 +23,22 @@ struct ancestry {
     uint64_t written;  /* this group's version of all salvaged items, or 0 */
 };
 
-/* Returns the note with this key for the ancestor at DEPTH, or zeros. */
-static struct note note_at(const struct member_state *state, enum note_key key, unsigned depth) {
-    struct note note = {.major = 0};
-    if (depth < NOTE_ANCESTORS_MAX) {
-        notes_read(state, note_key_at(key, depth), &note, 1);
-    }
-    return note;
-}
-
-/* Reads the notes about the ancestor at DEPTH. */
-static struct ancestry ancestry_at(const struct member_state *state, unsigned depth) {
-    const struct note fork = note_at(state, NOTE_FORK, depth);
-    const struct note salvage = note_at(state, NOTE_SALVAGE, depth);
-    if (fork.major == 0) {
-        return (struct ancestry){.is_ancestor = false};
-    }
-    return (struct ancestry){.is_ancestor = true,
-                             .depth = depth,
-                             .forked = fork.minor,
-                             .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
-                             .written = salvage.minor};
-}
-
 /* Reads the notes about GROUP. */
 static struct ancestry ancestry_of(const struct member *member, const struct raft_id *group) {
     for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
-        if (note_at(&member->state, NOTE_FORK, depth).major == bytes_load_u64(group->bytes)) {
-            return ancestry_at(&member->state, depth);
+        struct note fork;
+        struct note salvage;
+        notes_read(&member->state, note_key_at(NOTE_FORK, depth), &fork, 1);
+        notes_read(&member->state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
+        if (fork.major != 0 && fork.major == bytes_load_u64(group->bytes)) {
+            return (struct ancestry){.is_ancestor = true,
+                                     .depth = depth,
+                                     .forked = fork.minor,
+                                     .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
+                                     .written = salvage.minor};
         }
     }
     return (struct ancestry){.is_ancestor = false};
-}
-
-/* An old group's NOTE_SALVAGE and NOTE_RESETS, by depth. */
-struct salvage_notes {
-    struct note salvages[NOTE_ANCESTORS_MAX];
-    struct note resets[NOTE_ANCESTORS_MAX];
-};
-
-/* Appends those notes of the state. */
-static void write_notes(const struct member_state *state, struct buffer *out) {
-    for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
-        for (enum note_key key = NOTE_SALVAGE; key <= NOTE_RESETS; key++) {
-            const struct note note = note_at(state, key, depth);
-            fields_put_u64(out, note.major);
-            fields_put_u64(out, note.minor);
-        }
-    }
-}
-
-/* Reads what write_notes() has written. */
-static void take_notes(struct fields *fields, struct salvage_notes *notes) {
-    for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
-        notes->salvages[depth].major = fields_take_u64(fields);
-        notes->salvages[depth].minor = fields_take_u64(fields);
-        notes->resets[depth].major = fields_take_u64(fields);
-        notes->resets[depth].minor = fields_take_u64(fields);
-    }
 }
 
 /* Logs a warning about one change of a user. */
@@ -94,16 +54,12 @@ static void report(struct member *member, const struct override *change, const c
 
 /* ---- the leader ---- */
 
-/* The overrides of an old group, and those of this group. The source is the group whose changes are
- * salvaged next: the old group, or one of its ancestors. */
+/* The overrides of an old group, and those of this group. */
 struct comparison {
     const struct overrides *old;
-    struct salvage_notes notes; /* of the old group */
     const struct overrides *current;
     const struct member_state *state;
-    struct ancestry ancestry; /* of the source */
-    unsigned distance;        /* the number of forks from the source to the old group */
-    uint64_t version;         /* the source's last version that the old group has */
+    struct ancestry ancestry;
 };
 
 /* Whether an item of this group, which may be NULL, is as the old group has left it. */
@@ -111,52 +67,36 @@ static bool is_inherited(const struct ancestry *ancestry, const struct override 
     return item == NULL || item->version <= ancestry->forked || item->version == ancestry->written;
 }
 
-/* Whether an item of this group was salvaged from a group that preceded the source. */
-static bool is_from_earlier_group(const struct comparison *sets, const struct override *item) {
-    for (unsigned depth = sets->ancestry.depth + 1; depth < NOTE_ANCESTORS_MAX; depth++) {
-        if (item->version == note_at(sets->state, NOTE_SALVAGE, depth).minor) {
+/* Whether an item of the state was salvaged from the ancestor at DEPTH, or from an earlier one. */
+static bool was_salvaged(const struct member_state *state, unsigned depth,
+                         const struct override *item) {
+    for (; depth < NOTE_ANCESTORS_MAX; depth++) {
+        struct note salvage;
+        notes_read(state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
+        if (item->version == salvage.minor) {
             return true;
         }
     }
     return false;
 }
 
-/* Returns the distance of the ancestor from which the old group has salvaged its item, or 0. */
-static unsigned origin_of(const struct comparison *sets, const struct override *old) {
-    const unsigned old_depth = sets->ancestry.depth - sets->distance;
-    for (unsigned distance = 1; old_depth + distance < NOTE_ANCESTORS_MAX; distance++) {
-        if (old->version == sets->notes.salvages[distance - 1].minor) {
-            return distance;
-        }
-    }
-    return 0;
+/* Whether an item of the state, which may be NULL, comes from the old group or an earlier one. */
+static bool is_replaceable(const struct member_state *state, const struct ancestry *ancestry,
+                           const struct override *item) {
+    return is_inherited(ancestry, item) || was_salvaged(state, ancestry->depth + 1, item);
 }
 
-/* Whether the old group's item is a change of the source that replaces ITEM, which may be NULL. */
+/* Whether the old group's item is a change that replaces ITEM, which may be NULL. */
 static bool is_missed(const struct comparison *sets, const struct override *old,
                       const struct override *item) {
     const struct ancestry *ancestry = &sets->ancestry;
-    const unsigned origin = origin_of(sets, old);
-    const bool is_earlier = item != NULL && is_from_earlier_group(sets, item);
-    /* A change of an earlier group was considered before, and that group may have replaced it. */
-    if (origin < sets->distance || (origin > sets->distance && (item == NULL || is_earlier))) {
-        return false;
-    }
-    const bool was_reset =
-        item == NULL && notes_show_reset(sets->state, ancestry->depth, old->name);
-    const uint64_t version = sets->distance == 0 ? old->version : sets->version;
-    return (is_inherited(ancestry, item) || is_earlier) &&
+    const uint64_t version = old->version & ~VERSION_INDIRECT;
+    const bool may_be_outdated =
+        (old->version & VERSION_INDIRECT) != 0 ||
+        (item == NULL && notes_show_reset(sets->state, ancestry->depth, old->name));
+    return old->subject == OVERRIDE_USER && is_replaceable(sets->state, ancestry, item) &&
            version > (item == NULL ? ancestry->salvaged : ancestry->forked) &&
-           (old->action == OVERRIDE_DELETE || !was_reset);
-}
-
-/* Whether the source has removed an item of this group. If the item comes from an earlier group,
- * its absence proves nothing, because the source may never have had it. */
-static bool was_removed(const struct comparison *sets, const struct override *item) {
-    return overrides_find(sets->old, item->subject, item->name) == NULL &&
-           (is_inherited(&sets->ancestry, item) ||
-            (is_from_earlier_group(sets, item) &&
-             note_has_reset(sets->notes.resets[sets->distance], item->name)));
+           (old->action == OVERRIDE_DELETE || !may_be_outdated);
 }
 
 /* Kinds of changes, as flags. A deletion may also be CHANGES_NO_LARGER. */
@@ -175,7 +115,7 @@ static void write_missed(const struct comparison *sets, unsigned kinds, struct b
     for (size_t i = 0; i < sets->old->count; i++) {
         struct override change = sets->old->items[i];
         const struct override *item = overrides_find(sets->current, change.subject, change.name);
-        if (change.subject != OVERRIDE_USER || !is_missed(sets, &change, item)) {
+        if (!is_missed(sets, &change, item) || (kinds_of(&change, item) & kinds) == 0) {
             if (item == NULL || item->version != sets->ancestry.written) {
                 continue;
             }
@@ -190,7 +130,8 @@ static void write_missed(const struct comparison *sets, unsigned kinds, struct b
     for (size_t i = 0; i < sets->current->count; i++) {
         struct override item = sets->current->items[i];
         if (item.subject == OVERRIDE_USER && item.action == OVERRIDE_SET &&
-            was_removed(sets, &item)) {
+            is_inherited(&sets->ancestry, &item) &&
+            overrides_find(sets->old, item.subject, item.name) == NULL) {
             item.action = OVERRIDE_RESET;
             item.value.length = 0;
             override_write(&item, batch);
@@ -198,27 +139,8 @@ static void write_missed(const struct comparison *sets, unsigned kinds, struct b
     }
 }
 
-/* Records the source's resets, so that no change of an earlier group undoes them. Returns false if
- * that needs no entry. */
-static bool propose_resets(struct member *member, const struct comparison *sets,
-                           struct span batch) {
-    const unsigned depth = sets->ancestry.depth + 1;
-    const struct note known = note_at(sets->state, NOTE_RESETS, depth);
-    struct note resets = note_with_resets(sets->notes.resets[sets->distance], batch);
-    resets.major |= known.major;
-    resets.minor |= known.minor;
-    if (!ancestry_at(sets->state, depth).is_ancestor ||
-        (resets.major == known.major && resets.minor == known.minor)) {
-        return false;
-    }
-    const struct member_entry entry =
-        note_entry(sets->state, note_key_at(NOTE_RESETS, depth), resets);
-    (void)member_submit(member, &entry);
-    return true;
-}
-
-/* Appends the next entry that salvages the source. If space is short, deletions take precedence,
- * and then the changes that need no space. */
+/* Appends the entry that salvages the old set. If space is short, deletions take precedence, and
+ * then the changes that need no space. */
 static void propose(struct member *member, const struct comparison *sets) {
     ASSERT(member_has_applied_log(member));
     struct buffer batch = BUFFER_EMPTY;
@@ -230,33 +152,18 @@ static void propose(struct member *member, const struct comparison *sets) {
             buffer_clear(&batch);
         }
     }
-    const struct note note = {.major = sets->version, .minor = sets->current->version + 1};
+    const struct note note = {.major = sets->old->version, .minor = sets->current->version + 1};
     struct member_entry entry =
         note_entry(&member->state, note_key_at(NOTE_SALVAGE, sets->ancestry.depth), note);
     entry.kind = MEMBER_ENTRY_OVERRIDES;
     entry.changes = buffer_span(&batch);
-    if (!propose_resets(member, sets, entry.changes) && member_submit(member, &entry)) {
+    if (member_submit(member, &entry)) {
         struct fields fields = {.rest = entry.changes};
         for (struct override change; override_take(&fields, &change);) {
             report(member, &change, "Applying that lost change now.");
         }
     }
     buffer_free(&batch);
-}
-
-/* Makes the source the earliest ancestor of which the old group knows more than this one, if
- * any. */
-static void choose_source(struct comparison *sets) {
-    const unsigned old_depth = sets->ancestry.depth;
-    for (unsigned distance = 1; distance < NOTE_ANCESTORS_MAX; distance++) {
-        const struct ancestry ancestry = ancestry_at(sets->state, old_depth + distance);
-        const uint64_t version = sets->notes.salvages[distance - 1].major;
-        if (ancestry.is_ancestor && version > ancestry.salvaged) {
-            sets->ancestry = ancestry;
-            sets->distance = distance;
-            sets->version = version;
-        }
-    }
 }
 
 void member_salvage_received(struct member *member, struct span body) {
@@ -269,14 +176,11 @@ void member_salvage_received(struct member *member, struct span body) {
     struct overrides old = {.count = 0};
     const struct raft_id group = fields_take_id(&fields);
     overrides_take(&fields, &old);
-    struct comparison sets = {.old = &old,
-                              .current = &member->state.overrides,
-                              .state = &member->state,
-                              .ancestry = ancestry_of(member, &group),
-                              .version = old.version};
-    take_notes(&fields, &sets.notes);
+    const struct comparison sets = {.old = &old,
+                                    .current = &member->state.overrides,
+                                    .state = &member->state,
+                                    .ancestry = ancestry_of(member, &group)};
     if (fields_end(&fields) && sets.ancestry.is_ancestor && old.version > sets.ancestry.salvaged) {
-        choose_source(&sets);
         propose(member, &sets);
     }
     overrides_free(&old);
@@ -284,18 +188,13 @@ void member_salvage_received(struct member *member, struct span body) {
 
 /* ---- the returning node ---- */
 
-/* Reads a file into an empty set, if the file exists. Returns its group. NOTES may be NULL. */
-static struct raft_id read_set(struct member *member, const char *name, struct overrides *set,
-                               struct buffer *notes) {
+/* Reads a file into an empty set, if the file exists. Returns its group. */
+static struct raft_id read_set(struct member *member, const char *name, struct overrides *set) {
     struct member_file file = MEMBER_FILE_EMPTY;
     const int status = member_file_load_from(member->plan.disk, name, &file);
     const struct raft_id group = file.group;
     if (status == 0) {
-        struct fields fields = {.rest = buffer_span(&file.state)};
-        overrides_take(&fields, set);
-        if (notes != NULL) {
-            buffer_append_span(notes, fields.rest);
-        }
+        overrides_take(&(struct fields){.rest = buffer_span(&file.state)}, set);
     } else if (status != -ENOENT) {
         member_say(member, MEMBER_WARNING,
                    "Cannot read %s: %s. Changes of users may be lost. Review them with "
@@ -306,15 +205,11 @@ static struct raft_id read_set(struct member *member, const char *name, struct o
     return group;
 }
 
-/* Replaces a file with the set, any notes and the node's current group, or logs a warning. */
-static void write_set(struct member *member, const char *name, const struct overrides *set,
-                      const struct buffer *notes) {
+/* Replaces a file with the set and the node's current group, or logs a warning. */
+static void write_set(struct member *member, const char *name, const struct overrides *set) {
     struct member_file file = {
         .phase = MEMBER_FOUNDS, .id = member->file.id, .group = member->file.group};
     overrides_write(set, &file.state);
-    if (notes != NULL) {
-        buffer_append_span(&file.state, buffer_span(notes));
-    }
     const int status = member_file_save_as(member->plan.disk, name, &file);
     if (status != 0) {
         member_say(
@@ -331,8 +226,8 @@ static void load(struct member *member) {
     struct overrides_view *view = &member->overrides->view;
     if (!own->is_loaded) {
         own->is_loaded = true;
-        own->group = read_set(member, SALVAGE_FILE_NAME, &own->set, &own->notes);
-        (void)read_set(member, LOST_FILE_NAME, &view->lost, NULL);
+        own->group = read_set(member, SALVAGE_FILE_NAME, &own->set);
+        (void)read_set(member, LOST_FILE_NAME, &view->lost);
         view->serial += view->lost.count != 0;
     }
 }
@@ -358,7 +253,7 @@ static void update_lost(struct member *member, struct overrides added) {
         if (next.count == 0) {
             (void)own_file_remove(member->plan.disk, LOST_FILE_NAME, OWN_FILE_MAGIC);
         } else {
-            write_set(member, LOST_FILE_NAME, &next, NULL);
+            write_set(member, LOST_FILE_NAME, &next);
         }
     }
     overrides_free(&view->lost);
@@ -377,14 +272,16 @@ static void report_missing(struct member *member) {
         const struct override *old = &own->set.items[i];
         const struct override *item =
             overrides_find(&member->state.overrides, old->subject, old->name);
+        const uint64_t version = old->version & ~VERSION_INDIRECT;
         const bool differs =
             item == NULL || item->action != old->action || !span_equal(item->value, old->value);
-        if (old->subject == OVERRIDE_USER && old->version > ancestry.forked && differs &&
-            (ancestry.is_ancestor || item == NULL || item->version <= old->version)) {
+        if (old->subject == OVERRIDE_USER && version > ancestry.forked && differs &&
+            (ancestry.is_ancestor || item == NULL || item->version <= version)) {
             report(member, old,
                    "That change is lost or superseded. Review the user, and repeat the change if "
                    "it is still needed.");
-            if (ancestry.is_ancestor ? is_inherited(&ancestry, item) : !is_old_disk) {
+            if (ancestry.is_ancestor ? is_replaceable(&member->state, &ancestry, item)
+                                     : !is_old_disk) {
                 struct override listed = *old;
                 listed.version = version_of(member, old->name);
                 overrides_add(&lost, &listed);
@@ -392,6 +289,19 @@ static void report_missing(struct member *member) {
         }
     }
     update_lost(member, lost);
+}
+
+/* Sets VERSION_INDIRECT in a copy of the node's overrides. An item from a briefing can be newer
+ * than the state, whose notes then do not show its origin. */
+static void mark_indirect(const struct member_state *state, struct overrides *set) {
+    struct note fork;
+    notes_read(state, NOTE_FORK, &fork, 1);
+    for (size_t i = 0; fork.major != 0 && i < set->count; i++) {
+        struct override *item = &set->items[i];
+        if (was_salvaged(state, 0, item) || item->version > state->overrides.version) {
+            item->version |= VERSION_INDIRECT;
+        }
+    }
 }
 
 void member_salvage_save(struct member *member) {
@@ -407,11 +317,23 @@ void member_salvage_save(struct member *member) {
     }
     report_missing(member);
     overrides_free(&own->set);
-    buffer_free(&own->notes);
     *own = (struct salvage_state){
         .is_loaded = true, .group = member->file.group, .set = overrides_copy(set)};
-    write_notes(&member->state, &own->notes);
-    write_set(member, SALVAGE_FILE_NAME, set, &own->notes);
+    mark_indirect(&member->state, &own->set);
+    write_set(member, SALVAGE_FILE_NAME, &own->set);
+}
+
+/* Logs the users from earlier groups that the saved group has either reset or never received. */
+static void report_unordered(struct member *member, const struct ancestry *ancestry) {
+    const struct overrides *current = &member->state.overrides;
+    for (size_t i = 0; ancestry->is_ancestor && i < current->count; i++) {
+        const struct override *item = &current->items[i];
+        if (item->action == OVERRIDE_SET &&
+            was_salvaged(&member->state, ancestry->depth + 1, item) &&
+            overrides_find(&member->overrides->salvage.set, item->subject, item->name) == NULL) {
+            report(member, item, "A later reset may be lost. Review the user.");
+        }
+    }
 }
 
 /* Sends the saved overrides to the leader, which may be this node. */
@@ -420,7 +342,6 @@ static void offer(struct member *member, const struct member_node *leader) {
     struct buffer body = BUFFER_EMPTY;
     fields_put_id(&body, &own->group);
     overrides_write(&own->set, &body);
-    buffer_append_span(&body, buffer_span(&own->notes));
     if (leader == member_self(member)) {
         member_salvage_received(member, buffer_span(&body));
     } else if (leader->features.known >= FEATURES_AGING) {
@@ -446,6 +367,7 @@ void member_salvage_settle(struct member *member) {
     const struct member_node *leader = member_node_find(member, &id);
     if (!ancestry.is_ancestor || own->set.version <= ancestry.salvaged) {
         report_missing(member);
+        report_unordered(member, &ancestry);
         overrides_free(&own->set);
         /* A file that survives is harmless, by invariant 2. */
         (void)own_file_remove(member->plan.disk, SALVAGE_FILE_NAME, OWN_FILE_MAGIC);

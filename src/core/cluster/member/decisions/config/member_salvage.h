@@ -6,31 +6,31 @@
  *                       and offers them to the leader until NOTE_SALVAGE covers their version
  *   the leader          appends the missed changes and NOTE_SALVAGE as one entry
  *
- * An old group may itself have salvaged changes from its ancestors. The leader takes those first,
- * as if a node of that ancestor had offered them. Each offer results in at most one entry.
- *
  * New users are salvaged too, because one of them may have replaced a deleted administrator.
  *
  * Invariants
  *  1. A user that the new group has set or deleted does not change. After a reset or a purge
  *     there, only a deletion is salvaged.
  *  2. A change is salvaged once. A later change of the old group replaces an earlier one, in
- *     whichever order the nodes return. After several forks, the same holds for the changes of
- *     successive ancestors.
+ *     whichever order the nodes return. After several forks, a later ancestor's own change or
+ *     deletion replaces that of an earlier one. An offer advances only its own group's note.
  *  3. The returning node logs the users whose changes were not salvaged. That includes groups
  *     without a matching NOTE_FORK, such as one that was restored from old disks.
  *  4. Unless such a change is known to be superseded, the node lists it for tarn-cluster check,
  *     until the user's override next changes. The list is overrides_view.lost, and LOST_FILE_NAME.
  *     Its items have the version of that override, or 0 if there is none.
+ *  5. Uncertain evidence never sets or resets a user. NOTE_RESETS only withholds a change, which is
+ *     then listed. So does VERSION_INDIRECT, because the group that made the change may have
+ *     replaced it. Neither withholds a deletion.
+ *  6. An ancestor that lacks an earlier ancestor's lost change may have reset the user, or never
+ *     received the change. The change applies, and the server log names the user.
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
  * NOTE_SALVAGE: the salvaged version of the old group, and the version that the entry has written.
- * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed. At
- * depth N + 1, it has the removals of the ancestor at depth N, including the salvaged ones.
- * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write(), and the notes: for each
- * depth, the two numbers (8 each) of its NOTE_SALVAGE and of its NOTE_RESETS.
- * Each file is a member file (member_file.h) whose state is overrides_write(). In
- * SALVAGE_FILE_NAME, the notes follow.
+ * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed. Resets
+ * that were salvaged from depth N count at depth N + 1, so they affect only earlier ancestors.
+ * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write() with VERSION_INDIRECT.
+ * Each file is a member file (member_file.h) whose state is overrides_write().
  *
  * Thread: the member's.
  */
@@ -49,7 +49,6 @@ struct salvage_state {
     bool has_warned;      /* that the leader's version cannot salvage */
     struct raft_id group; /* that the node has left */
     struct overrides set; /* of that group; version 0: nothing is pending */
-    struct buffer notes;  /* of that group, encoded */
     uint64_t offer_due_ms;
 };
 
