@@ -181,7 +181,7 @@ size_t cold_spillable_bytes(const struct store *store, uint32_t database,
         cold_is_kept_warm(store, database, entry)) {
         return 0;
     }
-    return entry_kind_is_large(entry_kind(entry)) ? value_memory_bytes(store, entry, 1) : bytes;
+    return entry_kind_is_large(entry_kind(entry)) ? value_memory_bytes(store, entry, 0) : bytes;
 }
 
 struct sought {

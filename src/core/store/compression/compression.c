@@ -138,6 +138,7 @@ void compression_put(const struct place *place, struct span content) {
     value_free_at_once(store, old);
 }
 
+/* All elements are measured. A sample can miss the long ones, which hides the gain. */
 size_t compression_candidate_bytes(const struct store *store, uint32_t database,
                                    const struct entry *entry) {
     const size_t bytes = entry_is_cold(entry) ? 0 : cold_codec_bytes(entry);
@@ -145,7 +146,7 @@ size_t compression_candidate_bytes(const struct store *store, uint32_t database,
         bytes > COMPRESSION_VALUE_BYTES_MAX || cold_is_kept_warm(store, database, entry)) {
         return 0;
     }
-    return entry_kind_is_large(entry_kind(entry)) ? type_of(entry)->memory_bytes(store, entry, 1)
+    return entry_kind_is_large(entry_kind(entry)) ? type_of(entry)->memory_bytes(store, entry, 0)
                                                   : bytes;
 }
 

@@ -31,6 +31,8 @@
 #define ELEMENT_SAMPLES 5
 #define LARGE_ELEMENT_SAMPLES 16
 #define HUGE_ELEMENT_SAMPLES 512
+/* A hash with at most this many fields is measured completely. */
+#define RECORD_FIELDS_MAX 128
 /* A recount can take a millisecond, so a census allows only a few. */
 #define RECOUNT_ELEMENT_SAMPLES 16384
 #define RECOUNTS_MAX 32
@@ -205,8 +207,13 @@ static void count_entry(struct census *census, const struct counted_entry *count
 
 /* ---- walking through a store ---- */
 
-/* Estimates a key's memory from this many of its elements, and counts the work. */
+/* Estimates a key's memory from this many of its elements, and counts the work. Hashes with the
+ * same field names yield the same sample, so its error would not average out over many keys. */
 static size_t measure(struct census *census, const struct entry *entry, size_t samples) {
+    if (entry_kind_is_large(entry_kind(entry)) && value_type_of(entry) == VALUE_HASH &&
+        value_elements(entry) <= RECORD_FIELDS_MAX) {
+        samples = value_elements(entry);
+    }
     census->work += entry_kind_is_large(entry_kind(entry)) ? samples : 1;
     return value_memory_bytes(census->store, entry, samples);
 }

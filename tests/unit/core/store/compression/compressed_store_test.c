@@ -1,5 +1,6 @@
 /* A store with compressed values: the limits, the sweep and visits. cold_codec_test.c has the round
  * trips of all types, and tests/simulation/cold_simulation.c has random commands. */
+#include "core/store/usage/census.h"
 #include "tests/unit/core/store/cold/cold_fixture.h"
 #include "tests/unit/core/store/compression/sample_values.h"
 
@@ -127,6 +128,34 @@ START_TEST(a_collection_survives_at_each_size_around_the_limit) {
         fixture_run(&fixture, "SREM k %0100zu", removed);
     }
     ck_assert(removed > 0 && removed < count / 10);
+    fixture_close(&fixture);
+}
+END_TEST
+
+/* A sample of the fields would miss the long one in most keys, and overrate it in the others. */
+START_TEST(a_hash_with_one_long_field_is_measured_exactly_and_compressed) {
+    open_store();
+    for (unsigned key = 0; key < 20; key++) {
+        for (unsigned field = 0; field < 100; field++) {
+            fixture_run(&fixture, "HSET k f%u 1", field);
+        }
+        fixture_run(&fixture, "HSET k f%u %0900u", key, 0U);
+        const struct entry *entry = call_harness_entry(&fixture.harness, "k");
+        const size_t bytes = type_of(entry)->memory_bytes(fixture.store, entry, 0);
+
+        static struct census_result result;
+        struct census *census = census_new(&(struct census_plan){.sample_keys = KEYS, .shards = 1});
+        census_count(census, fixture.store);
+        while (!census_step(census, fixture.store)) {
+        }
+        census_finish(census, &result);
+        census_free(census);
+        ck_assert_uint_eq((size_t)result.groups[0].bytes,
+                          value_memory_bytes(fixture.store, entry, 0));
+
+        ck_assert(fixture_compress(&fixture, "k"));
+        ck_assert_uint_eq(compression_totals(fixture.store).plain_bytes, bytes);
+    }
     fixture_close(&fixture);
 }
 END_TEST
@@ -346,6 +375,7 @@ int main(void) {
     const TTest *tests[] = {
         only_strings_within_the_limits_are_compressed,
         a_collection_survives_at_each_size_around_the_limit,
+        a_hash_with_one_long_field_is_measured_exactly_and_compressed,
         the_sweep_promises_memory_until_little_plain_data_is_left,
         failures_before_the_first_dictionary_do_not_end_the_promise,
         the_sweep_takes_idle_values_first,
