@@ -162,12 +162,67 @@ START_TEST(memory_of_links_is_told) {
 }
 END_TEST
 
+/* Writes 10 MB. The writer and the other node, if any, must then keep about the default backlog. */
+static void expect_short_backlogs(redisContext *writer, redisContext *other) {
+    const int64_t bytes_max = (int64_t)3 * 1024 * 1024;
+    for (int i = 0; i < 100; i++) {
+        EXPECT(writer, "+OK", "DEBUG POPULATE 10 {key} 10000");
+        EXPECT(writer, "+OK", "FLUSHALL");
+        if (i == 50 && other != NULL) {
+            expect_same(writer, other); /* A trim must run before the writes end. */
+        }
+    }
+    if (other != NULL) {
+        expect_same(writer, other);
+        eventually_int(info(other, "mem_replication_backlog"), <, bytes_max);
+    }
+    eventually_int(info(writer, "mem_replication_backlog"), <, bytes_max);
+}
+
+START_TEST(the_backlog_in_memory_stays_bounded_after_a_restart_and_role_changes) {
+    struct pair pair = pair_start(server_worker_options[_i]);
+    EXPECT(pair.client, "+OK", "SET key value");
+    expect_same(pair.client, pair.replica);
+    EXPECT(pair.client, "+OK", "SAVE");
+    redisFree(pair.client);
+    server_kill(&pair.primary);
+    EXPECT(pair.replica, "+OK", "REPLICAOF NO ONE");
+    char source[64];
+    snprintf(source, sizeof(source), "--replicaof 127.0.0.1 %d", pair.second.port);
+    server_restart(&pair.primary, server_worker_options[_i], source,
+                   "--appendonly no --enable-debug-command yes --save", NULL);
+    pair.client = server_connect(&pair.primary);
+    wait_for_link(pair.client, true);
+    /* A full sync would replace the WAL that was opened at startup. */
+    ck_assert_int_eq(info(pair.client, "tarn_syncs_of_all_slots"), 0);
+    expect_short_backlogs(pair.replica, pair.client);
+
+    EXPECT(pair.client, "+OK", "REPLICAOF NO ONE");
+    follow(pair.replica, pair.primary.port);
+    wait_for_link(pair.replica, true);
+    EXPECT(pair.replica, "+OK", "REPLICAOF NO ONE"); /* It is now an absent replica. */
+    expect_short_backlogs(pair.client, NULL);
+    pair_stop(&pair);
+}
+END_TEST
+
+START_TEST(the_backlog_in_memory_follows_a_lowered_repl_backlog_size) {
+    struct pair pair = pair_start(_i == 0 ? "--workers 1 --repl-backlog-size 1gb"
+                                          : "--workers 3 --repl-backlog-size 1gb");
+    EXPECT(pair.client, "+OK", "CONFIG SET repl-backlog-size 1mb");
+    expect_short_backlogs(pair.client, pair.replica);
+    pair_stop(&pair);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         links_are_listed_and_killed_as_clients,
         the_offset_of_a_replica_counts_only_writes_that_clients_can_read,
         links_are_counted_as_redis_counts_them,
         memory_of_links_is_told,
+        the_backlog_in_memory_stays_bounded_after_a_restart_and_role_changes,
+        the_backlog_in_memory_follows_a_lowered_repl_backlog_size,
     };
     return unit_run(server_suite("integration/link_clients", tests, UNIT_COUNT(tests)));
 }

@@ -544,6 +544,16 @@ static void read_log_options(void *context) {
     log->segment_bytes = saving_segment_bytes(options);
 }
 
+/* Like read_log_options(), for a WAL in memory, to which the disk options do not apply. */
+static void read_memory_log_options(void *context) {
+    struct oplog_plan *log = context;
+    const struct node *node = log->context;
+    const struct server_options *options = &node->server->options->server;
+    log->sync = OPLOG_SYNC_NO;
+    log->direct = OPLOG_DIRECT_NO;
+    log->segment_bytes = saving_memory_segment_bytes((uint64_t)options->repl_backlog_size);
+}
+
 /* Opens the WAL after the recovered data. Returns 0 or an exit code. */
 static int open_log(struct server *server, struct saving_plan *plan) {
     struct persistence *persistence = server->persistence;
@@ -554,7 +564,8 @@ static int open_log(struct server *server, struct saving_plan *plan) {
         .progress = gate_progress,
         .context = &server->node,
     };
-    stop_visit(&server->node, read_log_options, &log);
+    stop_visit(&server->node, plan->log_is_memory ? read_memory_log_options : read_log_options,
+               &log);
     memcpy(log.node_id, plan->node_id, sizeof(log.node_id));
     struct log_place place = log_place_recovered(&persistence->lineage, persistence->end, goes_on);
     log_place_set(&place, &log);

@@ -132,6 +132,9 @@ void saving_reserve_make_way(const struct disk *log_folder);
 
 /* What a segment of the log holds, by log-segment-size and log-size-max. */
 uint64_t saving_segment_bytes(const struct server_options *options);
+/* Returns the segment size of a WAL in memory. It is a fraction of repl-backlog-size, because only
+ * whole segments can be freed. */
+uint64_t saving_memory_segment_bytes(uint64_t backlog_bytes);
 /* appendfsync, as the log knows it. */
 enum oplog_sync saving_sync(const struct server_options *options);
 /* log-direct, as the log knows it. */

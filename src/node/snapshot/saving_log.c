@@ -61,15 +61,17 @@ struct log_switch {
     int error;
 };
 
-/* A log in memory keeps few bytes, and lets go of whole segments. */
+uint64_t saving_memory_segment_bytes(uint64_t backlog_bytes) {
+    uint64_t bytes = backlog_bytes / SAVING_MEMORY_SEGMENTS;
+    bytes = bytes > SAVING_MEMORY_SEGMENT_MIN ? bytes : SAVING_MEMORY_SEGMENT_MIN;
+    return bytes < SAVING_MEMORY_SEGMENT_MAX ? bytes : SAVING_MEMORY_SEGMENT_MAX;
+}
+
 uint64_t saving_log_segment_bytes(struct saving *saving, enum saving_log_kind kind) {
-    const struct server_options *options = saving_options(saving);
     if (kind != SAVING_LOG_MEMORY) {
         return saving_disk_segment_bytes(saving);
     }
-    uint64_t bytes = (uint64_t)options->repl_backlog_size / SAVING_MEMORY_SEGMENTS;
-    bytes = bytes > SAVING_MEMORY_SEGMENT_MIN ? bytes : SAVING_MEMORY_SEGMENT_MIN;
-    return bytes < SAVING_MEMORY_SEGMENT_MAX ? bytes : SAVING_MEMORY_SEGMENT_MAX;
+    return saving_memory_segment_bytes((uint64_t)saving_options(saving)->repl_backlog_size);
 }
 
 /* Returns where the next WAL begins. A node that was promoted without a WAL begins its history
@@ -305,6 +307,9 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log) {
     struct oplog_segment *segments = retention_fill(&retention, saving, log);
     const uint64_t position = replication_trim(saving->server->replication, &retention, true);
     oplog_trim(log, retention_skip_large_frame(&retention, position, SAVING_MEMORY_SEGMENT_MAX));
+    /* repl-backlog-size may have changed since the log was opened. */
+    const uint64_t backlog_bytes = replication_settings(saving->server->replication).backlog_bytes;
+    oplog_set_segment_bytes(log, saving_memory_segment_bytes(backlog_bytes));
     oplog_renew(log); /* The current segment cannot be trimmed, even if no write follows. */
     memory_free(segments);
     if (retention.snapshot != RETENTION_NOBODY) {
