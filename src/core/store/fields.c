@@ -1,5 +1,6 @@
 #include "core/store/fields.h"
 
+#include "base/hash/hash.h"
 #include "base/relocation.h"
 #include "core/store/image/cut.h"
 
@@ -244,6 +245,9 @@ void fields_random(const struct table *table, struct random *random, struct elem
 
 /* ---- memory ---- */
 
+/* A table with at most this many fields is always measured completely. */
+#define FIELDS_EXACT_MAX 32
+
 struct sample {
     size_t fields;
     size_t size_bytes;
@@ -255,13 +259,19 @@ static void sample_visit(void *element, void *context) {
     sample->size_bytes += heap_packed_bytes(field_bytes(element));
 }
 
-size_t fields_memory_bytes(const struct table *table, size_t samples) {
+/* Tables with the same field names have the same order, so samples that began at the same position
+ * would all miss the same long field. The scan therefore starts anywhere, and wraps around. With
+ * one sample it starts at 0: eviction ranks keys, and a shared error disturbs a ranking less. */
+size_t fields_memory_bytes(const struct table *table, size_t samples, struct span key) {
     size_t size = table_bytes(table);
+    const size_t count = table->element_count;
+    const size_t wanted =
+        samples == 0 || samples > count || count <= FIELDS_EXACT_MAX ? count : samples;
     struct sample sample = {0};
-    uint64_t position = 0;
-    do {
+    uint64_t position = samples > 1 ? table_scan_position(hash_bytes(key, 0)) : 0;
+    while (sample.fields < wanted) {
         position = table_scan(table, position, sample_visit, &sample);
-    } while (position != 0 && (samples == 0 || sample.fields < samples));
+    }
     if (sample.fields != 0) {
         size += (size_t)((double)sample.size_bytes / (double)sample.fields *
                          (double)table->element_count);

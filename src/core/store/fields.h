@@ -136,7 +136,8 @@ uint64_t fields_scan(const struct store *store, const struct table *table, uint6
                      element_visit *visit, void *context);
 /* Any field with about equal chance; there is one. */
 void fields_random(const struct table *table, struct random *random, struct element *element);
-/* Bytes of the table and of its fields, of which so many are looked at; 0: all. */
-size_t fields_memory_bytes(const struct table *table, size_t samples);
+/* Estimates the memory of the table and its fields from this many fields, or from all if `samples`
+ * is 0. If it exceeds 1, the table's key selects the fields. */
+size_t fields_memory_bytes(const struct table *table, size_t samples, struct span key);
 
 #endif

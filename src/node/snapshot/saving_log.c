@@ -307,7 +307,7 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log) {
     struct oplog_segment *segments = retention_fill(&retention, saving, log);
     const uint64_t position = replication_trim(saving->server->replication, &retention, true);
     oplog_trim(log, retention_skip_large_frame(&retention, position, SAVING_MEMORY_SEGMENT_MAX));
-    /* repl-backlog-size may have changed since the log was opened. */
+    /* repl-backlog-size may have changed since the WAL was opened. */
     const uint64_t backlog_bytes = replication_settings(saving->server->replication).backlog_bytes;
     oplog_set_segment_bytes(log, saving_memory_segment_bytes(backlog_bytes));
     oplog_renew(log); /* The current segment cannot be trimmed, even if no write follows. */

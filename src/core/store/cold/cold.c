@@ -162,7 +162,8 @@ uint64_t cold_slot_bytes(const struct store *store, uint16_t slot) {
 
 /* ---- to disk ---- */
 
-/* Half of the rows of files are kept for compaction. */
+/* Half of the file rows are reserved for compaction. All elements of a collection are measured,
+ * because a sample can miss the long ones. */
 size_t cold_spillable_bytes(const struct store *store, uint32_t database,
                             const struct entry *entry) {
     const struct cold_space *space = store->cold->space;

@@ -6,8 +6,8 @@
  *   SAMPLING --(candidate is full)--> TESTING --(one window; the winner is current)--> WATCHING
  *       ^-------------------(the ratio has fallen, or many windows have passed)------------'
  *
- * A test also includes a rival, the existing dictionary that seems best. So data of a kind that
- * returns needs no second dictionary.
+ * If the candidate does much better on some value, the test also includes a rival: the existing
+ * dictionary that suits this value best. So a kind of data that returns needs no new dictionary.
  *
  * Invariants
  *  1. The samples of a numbered dictionary never change.

@@ -666,7 +666,7 @@ size_t expiring_value_memory_bytes(const struct store *store, const struct entry
     }
     const struct large_expiring *large = large_of(entry);
     return heap_class_bytes(sizeof(*large)) + heap_class_bytes(sizeof(struct table)) +
-           fields_memory_bytes(large->fields, samples) +
+           fields_memory_bytes(large->fields, samples, entry_key(entry)) +
            sequence_memory_bytes(&large->order, samples);
 }
 

@@ -280,9 +280,10 @@ bool hash_fields_free(struct store *store, void *table, size_t *fields) {
 size_t hash_value_memory_bytes(const struct store *store, const struct entry *entry,
                                size_t samples) {
     (void)store;
-    return entry_kind(entry) == ENTRY_HASH_PACK ? 0
-                                                : heap_class_bytes(sizeof(struct table)) +
-                                                      fields_memory_bytes(table_of(entry), samples);
+    return entry_kind(entry) == ENTRY_HASH_PACK
+               ? 0
+               : heap_class_bytes(sizeof(struct table)) +
+                     fields_memory_bytes(table_of(entry), samples, entry_key(entry));
 }
 
 /* ---- compaction ---- */

@@ -433,7 +433,8 @@ size_t set_value_memory_bytes(const struct store *store, const struct entry *ent
         return 0;
     }
     const struct large_set *large = large_of(entry);
-    return heap_class_bytes(sizeof(*large)) + fields_memory_bytes(&large->others, samples) +
+    return heap_class_bytes(sizeof(*large)) +
+           fields_memory_bytes(&large->others, samples, entry_key(entry)) +
            sequence_memory_bytes(&large->integers, samples);
 }
 

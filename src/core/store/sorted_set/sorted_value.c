@@ -559,7 +559,8 @@ size_t sorted_value_memory_bytes(const struct store *store, const struct entry *
         return 0;
     }
     const struct large_sorted *large = large_of(entry);
-    return heap_class_bytes(sizeof(*large)) + fields_memory_bytes(&large->members, samples) +
+    return heap_class_bytes(sizeof(*large)) +
+           fields_memory_bytes(&large->members, samples, entry_key(entry)) +
            sequence_memory_bytes(&large->order, samples);
 }
 

@@ -194,6 +194,7 @@ static void count_entry(struct census *census, const struct counted_entry *count
     struct key_group *group = add_to_group(census, &key);
     if (group != NULL) {
         const struct value_offer offer = {
+            .store = census->store,
             .entry = entry,
             .database = counted->database,
             .memory_bytes = counted->bytes,
@@ -207,8 +208,8 @@ static void count_entry(struct census *census, const struct counted_entry *count
 
 /* ---- walking through a store ---- */
 
-/* Estimates a key's memory from this many of its elements, and counts the work. Hashes with the
- * same field names yield the same sample, so its error would not average out over many keys. */
+/* Estimates a key's memory from this many of its elements, and counts the work. The fields of a
+ * record often differ too much in size for a sample. */
 static size_t measure(struct census *census, const struct entry *entry, size_t samples) {
     if (entry_kind_is_large(entry_kind(entry)) && value_type_of(entry) == VALUE_HASH &&
         value_elements(entry) <= RECORD_FIELDS_MAX) {

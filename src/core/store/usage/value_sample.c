@@ -37,19 +37,22 @@ static bool is_candidate(const struct value_offer *offer) {
                : has_suitable_size(offer->entry);
 }
 
-/* Appends a record that stands for `weight` keys, if it fits. */
+/* Appends a record that stands for `weight` keys, if it fits. The offered size is an estimate, so a
+ * copied value is measured exactly. */
 static void copy_value(struct value_sample *sample, const struct value_offer *offer,
                        double weight) {
     const struct entry *entry = offer->entry;
     struct buffer scratch = BUFFER_EMPTY;
     const struct span value =
         has_suitable_size(entry) ? cold_codec_encode(entry, &scratch) : span_of("", 0);
+    const size_t memory_bytes =
+        value.length > 0 ? value_memory_bytes(offer->store, entry, 0) : offer->memory_bytes;
     const struct value_record record = {
         .group = offer->group,
         .weight = (float)weight,
         .key_hash = dictionaries_classify(offer->database, entry_key(entry)),
-        .memory_bytes = (uint32_t)offer->memory_bytes,
-        .plain_bytes = (uint32_t)(entry_kind_is_large(entry_kind(entry)) ? offer->memory_bytes
+        .memory_bytes = (uint32_t)memory_bytes,
+        .plain_bytes = (uint32_t)(entry_kind_is_large(entry_kind(entry)) ? memory_bytes
                                                                          : cold_codec_bytes(entry)),
         .key_bytes = (uint32_t)(entry_bytes(entry) - entry_value(entry).length),
         .length = (uint32_t)value.length,

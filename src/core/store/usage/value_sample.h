@@ -19,6 +19,7 @@ struct value_sample {
 
 /* A key that the census has counted. */
 struct value_offer {
+    const struct store *store;
     const struct entry *entry;
     uint32_t database;
     size_t memory_bytes;     /* of the key and its value */

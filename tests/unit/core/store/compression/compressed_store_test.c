@@ -1,5 +1,6 @@
 /* A store with compressed values: the limits, the sweep and visits. cold_codec_test.c has the round
  * trips of all types, and tests/simulation/cold_simulation.c has random commands. */
+#include "core/store/eviction.h"
 #include "core/store/usage/census.h"
 #include "tests/unit/core/store/cold/cold_fixture.h"
 #include "tests/unit/core/store/compression/sample_values.h"
@@ -143,6 +144,31 @@ START_TEST(a_hash_with_one_long_field_is_measured_exactly_and_compressed) {
         const struct entry *entry = call_harness_entry(&fixture.harness, "k");
         const size_t bytes = type_of(entry)->memory_bytes(fixture.store, entry, 0);
 
+        ck_assert(fixture_compress(&fixture, "k"));
+        ck_assert_uint_eq(compression_totals(fixture.store).plain_bytes, bytes);
+    }
+    fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(the_census_and_eviction_notice_a_long_field_that_all_hashes_have) {
+    for (unsigned fields = 30; fields < 200; fields += 100) {
+        open_store();
+        double bytes = 0;
+        for (unsigned key = 0; key < 600; key++) {
+            const struct name name = name_of(key);
+            for (unsigned field = 0; field < fields; field++) {
+                fixture_run(&fixture, "HSET %s f%u 1", name.text, field);
+            }
+            static const char body[10000];
+            const struct span args[] = {span_of_string("HSET"), span_of_string(name.text),
+                                        span_of_string("body"), span_of(body, sizeof(body))};
+            call_harness_run(&fixture.harness, args, UNIT_COUNT(args));
+            const struct entry *entry = call_harness_entry(&fixture.harness, name.text);
+            const size_t exact = value_memory_bytes(fixture.store, entry, 0);
+            ck_assert(fields > 30 || eviction_size_bytes(fixture.store, entry) == exact);
+            bytes += (double)exact;
+        }
         static struct census_result result;
         struct census *census = census_new(&(struct census_plan){.sample_keys = KEYS, .shards = 1});
         census_count(census, fixture.store);
@@ -150,13 +176,9 @@ START_TEST(a_hash_with_one_long_field_is_measured_exactly_and_compressed) {
         }
         census_finish(census, &result);
         census_free(census);
-        ck_assert_uint_eq((size_t)result.groups[0].bytes,
-                          value_memory_bytes(fixture.store, entry, 0));
-
-        ck_assert(fixture_compress(&fixture, "k"));
-        ck_assert_uint_eq(compression_totals(fixture.store).plain_bytes, bytes);
+        ck_assert_double_eq_tol(result.groups[0].bytes, bytes, bytes / 2);
+        fixture_close(&fixture);
     }
-    fixture_close(&fixture);
 }
 END_TEST
 
@@ -376,6 +398,7 @@ int main(void) {
         only_strings_within_the_limits_are_compressed,
         a_collection_survives_at_each_size_around_the_limit,
         a_hash_with_one_long_field_is_measured_exactly_and_compressed,
+        the_census_and_eviction_notice_a_long_field_that_all_hashes_have,
         the_sweep_promises_memory_until_little_plain_data_is_left,
         failures_before_the_first_dictionary_do_not_end_the_promise,
         the_sweep_takes_idle_values_first,
