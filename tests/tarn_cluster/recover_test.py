@@ -61,6 +61,17 @@ class Plans(unittest.TestCase):
         with self.assertRaisesRegex(NodeError, "most voters are running"):
             make_plan(survivors({}, {}, {}))
 
+    def test_a_former_voter_does_not_complete_a_majority(self) -> None:
+        found = survivors({}, {})
+        found.newest.node.info["tarn_cluster_voters"] = "3"
+        for view in found.views:
+            view.node.info["tarn_cluster_weaknesses"] = "no_majority=1"
+        found.cluster.nodes["1"].flags = frozenset({"fail"})
+        self.assertTrue(make_plan(found).seed)
+        found.cluster.nodes["1"].is_connected = False
+        with self.assertRaisesRegex(NodeError, "most voters are running"):
+            make_plan(found)
+
     def test_a_node_that_a_survivor_hears_is_not_lost(self) -> None:
         found = survivors({})
         found.cluster.nodes["lost"].is_connected = True
