@@ -7,10 +7,21 @@
 
 #include <errno.h>
 
+/* Whether the node has entered a group, but has not received its topology yet. */
+static bool awaits_topology(const struct member *member) {
+    return member->log != NULL && member->state.map == NULL;
+}
+
+/* Returns the group that the file must name. */
+static const struct raft_id *file_group(const struct member *member) {
+    return awaits_topology(member) ? &member->file.id : &member->file.group;
+}
+
 /* Whether the node uses hints. A cluster of one node has no other copy to prefer. */
 static bool has_hints(const struct member *member) {
-    return member->plan.features >= FEATURES_AGING && member->state.map != NULL &&
-           member->state.map->nodes_count > 1;
+    const struct map *map = member->state.map;
+    return member->plan.features >= FEATURES_AGING &&
+           (awaits_topology(member) || (map != NULL && map->nodes_count > 1));
 }
 
 /* Passes the contents of the file to their owners. */
@@ -18,7 +29,9 @@ static void decode(struct member *member, struct span bytes) {
     struct fields fields = {.rest = bytes};
     struct overrides set = {.count = 0};
     overrides_take(&fields, &set);
-    if (!fields.is_bad) {
+    if (!fields.is_bad && awaits_topology(member)) {
+        member_overrides_adopt(member, &set);
+    } else if (!fields.is_bad) {
         member_overrides_recall(member, &set);
     }
     overrides_free(&set);
@@ -33,13 +46,13 @@ static void decode(struct member *member, struct span bytes) {
 }
 
 void member_hints_load(struct member *member) {
-    if (!has_hints(member) || member->file.outdated_index != 0) {
+    if (!has_hints(member) || (member->file.outdated_index != 0 && !awaits_topology(member))) {
         return;
     }
     struct member_file file = MEMBER_FILE_EMPTY;
     const int status = member_file_load_from(member->plan.disk, HINTS_FILE_NAME, &file);
     if (status == 0 && raft_id_equal(&file.id, &member->file.id) &&
-        raft_id_equal(&file.group, &member->file.group)) {
+        raft_id_equal(&file.group, file_group(member))) {
         decode(member, buffer_span(&file.state));
     } else if (status != 0 && status != -ENOENT) {
         member_say(member, MEMBER_WARNING,
@@ -49,9 +62,12 @@ void member_hints_load(struct member *member) {
     member_file_free(&file);
 }
 
-/* Returns the overrides of a briefing that is ahead of the Raft log, or an empty set. */
-static const struct overrides *briefed_overrides(const struct member *member) {
+/* Returns the overrides that the Raft log could not restore, or an empty set. */
+static const struct overrides *unlogged_overrides(const struct member *member) {
     static const struct overrides none;
+    if (awaits_topology(member)) {
+        return &member_overrides(member)->set;
+    }
     const struct overrides *latest = member_overrides_latest(member);
     return latest == &member->state.overrides ? &none : latest;
 }
@@ -59,15 +75,19 @@ static const struct overrides *briefed_overrides(const struct member *member) {
 /* Hashes the facts whose old values would admit a revoked user, or make this node seem restored. */
 static uint64_t urgent_hash(const struct member *member) {
     const struct member_watermark *own = &member_self(member)->watermark;
-    const uint64_t facts[] = {briefed_overrides(member)->version, own->shard, own->epoch,
-                              own->history, own->position == 0};
+    const uint64_t facts[] = {unlogged_overrides(member)->version,
+                              awaits_topology(member),
+                              own->shard,
+                              own->epoch,
+                              own->history,
+                              own->position == 0};
     return XXH3_64bits(facts, sizeof(facts));
 }
 
 /* Appends the state of the file. */
 static void encode(const struct member *member, struct buffer *out) {
-    overrides_write(briefed_overrides(member), out);
-    for (size_t i = 0; i < member->node_count; i++) {
+    overrides_write(unlogged_overrides(member), out);
+    for (size_t i = 0; member->state.map != NULL && i < member->node_count; i++) {
         const struct member_node *node = &member->nodes[i];
         if (node->watermark.epoch != 0 &&
             map_find(member->state.map, node->id.bytes) != MAP_NOBODY) {
@@ -78,7 +98,8 @@ static void encode(const struct member *member, struct buffer *out) {
 }
 
 bool member_hints_collect(const struct member *member, struct member_hints *hints) {
-    if (!has_hints(member)) {
+    if (!has_hints(member) ||
+        (awaits_topology(member) && unlogged_overrides(member)->version == 0)) {
         return false;
     }
     const uint64_t hash = urgent_hash(member);
@@ -88,9 +109,10 @@ bool member_hints_collect(const struct member *member, struct member_hints *hint
     hints->due_ms = member->now_ms + HINTS_PERIOD_MS;
     hints->urgent_hash = hash;
     struct member_file file = {
-        .phase = MEMBER_FOUNDS, .id = member->file.id, .group = member->file.group};
+        .phase = MEMBER_FOUNDS, .id = member->file.id, .group = *file_group(member)};
     encode(member, &file.state);
-    const bool has_changed = !span_equal(buffer_span(&file.state), buffer_span(&hints->file.state));
+    const bool has_changed = !raft_id_equal(&file.group, &hints->file.group) ||
+                             !span_equal(buffer_span(&file.state), buffer_span(&hints->file.state));
     member_file_free(&hints->file);
     hints->file = file;
     return has_changed || hints->error != 0;

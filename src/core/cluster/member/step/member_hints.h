@@ -2,6 +2,11 @@
  * the watermarks (member_watermarks.h), and a briefing that is ahead of the log
  * (member_briefing.h).
  *
+ * A node that awaits its group's topology has an empty Raft log, so it stores the overrides that
+ * it uses. They may be those of an earlier group, and must never be passed on as a briefing. Such
+ * a file therefore has the node's ID in place of the group, and is ignored once the topology is
+ * known.
+ *
  * Nothing waits for the file, so it may be old or missing. Both kinds of hints have versions, and
  * newer ones from other nodes replace them.
  *

@@ -626,23 +626,64 @@ START_TEST(a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answ
 }
 END_TEST
 
+/* Stops and removes node 3, deletes the user if any, and recovers the cluster from node 0 alone. */
+static void remove_and_recover(const char *deleted) {
+    world_stop(at(3), false);
+    remove_last();
+    if (deleted != NULL) {
+        commit(at(0), OVERRIDE_DELETE, deleted);
+    }
+    world_stop(at(1), false);
+    world_stop(at(2), false);
+    restart_as(at(0), FEATURES_KNOWN);
+    AWAIT(is_usable(at(0)));
+    world->is_overridden = true;
+    member_override(at(0)->member, TICKET, world_clock(at(0)));
+    ck_assert_str_eq(await(), "");
+}
+
 START_TEST(a_node_that_was_removed_before_a_recovery_gets_a_deletion) {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         start_nodes(seed, 4);
         form();
-        commit(at(0), OVERRIDE_SET, "a");
-        world_stop(at(3), false);
-        remove_last();
-        commit(at(0), OVERRIDE_DELETE, "a");
-        world_stop(at(1), false);
-        world_stop(at(2), false);
-        restart_as(at(0), FEATURES_KNOWN);
-        AWAIT(is_usable(at(0)));
-        world->is_overridden = true;
-        member_override(at(0)->member, TICKET, world_clock(at(0)));
-        ck_assert_str_eq(await(), "");
+        if (seed % 2 == 0) {
+            commit(at(0), OVERRIDE_SET, "a");
+        }
+        remove_and_recover("a");
         world_start(at(3));
         expect_deletion_before_logins(at(3));
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_removed_node_that_reaches_the_recovered_cluster_late_gets_a_deletion) {
+    start_nodes(1, 4);
+    form();
+    commit(at(0), OVERRIDE_SET, "a");
+    remove_and_recover("a");
+    set_cut(0, 3, true);
+    world_start(at(3));
+    AWAIT(is_usable(at(3)));
+    set_cut(0, 3, false);
+    AWAIT(has(at(3), OVERRIDE_DELETE, "a"));
+    end();
+}
+END_TEST
+
+START_TEST(a_node_without_a_topology_keeps_a_deletion_across_restarts) {
+    for (uint64_t seed = 1; seed <= 2; seed++) {
+        const bool is_briefed = seed == 1;
+        start_nodes(seed, 4);
+        form();
+        commit(at(0), is_briefed ? OVERRIDE_SET : OVERRIDE_DELETE, "a");
+        remove_and_recover(is_briefed ? "a" : NULL);
+        for (int i = 0; i < 3; i++) {
+            world_start(at(3));
+            expect_deletion_before_logins(at(3));
+            ck_assert_ptr_null(at(3)->member->state.map);
+            world_stop(at(3), true);
+        }
         end();
     }
 }
@@ -1126,6 +1167,8 @@ int main(void) {
         no_fault_purges_a_deletion_without_every_member,
         a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answers_first,
         a_node_that_was_removed_before_a_recovery_gets_a_deletion,
+        a_removed_node_that_reaches_the_recovered_cluster_late_gets_a_deletion,
+        a_node_without_a_topology_keeps_a_deletion_across_restarts,
         a_removed_node_hides_only_the_reset_users_that_the_members_lack,
         a_cloned_or_restored_node_checks_logins_against_the_current_users,
         a_deletion_spreads_without_a_leader_and_survives_a_restart_and_a_recovery,

@@ -51,12 +51,20 @@ static bool is_outdated(const struct member *member) {
     return member->file.outdated_index != 0 || member->next.outdated_index != 0;
 }
 
-/* Whether this node has started with the overrides of one group, and now waits for the topology of
- * another. It waits forever if it was removed before CLUSTER OVERRIDE created that group. */
+/* Whether this node has the users of one cluster, and now waits for the topology of another group.
+ * It waits forever if it was removed before CLUSTER OVERRIDE created that group. A node that
+ * accepts logins counts only after some time without a leader, so a merge needs no briefing. */
 static bool is_between_groups(const struct member *member) {
     const struct overrides_view *view = member_overrides(member);
-    return view->set.version != 0 && view->freshness != OVERRIDES_USABLE &&
-           (member->next.phase == MEMBER_JOINS || member->state.map == NULL);
+    const bool had_peers = member->map != NULL && member->map->nodes_count > 1;
+    if (view->set.version == 0 && !had_peers) {
+        return false;
+    }
+    if (view->freshness == OVERRIDES_USABLE) {
+        return member->state.map == NULL && member->lost_ms != 0 &&
+               member->now_ms - member->lost_ms >= BRIEFING_WAIT_MS;
+    }
+    return member->next.phase == MEMBER_JOINS || member->state.map == NULL;
 }
 
 /* Implements invariant 3. If the sender's users are unknown, only earlier deletions stay. */
