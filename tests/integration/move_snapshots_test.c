@@ -8,6 +8,7 @@
     "--cluster-enabled yes --cluster-node-timeout 10000 --appendonly no --workers 2 "              \
     "--cluster-allow-replica-migration no --enable-debug-command yes"
 #define SAVES "--save 3600 1"
+#define NO_SAVES "--save \"\""
 #define ONE_SLOT MOVE_SLOT " " MOVE_SLOT
 #define SAVE_LINE "Saving a snapshot to make migrated slots durable"
 
@@ -28,11 +29,12 @@ static void fill(const char *key) {
     redisFree(client);
 }
 
-static void start(const char *save) {
+/* Starts the cluster, with separate persistence options for the target's primary. */
+static void start_mixed(const char *save, const char *target_save) {
     char command[64];
     injection_begin();
     for (size_t i = 0; i < NODES; i++) {
-        nodes[i] = server_start(OPTIONS, save, NULL);
+        nodes[i] = server_start(OPTIONS, i == TARGET ? target_save : save, NULL);
     }
     nodes_meet(nodes, NODES);
     ask(SOURCE, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
@@ -43,6 +45,10 @@ static void start(const char *save) {
     server_expect_log(&nodes[TARGET], "In sync with this primary: 1 replicas.");
     node_expect_soon(&nodes[SOURCE], "+OK", "SET {t}string saved");
     fill("{t}list");
+}
+
+static void start(const char *save) {
+    start_mixed(save, save);
 }
 
 static struct injection *snapshot_faults(size_t node) {
@@ -73,6 +79,43 @@ START_TEST(migrated_slots_survive_a_crash_of_the_whole_shard) {
     ask((size_t)_i, ":50000", "LLEN {t}list");
     ck_assert_uint_eq(snapshots, 1);
     server_restart(&nodes[_i == TARGET ? REPLICA : TARGET], OPTIONS, SAVES, NULL);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+START_TEST(migrated_slots_survive_if_only_the_replica_saves) {
+    start_mixed(SAVES, NO_SAVES);
+    nodes_expect_voters(nodes, NODES);
+    ask(REPLICA, "+OK", "SAVE");
+    const struct reply_text id = move_begin(&nodes[TARGET], "1 16383");
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    ck_assert(!server_has(&nodes[TARGET], "dump.snapshot"));
+    server_kill(&nodes[REPLICA]);
+    server_kill(&nodes[TARGET]);
+    server_restart(&nodes[REPLICA], OPTIONS, SAVES, NULL);
+    node_expect_soon(&nodes[REPLICA], "+OK", "SET {t}new 1");
+    ask(REPLICA, ":50000", "LLEN {t}list");
+    server_restart(&nodes[TARGET], OPTIONS, NO_SAVES, NULL);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+/* The target's stalled sync delays the cutover. */
+START_TEST(a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_digest) {
+    start_mixed(NO_SAVES, "--appendonly yes --appendfsync no --log-direct no");
+    struct injection *faults = injection_of(&nodes[TARGET]);
+    struct cold_disk_calls *syncs = &faults->calls[INJECTION_SYNC];
+    (void)snprintf(faults->path_part, sizeof(faults->path_part), "/log/");
+    syncs->stall = true;
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    eventually_int(syncs->waiting, >=, 1);
+    redisContext *client = server_connect(&nodes[REPLICA]);
+    freeReplyObject(redisCommand(client, "CONFIG SET save %s", "3600 1"));
+    server_expect_log(&nodes[SOURCE], "now needs a snapshot");
+    syncs->stall = false;
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    server_expect_log(&nodes[REPLICA], SAVE_LINE);
+    redisFree(client);
     nodes_stop(nodes, NODES);
 }
 END_TEST
@@ -209,7 +252,7 @@ START_TEST(a_restarted_replica_saves_before_its_first_periodic_check) {
 END_TEST
 
 START_TEST(a_cache_without_save_rules_saves_nothing) {
-    start("--save \"\"");
+    start(NO_SAVES);
     const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
     move_expect_end(&nodes[TARGET], &id, "completed");
     ck_assert(!server_has(&nodes[TARGET], "dump.snapshot"));
@@ -235,5 +278,10 @@ int main(void) {
     tcase_add_test(wal, a_write_waits_for_all_its_values_in_tiered_storage);
     tcase_add_test(wal, a_target_with_a_wal_syncs_a_split_write_before_the_cutover);
     suite_add_tcase(suite, wal);
+    TCase *mixed = tcase_create("mixed");
+    tcase_set_timeout(mixed, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(mixed, migrated_slots_survive_if_only_the_replica_saves);
+    tcase_add_test(mixed, a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_digest);
+    suite_add_tcase(suite, mixed);
     return unit_run(suite);
 }

@@ -314,6 +314,10 @@ static bool message_came(struct feed *feed, enum message_kind kind, struct span 
         return message_read_save(body, &feed->figures.saved) ||
                fail(feed, "the replica sent an invalid snapshot result");
     }
+    if (kind == MESSAGE_PERSISTENCE && feed->stage >= FEED_IMAGES) {
+        return message_read_persistence(body, &feed->figures.relies_on_snapshots) ||
+               fail(feed, "the replica sent an invalid persistence mode");
+    }
     if (kind == MESSAGE_DIGEST && feed->stage >= FEED_IMAGES) {
         return digest_came(feed, body);
     }

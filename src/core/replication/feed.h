@@ -146,6 +146,7 @@ struct feed_figures {
     struct message_ask ask; /* its last one, for a read lease; zeros: none */
     unsigned char node_id[MESSAGE_NODE_ID_BYTES]; /* the replica's */
     struct message_save saved;                    /* its last result for feed_save() */
+    bool relies_on_snapshots;                     /* it has save rules, and no WAL on disk */
 };
 void feed_figures_read(const struct feed *feed, struct feed_figures *figures);
 

@@ -37,8 +37,9 @@ struct follower {
     struct history primary;      /* in which the images are taken */
     struct slot_set healing;     /* whose images the target keeps until they are whole */
     bool must_report;
-    bool owes_save;         /* figures.save is unanswered */
-    struct message_ask ask; /* to be sent, unless its time is 0 */
+    bool owes_save;           /* figures.save is unanswered */
+    bool relies_on_snapshots; /* as last announced on this link */
+    struct message_ask ask;   /* to be sent, unless its time is 0 */
     int64_t reported_ms;
     int64_t beat_ms;   /* of the primary's clock */
     uint64_t question; /* the primary's last */
@@ -620,6 +621,14 @@ void follower_digest(struct follower *follower, const struct message_digest *dig
 
 void follower_ask(struct follower *follower, const struct message_ask *ask) {
     follower->ask = *ask;
+}
+
+void follower_announce_persistence(struct follower *follower, bool relies_on_snapshots) {
+    if (follower->plan.features >= FEATURES_AGING && follower->stage == FOLLOWER_LOG &&
+        follower->relies_on_snapshots != relies_on_snapshots) {
+        follower->relies_on_snapshots = relies_on_snapshots;
+        message_write_persistence(&follower->digests, follower->plan.seed, relies_on_snapshots);
+    }
 }
 
 void follower_saved(struct follower *follower, const struct message_save *result) {

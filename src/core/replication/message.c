@@ -178,6 +178,11 @@ void message_write_save(struct buffer *out, uint64_t seed, const struct message_
     end(out, seed);
 }
 
+void message_write_persistence(struct buffer *out, uint64_t seed, bool relies_on_snapshots) {
+    *begin(out, MESSAGE_PERSISTENCE, 1) = (char)relies_on_snapshots;
+    end(out, seed);
+}
+
 void message_write_report(struct buffer *out, uint64_t seed, const struct message_report *report) {
     const bool is_partial = report->partial_bytes != 0;
     char *place = begin(out, MESSAGE_REPORT, is_partial ? PARTIAL_REPORT_BYTES : REPORT_BYTES);
@@ -385,6 +390,14 @@ bool message_read_save(struct span body, struct message_save *save) {
     const unsigned char flag = (unsigned char)*take_u64(body.bytes, &save->id);
     save->has_failed = flag == 1;
     return flag <= 1;
+}
+
+bool message_read_persistence(struct span body, bool *relies_on_snapshots) {
+    if (body.length != 1 || (unsigned char)body.bytes[0] > 1) {
+        return false;
+    }
+    *relies_on_snapshots = body.bytes[0] == 1;
+    return true;
 }
 
 bool message_read_report(struct span body, struct message_report *report) {

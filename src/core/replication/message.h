@@ -54,6 +54,9 @@
  *                            (link_compression.h). Of level FEATURES_SITES
  *   20    save      both     id 8, failed 1. The primary requests a snapshot of all data before
  *                            this message, and the replica returns the result. Of FEATURES_AGING
+ *   21    persistence
+ *                   replica  flag 1: whether it relies on snapshots. The flag is 0 on a new link,
+ *                            and is sent when it changes. Of FEATURES_AGING
  *
  * What stands behind the slots of heal, fetch and value are of level FEATURES_COLLECTIONS
  * (core/store/features.h): no other replica is sent them. Grants are of level FEATURES_MOVES.
@@ -101,6 +104,7 @@ enum message_kind {
     MESSAGE_GRANT = 18,
     MESSAGE_COMPRESSED = 19,
     MESSAGE_SAVE = 20,
+    MESSAGE_PERSISTENCE = 21,
     MESSAGE_KINDS,
 };
 
@@ -250,6 +254,7 @@ void message_write_value(struct buffer *out, uint64_t seed, const struct message
 void message_write_ask(struct buffer *out, uint64_t seed, const struct message_ask *ask);
 void message_write_grant(struct buffer *out, uint64_t seed, const struct message_grant *grant);
 void message_write_save(struct buffer *out, uint64_t seed, const struct message_save *save);
+void message_write_persistence(struct buffer *out, uint64_t seed, bool relies_on_snapshots);
 
 /* ---- reading ---- */
 
@@ -281,5 +286,6 @@ bool message_read_value(struct span body, struct message_value *value);
 bool message_read_ask(struct span body, struct message_ask *ask);
 bool message_read_grant(struct span body, struct message_grant *grant);
 bool message_read_save(struct span body, struct message_save *save);
+bool message_read_persistence(struct span body, bool *relies_on_snapshots);
 
 #endif

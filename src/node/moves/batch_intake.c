@@ -133,7 +133,7 @@ static bool is_durable(struct batch_intake *intake) {
  * copy must be complete. */
 static void save(struct batch_intake *intake) {
     struct replicator *replicator = intake->moves->replicator;
-    if (!moves_need_snapshots(intake->moves)) {
+    if (!intake->has_requested_save && !moves_need_snapshots(intake->moves)) {
         intake->is_saved = true;
     } else if (!intake->has_requested_save) {
         intake->has_requested_save = true;
@@ -146,6 +146,14 @@ static void save(struct batch_intake *intake) {
                  replicator->save.result.has_failed ? "The target" : "A replica of the target",
                  " cannot save a snapshot. Check its server log and its disk");
         }
+    }
+}
+
+/* Fails the attempt if the batch skipped the snapshots and now needs them, as when a replica with
+ * save rules reconnects. Saving this late could block the source's writes, so the retry saves. */
+static void check_skipped_save(struct batch_intake *intake) {
+    if (intake->is_saved && !intake->has_requested_save && moves_need_snapshots(intake->moves)) {
+        fail(intake, false, "A node of the target's shard now needs a snapshot of the batch", "");
     }
 }
 
@@ -171,6 +179,7 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
         move_work_wake(intake->work);
     }
     check_disk(intake);
+    check_skipped_save(intake);
     if (intake->libraries.length > 0 && intake->moves->is_waking) {
         take_libraries(intake);
     }

@@ -64,7 +64,7 @@ const char *move_side_read(struct move_side *side,
 /* Sends what the socket takes of stream.out. Returns NULL, or why the link has ended. */
 const char *move_side_write(struct move_side *side);
 
-/* Whether only a snapshot can make the slots that this node receives durable. */
+/* Whether this node or a connected replica needs a snapshot to make received slots durable. */
 bool moves_need_snapshots(const struct moves *moves);
 /* Begins work on these slots. The thread is woken for its progress. */
 struct move_work *moves_begin_work(struct moves *moves, const struct slot_set *slots);

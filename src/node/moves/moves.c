@@ -5,6 +5,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/moves/move_side.h"
+#include "node/replication/feeding/replica_links.h"
 #include "node/snapshot/saving_files.h"
 #include "node/worker/cold/cold_status.h"
 
@@ -13,7 +14,8 @@
 _Static_assert(REPLICATOR_PERIOD_MS <= MOVE_TICK_MS, "the steps get their ticks");
 
 bool moves_need_snapshots(const struct moves *moves) {
-    return saving_files_rely_on_snapshots(atomic_load(&moves->replicator->server->saving));
+    return saving_files_rely_on_snapshots(atomic_load(&moves->replicator->server->saving)) ||
+           replica_links_rely_on_snapshots(moves->replicator->replica_links);
 }
 
 /* ---- work on the workers ---- */

@@ -785,6 +785,20 @@ bool replica_links_step(struct replica_links *links) {
     return has_more;
 }
 
+bool replica_links_rely_on_snapshots(const struct replica_links *links) {
+    LIST_FOR_EACH(at, &links->links) {
+        const struct link *link = LIST_ENTRY(at, struct link, socket.list);
+        if (link->feed != NULL) {
+            struct feed_figures figures;
+            feed_figures_read(link->feed, &figures);
+            if (figures.relies_on_snapshots) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 uint64_t replica_links_healed(const struct replica_links *links) {
     uint64_t healed = links->healed;
     LIST_FOR_EACH(at, &links->links) {

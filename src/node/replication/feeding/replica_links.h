@@ -48,6 +48,8 @@ bool replica_links_step(struct replica_links *links);
 /* The number of replicas whose digests are awaited: those that follow the log. Remote copies count
  * only if there are no others. */
 uint32_t replica_links_following(const struct replica_links *links);
+/* Whether any connected replica has save rules and no WAL on disk. */
+bool replica_links_rely_on_snapshots(const struct replica_links *links);
 /* Slots of replicas that were healed by an image, so far. */
 uint64_t replica_links_healed(const struct replica_links *links);
 /* These slots of the replica with this id differ from this node's; NULL: of all replicas.

@@ -5,6 +5,7 @@
 #include "node/replication/following/redis_primary.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_files.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/slots/applying.h"
 
@@ -174,6 +175,15 @@ static void renew_read_lease(struct primary_link *link, uint64_t applied) {
     }
 }
 
+/* Tells the primary whether slot migrations need a snapshot on this node. */
+static void announce_persistence(const struct primary_link *link) {
+    struct server *server = link->replicator->server;
+    if (server->node.cluster != NULL) {
+        follower_announce_persistence(link->follower,
+                                      saving_files_rely_on_snapshots(atomic_load(&server->saving)));
+    }
+}
+
 /* Takes the primary's snapshot request, and answers it when the snapshot has ended. */
 static void answer_save(const struct primary_link *link) {
     if (link->replica->figures.save.id != 0) {
@@ -194,6 +204,7 @@ void replica_stream_step(struct primary_link *link, uint64_t applied) {
     note_stage(link);
     replica_progress(replica, applied, &progress);
     renew_read_lease(link, progress.applied);
+    announce_persistence(link);
     answer_save(link);
     follower_fill(link->follower, &link->stream.out, &progress, link->replicator->now_ms);
     if (!primary_link_write(link)) {
