@@ -135,6 +135,26 @@ START_TEST(a_closed_client_runs_until_its_shard_is_unavailable) {
 }
 END_TEST
 
+/* The reply is larger than the socket buffers. It is local, so backpressure lets BLPOP depart. */
+START_TEST(a_half_close_ends_a_forwarded_wait_but_keeps_earlier_replies) {
+    begin(2, server_worker_options[_i], "");
+    EXPECT(client, ":8000000", "SETRANGE b 7999999 x");
+    redisContext *sender = say(standalone_connect(&nodes[0]), "GET b\r\nBLPOP a 0\r\nDEL b\r\n");
+    eventually_int(info(owner, "total_blocking_keys"), ==, 1);
+    shutdown(sender->fd, SHUT_WR);
+    eventually_int(info(owner, "total_blocking_keys"), ==, 0);
+    EXPECT(owner, ":1", "RPUSH a element");
+    void *reply = NULL;
+    ck_assert_int_eq(redisGetReply(sender, &reply), REDIS_OK);
+    ck_assert_uint_eq(((redisReply *)reply)->len, 8000000);
+    freeReplyObject(reply);
+    expect_closed(sender);
+    redisFree(sender);
+    EXPECT(client, ":2", "EXISTS a b");
+    end();
+}
+END_TEST
+
 /* The entry node runs the PING after the owner has answered. If the owner stays frozen for too
  * long, the transaction is dropped instead. */
 START_TEST(an_earlier_pause_does_not_stop_a_closed_client_inside_its_transaction) {
@@ -278,6 +298,7 @@ int main(int argc, char **argv) {
     const TTest *quick[] = {
         a_single_server_runs_the_whole_pipeline_of_a_reset_connection,
         a_closed_client_runs_until_its_shard_is_unavailable,
+        a_half_close_ends_a_forwarded_wait_but_keeps_earlier_replies,
         an_earlier_pause_does_not_stop_a_closed_client_inside_its_transaction,
         waits_for_a_shard_that_is_down_end,
         a_busy_script_suspends_no_timeout,

@@ -131,7 +131,7 @@ bool forwarder_unblock(struct connection *connection, bool is_error);
 
 /* Closes idle tunnels, and gives back memory. About once a second. */
 void forwarder_sweep(struct connection *connection);
-/* The connection is freed: its tunnels end at once. */
+/* Closes the tunnels at once, and frees the forwarding state if there is any. */
 void forwarder_free(struct connection *connection);
 
 #endif

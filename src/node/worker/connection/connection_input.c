@@ -220,9 +220,10 @@ void connection_end_wait_if_left(struct connection *connection) {
     if (connection->closes || !transport_peer_has_left(&connection->transport)) {
         return;
     }
-    /* Only closing cancels a wait on another node. */
-    if (connection->face == FACE_TUNNEL || connection->remote.is_blocked ||
-        connection->remote.operation != NULL) {
+    /* Only closing cancels an operation on several nodes, or a remote wait that is overdue. */
+    const bool waits_remotely = connection->remote.is_blocked;
+    if (connection->face == FACE_TUNNEL || connection->remote.operation != NULL ||
+        (waits_remotely && connection_state(connection) != CONNECTION_REMOTE_BLOCKED)) {
         connection_close(connection);
         return;
     }
@@ -235,6 +236,10 @@ void connection_end_wait_if_left(struct connection *connection) {
     connection_end_suspension(connection);
     if (connection->blocked != NULL) {
         blocking_forget(connection);
+        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
+    } else if (waits_remotely) {
+        /* Closing the tunnels ends the wait on the owner. */
+        remote_notify(connection, &(struct remote_event){.kind = REMOTE_CLOSED});
         connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
     }
 }
