@@ -125,6 +125,39 @@ class CopiedDisks(advice.Scenarios):
     def test_an_empty_replica_does_not_replace_a_primary_with_an_earlier_history(self) -> None:
         self.restore_beside_an_empty_replica(True)
 
+    def load_beside_a_replica_without_a_wal(self, has_snapshot: bool) -> None:
+        """Restarts a shard whose primary has a long WAL to replay, while its replica is ready at once."""
+        primary = self.start("appendfsync always", 'save ""', "auto-aof-rewrite-percentage 0")
+        replica = self.start("appendonly no", 'save ""')
+        self.create(2)
+        if self.machines[0] is not primary:
+            eventually(lambda: primary.ask("CLUSTER", "FAILOVER"))
+        eventually(lambda: primary.ask("DEL", "z") == 0)
+        eventually(lambda: replica.ask("SAVE"))
+        for _ in range(150):
+            primary.ask("EVAL", "for i = 1, 20000 do redis.call('ZADD', KEYS[1], i, i) end redis.call('DEL', KEYS[1])", 1, "z")
+        self.write("later")
+        eventually(self._has_all_data)
+        time.sleep(1)   # The replica learns what the primary has synced, and stores that at shutdown.
+        primary.kill()
+        assert replica.process
+        replica.process.terminate()
+        replica.process.wait(advice.PATIENCE_SECONDS)
+        if not has_snapshot:
+            os.rename(replica.directory, f"{self.folder}/replica")
+            os.renames(f"{self.folder}/replica/cluster", f"{replica.directory}/cluster")
+        replica.start()
+        time.sleep(3)   # After a restart, the replica waits for any lease to expire before it reports.
+        primary.start()
+        eventually(lambda: self.write("again") is None)
+        eventually(self._has_all_data)
+
+    def test_an_empty_replica_does_not_replace_a_loading_primary(self) -> None:
+        self.load_beside_a_replica_without_a_wal(False)
+
+    def test_an_old_snapshot_does_not_replace_a_loading_primary(self) -> None:
+        self.load_beside_a_replica_without_a_wal(True)
+
     def test_a_clone_of_the_only_voter_never_serves(self) -> None:
         primary, replica = self.save_the_only_voter()
         clone = self.start()

@@ -393,6 +393,25 @@ static bool await_members(struct member *member, const struct election *election
     return lacks_report && member->now_ms - primary->incomplete_ms < member_wish_ms(member);
 }
 
+/* Whether a member is loading data that the best candidate lacks. This matters only if the
+ * candidate has no synced WAL: after a restart it is ready first, but with an old snapshot or with
+ * nothing. */
+static bool is_better_copy_loading(struct member *member, const struct election *election) {
+    const struct member_pulse *best = &member_node_at(member, election->best)->pulse;
+    if (best->watermark.position != 0) {
+        return false;
+    }
+    MAP_FOR_SHARD(election->map, election->shard, i) {
+        const struct member_node *node = member_node_at(member, i);
+        if (is_of_set(election, i) && member_is_heard(member, node) &&
+            (node->pulse.flags & MEMBER_PULSE_LOADING) != 0 && !member_disk_hangs(node) &&
+            (best->history_epoch == 0 || node->watermark.position > best->position)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Replaces the shard's primary if it is missing, and enough members have reported. A leader that
  * receives nothing decides nothing: its entries may still arrive, and the next leader would commit
  * them. */
@@ -420,6 +439,11 @@ static void lead_shard(struct member *member, uint16_t shard) {
     if (!has_result(&election) && !await_members(member, &blank, primary->election)) {
         blank.has_rolled_back = true;
         election = count_reports(member, &blank, primary);
+    }
+    if (has_result(&election) && is_better_copy_loading(member, &election)) {
+        /* The wait for that member's report starts anew when it has loaded. */
+        primary->election->missing_ms = member->now_ms;
+        return;
     }
     bool waits = election.awaited > 0 &&
                  member->now_ms - primary->election->missing_ms < 2 * member->timing.lease_ms;
