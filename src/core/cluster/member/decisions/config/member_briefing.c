@@ -53,7 +53,8 @@ static bool is_outdated(const struct member *member) {
 
 /* Whether this node has the users of one cluster, and now waits for the topology of another group.
  * It waits forever if it was removed before CLUSTER OVERRIDE created that group. A node that
- * accepts logins counts only after some time without a leader, so a merge needs no briefing. */
+ * accepts logins requests a briefing only after BRIEFING_WAIT_MS without a leader, so a merge needs
+ * none. */
 static bool is_between_groups(const struct member *member) {
     const struct overrides_view *view = member_overrides(member);
     const bool had_peers = member->map != NULL && member->map->nodes_count > 1;

@@ -160,6 +160,13 @@ static bool may_be_cut_off(struct member *member, const struct election *electio
            !has_reported(member, election, member_node_at(member, shard->primary));
 }
 
+/* Whether the node's options and site allow it to be elected. */
+static bool may_succeed(struct member *member, const struct election *election, uint16_t i) {
+    return (!election->map->nodes[i].no_failover ||
+            election->map->shards[election->shard].primary == i) &&
+           !may_be_cut_off(member, election, i);
+}
+
 /* Counts one member. Of two candidates that hold the same, the primary goes on. Otherwise a node
  * that has yielded comes last: its links may still be broken. */
 static void look_at(struct member *member, struct election *election, uint16_t i) {
@@ -175,8 +182,7 @@ static void look_at(struct member *member, struct election *election, uint16_t i
             node->election->yielded_ms = member->now_ms;
             return;
         }
-        if ((election->map->nodes[i].no_failover && !is_primary) ||
-            may_be_cut_off(member, election, i)) {
+        if (!may_succeed(member, election, i)) {
             return;
         }
         if (election->best == MAP_NOBODY) {
@@ -393,23 +399,47 @@ static bool await_members(struct member *member, const struct election *election
     return lacks_report && member->now_ms - primary->incomplete_ms < member_wish_ms(member);
 }
 
-/* Whether a member is loading data that the best candidate lacks. This matters only if the
- * candidate has no synced WAL: after a restart it is ready first, but with an old snapshot or with
- * nothing. */
-static bool is_better_copy_loading(struct member *member, const struct election *election) {
-    const struct member_pulse *best = &member_node_at(member, election->best)->pulse;
-    if (best->watermark.position != 0) {
-        return false;
+/* Returns a possible candidate that is loading data which the best one lacks, or NULL. This matters
+ * only if the best one has no synced WAL: after a restart it is ready first, but with an old
+ * snapshot or with nothing. Older versions have no watermark even with a WAL. */
+static const struct member_node *find_loading_copy(struct member *member,
+                                                   const struct election *election) {
+    const struct member_node *best = member_node_at(member, election->best);
+    const bool is_empty = best->pulse.history_epoch == 0;
+    if (best->pulse.watermark.position != 0 ||
+        (!is_empty && best->features.known < FEATURES_AGING)) {
+        return NULL;
     }
     MAP_FOR_SHARD(election->map, election->shard, i) {
         const struct member_node *node = member_node_at(member, i);
-        if (is_of_set(election, i) && member_is_heard(member, node) &&
-            (node->pulse.flags & MEMBER_PULSE_LOADING) != 0 && !member_disk_hangs(node) &&
-            (best->history_epoch == 0 || node->watermark.position > best->position)) {
-            return true;
+        const bool is_loading = member_is_heard(member, node) &&
+                                (node->pulse.flags & MEMBER_PULSE_LOADING) != 0 &&
+                                !member_disk_hangs(node);
+        if (is_loading && is_of_set(election, i) && may_succeed(member, election, i) &&
+            (is_empty || node->watermark.position > best->pulse.position)) {
+            return node;
         }
     }
-    return false;
+    return NULL;
+}
+
+/* Returns true if an election that has a result must wait for a loading node, and logs that once.
+ * The time allowed for that node's report begins when it has loaded. */
+static bool await_loading(struct member *member, const struct election *election,
+                          struct election_peer *primary) {
+    const struct member_node *node = find_loading_copy(member, election);
+    if (node == NULL) {
+        return false;
+    }
+    if (primary->loading_epoch != election->epoch) {
+        primary->loading_epoch = election->epoch;
+        char text[MAP_ID_TEXT_BYTES];
+        member_say(member, MEMBER_NOTICE,
+                   "A failover is waiting for node %s, which is loading newer data.",
+                   map_id_format(text, node->id.bytes));
+    }
+    primary->missing_ms = member->now_ms;
+    return true;
 }
 
 /* Replaces the shard's primary if it is missing, and enough members have reported. A leader that
@@ -440,9 +470,7 @@ static void lead_shard(struct member *member, uint16_t shard) {
         blank.has_rolled_back = true;
         election = count_reports(member, &blank, primary);
     }
-    if (has_result(&election) && is_better_copy_loading(member, &election)) {
-        /* The wait for that member's report starts anew when it has loaded. */
-        primary->election->missing_ms = member->now_ms;
+    if (has_result(&election) && await_loading(member, &election, primary->election)) {
         return;
     }
     bool waits = election.awaited > 0 &&

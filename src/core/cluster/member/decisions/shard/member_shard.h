@@ -108,6 +108,7 @@ struct election_peer {
     uint64_t missing_epoch; /* its shard, of that epoch, is without this primary ... */
     uint64_t missing_ms;    /* ... since then */
     uint64_t incomplete_ms; /* a member of that election was last down or loading */
+    uint64_t loading_epoch; /* the last election whose wait for a loading node was logged */
     uint64_t failed_ms;     /* as a primary the map shows it as failed since then; 0: not */
     uint64_t yielded_ms;    /* it was last heard to yield; 0: never */
     uint64_t proposed_ms;   /* something about it was proposed */
