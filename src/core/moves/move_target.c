@@ -34,7 +34,8 @@ struct move_target {
     struct move_target_plan plan;
     const struct move_view *view; /* of the current step */
     enum move_target_stage stage;
-    struct move_fence fence; /* from FREE on */
+    struct move_fence fence;     /* from FREE on */
+    bool has_announced_snapshot; /* in the last offer, so that the source keeps writes whole */
 
     struct move_link link;
     bool has_lost_link; /* since the last step */
@@ -103,7 +104,9 @@ static void refuse(struct move_target *target, struct move_failure failure) {
     abandon(target, refusal.error, 0);
 }
 
+/* Tells the source that a batch may begin. */
 static void offer(struct move_target *target) {
+    target->has_announced_snapshot = target->view->snapshot_bytes != 0;
     target->stage = MOVE_TARGET_FREE;
     send_number(target, MOVE_FREE, target->view->snapshot_bytes);
 }
@@ -312,12 +315,16 @@ static void await_standby(struct move_target *target, struct move_target_progres
     batch->standby_synced = view->standby.synced;
 }
 
-/* Tells the source how far the batch has come. */
+/* Tells the source how far the batch has come, or why it has failed. */
 static void report(struct move_target *target) {
     struct batch *batch = &target->batch;
     struct move_target_progress progress = {.is_kept = false};
     target->plan.data.progress(target->plan.outlet.context, &progress);
     await_standby(target, &progress);
+    if (progress.failure.error == NULL && !batch->has_sent_digest &&
+        !target->has_announced_snapshot && target->view->snapshot_bytes != 0) {
+        progress.failure.error = MOVE_NEEDS_SNAPSHOT;
+    }
     if (progress.failure.error != NULL) {
         refuse(target, progress.failure);
         return;

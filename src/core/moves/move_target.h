@@ -24,6 +24,9 @@
 
 #include "core/moves/move.h"
 
+/* Why an attempt fails whose batch began without snapshots. */
+#define MOVE_NEEDS_SNAPSHOT "A node of the target's shard now needs a snapshot of the batch"
+
 struct move_target;
 
 /* The state of a batch's data at the target. */

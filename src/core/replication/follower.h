@@ -135,7 +135,8 @@ void follower_value(struct follower *follower, const struct message_value *value
 /* Asks for a read lease, with the next filling. Only once figures.has_grant. */
 void follower_ask(struct follower *follower, const struct message_ask *ask);
 
-/* Tells the primary of a change, ahead of the next report. Call it before each follower_fill(). */
+/* Tells the primary whether this node relies on snapshots, if that has changed. Call it before each
+ * follower_fill(). */
 void follower_announce_persistence(struct follower *follower, bool relies_on_snapshots);
 /* Sends the result if it answers figures.save, and has not been sent on this link. */
 void follower_saved(struct follower *follower, const struct message_save *result);

@@ -153,7 +153,7 @@ static void save(struct batch_intake *intake) {
  * save rules reconnects. Saving this late could block the source's writes, so the retry saves. */
 static void check_skipped_save(struct batch_intake *intake) {
     if (intake->is_saved && !intake->has_requested_save && moves_need_snapshots(intake->moves)) {
-        fail(intake, false, "A node of the target's shard now needs a snapshot of the batch", "");
+        fail(intake, false, MOVE_NEEDS_SNAPSHOT, "");
     }
 }
 

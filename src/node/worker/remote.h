@@ -120,7 +120,7 @@ enum remote_stage {
 };
 
 enum remote_event_kind {
-    REMOTE_CLOSED,          /* the connection is being freed; also earlier, at a half-close */
+    REMOTE_CLOSED,          /* the connection is freed or half-closed; may occur twice */
     REMOTE_SWEPT,           /* about once a second: idle resources can be released */
     REMOTE_USER_CHANGED,    /* the connection is getting another user */
     REMOTE_OPTIONS_CHANGED, /* CLIENT TRACKING, MONITOR or RESET has run */

@@ -74,6 +74,16 @@ START_TEST(long_snapshot_delays_the_cutover_but_no_write) {
 }
 END_TEST
 
+START_TEST(batch_is_retried_if_the_source_was_not_told_of_its_snapshot) {
+    sides.awaits_snapshot = true;
+    pass_ms(1000);
+    sides.snapshot_bytes = 1;
+    await_retry(MOVE_NEEDS_SNAPSHOT);
+    sides.awaits_snapshot = false;
+    await_end(MAP_MOVE_COMPLETED);
+}
+END_TEST
+
 START_TEST(slot_larger_than_a_batch_moves_alone) {
     sides.slot_bytes = 10 * MOVE_BATCH_BYTES;
     await_end(MAP_MOVE_COMPLETED);
@@ -414,6 +424,7 @@ int main(void) {
         batch_grows_with_the_snapshot_of_the_target,
         large_batch_shrinks_after_a_failure,
         long_snapshot_delays_the_cutover_but_no_write,
+        batch_is_retried_if_the_source_was_not_told_of_its_snapshot,
         slot_larger_than_a_batch_moves_alone,
         payload_larger_than_the_window_arrives_whole,
         source_sends_no_more_than_the_window,
