@@ -405,9 +405,9 @@ static bool await_members(struct member *member, const struct election *election
 static const struct member_node *find_loading_copy(struct member *member,
                                                    const struct election *election) {
     const struct member_node *best = member_node_at(member, election->best);
+    const bool is_older = best != member_self(member) && best->features.known < FEATURES_AGING;
     const bool is_empty = best->pulse.history_epoch == 0;
-    if (best->pulse.watermark.position != 0 ||
-        (!is_empty && best->features.known < FEATURES_AGING)) {
+    if (best->pulse.watermark.position != 0 || (!is_empty && is_older)) {
         return NULL;
     }
     MAP_FOR_SHARD(election->map, election->shard, i) {
@@ -435,7 +435,7 @@ static bool await_loading(struct member *member, const struct election *election
         primary->loading_epoch = election->epoch;
         char text[MAP_ID_TEXT_BYTES];
         member_say(member, MEMBER_NOTICE,
-                   "A failover is waiting for node %s, which is loading newer data.",
+                   "A failover is waiting for node %s, which is loading and may have newer data.",
                    map_id_format(text, node->id.bytes));
     }
     primary->missing_ms = member->now_ms;
