@@ -2,6 +2,7 @@
 the tags behind it, until its input ends, and reads a stream of each tag as a group; --no-streams leaves these
 out. Then every acknowledged key and entry is read; prints how many there were and how many errors."""
 
+import logging
 import select
 import sys
 import time
@@ -28,6 +29,9 @@ def attempt(function, errors):
 
 
 def main():
+    """Writes until the input ends, and then checks every acknowledged write."""
+    # redis-py logs a traceback for each failure. These would fill the output pipe, and block the writer.
+    logging.disable()
     acknowledged = []
     errors = []
     count = 0
