@@ -8,12 +8,14 @@
 #include <string.h>
 
 #define BUCKET_BYTES sizeof(struct table_bucket)
+#define SHORT_BUCKET_BYTES offsetof(struct table_bucket, cells[1])
 #define SEGMENT_BUCKETS (UINT32_C(1) << TABLE_SEGMENT_BITS)
 #define SEGMENT_STEP_BUCKETS (SEGMENT_BUCKETS / 4)
 #define GROUP_SEGMENTS (UINT32_C(1) << TABLE_GROUP_BITS)
 #define CHILD_CELLS_MIN 2
 
 _Static_assert(sizeof(struct table_bucket) == CACHE_LINE_BYTES, "a bucket is a cache line");
+_Static_assert(SHORT_BUCKET_BYTES == 16, "table_matches() reads this much");
 _Static_assert(sizeof(struct table) == 16, "slot headers are small");
 
 struct group {
@@ -84,9 +86,12 @@ static void **segment_of(struct table *table, uint32_t index) {
     return &group->segments[(index >> TABLE_SEGMENT_BITS) & (GROUP_SEGMENTS - 1)];
 }
 
-/* The size of the last array of a table with so many buckets. Beyond the flat one it changes in a
- * few large steps: what they waste is little beside the full segments. */
-static size_t last_segment_bytes(uint32_t bucket_count) {
+/* Returns the size that the table's last array has with so many buckets. Beyond the flat array, it
+ * changes in a few large steps, which waste little compared with the full segments. */
+static size_t last_segment_bytes(const struct table *table, uint32_t bucket_count) {
+    if (bucket_count == 1 && table->element_count <= 1) {
+        return SHORT_BUCKET_BYTES;
+    }
     size_t buckets = (bucket_count - 1) % SEGMENT_BUCKETS + 1;
     if (bucket_count > TABLE_FLAT_BUCKETS) {
         buckets =
@@ -95,7 +100,17 @@ static size_t last_segment_bytes(uint32_t bucket_count) {
     return buckets * BUCKET_BYTES;
 }
 
-/* Adds an empty bucket at the end; answers it. Other buckets of its segment may move. */
+/* Sets the element count. A change between 1 and 2 resizes a table's only bucket, which must hold
+ * one element at that time. */
+static inline void set_element_count(struct table *table, struct heap *heap, uint32_t count) {
+    const size_t old_bytes = last_segment_bytes(table, 1);
+    table->element_count = count;
+    if (table->bucket_count == 1 && old_bytes != last_segment_bytes(table, 1)) {
+        table->root = heap_realloc(heap, table->root, old_bytes, last_segment_bytes(table, 1));
+    }
+}
+
+/* Adds an empty bucket at the end, and returns it. Other buckets of its segment may move. */
 static struct table_bucket *bucket_add(struct table *table, struct heap *heap) {
     uint32_t index = table->bucket_count++;
     ASSERT(index < UINT32_C(1) << 31);
@@ -107,10 +122,10 @@ static struct table_bucket *bucket_add(struct table *table, struct heap *heap) {
         segment_add(table, heap, index);
     }
     void **segment = segment_of(table, index);
-    *segment = heap_realloc(heap, *segment, before == 0 ? 0 : last_segment_bytes(index),
-                            last_segment_bytes(index + 1));
+    *segment = heap_realloc(heap, *segment, before == 0 ? 0 : last_segment_bytes(table, index),
+                            last_segment_bytes(table, index + 1));
     struct table_bucket *bucket = (struct table_bucket *)*segment + before;
-    *bucket = (struct table_bucket){.fill = 0};
+    memset(bucket, 0, index == 0 ? SHORT_BUCKET_BYTES : BUCKET_BYTES);
     return bucket;
 }
 
@@ -120,11 +135,11 @@ static void bucket_remove(struct table *table, struct heap *heap) {
     size_t before = index % SEGMENT_BUCKETS;
     void **segment = segment_of(table, index);
     if (before != 0) {
-        *segment =
-            heap_realloc(heap, *segment, last_segment_bytes(index + 1), last_segment_bytes(index));
+        *segment = heap_realloc(heap, *segment, last_segment_bytes(table, index + 1),
+                                last_segment_bytes(table, index));
         return;
     }
-    heap_free(heap, *segment, last_segment_bytes(index + 1));
+    heap_free(heap, *segment, last_segment_bytes(table, index + 1));
     *segment = NULL;
     if (index == TABLE_FLAT_BUCKETS) {
         directory_end(table, heap);
@@ -253,7 +268,7 @@ struct table_cell *table_insert(struct table *table, struct heap *heap, uint64_t
     if (table->bucket_count == 0) {
         bucket_add(table, heap);
     }
-    table->element_count++;
+    set_element_count(table, heap, table->element_count + 1);
     struct table_cell cell;
     table_cell_move(&cell, element);
     struct chain_end end = chain_end(table_home(table, hash));
@@ -274,7 +289,7 @@ void table_remove(struct table *table, struct heap *heap, uint64_t hash, struct 
     bucket->tags[cell - bucket->cells] = end.bucket->tags[last];
     *cell = end.bucket->cells[last];
     chain_shorten(heap, end);
-    table->element_count--;
+    set_element_count(table, heap, table->element_count - 1);
 }
 
 /* ---- growth ---- */
@@ -541,14 +556,15 @@ static void *chain_element(const struct table_bucket *bucket, uint32_t place) {
 /* Most draws take several tries: the waits for their buckets overlap. */
 #define RANDOM_TRIES_AT_ONCE 8
 
-/* Draws buckets. Their last cells point to the children, if there are any. */
+/* Draws buckets, and prefetches their children through the last cell. A table's only bucket may
+ * lack that cell. */
 static void fetch_any(const struct table *table, struct random *random,
                       const struct table_bucket *buckets[RANDOM_TRIES_AT_ONCE]) {
     for (int i = 0; i < RANDOM_TRIES_AT_ONCE; i++) {
         buckets[i] = table_bucket(table, (uint32_t)random_below(random, table->bucket_count));
         __builtin_prefetch(buckets[i]);
     }
-    for (int i = 0; i < RANDOM_TRIES_AT_ONCE; i++) {
+    for (int i = 0; i < RANDOM_TRIES_AT_ONCE && table->bucket_count > 1; i++) {
         __builtin_prefetch(table_cell_element(buckets[i]->cells[TABLE_CHILD_CELL]));
     }
 }
@@ -611,7 +627,7 @@ static bool chain_relocate(struct table_bucket *bucket, struct relocation *reloc
 
 /* Relocates the segment that ends with this bucket, and the group and directory if they end too. */
 static void segment_relocate(struct table *table, uint32_t index, struct relocation *relocation) {
-    const size_t size_bytes = last_segment_bytes(index + 1);
+    const size_t size_bytes = last_segment_bytes(table, index + 1);
     if (table->bucket_count <= TABLE_FLAT_BUCKETS) {
         table->root = relocate(relocation, table->root, size_bytes);
         return;
@@ -664,17 +680,18 @@ bool table_drain(struct table *table, struct heap *heap, size_t count,
                  void (*drop)(void *element, void *context), void *context) {
     while (table->bucket_count > 0) {
         struct table_bucket *last = table_bucket(table, table->bucket_count - 1);
-        for (; last->fill != 0; count--) {
-            if (count == 0) {
-                return false;
-            }
+        if (last->fill == 0) {
+            bucket_remove(table, heap);
+        } else if (count == 0) {
+            return false;
+        } else {
             struct chain_end end = chain_end(last);
             void *element = table_cell_element(end.bucket->cells[end.bucket->fill - 1]);
             chain_shorten(heap, end);
-            table->element_count--;
+            set_element_count(table, heap, table->element_count - 1);
             drop(element, context);
+            count--;
         }
-        bucket_remove(table, heap);
     }
     ASSERT(table->element_count == 0);
     return true;
@@ -682,19 +699,25 @@ bool table_drain(struct table *table, struct heap *heap, size_t count,
 
 /* ---- statistics ---- */
 
+/* Returns the size of the buckets, without their children. */
+static size_t buckets_bytes(const struct table *table) {
+    return table->bucket_count == 1 ? last_segment_bytes(table, 1)
+                                    : table->bucket_count * BUCKET_BYTES;
+}
+
 size_t table_bytes(const struct table *table) {
-    size_t buckets = table->bucket_count * BUCKET_BYTES;
+    size_t buckets = buckets_bytes(table);
     size_t by_elements = (size_t)table->element_count * TABLE_ELEMENT_BYTES;
     return buckets > by_elements ? buckets : by_elements;
 }
 
 void table_statistics_read(const struct table *table, struct table_statistics *statistics) {
-    *statistics = (struct table_statistics){.buckets = table->bucket_count};
+    *statistics = (struct table_statistics){.size_bytes = buckets_bytes(table),
+                                            .buckets = table->bucket_count};
     const uint32_t most = TABLE_BUCKET_CELLS * 4;
     for (uint32_t index = 0; index < table->bucket_count; index++) {
         const struct table_bucket *bucket = table_bucket(table, index);
         uint32_t elements = chain_count(bucket);
-        statistics->size_bytes += BUCKET_BYTES;
         while ((bucket = table_child(bucket)) != NULL) {
             statistics->children++;
             statistics->size_bytes += heap_packed_bytes(child_bytes(used_cells(bucket)));

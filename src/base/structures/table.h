@@ -13,6 +13,9 @@
  * used cell, and it uses two at least. So overflow wastes no cells, and the table can be fuller
  * than its buckets. A bucket with its children is a chain.
  *
+ * In a small database, most slots have at most one key. So the only bucket of a table with at most
+ * one element is short: it ends after its first cell.
+ *
  *   bucket_count <= TABLE_FLAT_BUCKETS     root -> array of buckets, grown along size classes
  *   beyond                                 root -> directory -> groups -> segments of buckets;
  *                                          the last segment is grown by quarters
@@ -147,7 +150,7 @@ static inline unsigned table_matches(const struct table_bucket *bucket, uint8_t 
 #ifdef __SSE2__
     /* Most files include this header, and <emmintrin.h> would slow down their compilation. */
     char tags __attribute__((vector_size(16)));
-    memcpy(&tags, bucket, sizeof(tags)); /* The smallest child is longer. */
+    memcpy(&tags, bucket, sizeof(tags)); /* Even a short bucket has this size. */
     unsigned matches = (unsigned)__builtin_ia32_pmovmskb128((__typeof__(tags))(tags == (char)tag));
 #else
     unsigned matches = 0;

@@ -234,6 +234,9 @@ static void check_chain(struct fixture *fixture, uint32_t length) {
     size_t unused_cells = (children + 1) * TABLE_CHILD_CELL + 1 - length;
     size_t bytes = (children + 1) * sizeof(struct table_bucket) -
                    (children == 0 ? 0 : unused_cells * sizeof(struct table_cell));
+    if (length <= 1) {
+        bytes = offsetof(struct table_bucket, cells[1]);
+    }
     REQUIRE(statistics.children == children);
     REQUIRE(statistics.size_bytes >= bytes &&
             statistics.size_bytes < bytes + HEAP_CLOSE_STEP_BYTES);
@@ -381,6 +384,31 @@ START_TEST(table_prefetch_reaches_every_element) {
     prospects[0].table = &fixture.table;
     table_prefetch(prospects, 1, 1);
     ck_assert_ptr_null(prospects[0].element);
+    fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(table_with_one_element_has_a_short_bucket) {
+    struct fixture fixture;
+    fixture_open(&fixture, 40, 1);
+    for (uint32_t peak = 1; peak <= fixture.size; peak++) {
+        for (uint32_t i = 0; i < peak; i++) {
+            insert(&fixture, i);
+        }
+        /* The steps are postponed, so a large table merges its buckets with one element left. */
+        for (struct element *element = fixture.elements; fixture.count > 1; element++) {
+            table_remove(&fixture.table, &fixture.heap, element->hash, find(&fixture, element));
+            fixture.count--;
+        }
+        while (table_wants_step(&fixture.table)) {
+            table_step(&fixture.table, &fixture.heap, &element_rules);
+        }
+        ck_assert_uint_eq(fixture.heap.used_bytes, 16);
+        ck_assert_uint_eq(table_bytes(&fixture.table), 16);
+        ck_assert_ptr_eq(table_random(&fixture.table, &fixture.random),
+                         &fixture.elements[peak - 1]);
+        take(&fixture, peak - 1);
+    }
     fixture_close(&fixture);
 }
 END_TEST
@@ -654,6 +682,7 @@ int main(void) {
         table_step_changes_no_other_buckets_than_it_said,
         table_cell_follows_an_element_that_moves,
         table_prefetch_reaches_every_element,
+        table_with_one_element_has_a_short_bucket,
         table_that_is_empty_answers_nothing,
         table_scan_meets_all_that_stays_while_the_table_grows_and_shrinks,
         table_scan_in_pieces_meets_all_that_stays_once,
