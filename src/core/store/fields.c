@@ -259,9 +259,9 @@ static void sample_visit(void *element, void *context) {
     sample->size_bytes += heap_packed_bytes(field_bytes(element));
 }
 
-/* Tables with the same field names have the same order, so samples that began at the same position
- * would all miss the same long field. The scan therefore starts anywhere, and wraps around. With
- * one sample it starts at 0: eviction ranks keys, and a shared error disturbs a ranking less. */
+/* Tables with the same field names have the same order. If all samples began at the same position,
+ * they could all miss the same long field, so the hash of the key selects the position. A single
+ * sample, which eviction uses, begins at position 0: a common error does not change a ranking. */
 size_t fields_memory_bytes(const struct table *table, size_t samples, struct span key) {
     size_t size = table_bytes(table);
     const size_t count = table->element_count;

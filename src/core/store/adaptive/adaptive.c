@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/store/adaptive/rebase.h"
 #include "core/store/cold/cold_store.h"
+#include "core/store/compression/compression.h"
 #include "core/store/eviction.h"
 
 /* One write advances the clock by at most this much, so the latest writes are always protected. */
@@ -42,12 +43,17 @@ static bool is_volatile(const struct store *store) {
     return maxmemory_policy_is_volatile(store->options->maxmemory_policy) && store->cold == NULL;
 }
 
-/* Estimates the memory of the keys that may be evicted. It sets the speed of the clock. */
+/* Estimates the memory of the keys that may be evicted. It sets the speed of the clock. Writes
+ * advance the clock by their uncompressed size, so the estimate is uncompressed, too. */
 static size_t evictable_bytes(const struct store *store, uint64_t evictable_keys) {
     const struct adaptive *adaptive = store->adaptive;
     const size_t all = store->heap.used_bytes;
     const size_t bytes = all / EVICTABLE_PARTS_MAX + evictable_keys * adaptive->victim_bytes;
-    return evictable_keys < adaptive->keys && bytes < all ? bytes : all;
+    const size_t stored = evictable_keys < adaptive->keys && bytes < all ? bytes : all;
+    if (store->compression == NULL || all == 0) {
+        return stored;
+    }
+    return (size_t)((double)stored / (double)all * (double)compression_expanded_bytes(store));
 }
 
 void adaptive_review(struct store *store) {

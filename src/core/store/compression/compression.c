@@ -56,6 +56,11 @@ struct compressed_sums compression_totals(const struct store *store) {
     return store->compression->totals;
 }
 
+uint64_t compression_expanded_bytes(const struct store *store) {
+    const struct compressed_sums *totals = &store->compression->totals;
+    return store->heap.used_bytes + totals->plain_bytes - totals->bytes;
+}
+
 /* Adds `part` to the sums, or subtracts it if `sign` is -1. */
 static void sums_add(struct compressed_sums *sums, const struct compressed_sums *part,
                      int64_t sign) {

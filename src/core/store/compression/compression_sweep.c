@@ -33,6 +33,9 @@
 #define SEARCH_CREDIT_BYTES 1024
 /* Arrived data that has grown by less than this fraction counts as overwritten. */
 #define OVERWRITE_PART 16
+/* Dictionaries are costly if there are so many, and they take this fraction of the heap. */
+#define COSTLY_DICTIONARIES_MIN 3
+#define COSTLY_PART 32
 #define ELEMENT_WORK 8
 
 /* ---- when a round is due ---- */
@@ -71,6 +74,15 @@ bool compression_sweep_uses_reserve(const struct store *store) {
                : sweep->pending_bytes < round_bytes(store) && may_regroup(store);
 }
 
+/* Whether new dictionaries should be left to regrouping, which checks that they save more memory
+ * than they take. Thorough compression removes most of the advantage of a closer dictionary. */
+static bool must_be_frugal(const struct store *store) {
+    const uint32_t count = store->compression->dictionaries.count;
+    return store->compression->sweep.owed_bytes > 0 && count >= COSTLY_DICTIONARIES_MIN &&
+           count * DICTIONARY_BYTES > store->heap.used_bytes / COSTLY_PART &&
+           !compression_sweep_is_full_cache(store);
+}
+
 /* Returns the heap size from which the store promises memory. */
 static size_t find_promising_heap_bytes(const struct store *store) {
     const struct compression_sweep *sweep = &store->compression->sweep;
@@ -104,6 +116,7 @@ void compression_sweep_review(struct store *store) {
         sweep->round.is_fruitful = false;
     }
     regrouping_review(store, may_regroup(store));
+    store->compression->dictionaries.is_frugal = must_be_frugal(store);
     atomic_store_explicit(&sweep->promising_heap_bytes, find_promising_heap_bytes(store),
                           memory_order_relaxed);
 }
@@ -122,15 +135,9 @@ static bool must_fit(const struct store *store) {
     return store->options->cold_size_max == 0 && !compression_sweep_is_full_cache(store);
 }
 
-/* Returns the size that the heap would have without compression. */
-static uint64_t expanded_bytes(const struct store *store) {
-    const struct compressed_sums *totals = &store->compression->totals;
-    return store->heap.used_bytes + totals->plain_bytes - totals->bytes;
-}
-
 void compression_sweep_note_arrival(struct store *store) {
     if (UNLIKELY(store->compression != NULL) && must_fit(store)) {
-        store->compression->sweep.arrived_bytes = expanded_bytes(store);
+        store->compression->sweep.arrived_bytes = compression_expanded_bytes(store);
         const bool was_owed = store->compression->sweep.owed_bytes > 0;
         store->compression->sweep.owed_bytes = UINT64_MAX;
         if (!was_owed) {
@@ -252,7 +259,8 @@ static void round_end(struct store *store) {
         sweep->is_unselective = false;
     }
     if (round->new_bytes > 0 && must_fit(store) &&
-        expanded_bytes(store) <= sweep->arrived_bytes + sweep->arrived_bytes / OVERWRITE_PART) {
+        compression_expanded_bytes(store) <=
+            sweep->arrived_bytes + sweep->arrived_bytes / OVERWRITE_PART) {
         sweep->owed_bytes = UINT64_MAX;
     }
     sweep->is_tight = round->is_thorough && round->freed_bytes == 0;

@@ -17,6 +17,8 @@
 #define BETTER_FACTOR 0.94
 /* An existing dictionary is good enough if its output is within this factor of the candidate's. */
 #define RIVAL_FACTOR 1.25
+/* The same for the rival and the current dictionary, with dictionaries.is_frugal. */
+#define FRUGAL_FACTOR 2
 #define PREFIX_BYTES_MAX 32
 #define SIGNATURE_BYTES 8
 #define HASH_FACTOR 2654435761U
@@ -230,13 +232,18 @@ static void class_switch(struct dictionaries *dictionaries, struct dictionary_cl
 }
 
 /* Makes the winner of the test current. The rival needs no additional memory, so it wins unless it
- * is much worse than the candidate. A later test can replace the rival. */
+ * is much worse than the candidate. A later test can replace the rival. With is_frugal, the
+ * candidate must be much better than both other dictionaries. */
 static void test_judge(struct dictionaries *dictionaries, struct dictionary_class *class) {
     const struct window *window = &class->window;
     const double better_bytes = BETTER_FACTOR * (double)window->current_bytes;
+    const uint64_t tolerated_bytes =
+        dictionaries->is_frugal ? FRUGAL_FACTOR * window->candidate_bytes : 0;
+    const bool is_needed = (double)window->candidate_bytes < better_bytes &&
+                           window->current_bytes > tolerated_bytes &&
+                           window->rival_bytes > tolerated_bytes;
     const bool may_adopt =
-        dictionaries->count + 1 < DICTIONARIES_MAX &&
-        (dictionaries->is_restless || (double)window->candidate_bytes < better_bytes);
+        dictionaries->count + 1 < DICTIONARIES_MAX && (dictionaries->is_restless || is_needed);
     if ((double)window->rival_bytes < better_bytes &&
         (!may_adopt ||
          (double)window->rival_bytes < RIVAL_FACTOR * (double)window->candidate_bytes)) {

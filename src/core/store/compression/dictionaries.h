@@ -37,6 +37,7 @@ struct dictionaries {
     uint64_t adoptions;                /* changes of current dictionaries, so far */
     uint8_t routes[DICTIONARY_ROUTES]; /* by signature: a class plus 1, or 0 */
     uint32_t routes_count;
+    bool is_frugal;   /* set by the owner: only a much better candidate becomes a dictionary */
     bool is_restless; /* for tests: a new dictionary follows every few values */
 };
 

@@ -208,8 +208,8 @@ static void count_entry(struct census *census, const struct counted_entry *count
 
 /* ---- walking through a store ---- */
 
-/* Estimates a key's memory from this many of its elements, and counts the work. The fields of a
- * record often differ too much in size for a sample. */
+/* Estimates a key's memory from this many of its elements, and counts the work. A small hash is
+ * measured completely, because a sample could miss its one long field. */
 static size_t measure(struct census *census, const struct entry *entry, size_t samples) {
     if (entry_kind_is_large(entry_kind(entry)) && value_type_of(entry) == VALUE_HASH &&
         value_elements(entry) <= RECORD_FIELDS_MAX) {

@@ -1,5 +1,7 @@
 /* A store with compressed values: the limits, the sweep and visits. cold_codec_test.c has the round
  * trips of all types, and tests/simulation/cold_simulation.c has random commands. */
+#include "core/store/adaptive/adaptive.h"
+#include "core/store/adaptive/rebase.h"
 #include "core/store/eviction.h"
 #include "core/store/usage/census.h"
 #include "tests/unit/core/store/cold/cold_fixture.h"
@@ -313,6 +315,49 @@ START_TEST(kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another) {
 }
 END_TEST
 
+START_TEST(writing_as_much_as_the_store_holds_is_one_turnover_of_the_adaptive_clock) {
+    open_compressed();
+    fixture.harness.options.maxmemory_policy = MAXMEMORY_ALLKEYS_ADAPTIVE;
+    rebase_follow_policy(fixture.harness.keyspace);
+    const uint32_t start = adaptive_now(fixture.store->adaptive);
+    for (unsigned i = 0; i < KEYS; i++) {
+        add(SAMPLE_TEXT, 1);
+        fixture_run(&fixture, "DEL %s", name_of(keys - 1).text);
+    }
+    ck_assert_double_eq_tol(
+        (double)(adaptive_now(fixture.store->adaptive) - start) / USAGE_TURNOVER_TICKS, 1, 0.3);
+    fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(arrived_data_gets_no_dictionary_for_a_small_variation) {
+    for (unsigned has_arrived = 0; has_arrived <= 1; has_arrived++) {
+        open_store();
+        for (unsigned kind = 0; kind < 3; kind++) {
+            add(SAMPLE_TEXT + kind, KEYS / 3);
+            sweep_later();
+        }
+        if (has_arrived) {
+            compression_sweep_note_arrival(fixture.store);
+        }
+        uint64_t adoptions = compression->dictionaries.adoptions;
+        for (unsigned i = 0; i < KEYS / 3; i++) {
+            struct sample value = sample_value(SAMPLE_TEXT + 2, keys);
+            const struct sample other = sample_value(SAMPLE_TEXT + 3, keys);
+            memcpy(value.bytes, other.bytes, value.length / 7);
+            put(keys++, value);
+        }
+        sweep_later();
+        ck_assert_int_eq(compression->dictionaries.adoptions == adoptions, has_arrived);
+        adoptions = compression->dictionaries.adoptions;
+        add(SAMPLE_TEXT + 4, KEYS / 3);
+        sweep_later();
+        ck_assert_uint_gt(compression->dictionaries.adoptions, adoptions);
+        fixture_close(&fixture);
+    }
+}
+END_TEST
+
 START_TEST(flushall_frees_all_dictionaries) {
     open_compressed();
     read_first(HOT_KEYS);
@@ -407,6 +452,8 @@ int main(void) {
         new_data_is_compressed_after_more_changes_than_there_are_dictionaries,
         only_arrived_data_is_compressed_thoroughly,
         kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another,
+        writing_as_much_as_the_store_holds_is_one_turnover_of_the_adaptive_clock,
+        arrived_data_gets_no_dictionary_for_a_small_variation,
         flushall_frees_all_dictionaries,
         the_sweep_leaves_hot_values_plain,
         get_makes_only_hot_values_plain,
