@@ -143,7 +143,9 @@ START_TEST(a_retry_needs_no_spool) {
     replica_expect_end(sync.replica);
     const bool has_memory = _i == SPARE_MEMORY || _i == UNREADABLE;
     if (!has_memory) {
-        EXPECT(sync.client, "+OK", "CONFIG SET maxmemory 100mb");
+        /* A sanitizer's allocator reports no usage, so all of the limit seems to be spare. */
+        EXPECT(sync.client, "+OK",
+               server_is_sanitized() ? "CONFIG SET maxmemory 50mb" : "CONFIG SET maxmemory 100mb");
     }
     sync_stall(&sync);
     if (has_memory || _i == HUNG_RECEIVER) {
