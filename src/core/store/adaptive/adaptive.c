@@ -47,13 +47,9 @@ static bool is_volatile(const struct store *store) {
  * advance the clock by their uncompressed size, so the estimate is uncompressed, too. */
 static size_t evictable_bytes(const struct store *store, uint64_t evictable_keys) {
     const struct adaptive *adaptive = store->adaptive;
-    const size_t all = store->heap.used_bytes;
+    const size_t all = compression_expanded_bytes(store);
     const size_t bytes = all / EVICTABLE_PARTS_MAX + evictable_keys * adaptive->victim_bytes;
-    const size_t stored = evictable_keys < adaptive->keys && bytes < all ? bytes : all;
-    if (store->compression == NULL || all == 0) {
-        return stored;
-    }
-    return (size_t)((double)stored / (double)all * (double)compression_expanded_bytes(store));
+    return evictable_keys < adaptive->keys && bytes < all ? bytes : all;
 }
 
 void adaptive_review(struct store *store) {
@@ -70,7 +66,8 @@ void adaptive_review(struct store *store) {
     const size_t cold_bytes = store->cold == NULL ? 0 : store->cold->live_bytes;
     adaptive->mean_bytes = (store->heap.used_bytes + cold_bytes) / (adaptive->keys + 1);
     if (!adaptive->has_evicted) {
-        adaptive->victim_bytes = adaptive->mean_bytes;
+        adaptive->victim_bytes =
+            (compression_expanded_bytes(store) + cold_bytes) / (adaptive->keys + 1);
     }
 
     /* The difference may wrap, which the addition undoes. */
@@ -172,8 +169,12 @@ void adaptive_before_change(const struct place *place, struct adaptive_change *c
     change->access_before = rebase_access(place->store, entry);
     change->was_evictable = is_evictable(place);
     if (change->is_eviction) {
-        adaptive->victim_bytes += eviction_size_bytes(place->store, entry) / AVERAGED_VICTIMS -
-                                  adaptive->victim_bytes / AVERAGED_VICTIMS;
+        size_t bytes = eviction_size_bytes(place->store, entry);
+        if (entry_is_compressed(entry)) {
+            bytes += entry_plain_bytes(entry) - entry_value(entry).length;
+        }
+        adaptive->victim_bytes +=
+            bytes / AVERAGED_VICTIMS - adaptive->victim_bytes / AVERAGED_VICTIMS;
         adaptive->has_evicted = true;
         adaptive->evicted = adaptive_now(adaptive);
     }

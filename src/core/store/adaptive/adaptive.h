@@ -33,7 +33,7 @@ struct adaptive {
     size_t step_bytes;     /* the added bytes that advance the clock by one step */
     size_t reported_bytes; /* the store's part of clock.data_bytes */
     uint64_t keys;         /* of the store */
-    size_t victim_bytes;   /* a moving average of the evicted keys' sizes */
+    size_t victim_bytes;   /* a moving average of the evicted keys' uncompressed sizes */
     size_t mean_bytes;     /* of a key with its value */
     uint32_t reviewed;     /* the time of the last adaptive_review() */
     struct hit_model model;

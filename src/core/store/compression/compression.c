@@ -57,6 +57,9 @@ struct compressed_sums compression_totals(const struct store *store) {
 }
 
 uint64_t compression_expanded_bytes(const struct store *store) {
+    if (store->compression == NULL) {
+        return store->heap.used_bytes;
+    }
     const struct compressed_sums *totals = &store->compression->totals;
     return store->heap.used_bytes + totals->plain_bytes - totals->bytes;
 }

@@ -57,7 +57,7 @@ void compression_attach(struct store *store);
 void compression_detach(struct store *store);
 /* Returns the sums over all dictionaries. */
 struct compressed_sums compression_totals(const struct store *store);
-/* Returns the size that the heap would have without compression. */
+/* Returns the size that the heap would have without compression. store.compression may be NULL. */
 uint64_t compression_expanded_bytes(const struct store *store);
 /* Forgets all samples. Only the dictionaries of existing values remain. */
 void compression_drop_samples(struct store *store);

@@ -17,7 +17,7 @@
 #define BETTER_FACTOR 0.94
 /* An existing dictionary is good enough if its output is within this factor of the candidate's. */
 #define RIVAL_FACTOR 1.25
-/* The same for the rival and the current dictionary, with dictionaries.is_frugal. */
+/* With dictionaries.is_frugal, a candidate must beat the existing dictionaries by this factor. */
 #define FRUGAL_FACTOR 2
 #define PREFIX_BYTES_MAX 32
 #define SIGNATURE_BYTES 8
@@ -237,11 +237,10 @@ static void class_switch(struct dictionaries *dictionaries, struct dictionary_cl
 static void test_judge(struct dictionaries *dictionaries, struct dictionary_class *class) {
     const struct window *window = &class->window;
     const double better_bytes = BETTER_FACTOR * (double)window->current_bytes;
-    const uint64_t tolerated_bytes =
-        dictionaries->is_frugal ? FRUGAL_FACTOR * window->candidate_bytes : 0;
-    const bool is_needed = (double)window->candidate_bytes < better_bytes &&
-                           window->current_bytes > tolerated_bytes &&
-                           window->rival_bytes > tolerated_bytes;
+    const bool is_far_better = window->current_bytes > FRUGAL_FACTOR * window->candidate_bytes &&
+                               window->rival_bytes > FRUGAL_FACTOR * window->candidate_bytes;
+    const bool is_needed =
+        dictionaries->is_frugal ? is_far_better : (double)window->candidate_bytes < better_bytes;
     const bool may_adopt =
         dictionaries->count + 1 < DICTIONARIES_MAX && (dictionaries->is_restless || is_needed);
     if ((double)window->rival_bytes < better_bytes &&
