@@ -297,6 +297,44 @@ START_TEST(a_replica_that_logs_but_applies_nothing_leaves_the_in_sync_set) {
 }
 END_TEST
 
+static void replicate_nothing(struct node *replica) {
+    (void)replica;
+}
+
+START_TEST(a_leader_without_a_wal_does_not_elect_itself_while_a_newer_copy_loads) {
+    world = world_new(world_seed, 3);
+    world->network.keeps_order = true;
+    world->quorum = 1;
+    world->voters = 3;
+    for (size_t i = 0; i < world->count; i++) {
+        world->nodes[i].features = FEATURES_KNOWN;
+        world_start(&world->nodes[i]);
+    }
+    meet_all();
+    pass_ms(5000);
+    struct node *leader = world_leader(world);
+    struct node *primary = &world->nodes[(leader->number + 1) % world->count];
+    ck_assert_str_eq(give_slot(primary, 0), "");
+    replicate(leader, primary);
+    AWAIT(in_sync(leader, leader) && leader->server.copy.count > 0);
+    pass_ms(2000);
+
+    world->follow = replicate_nothing;
+    leader->server.copy.unsynced = leader->server.copy.count; /* as without a WAL */
+    (void)server_append(primary);
+    pass_ms(500);
+    world_stop(primary, false);
+    world_start(primary);
+    primary->server.role.is_loaded = false;
+    pass_ms(10000);
+    ck_assert(world_leader(world) == leader && in_sync(leader, leader));
+    ck_assert_int_ne(leader->role, MEMBER_PRIMARY);
+    world_stop(primary, false);
+    AWAIT(world_may_serve(leader));
+    end();
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("member_disk");
     TCase *tcase = tcase_create("member_disk");
@@ -325,6 +363,7 @@ int main(void) {
     tcase_add_loop_test(
         tcase, a_replica_without_its_link_leaves_the_in_sync_set_until_it_catches_up, 1, 3);
     tcase_add_test(tcase, a_replica_that_logs_but_applies_nothing_leaves_the_in_sync_set);
+    tcase_add_test(tcase, a_leader_without_a_wal_does_not_elect_itself_while_a_newer_copy_loads);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }
