@@ -315,14 +315,24 @@ static void await_standby(struct move_target *target, struct move_target_progres
     batch->standby_synced = view->standby.synced;
 }
 
+/* Whether the shard began to need snapshots too late for this attempt, as when a replica with save
+ * rules reconnects. After the digest, waiting for a snapshot could block the source's writes.
+ * Before it, a source that was not told of the snapshot may split writes. */
+static bool is_snapshot_too_late(const struct move_target *target,
+                                 const struct move_target_progress *progress) {
+    if (target->batch.has_sent_digest) {
+        return progress->awaits_snapshot;
+    }
+    return !target->has_announced_snapshot && target->view->snapshot_bytes != 0;
+}
+
 /* Tells the source how far the batch has come, or why it has failed. */
 static void report(struct move_target *target) {
     struct batch *batch = &target->batch;
     struct move_target_progress progress = {.is_kept = false};
     target->plan.data.progress(target->plan.outlet.context, &progress);
     await_standby(target, &progress);
-    if (progress.failure.error == NULL && !batch->has_sent_digest &&
-        !target->has_announced_snapshot && target->view->snapshot_bytes != 0) {
+    if (progress.failure.error == NULL && is_snapshot_too_late(target, &progress)) {
         progress.failure.error = MOVE_NEEDS_SNAPSHOT;
     }
     if (progress.failure.error != NULL) {

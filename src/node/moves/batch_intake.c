@@ -149,12 +149,9 @@ static void save(struct batch_intake *intake) {
     }
 }
 
-/* Fails the attempt if the batch skipped the snapshots and now needs them, as when a replica with
- * save rules reconnects. Saving this late could block the source's writes, so the retry saves. */
-static void check_skipped_save(struct batch_intake *intake) {
-    if (intake->is_saved && !intake->has_requested_save && moves_need_snapshots(intake->moves)) {
-        fail(intake, false, MOVE_NEEDS_SNAPSHOT, "");
-    }
+/* Whether the batch did not wait for snapshots, but a node of the shard now relies on them. */
+static bool has_missed_save(const struct batch_intake *intake) {
+    return intake->is_saved && !intake->has_requested_save && moves_need_snapshots(intake->moves);
 }
 
 /* ---- progress ---- */
@@ -179,7 +176,8 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
         move_work_wake(intake->work);
     }
     check_disk(intake);
-    check_skipped_save(intake);
+    /* Before save(), so that the digest is sent in the step in which is_saved becomes true. */
+    const bool has_missed = has_missed_save(intake);
     if (intake->libraries.length > 0 && intake->moves->is_waking) {
         take_libraries(intake);
     }
@@ -196,7 +194,7 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
         .applied_bytes = work.done_bytes + intake->libraries_bytes,
         .is_kept = intake->is_kept,
         .kept_position = intake->position,
-        .awaits_snapshot = !intake->is_saved,
+        .awaits_snapshot = !intake->is_saved || has_missed,
         .has_digest = work.has_digest,
         .digest = work.digest,
         .failure = {.error = intake->error[0] == '\0' ? NULL : intake->error,
