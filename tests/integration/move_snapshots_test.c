@@ -11,6 +11,8 @@
 #define NO_SAVES "--save \"\""
 #define ONE_SLOT MOVE_SLOT " " MOVE_SLOT
 #define SAVE_LINE "Saving a snapshot to make migrated slots durable"
+#define SAVED_LINE "DB saved on disk"
+#define IN_SYNC_LINE "In sync with this primary: 1 replicas."
 
 enum { SOURCE, TARGET, REPLICA, NODES };
 
@@ -42,7 +44,7 @@ static void start_mixed(const char *save, const char *target_save) {
     (void)snprintf(command, sizeof(command), "CLUSTER REPLICATE %.40s",
                    node_id(&nodes[TARGET]).bytes);
     ask(REPLICA, "+OK", command);
-    server_expect_log(&nodes[TARGET], "In sync with this primary: 1 replicas.");
+    server_expect_log(&nodes[TARGET], IN_SYNC_LINE);
     node_expect_soon(&nodes[SOURCE], "+OK", "SET {t}string saved");
     fill("{t}list");
 }
@@ -92,6 +94,32 @@ START_TEST(migrated_slots_survive_if_only_the_replica_saves) {
     ck_assert(!server_has(&nodes[TARGET], "dump.snapshot"));
     server_kill(&nodes[REPLICA]);
     server_kill(&nodes[TARGET]);
+    server_restart(&nodes[REPLICA], OPTIONS, SAVES, NULL);
+    node_expect_soon(&nodes[REPLICA], "+OK", "SET {t}new 1");
+    ask(REPLICA, ":50000", "LLEN {t}list");
+    server_restart(&nodes[TARGET], OPTIONS, NO_SAVES, NULL);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+START_TEST(a_replica_that_missed_the_migration_saves_when_it_reconnects) {
+    start_mixed(SAVES, NO_SAVES);
+    nodes_expect_voters(nodes, NODES);
+    ask(REPLICA, "+OK", "SAVE");
+    server_pause(&nodes[REPLICA]);
+    ask(TARGET, ":1", "CLIENT KILL TYPE replica");
+    server_expect_log(&nodes[TARGET], "leaves the in-sync set");
+    const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    const size_t saves = server_log_count(&nodes[REPLICA], SAVED_LINE);
+    const size_t joins = server_log_count(&nodes[TARGET], IN_SYNC_LINE);
+    server_resume(&nodes[REPLICA]);
+    eventually_int(server_log_count(&nodes[REPLICA], SAVED_LINE), >, saves);
+    eventually_int(server_log_count(&nodes[TARGET], IN_SYNC_LINE), >, joins);
+    barrier_cluster(nodes, NODES);
+    server_pause(&nodes[REPLICA]);
+    server_kill(&nodes[TARGET]);
+    server_kill(&nodes[REPLICA]);
     server_restart(&nodes[REPLICA], OPTIONS, SAVES, NULL);
     node_expect_soon(&nodes[REPLICA], "+OK", "SET {t}new 1");
     ask(REPLICA, ":50000", "LLEN {t}list");
@@ -281,6 +309,7 @@ int main(void) {
     TCase *mixed = tcase_create("mixed");
     tcase_set_timeout(mixed, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(mixed, migrated_slots_survive_if_only_the_replica_saves);
+    tcase_add_test(mixed, a_replica_that_missed_the_migration_saves_when_it_reconnects);
     tcase_add_test(mixed, a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_digest);
     suite_add_tcase(suite, mixed);
     return unit_run(suite);

@@ -18,8 +18,8 @@ struct batch_intake {
     int64_t disk_wrote_ms;    /* when the disk last took writes */
     char error[MAP_MOVE_ERROR_BYTES];
     bool is_final;
-    bool has_requested_save;
-    bool is_saved; /* or needs no snapshot */
+    bool needs_save; /* a connected node relied on snapshots when they were requested */
+    bool is_saved;   /* or needs no snapshot */
 
     /* Since the last batch_intake_keep(). */
     bool is_keeping; /* the answer is not there yet: the replicas' links are asked to hurry */
@@ -129,14 +129,13 @@ static bool is_durable(struct batch_intake *intake) {
                intake->position;
 }
 
-/* Requests the shard's snapshots if it relies on them, and checks their result in later calls. The
- * copy must be complete. */
+/* Requests the shard's snapshots. If a connected node relies on them, later calls check the result.
+ * Otherwise the request is only for replicas that connect later. The copy must be complete. */
 static void save(struct batch_intake *intake) {
     struct replicator *replicator = intake->moves->replicator;
-    if (!intake->has_requested_save && !moves_need_snapshots(intake->moves)) {
-        intake->is_saved = true;
-    } else if (!intake->has_requested_save) {
-        intake->has_requested_save = true;
+    if (!intake->needs_save) {
+        intake->needs_save = moves_need_snapshots(intake->moves);
+        intake->is_saved = !intake->needs_save;
         shard_save_request(replicator, random_seed_draw() | 1);
     } else {
         const enum quorum_save state = shard_save_state(replicator);
@@ -151,7 +150,7 @@ static void save(struct batch_intake *intake) {
 
 /* Whether the batch did not wait for snapshots, but a node of the shard now relies on them. */
 static bool has_missed_save(const struct batch_intake *intake) {
-    return intake->is_saved && !intake->has_requested_save && moves_need_snapshots(intake->moves);
+    return intake->is_saved && !intake->needs_save && moves_need_snapshots(intake->moves);
 }
 
 /* ---- progress ---- */

@@ -6,7 +6,7 @@
  * A request has a random ID, and supersedes all earlier ones. Each node passes the latest request
  * on to its replicas, including those that connect later. A node that does not rely on snapshots
  * succeeds at once. Replicas announce whether they rely on snapshots (MESSAGE_PERSISTENCE). A
- * migration makes a request if the primary or a connected replica does.
+ * migration always makes a request, but waits only if the primary or a connected replica does.
  *
  * A request outlives its migration, even a canceled one: a replica that was disconnected may still
  * lack a snapshot of this or an earlier batch. Each process makes only one attempt per request.
