@@ -718,7 +718,7 @@ struct saving *saving_new(const struct saving_plan *plan) {
     store_options_init(&saving->rdb.terms.options);
     mutex_init(&saving->mutex, MUTEX_SAVING);
     clock_condition_init(&saving->changed);
-    saving->files.has_save_rules = options_have_save_rules(saving_options(saving));
+    atomic_init(&saving->files.has_save_rules, options_have_save_rules(saving_options(saving)));
     saving_files_follow(saving);
     saving_disk_begin(saving);
     saving_backup_load(saving);

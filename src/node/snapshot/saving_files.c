@@ -149,7 +149,7 @@ void saving_files_check(struct saving *saving) {
     struct saving_files *files = &saving->files;
     mutex_lock(&saving->mutex);
     const bool is_persistent =
-        has_wal(saving) || (files->has_save_rules && !files->saves_elsewhere);
+        has_wal(saving) || (atomic_load(&files->has_save_rules) && !files->saves_elsewhere);
     mutex_unlock(&saving->mutex);
     if (has_wal(saving)) {
         check_auxiliary_files(saving);
@@ -217,7 +217,7 @@ void saving_files_saved(struct saving *saving, const struct oplog_gap *covered) 
 bool saving_files_cron(struct saving *saving, int64_t now_ms) {
     ASSERT_HELD(&saving->mutex);
     struct saving_files *files = &saving->files;
-    files->has_save_rules = options_have_save_rules(saving_options(saving));
+    atomic_store(&files->has_save_rules, options_have_save_rules(saving_options(saving)));
     if (now_ms - files->requested_ms >= CHECK_PERIOD_MS) {
         files->requested_ms = now_ms;
         files->requested++;
@@ -242,10 +242,7 @@ bool saving_files_rely_on_snapshots(struct saving *saving) {
     if (saving == NULL || atomic_load(&node_state(&saving->server->node)->log_gates)) {
         return false;
     }
-    mutex_lock(&saving->mutex);
-    const bool has_save_rules = saving->files.has_save_rules;
-    mutex_unlock(&saving->mutex);
-    return has_save_rules;
+    return atomic_load(&saving->files.has_save_rules);
 }
 
 bool saving_files_need_snapshot(struct saving *saving) {

@@ -102,11 +102,11 @@ struct saving_spool {
 
 /* saving_files.c */
 struct saving_files {
+    atomic_bool has_save_rules; /* the replicator reads it in every step */
     /* With the mutex. */
     uint64_t requested; /* number of the latest check that was requested */
     uint64_t completed;
     int64_t requested_ms;
-    bool has_save_rules;
     /* Written by the saving thread, with the mutex. */
     bool needs_snapshot;
     int error; /* why a directory cannot be restored, or 0 */
