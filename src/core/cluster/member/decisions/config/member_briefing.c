@@ -51,10 +51,12 @@ static bool is_outdated(const struct member *member) {
     return member->file.outdated_index != 0 || member->next.outdated_index != 0;
 }
 
-/* Whether this node has the users of one cluster, and now waits for the topology of another group.
- * It waits forever if it was removed before CLUSTER OVERRIDE created that group. A node that
- * accepts logins requests a briefing only after BRIEFING_WAIT_MS without a leader, so a merge needs
- * none. */
+/* Whether this node has left one Raft group and lacks the topology of the next, so that its users
+ * may be out of date. That topology never arrives if the node was removed before CLUSTER OVERRIDE
+ * created the new group. Only a briefing can then tell the node about revoked users.
+ *
+ * An ordinary merge passes through this state briefly. So while the node accepts logins, the result
+ * is true only after BRIEFING_WAIT_MS without a leader. */
 static bool is_between_groups(const struct member *member) {
     const struct overrides_view *view = member_overrides(member);
     const bool had_peers = member->map != NULL && member->map->nodes_count > 1;
