@@ -35,8 +35,16 @@ class CopiedDisks(advice.Scenarios):
     def save_the_only_voter(self, *config: str) -> Tuple[Machine, Machine]:
         """Creates a cluster of two, copies its primary, and writes more keys."""
         primary, replica = self.create(2, *config)
-        eventually(lambda: (primary.info("tarn_cluster_is_voter"), primary.info("tarn_cluster_voters")) == ("1", "1"))
+
+        def leads_alone() -> bool:
+            if primary.info("role") != "master":
+                primary.ask("CLUSTER", "FAILOVER")
+                return False
+            return (primary.info("tarn_cluster_is_voter"), primary.info("tarn_cluster_voters")) == ("1", "1")
+
+        eventually(leads_alone)
         self.save(primary)
+        eventually(leads_alone)     # The replica is promoted if it reports while the primary is still loading.
         eventually(lambda: self.write("later") is None)
         eventually(self._has_all_data)
         return primary, replica
