@@ -498,10 +498,10 @@ static void relay(struct member *member, struct member_message *message, size_t 
     }
 }
 
-/* The node that the message comes from. A map that is behind may lack that node. NULL: there is no
- * room for it. */
+/* Returns the node that the message comes from, which an old topology may lack. Returns NULL for an
+ * unknown node if member_nodes_trim() could not bring the table down to its limit. */
 static struct member_node *source_of(struct member *member, const struct member_path *path) {
-    return member->node_count < MEMBER_PEERS_MAX - MAP_NODES_MAX
+    return member->node_count <= MEMBER_PEERS_MAX - MAP_NODES_MAX
                ? member_node_get(member, &path->nodes[0])
                : member_node_find(member, &path->nodes[0]);
 }

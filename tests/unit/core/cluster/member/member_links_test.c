@@ -361,6 +361,25 @@ START_TEST(relay_passes_on_only_what_comes_from_the_node_before_it) {
 }
 END_TEST
 
+START_TEST(former_nodes_never_keep_a_relayed_probe_from_being_answered) {
+    for (size_t extra = 0; extra < 3; extra++) {
+        form((struct layout){.count = 3, .members = 1, .quorum = 1});
+        struct member *member = at(0)->member;
+        while (member->node_count < MEMBER_PEERS_MAX - MAP_NODES_MAX - 1 + extra) {
+            struct raft_id former = RAFT_ID_NONE;
+            bytes_store_u64(former.bytes, member->node_count);
+            member_node_get(member, &former);
+        }
+        /* Node 0 does not know the source of the probe. */
+        at(2)->id.bytes[0] ^= 1;
+        ck_assert(is_probe_passed_on(2, 1, 0));
+        at(2)->id.bytes[0] ^= 1;
+        pass_ms(100);
+        end();
+    }
+}
+END_TEST
+
 /* A MEET dials an address that the node does not know yet. The bus finds a node there that has a
  * link, keeps that link, and reports the node again. The other node notices nothing. */
 START_TEST(meet_succeeds_if_the_dial_reaches_a_node_that_has_a_link) {
@@ -483,6 +502,7 @@ int main(void) {
         relayed_replicas_stay_in_sync_if_the_others_have_no_replication_link,
         briefly_silent_replicas_stay_in_sync_if_the_others_have_no_replication_link,
         relay_passes_on_only_what_comes_from_the_node_before_it,
+        former_nodes_never_keep_a_relayed_probe_from_being_answered,
         meet_succeeds_if_the_dial_reaches_a_node_that_has_a_link,
         meet_waits_for_nodes_with_slow_disks,
     };
