@@ -76,6 +76,7 @@ static const struct overrides *unlogged_overrides(const struct member *member) {
 static uint64_t urgent_hash(const struct member *member) {
     const struct member_watermark *own = &member_self(member)->watermark;
     const uint64_t facts[] = {unlogged_overrides(member)->version,
+                              bytes_load_u64(member->overrides->briefed_group.bytes),
                               awaits_topology(member),
                               own->shard,
                               own->epoch,

@@ -689,6 +689,23 @@ START_TEST(a_node_without_a_topology_keeps_a_deletion_across_restarts) {
 }
 END_TEST
 
+START_TEST(a_node_that_restarts_without_a_topology_or_overrides_gets_a_deletion) {
+    start_nodes(1, 4);
+    form();
+    remove_and_recover(NULL);
+    world_start(at(3));
+    AWAIT(at(3)->member->state.map == NULL);
+    pass_ms(1000);
+    world_stop(at(3), false);
+    commit(at(0), OVERRIDE_DELETE, "a");
+    world_start(at(3));
+    world_meet(at(3), at(0), TICKET);
+    expect_deletion_before_logins(at(3));
+    ck_assert_ptr_null(at(3)->member->state.map);
+    end();
+}
+END_TEST
+
 START_TEST(a_removed_node_hides_only_the_reset_users_that_the_members_lack) {
     static const char *const names[] = {"default", "gone"};
     start_nodes(2, 4);
@@ -954,6 +971,40 @@ static void recover_from(struct node *node) {
     ck_assert_str_eq(await(), "");
 }
 
+START_TEST(a_removed_node_gets_a_deletion_whose_version_is_not_higher_after_a_recovery) {
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        const bool is_late = seed > 2;
+        start_nodes(seed, 4);
+        form();
+        world_stop(at(3), false);
+        remove_last();
+        recover_from(at(0));
+        commit(at(0), OVERRIDE_DELETE, "a");
+        set_cut(0, 3, is_late);
+        world_start(at(3));
+        /* Stands for a change of the old group that the recovery has lost. */
+        struct override user = {.subject = OVERRIDE_USER,
+                                .action = OVERRIDE_SET,
+                                .version = 1 + seed % 2,
+                                .name = span_of_string("a"),
+                                .value = span_of_string("")};
+        struct overrides lost = {.version = user.version};
+        overrides_add(&lost, &user);
+        member_overrides_recall(at(3)->member, &lost);
+        overrides_free(&lost);
+        if (is_late) {
+            AWAIT(is_usable(at(3)));
+            set_cut(0, 3, false);
+            AWAIT(has(at(3), OVERRIDE_DELETE, "a"));
+        }
+        expect_deletion_before_logins(at(3));
+        restart_as(at(3), FEATURES_KNOWN);
+        expect_deletion_before_logins(at(3));
+        end();
+    }
+}
+END_TEST
+
 START_TEST(changes_of_users_that_missed_two_recoveries_apply_unless_superseded) {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         start_nodes(seed, NODES_MAX);
@@ -1169,6 +1220,8 @@ int main(void) {
         a_node_that_was_removed_before_a_recovery_gets_a_deletion,
         a_removed_node_that_reaches_the_recovered_cluster_late_gets_a_deletion,
         a_node_without_a_topology_keeps_a_deletion_across_restarts,
+        a_node_that_restarts_without_a_topology_or_overrides_gets_a_deletion,
+        a_removed_node_gets_a_deletion_whose_version_is_not_higher_after_a_recovery,
         a_removed_node_hides_only_the_reset_users_that_the_members_lack,
         a_cloned_or_restored_node_checks_logins_against_the_current_users,
         a_deletion_spreads_without_a_leader_and_survives_a_restart_and_a_recovery,

@@ -59,7 +59,9 @@ static bool is_outdated(const struct member *member) {
  * is true only after BRIEFING_WAIT_MS without a leader. */
 static bool is_between_groups(const struct member *member) {
     const struct overrides_view *view = member_overrides(member);
-    const bool had_peers = member->map != NULL && member->map->nodes_count > 1;
+    /* A node that has started without a topology had already entered a group of other nodes. */
+    const bool had_peers =
+        member->map == NULL || member->map->index == 0 || member->map->nodes_count > 1;
     if (view->set.version == 0 && !had_peers) {
         return false;
     }
@@ -68,6 +70,15 @@ static bool is_between_groups(const struct member *member) {
                member->now_ms - member->lost_ms >= BRIEFING_WAIT_MS;
     }
     return member->next.phase == MEMBER_JOINS || member->state.map == NULL;
+}
+
+/* Returns the version that a briefing must exceed. A node without a topology may still use the
+ * overrides of an earlier group, whose versions mean nothing in this one. */
+static uint64_t known_version(const struct member *member) {
+    const bool may_be_foreign =
+        member->state.map == NULL && member->next.phase == 0 && !is_outdated(member) &&
+        !raft_id_equal(&member->overrides->briefed_group, &member->file.group);
+    return may_be_foreign ? 0 : member_overrides(member)->set.version;
 }
 
 /* Implements invariant 3. If the sender's users are unknown, only earlier deletions stay. */
@@ -95,7 +106,7 @@ void member_briefing_take(struct member *member, struct span bytes) {
     overrides_take(&fields, &told);
     if (!fields.is_bad && raft_id_equal(&group, &member->file.group)) {
         /* The versions of two histories cannot be compared. */
-        if (told.version > used->version || (is_outdated(member) && !own->has_answer)) {
+        if (told.version > known_version(member) || (is_outdated(member) && !own->has_answer)) {
             keep_hidden(&told, used, fields.rest);
             member_overrides_adopt(member, &told);
             member->overrides->briefed_group = is_outdated(member) ? RAFT_ID_NONE : group;
@@ -144,7 +155,7 @@ static bool ask(struct member *member, struct member_node *node, bool only_newer
         return false;
     }
     char wanted[sizeof(uint64_t)];
-    bytes_store_u64(wanted, only_newer ? member_overrides(member)->set.version + 1 : 0);
+    bytes_store_u64(wanted, only_newer ? known_version(member) + 1 : 0);
     peer->ask_due_ms = member->now_ms + ASK_MS;
     member_overrides_send(member, node, OVERRIDES_BRIEFING_REQUEST,
                           span_of(wanted, sizeof(wanted)));
