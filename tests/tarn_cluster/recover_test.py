@@ -78,6 +78,15 @@ class Plans(unittest.TestCase):
         with self.assertRaisesRegex(NodeError, "still connected"):
             make_plan(found)
 
+    def test_a_fail_flag_counts_only_while_a_leader_can_clear_it(self) -> None:
+        found = survivors({})
+        found.cluster.nodes["lost"].is_connected = True
+        found.cluster.nodes["lost"].flags = frozenset({"fail"})
+        with self.assertRaisesRegex(NodeError, "still connected"):
+            make_plan(found)
+        found.newest.node.info.update(tarn_cluster_leader="0", tarn_cluster_is_leader="1")
+        self.assertEqual([node.id for node in make_plan(found).lost], ["lost"])
+
     def test_a_survivor_must_have_detected_the_loss_of_its_leader(self) -> None:
         found = survivors({})
         found.newest.node.info["tarn_cluster_leader"] = "lost"

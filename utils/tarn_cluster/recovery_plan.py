@@ -111,10 +111,8 @@ def _choose_seed(found: Survivors, shards: Sequence[ShardPlan]) -> Node:
     """Returns a node with the newest topology. A future primary is preferred: it is then present at the first election."""
     newest = found.newest
     voters = sum(view.node.number("tarn_cluster_is_voter") for view in found.views)
-    # A survivor with an old topology may wrongly count itself as a voter. Its `fail` flag means nothing here,
-    # because only a leader can clear that flag.
-    connected = {row.id for row in newest.rows.values() if row.is_connected and "fail?" not in row.flags}
-    is_stuck = all(view.node.warns("no_majority") and view.node.id in connected for view in found.views)
+    # A survivor with an old topology may wrongly count itself as a voter.
+    is_stuck = all(view.node.warns("no_majority") and newest.hears(view.node.id) for view in found.views)
     if not found.lost or 2 * voters > newest.node.number("tarn_cluster_voters") and not is_stuck:
         raise NodeError("most voters are running, but they have no leader. Check their server logs, and that each "
                         "cluster bus port is reachable")

@@ -46,9 +46,11 @@ class View(NamedTuple):
         return self.rows[self.node.id].address != self.node.address
 
     def hears(self, node_id: str) -> bool:
-        """Whether the server has a working cluster bus connection to that node."""
+        """Whether the server has a working cluster bus connection to that node. Only a leader can clear the `fail`
+        flag, so that flag is ignored while the server has no leader."""
         row = self.rows.get(node_id)
-        return row is not None and row.is_connected and not row.flags & {"fail", "fail?"}
+        down = {"fail", "fail?"} if self.node.info.get("tarn_cluster_leader") else {"fail?"}
+        return row is not None and row.is_connected and not row.flags & down
 
 
 @dataclass
