@@ -355,15 +355,15 @@ static void reconnect_in_an_outage(struct world *world) {
     }
 }
 
-/* Restores two of three voters after their votes have moved, in a network of their own. */
-static void restore_former_voters(struct run *run) {
+/* Restores two of three voters after their votes have moved, in a network of their own. Stores
+ * them in `old`, which must be zeroed. */
+static bool forms_with_a_branch(struct run *run, struct node *old[2]) {
     struct world *world = run->world;
     world->voters = 3;
     world->migrates_replicas = false;
     if (!forms(run, NODES_MAX)) {
-        return;
+        return false;
     }
-    struct node *old[2] = {NULL, NULL};
     for (size_t i = 0; i < NODES_MAX; i++) {
         if (world_status(&world->nodes[i]).is_voter) {
             old[old[0] != NULL] = &world->nodes[i];
@@ -385,6 +385,15 @@ static void restore_former_voters(struct run *run) {
     world->network.is_cut[old[1]->number][old[0]->number] = false;
     AWAIT(world, world_status(old[0]).is_leader || world_status(old[1]).is_leader,
           "the restored voters elect a leader");
+    return world->broken == NULL;
+}
+
+static void restore_former_voters(struct run *run) {
+    struct world *world = run->world;
+    struct node *old[2] = {NULL, NULL};
+    if (!forms_with_a_branch(run, old)) {
+        return;
+    }
     pass(world, 200 + world_below(world, 6000));
     propose(old[0], world_below(world, 2) * 30);
     if (world->seed % 6 == 0) {
@@ -411,6 +420,29 @@ static void restore_former_voters(struct run *run) {
         }
     }
     recovers(run, "former voters rejoin");
+}
+
+static bool is_raft_message(struct span bytes) {
+    struct member_message message;
+    return member_message_read(bytes, &message) && message.kind == MEMBER_RAFT;
+}
+
+/* The links are up long before the trunk has a leader, so their first hellos decide nothing. */
+static void reconnect_before_an_election(struct run *run) {
+    struct world *world = run->world;
+    struct node *old[2] = {NULL, NULL};
+    if (!forms_with_a_branch(run, old)) {
+        return;
+    }
+    propose(old[0], 1);
+    pass(world, 200);
+    world->loses = is_raft_message;
+    pass(world, 8000);
+    set_isolated(old[0], false);
+    set_isolated(old[1], false);
+    pass(world, 8000);
+    world->loses = NULL;
+    recovers(run, "a branch learns that the trunk has elected a leader");
 }
 
 /* Whether the node lets its users do more than inspect it. */
@@ -527,6 +559,41 @@ static void restore_the_only_voter(struct run *run) {
     if (recovers(run, "the restored voter rejoins")) {
         check_failover(run);
     }
+}
+
+/* The restored voter has the highest history epoch, and its report would complete an election. The
+ * watermark that would also discredit that report is lost. */
+static void restore_the_only_voter_in_an_outage(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = leave_one_voter(run);
+    struct node *current = mate_of(node, 1);
+    save_image(run, node);
+    restart_soon(current);
+    if (!recovers(run, "the cluster has three voters again")) {
+        return;
+    }
+    const uint64_t epoch = current->epoch;
+    world_stop(current, false);
+    current->disk.remove(current->disk.context, HINTS_FILE_NAME);
+    world_stop(mate_of(node, 2), false);
+    world->is_split = true;
+    node->has_own_history = true;
+    restart_from_image(run, node);
+    AWAIT(world, world_may_serve(node), "the only voter serves without the others");
+    propose(node, 40);
+    restart_soon(node);
+    AWAIT(world, world_may_serve(node), "the only voter serves in a higher epoch");
+    pass(world, 500);
+    restart_soon(current);
+    AWAIT(world, world_status(current).is_leader, "an outdated node votes for a current one");
+    world->is_split = false;
+    pass(world, 8000);
+    world_that(world, current->epoch == epoch, "an outdated node completes no election");
+    restart_soon(mate_of(node, 2));
+    recovers(run, "the data of an outdated node wins no election");
 }
 
 /* No disk is restored, so nothing may be taken for a second history. */
@@ -1091,6 +1158,7 @@ static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
     if (!has_passed) {
         printf("FAILED: %s\n", world->broken);
         world_print(world);
+        fflush(stdout); /* The safeguards script stops at the first failure. */
     }
     for (size_t i = 0; i < NODES_MAX; i++) {
         for (size_t j = 0; j < FILES; j++) {
@@ -1131,6 +1199,8 @@ static bool run_seed(uint64_t seed, void *totals) {
         restore_in_a_power_failure,
         restore_behind_a_relay,
         restore_a_reserve_after_a_failover,
+        restore_the_only_voter_in_an_outage,
+        reconnect_before_an_election,
     };
     bool has_passed = true;
     for (size_t i = 0; i < sizeof(scenarios) / sizeof(*scenarios); i++) {
