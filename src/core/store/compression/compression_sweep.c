@@ -36,6 +36,9 @@
 /* Dictionaries are costly if there are so many, and they take this fraction of the heap. */
 #define COSTLY_DICTIONARIES_MIN 3
 #define COSTLY_PART 32
+/* A change of data need not lower the ratio, and then goes unnoticed until the next sample. Unless
+ * the store is a full cache, at most this fraction of its size passes between samples. */
+#define WATCHED_PART 16
 #define ELEMENT_WORK 8
 
 /* ---- when a round is due ---- */
@@ -117,6 +120,8 @@ void compression_sweep_review(struct store *store) {
     }
     regrouping_review(store, may_regroup(store));
     store->compression->dictionaries.is_frugal = must_be_frugal(store);
+    store->compression->dictionaries.watched_bytes_max =
+        compression_sweep_is_full_cache(store) ? 0 : store->heap.used_bytes / WATCHED_PART;
     atomic_store_explicit(&sweep->promising_heap_bytes, find_promising_heap_bytes(store),
                           memory_order_relaxed);
 }

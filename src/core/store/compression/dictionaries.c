@@ -44,8 +44,9 @@ struct dictionary_class {
     uint32_t rival;
     struct dictionary_index *rival_index; /* NULL if there is no rival */
     struct window window;
-    uint32_t windows_left; /* until the next sample */
-    double usual_share;    /* compressed bytes per original byte in the last test */
+    uint32_t windows_left;  /* until the next regular test; any other test is early */
+    uint64_t watched_bytes; /* since the last test */
+    double usual_share;     /* compressed bytes per original byte in the last test */
 };
 
 struct thorough_encoder {
@@ -231,18 +232,26 @@ static void class_switch(struct dictionaries *dictionaries, struct dictionary_cl
     dictionaries->adoptions++;
 }
 
+/* Whether the candidate has gained enough to justify its memory. An early test only looks for a
+ * change of data, and ignores small gains. */
+static bool is_candidate_needed(const struct dictionaries *dictionaries,
+                                const struct dictionary_class *class) {
+    const struct window *window = &class->window;
+    if (dictionaries->is_frugal) {
+        return window->current_bytes > FRUGAL_FACTOR * window->candidate_bytes &&
+               window->rival_bytes > FRUGAL_FACTOR * window->candidate_bytes;
+    }
+    const double factor = class->windows_left == 0 ? BETTER_FACTOR : 1 / RIVAL_FACTOR;
+    return (double)window->candidate_bytes < factor * (double)window->current_bytes;
+}
+
 /* Makes the winner of the test current. The rival needs no additional memory, so it wins unless it
- * is much worse than the candidate. A later test can replace the rival. With is_frugal, the
- * candidate must be much better than both other dictionaries. */
+ * is much worse than the candidate. A later test can replace the rival. */
 static void test_judge(struct dictionaries *dictionaries, struct dictionary_class *class) {
     const struct window *window = &class->window;
     const double better_bytes = BETTER_FACTOR * (double)window->current_bytes;
-    const bool is_far_better = window->current_bytes > FRUGAL_FACTOR * window->candidate_bytes &&
-                               window->rival_bytes > FRUGAL_FACTOR * window->candidate_bytes;
-    const bool is_needed =
-        dictionaries->is_frugal ? is_far_better : (double)window->candidate_bytes < better_bytes;
-    const bool may_adopt =
-        dictionaries->count + 1 < DICTIONARIES_MAX && (dictionaries->is_restless || is_needed);
+    const bool may_adopt = dictionaries->count + 1 < DICTIONARIES_MAX &&
+                           (dictionaries->is_restless || is_candidate_needed(dictionaries, class));
     if ((double)window->rival_bytes < better_bytes &&
         (!may_adopt ||
          (double)window->rival_bytes < RIVAL_FACTOR * (double)window->candidate_bytes)) {
@@ -279,12 +288,18 @@ static void window_end(struct dictionaries *dictionaries, struct dictionary_clas
         test_judge(dictionaries, class);
         test_drop(dictionaries, class);
         class->usual_share = window_share(window);
-        class->windows_left = dictionaries->is_restless ? 1 : WATCHED_WINDOWS;
+        if (class->windows_left == 0) {
+            class->windows_left = dictionaries->is_restless ? 1 : WATCHED_WINDOWS;
+        }
+        class->watched_bytes = 0;
         class->stage = STAGE_WATCHING;
         break;
     case STAGE_WATCHING:
-        if (--class->windows_left == 0 ||
-            window_share(window) > WORSE_FACTOR * class->usual_share) {
+        class->watched_bytes += window->original_bytes;
+        class->windows_left =
+            window_share(window) > WORSE_FACTOR * class->usual_share ? 0 : class->windows_left - 1;
+        if (class->windows_left == 0 || (dictionaries->watched_bytes_max != 0 &&
+                                         class->watched_bytes > dictionaries->watched_bytes_max)) {
             class->stage = STAGE_SAMPLING;
         }
         break;

@@ -37,8 +37,10 @@ struct dictionaries {
     uint64_t adoptions;                /* changes of current dictionaries, so far */
     uint8_t routes[DICTIONARY_ROUTES]; /* by signature: a class plus 1, or 0 */
     uint32_t routes_count;
-    bool is_frugal;   /* set by the owner: only a much better candidate becomes a dictionary */
-    bool is_restless; /* for tests: a new dictionary follows every few values */
+    /* The owner sets these fields. */
+    uint64_t watched_bytes_max; /* unless 0, a class samples again after so many bytes of values */
+    bool is_frugal;             /* only a much better candidate becomes a dictionary */
+    bool is_restless;           /* for tests: a new dictionary follows every few values */
 };
 
 /* Returns a hash of the database and of the key's prefix. */

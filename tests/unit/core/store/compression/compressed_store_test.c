@@ -358,6 +358,21 @@ START_TEST(arrived_data_gets_no_dictionary_for_a_small_variation) {
 }
 END_TEST
 
+START_TEST(a_small_store_soon_notices_a_change_that_keeps_the_ratio) {
+    open_store();
+    for (unsigned kind = SAMPLE_BASE64; kind <= SAMPLE_TEXT; kind++) {
+        for (unsigned i = 0; i < KEYS / 3; i++) {
+            struct sample value = sample_value(kind, keys);
+            memset(value.bytes, 'x', value.length / 3);
+            put(keys++, value);
+        }
+        sweep_later();
+        ck_assert_int_eq(compression->dictionaries.count > 0, kind == SAMPLE_TEXT);
+    }
+    fixture_close(&fixture);
+}
+END_TEST
+
 START_TEST(flushall_frees_all_dictionaries) {
     open_compressed();
     read_first(HOT_KEYS);
@@ -454,6 +469,7 @@ int main(void) {
         kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another,
         writing_as_much_as_the_store_holds_is_one_turnover_of_the_adaptive_clock,
         arrived_data_gets_no_dictionary_for_a_small_variation,
+        a_small_store_soon_notices_a_change_that_keeps_the_ratio,
         flushall_frees_all_dictionaries,
         the_sweep_leaves_hot_values_plain,
         get_makes_only_hot_values_plain,
