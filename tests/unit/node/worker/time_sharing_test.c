@@ -69,7 +69,8 @@ static void load_tick(struct load *load) {
                 peer_send(peer, load->requests.bytes + at, load->requests.length - at);
         }
     }
-    workers_at(load->workers, 0)->schedule.now_ms = INT64_MAX; /* Only ticks advance the period. */
+    /* The clock seems to go back, so only ticks advance the period. */
+    workers_at(load->workers, 0)->schedule.now_ms += INT32_MAX;
     workers_tick(load->workers, 0);
 }
 
