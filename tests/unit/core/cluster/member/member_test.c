@@ -1268,6 +1268,51 @@ START_TEST(an_old_cluster_that_goes_on_behind_an_override_is_told_of_and_can_be_
 }
 END_TEST
 
+/* Recovers the cluster from node 2, and lets nodes 0 and 1 revive the old one. */
+static void revive_old_majority(void) {
+    form_shard(3, 1);
+    struct node *nodes = world->nodes;
+    AWAIT(world_status(&nodes[0]).voters == 3);
+    pass_ms(1000);
+    world_stop(&nodes[0], false);
+    world_stop(&nodes[1], false);
+    pass_ms(3000);
+    world->is_overridden = true;
+    world->is_split = true;
+    member_override(nodes[2].member, TICKET, world_clock(&nodes[2]));
+    ck_assert_str_eq(await(), "");
+    for (size_t i = 0; i < 2; i++) {
+        world->network.is_cut[i][2] = world->network.is_cut[2][i] = true;
+        world_start(&nodes[i]);
+    }
+    pass_ms(6000);
+    memset(world->network.is_cut, 0, sizeof(world->network.is_cut));
+    AWAIT(has_weakness(&nodes[0], "re-created") && has_weakness(&nodes[1], "re-created"));
+}
+
+START_TEST(an_old_majority_can_be_merged_after_an_election) {
+    revive_old_majority();
+    struct node *nodes = world->nodes;
+    const struct raft_id old = nodes[0].group;
+    struct node *stalled = &nodes[world_status(&nodes[1]).is_leader];
+    stalled->paused_until = world->now_ms + MEMBER_NODE_TIMEOUT_MS;
+    pass_ms(10000);
+    ck_assert(raft_id_equal(&nodes[0].group, &old) && raft_id_equal(&nodes[1].group, &old));
+    world_meet(&nodes[2], &nodes[0], TICKET);
+    ck_assert_str_eq(await(), "");
+    AWAIT(in_sync(&nodes[2], &nodes[0]) && in_sync(&nodes[2], &nodes[1]));
+    end();
+}
+END_TEST
+
+START_TEST(an_old_cluster_that_loses_its_majority_follows_the_override) {
+    revive_old_majority();
+    world_stop(&world->nodes[0], false);
+    AWAIT(raft_id_equal(&world->nodes[1].group, &world->nodes[2].group));
+    end();
+}
+END_TEST
+
 START_TEST(the_old_clusters_data_wins_only_if_that_is_said) {
     struct node *old;
     struct node *other;
@@ -1593,6 +1638,8 @@ int main(void) {
         survivors_form_a_new_cluster_when_the_voters_are_lost,
         an_old_cluster_that_goes_on_behind_an_override_is_told_of_and_can_be_met,
         the_old_clusters_data_wins_only_if_that_is_said,
+        an_old_majority_can_be_merged_after_an_election,
+        an_old_cluster_that_loses_its_majority_follows_the_override,
         one_that_did_not_vote_forms_a_new_cluster_when_all_voters_are_lost,
         a_primary_without_replicas_is_given_a_spare_one,
         the_replica_that_is_behind_is_given_away,

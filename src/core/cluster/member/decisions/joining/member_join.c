@@ -35,6 +35,8 @@
 #define MEET_JOIN_MS 30000
 #define MEET_BACK_WISH_MS 5000
 #define STRANGER_LOOKS 16
+/* A connected majority has this many node timeouts to replace its leader. */
+#define REELECTION_TIMEOUTS 3
 
 /* ---- sending ---- */
 
@@ -82,13 +84,29 @@ static void begin_propose(struct member *member, const struct raft_id *group,
     member_propose_entry(member, &entry, &nothing, begin_done, 0, member_wish_ms(member));
 }
 
+/* Whether this node's group has recently had a leader, and has enough voters to elect another. */
+static bool expects_leader(const struct member *member) {
+    const uint64_t led_ms = member->joining->led_ms;
+    if (led_ms == 0 || member->log == NULL ||
+        member->now_ms - led_ms >= REELECTION_TIMEOUTS * member->timing.failed_ms) {
+        return false;
+    }
+    size_t voters = member_is_voter(member, &member->file.id);
+    for (size_t i = 1; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        voters += member_reaches(node) && raft_id_equal(&node->group, &member->file.group) &&
+                  member_is_voter(member, &node->id);
+    }
+    return 2 * voters > raft_config_voters(member_config(member));
+}
+
 /* Its group stands still for this merge, as far as it knows, or it is behind and will never know:
  * the others have gone. An override calls only a group that has no leader, and will get none. */
 static bool is_called(const struct member *member, const struct member_absorbed *absorbed) {
     const struct raft_id leader = member_leader(member);
     struct raft_status status = {.applied = 0};
     if (absorbed->number == 0) {
-        return raft_id_is_none(&leader) && !member->identity->needs_mark;
+        return raft_id_is_none(&leader) && !member->identity->needs_mark && !expects_leader(member);
     }
     if (member->log != NULL) {
         raft_status_read(raft_member_raft(member->log), &status);
@@ -804,6 +822,10 @@ void member_join_received(struct member *member, struct member_node *node,
 }
 
 bool member_join_settle(struct member *member) {
+    const struct raft_id leader = member_leader(member);
+    if (!raft_id_is_none(&leader)) {
+        member->joining->led_ms = member->now_ms;
+    }
     if (member->joining->merge_failed) {
         member->joining->merge_failed = false;
         meets_fail(member, &member->joining->merge_group, NULL, member->joining->merge_error);
@@ -845,6 +867,7 @@ void member_join_forget(struct member *member) {
     member->joining->has_gone_over = member->file.phase == MEMBER_JOINS;
     member->joining->was_in_map = false;
     member->joining->stranger_index = 0;
+    member->joining->led_ms = 0;
     member->joining->ask_count = 0;
     member->joining->is_ending_merge = false;
 }

@@ -28,6 +28,7 @@ struct joining_state {
     bool was_in_map;
     bool has_gone_over;      /* by joining, in this process, and is not in the map yet */
     uint64_t stranger_index; /* of a topology that lacks this node, or 0 */
+    uint64_t led_ms;         /* when this process last knew a leader of its group, or 0 */
     struct member_meet *meets;
     size_t meet_count;
     struct member_ask asks[MEMBER_ASKS_MAX];
