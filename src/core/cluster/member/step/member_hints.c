@@ -12,9 +12,10 @@ static bool awaits_topology(const struct member *member) {
     return member->log != NULL && member->state.map == NULL;
 }
 
-/* Returns the group that the file must name. */
+/* Returns the group that the file must name, or the node's ID if the overrides may be foreign. */
 static const struct raft_id *file_group(const struct member *member) {
-    return awaits_topology(member) ? &member->file.id : &member->file.group;
+    const bool is_briefed = raft_id_equal(&member->overrides->briefed_group, &member->file.group);
+    return awaits_topology(member) && !is_briefed ? &member->file.id : &member->file.group;
 }
 
 /* Whether the node uses hints. A cluster of one node has no other copy to prefer. */
@@ -25,11 +26,11 @@ static bool has_hints(const struct member *member) {
 }
 
 /* Passes the contents of the file to their owners. */
-static void decode(struct member *member, struct span bytes) {
-    struct fields fields = {.rest = bytes};
+static void decode(struct member *member, const struct member_file *file) {
+    struct fields fields = {.rest = buffer_span(&file->state)};
     struct overrides set = {.count = 0};
     overrides_take(&fields, &set);
-    if (!fields.is_bad && awaits_topology(member)) {
+    if (!fields.is_bad && !raft_id_equal(&file->group, &member->file.group)) {
         member_overrides_adopt(member, &set);
     } else if (!fields.is_bad) {
         member_overrides_recall(member, &set);
@@ -52,8 +53,9 @@ void member_hints_load(struct member *member) {
     struct member_file file = MEMBER_FILE_EMPTY;
     const int status = member_file_load_from(member->plan.disk, HINTS_FILE_NAME, &file);
     if (status == 0 && raft_id_equal(&file.id, &member->file.id) &&
-        raft_id_equal(&file.group, file_group(member))) {
-        decode(member, buffer_span(&file.state));
+        (raft_id_equal(&file.group, file_group(member)) ||
+         (raft_id_equal(&file.group, &member->file.group) && member->file.outdated_index == 0))) {
+        decode(member, &file);
     } else if (status != 0 && status != -ENOENT) {
         member_say(member, MEMBER_WARNING,
                    "Ignoring " HINTS_FILE_NAME ": %s. It will be rebuilt from the other nodes.",

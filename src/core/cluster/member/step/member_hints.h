@@ -3,9 +3,9 @@
  * (member_briefing.h).
  *
  * A node that awaits its group's topology has an empty Raft log, so it stores the overrides that
- * it uses. They may be those of an earlier group, and must never be passed on as a briefing. Such
- * a file therefore has the node's ID in place of the group, and is ignored once the topology is
- * known.
+ * it uses. Until it is briefed, they may be those of an earlier group, and must never be passed on.
+ * Such a file therefore has the node's ID in place of the group, and is ignored once the topology
+ * is known.
  *
  * Nothing waits for the file, so it may be old or missing. Both kinds of hints have versions, and
  * newer ones from other nodes replace them.

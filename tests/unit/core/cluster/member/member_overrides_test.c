@@ -5,6 +5,7 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_deletions.h"
 #include "core/cluster/member/formats/member_notes.h"
+#include "core/cluster/member/group/member_group.h"
 #include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 
@@ -689,6 +690,48 @@ START_TEST(a_node_without_a_topology_keeps_a_deletion_across_restarts) {
 }
 END_TEST
 
+START_TEST(a_node_that_restarts_without_a_topology_ignores_a_lagging_member) {
+    start_nodes(1, 4);
+    form();
+    commit(at(0), OVERRIDE_SET, "a");
+    remove_and_recover(NULL);
+    world_start(at(1));
+    world_start(at(2));
+    pass_ms(5000);
+    set_cut(0, 2, true);
+    set_cut(1, 2, true);
+    pass_ms(3000);
+    commit(at(0), OVERRIDE_DELETE, "a");
+    world_start(at(3));
+    expect_deletion_before_logins(at(3));
+    world_stop(at(3), false);
+    set_cut(0, 3, true);
+    set_cut(1, 3, true);
+    world_start(at(3));
+    world_meet(at(3), at(2), TICKET);
+    expect_deletion_before_logins(at(3));
+    ck_assert(at(3)->member->overrides->briefing.has_answer && has(at(2), OVERRIDE_SET, "a"));
+    end();
+}
+END_TEST
+
+START_TEST(a_node_that_cannot_reopen_its_raft_log_ignores_an_older_briefing) {
+    start_nodes(1, 3);
+    form();
+    commit(at(0), OVERRIDE_SET, "a");
+    struct buffer older = BUFFER_EMPTY;
+    member_briefing_write(at(1)->member, &older);
+    commit(at(0), OVERRIDE_DELETE, "a");
+    /* A failed member_group_enter() leaves this state. */
+    member_group_leave(at(2)->member);
+    member_state_free(&at(2)->member->state);
+    member_briefing_take(at(2)->member, buffer_span(&older));
+    ck_assert(has(at(2), OVERRIDE_DELETE, "a"));
+    buffer_free(&older);
+    end();
+}
+END_TEST
+
 START_TEST(a_node_that_restarts_without_a_topology_or_overrides_gets_a_deletion) {
     start_nodes(1, 4);
     form();
@@ -1221,6 +1264,8 @@ int main(void) {
         a_removed_node_that_reaches_the_recovered_cluster_late_gets_a_deletion,
         a_node_without_a_topology_keeps_a_deletion_across_restarts,
         a_node_that_restarts_without_a_topology_or_overrides_gets_a_deletion,
+        a_node_that_restarts_without_a_topology_ignores_a_lagging_member,
+        a_node_that_cannot_reopen_its_raft_log_ignores_an_older_briefing,
         a_removed_node_gets_a_deletion_whose_version_is_not_higher_after_a_recovery,
         a_removed_node_hides_only_the_reset_users_that_the_members_lack,
         a_cloned_or_restored_node_checks_logins_against_the_current_users,

@@ -73,10 +73,12 @@ static bool is_between_groups(const struct member *member) {
 }
 
 /* Returns the version that a briefing must exceed. A node without a topology may still use the
- * overrides of an earlier group, whose versions mean nothing in this one. */
+ * overrides of an earlier group, whose versions mean nothing in this one. A member that cannot
+ * reopen its Raft log lacks a topology too, but has not changed groups. */
 static uint64_t known_version(const struct member *member) {
     const bool may_be_foreign =
-        member->state.map == NULL && member->next.phase == 0 && !is_outdated(member) &&
+        member->log != NULL && member->state.map == NULL && member->next.phase == 0 &&
+        !is_outdated(member) &&
         !raft_id_equal(&member->overrides->briefed_group, &member->file.group);
     return may_be_foreign ? 0 : member_overrides(member)->set.version;
 }
