@@ -66,8 +66,7 @@ void adaptive_review(struct store *store) {
     const size_t cold_bytes = store->cold == NULL ? 0 : store->cold->live_bytes;
     adaptive->mean_bytes = (store->heap.used_bytes + cold_bytes) / (adaptive->keys + 1);
     if (!adaptive->has_evicted) {
-        adaptive->victim_bytes =
-            (compression_expanded_bytes(store) + cold_bytes) / (adaptive->keys + 1);
+        adaptive->victim_bytes = compression_expanded_bytes(store) / (adaptive->keys + 1);
     }
 
     /* The difference may wrap, which the addition undoes. */

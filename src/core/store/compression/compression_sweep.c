@@ -37,7 +37,8 @@
 #define COSTLY_DICTIONARIES_MIN 3
 #define COSTLY_PART 32
 /* A change of data need not lower the ratio, and then goes unnoticed until the next sample. Unless
- * the store is a full cache, at most this fraction of its size passes between samples. */
+ * the store is a full cache, a class samples again when its uncompressed input reaches this
+ * fraction of the heap. */
 #define WATCHED_PART 16
 #define ELEMENT_WORK 8
 

@@ -9,7 +9,8 @@
 #define WINDOW_VALUES 64
 #define WINDOW_BYTES ((uint64_t)64 * 1024)
 #define RESTLESS_VALUES 4
-/* A test compresses its window several times, so it is repeated only after this many windows ... */
+/* A test compresses its window several times, so a regular one follows only after this many windows
+ * ... */
 #define WATCHED_WINDOWS 64
 /* ... or when the compressed values have grown by this factor. */
 #define WORSE_FACTOR 1.25
@@ -233,7 +234,7 @@ static void class_switch(struct dictionaries *dictionaries, struct dictionary_cl
 }
 
 /* Whether the candidate has gained enough to justify its memory. An early test only looks for a
- * change of data, and ignores small gains. */
+ * change of data, and so requires a larger gain. */
 static bool is_candidate_needed(const struct dictionaries *dictionaries,
                                 const struct dictionary_class *class) {
     const struct window *window = &class->window;

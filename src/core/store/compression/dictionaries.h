@@ -4,7 +4,7 @@
  * dictionary, which starts empty, and looks for a better one among the values that it compresses:
  *
  *   SAMPLING --(candidate is full)--> TESTING --(one window; the winner is current)--> WATCHING
- *       ^-------------------(the ratio has fallen, or many windows have passed)------------'
+ *       ^-------------------(the ratio has fallen, or enough values have passed)-----------'
  *
  * If the candidate does much better on some value, the test also includes a rival: the existing
  * dictionary that suits this value best. So a kind of data that returns needs no new dictionary.

@@ -360,7 +360,8 @@ END_TEST
 
 START_TEST(a_small_store_soon_notices_a_change_that_keeps_the_ratio) {
     open_store();
-    for (unsigned kind = SAMPLE_BASE64; kind <= SAMPLE_TEXT; kind++) {
+    for (unsigned pass = 0; pass < 2; pass++) {
+        const unsigned kind = pass == 0 ? SAMPLE_BASE64 : SAMPLE_TEXT;
         for (unsigned i = 0; i < KEYS / 3; i++) {
             struct sample value = sample_value(kind, keys);
             memset(value.bytes, 'x', value.length / 3);
