@@ -161,7 +161,10 @@ class Releases(unittest.TestCase):
             primary = next(i for i in range(3) if self.pod(i).ask("role").startswith("master"))
             old_id = self.pod(primary).ask("cluster", "myid")
             self.take_down(primary)
-            self.kubectl("delete", f"pvc/data-tarn-{primary}", f"pod/tarn-{primary}")
+            claim = f"persistentvolumeclaims/data-tarn-{primary}"
+            old_uid = self.api.request("GET", claim)["metadata"]["uid"]
+            self.kubectl("delete", "--wait=false", claim, f"pod/tarn-{primary}")   # Both names are reused at once.
+            wait("the volume is gone", lambda: self.api.request("GET", claim)["metadata"].get("uid") != old_uid)
             self.kubelet.unschedulable.clear()
             self.wait_for_rollout()
             self.wait_for_shards(1, 3)
