@@ -249,6 +249,7 @@ bool primary_log_read(struct primary_log *log, uint64_t position, primary_log_fr
             break;
         case MESSAGE_COMPLETE:
         case MESSAGE_TURN:
+        case MESSAGE_SAVE: /* Only replicas need to answer. */
             break;
         default:
             return fail(log, "the primary sent an unexpected replication message of type %d",

@@ -47,7 +47,8 @@ def contents(link: Link) -> Dict[Tuple[int, bytes], Any]:
 
 def replay(directory: object, address: Address, *options: str, status: int = 0) -> str:
     done = family_test.run(f"{family_test.BUILT}/tarn-log", "diverged", "replay", directory, *address, "--write", *options)
-    assert done.returncode == status, f"{done.returncode}\n" + re.sub("(?m)^(slot=|.* goes: ).*\n", "", done.stdout)[-4000:]
+    causes = re.sub("(?m)^(slot=|.* goes: |.* stopped early ).*\n", "", done.stdout)
+    assert done.returncode == status, f"{done.returncode}\n{causes[-4000:]}"
     return done.stdout
 
 
