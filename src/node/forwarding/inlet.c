@@ -261,7 +261,7 @@ static bool take_push(struct inlet *inlet, const struct reply *push) {
  * wait in the client's input. Only the sum over consecutive full windows shows that backlog. */
 static void note_delay(struct inlet *inlet) {
     const struct worker *worker = inlet->connection->home;
-    const int64_t delay_ms = worker->now_ms - inlet->sent_ms;
+    const int64_t delay_ms = worker->now_ms > inlet->sent_ms ? worker->now_ms - inlet->sent_ms : 0;
     const int64_t backlog_ms = inlet->backlog_ms + delay_ms;
     overload_note_delay(worker, delay_ms);
     overload_note_backlog(worker, backlog_ms);

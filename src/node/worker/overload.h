@@ -7,8 +7,8 @@
  *     node therefore pauses between handshakes, in proportion to the age of the backlog. Its ticks
  *     also run more requests, which reduces the cost of logging and replication per request.
  *
- * A clock jump can cause a wrong answer until the queues are empty. So can concurrent reports,
- * until the next report. Thread: any.
+ * After a forward clock jump, a backlog seems older until the queues are empty. A backward jump or
+ * concurrent reports can cause a wrong answer until the next report. Thread: any.
  */
 #ifndef TARN_WORKER_OVERLOAD_H
 #define TARN_WORKER_OVERLOAD_H

@@ -38,13 +38,15 @@ static void pass_ticks(struct schedule *schedule, uint64_t ticks) {
 }
 
 void schedule_end_tick(struct schedule *schedule, const struct schedule_tick *tick) {
+    /* A clock that was set back must not hide a backlog from the overload checks. */
+    const int64_t elapsed_ms =
+        tick->now_ms > schedule->now_ms ? tick->now_ms - schedule->now_ms : 0;
     if (schedule->is_contended) {
         pass_ticks(schedule, 1);
-    } else if (tick->now_ms > schedule->now_ms) {
-        pass_ticks(schedule, (uint64_t)(tick->now_ms - schedule->now_ms) * SCHEDULE_TICKS_PER_MS);
+    } else if (elapsed_ms != 0) {
+        pass_ticks(schedule, (uint64_t)elapsed_ms * SCHEDULE_TICKS_PER_MS);
     }
-    schedule->contended_ms =
-        schedule->is_contended ? schedule->contended_ms + tick->now_ms - schedule->now_ms : 0;
+    schedule->contended_ms = schedule->is_contended ? schedule->contended_ms + elapsed_ms : 0;
     schedule->now_ms = tick->now_ms;
     schedule->is_contended = tick->has_work_left;
     if (tick->has_work_left) {

@@ -94,6 +94,16 @@ START_TEST(contention_is_timed_without_the_idle_time_before_it) {
 }
 END_TEST
 
+START_TEST(contention_is_still_timed_after_the_clock_was_set_back) {
+    struct schedule schedule = {0};
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 9000, .has_work_left = true});
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 9020, .has_work_left = true});
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 1000, .has_work_left = true});
+    schedule_end_tick(&schedule, &(struct schedule_tick){.now_ms = 1030, .has_work_left = true});
+    ck_assert_int_eq(schedule.contended_ms, 50);
+}
+END_TEST
+
 START_TEST(a_sample_counts_only_if_it_is_slow) {
     const struct schedule schedule = {0};
     ck_assert_uint_eq(schedule_command_us(&schedule, 3, 1), 3);
@@ -110,6 +120,7 @@ int main(void) {
         idle_time_clears_accounts_even_after_the_clock_was_set_back,
         a_skipped_backlog_comes_first_until_it_is_served,
         contention_is_timed_without_the_idle_time_before_it,
+        contention_is_still_timed_after_the_clock_was_set_back,
         a_sample_counts_only_if_it_is_slow,
     };
     return unit_run(unit_suite("schedule", tests, UNIT_COUNT(tests)));
