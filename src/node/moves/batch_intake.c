@@ -175,7 +175,9 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
         move_work_wake(intake->work);
     }
     check_disk(intake);
-    /* Before save(), so that the digest is sent in the step in which is_saved becomes true. */
+    /* Check this before save() can set is_saved, so that the same step always sends the digest. A
+     * missed snapshot then fails the attempt in a later step. If it were reported before the
+     * digest, the target could wait for a snapshot whose result nothing checks. */
     const bool has_missed = has_missed_save(intake);
     if (intake->libraries.length > 0 && intake->moves->is_waking) {
         take_libraries(intake);

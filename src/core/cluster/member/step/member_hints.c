@@ -12,10 +12,11 @@ static bool awaits_topology(const struct member *member) {
     return member->log != NULL && member->state.map == NULL;
 }
 
-/* Returns the group that the file must name, or the node's ID if the overrides may be foreign. */
+/* Returns the ID to store in the file's group field. Normally this is the node's group. If the
+ * overrides may come from an earlier group, it is the node's own ID, so that the node does not
+ * mistake them for the current group's overrides after a restart. */
 static const struct raft_id *file_group(const struct member *member) {
-    const bool is_briefed = raft_id_equal(&member->overrides->briefed_group, &member->file.group);
-    return awaits_topology(member) && !is_briefed ? &member->file.id : &member->file.group;
+    return member_overrides_may_be_foreign(member) ? &member->file.id : &member->file.group;
 }
 
 /* Whether the node uses hints. A cluster of one node has no other copy to prefer. */

@@ -72,14 +72,11 @@ static bool is_between_groups(const struct member *member) {
     return member->next.phase == MEMBER_JOINS || member->state.map == NULL;
 }
 
-/* Returns the version that a briefing must exceed. A node without a topology may still use the
- * overrides of an earlier group, whose versions mean nothing in this one. A member that cannot
- * reopen its Raft log lacks a topology too, but has not changed groups. */
+/* Returns the version that a briefing must exceed. The versions of an earlier group's overrides
+ * mean nothing in this group. */
 static uint64_t known_version(const struct member *member) {
     const bool may_be_foreign =
-        member->log != NULL && member->state.map == NULL && member->next.phase == 0 &&
-        !is_outdated(member) &&
-        !raft_id_equal(&member->overrides->briefed_group, &member->file.group);
+        member_overrides_may_be_foreign(member) && member->next.phase == 0 && !is_outdated(member);
     return may_be_foreign ? 0 : member_overrides(member)->set.version;
 }
 

@@ -73,6 +73,11 @@ const struct overrides *member_overrides_latest(const struct member *member) {
                : &member->state.overrides;
 }
 
+bool member_overrides_may_be_foreign(const struct member *member) {
+    return member->log != NULL && member->state.map == NULL &&
+           !raft_id_equal(&member->overrides->briefed_group, &member->file.group);
+}
+
 void member_overrides_recall(struct member *member, const struct overrides *set) {
     if (set->version > member->state.overrides.version && member->file.outdated_index == 0) {
         member_overrides_adopt(member, set);

@@ -102,6 +102,10 @@ void member_overrides_doubt(struct member *member);
 void member_overrides_adopt(struct member *member, const struct overrides *set);
 /* Returns the newest known overrides of this group, from its Raft log or from a briefing. */
 const struct overrides *member_overrides_latest(const struct member *member);
+/* Whether the overrides in use may come from an earlier group: the node has entered a group, but
+ * has received neither its topology nor a briefing. False for a member that cannot reopen its Raft
+ * log, which lacks a topology too, but has not changed groups. */
+bool member_overrides_may_be_foreign(const struct member *member);
 /* Uses the overrides of a briefing that an earlier process has stored, if they are still newer. */
 void member_overrides_recall(struct member *member, const struct overrides *set);
 /* Whether the cluster has overrides, or may have acquired some while this node was down. */
