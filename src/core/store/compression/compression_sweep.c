@@ -33,7 +33,8 @@
 #define SEARCH_CREDIT_BYTES 1024
 /* Arrived data that has grown by less than this fraction counts as overwritten. */
 #define OVERWRITE_PART 16
-/* Dictionaries are costly if there are so many, and they take this fraction of the heap. */
+/* A store's dictionaries count as costly if there are at least COSTLY_DICTIONARIES_MIN of them,
+ * and together they take more than 1/COSTLY_PART of the heap. */
 #define COSTLY_DICTIONARIES_MIN 3
 #define COSTLY_PART 32
 /* A change of data need not lower the ratio, and then goes unnoticed until the next sample. Unless
@@ -78,8 +79,9 @@ bool compression_sweep_uses_reserve(const struct store *store) {
                : sweep->pending_bytes < round_bytes(store) && may_regroup(store);
 }
 
-/* Whether new dictionaries should be left to regrouping, which checks that they save more memory
- * than they take. Thorough compression removes most of the advantage of a closer dictionary. */
+/* Whether the store is using the reserve and its dictionaries are already costly. A slightly better
+ * dictionary would then take more memory than it saves after thorough compression. Regrouping can
+ * still add dictionaries, because it measures their savings. */
 static bool must_be_frugal(const struct store *store) {
     const uint32_t count = store->compression->dictionaries.count;
     return store->compression->sweep.owed_bytes > 0 && count >= COSTLY_DICTIONARIES_MIN &&
@@ -375,11 +377,28 @@ static struct compression_progress round_step(struct store *store) {
     return progress;
 }
 
-/* Takes a step of regrouping, which can pass each key once for every failure. */
+/* Begins the last round of the reserve, which tries all plain values again. Regrouping ignores
+ * them, and they may have failed only because other values dominated the samples. */
+static void round_begin_last(struct store *store) {
+    store->compression->sweep.round = (struct compression_round){
+        .is_running = true,
+        .is_expected = true,
+        .ignores_marks = true,
+        .is_thorough = true,
+        .keys = count_keys(store),
+    };
+    store->compression->sweep.walk = (struct cold_walk){0};
+}
+
+/* Takes a step of regrouping, which can pass each key once for every failure. The last round
+ * follows when regrouping gives up. */
 static struct compression_progress regroup(struct store *store) {
     const size_t before = store->heap.used_bytes;
     const size_t passed_bytes = before / (count_keys(store) + 1) * regrouping_step(store);
     const bool searches = regrouping_target(&store->compression->regrouping) == DICTIONARY_EMPTY;
+    if (!regrouping_is_due(store)) {
+        round_begin_last(store);
+    }
     return (struct compression_progress){
         .freed_bytes = count_freed(store, before),
         .expected_bytes = passed_bytes / FRUITFUL_PART / REGROUPING_FAILURES_MAX +

@@ -27,11 +27,11 @@ static inline size_t compression_thorough_work(size_t length) {
 
 struct compression_round {
     bool is_running;
-    bool is_expected;      /* it began because of new data, and recent rounds were fruitful */
+    bool is_expected;      /* it promises memory until its end */
     bool is_fruitful;      /* its last step freed enough memory */
     bool is_selective;     /* it takes only the idlest values */
     bool ignores_marks;    /* it tries values again that failed before */
-    bool is_thorough;      /* it uses compression_tighten() */
+    bool is_thorough;      /* it belongs to the reserve, and uses compression_tighten() */
     uint32_t dictionaries; /* a bit for each one whose values it compresses again */
     uint64_t new_bytes;    /* the pending bytes that caused the round, or 0 */
     uint64_t freed_bytes;

@@ -9,10 +9,9 @@
 #define WINDOW_VALUES 64
 #define WINDOW_BYTES ((uint64_t)64 * 1024)
 #define RESTLESS_VALUES 4
-/* A test compresses its window several times, so a regular one follows only after this many windows
- * ... */
+/* The number of windows between two regular tests. A test compresses its window several times. */
 #define WATCHED_WINDOWS 64
-/* ... or when the compressed values have grown by this factor. */
+/* A regular test also begins when the compressed values have grown by this factor. */
 #define WORSE_FACTOR 1.25
 /* A candidate must shrink the window by this factor. Smaller gains are mostly chance. */
 #define BETTER_FACTOR 0.94
@@ -20,6 +19,9 @@
 #define RIVAL_FACTOR 1.25
 /* With dictionaries.is_frugal, a candidate must beat the existing dictionaries by this factor. */
 #define FRUGAL_FACTOR 2
+/* That does not apply if the window keeps this share of its size, because most of its values would
+ * stay plain. */
+#define FAILING_SHARE 0.9
 #define PREFIX_BYTES_MAX 32
 #define SIGNATURE_BYTES 8
 #define HASH_FACTOR 2654435761U
@@ -233,12 +235,16 @@ static void class_switch(struct dictionaries *dictionaries, struct dictionary_cl
     dictionaries->adoptions++;
 }
 
+static double window_share(const struct window *window) {
+    return (double)window->current_bytes / (double)window->original_bytes;
+}
+
 /* Whether the candidate has gained enough to justify its memory. An early test only looks for a
  * change of data, and so requires a larger gain. */
 static bool is_candidate_needed(const struct dictionaries *dictionaries,
                                 const struct dictionary_class *class) {
     const struct window *window = &class->window;
-    if (dictionaries->is_frugal) {
+    if (dictionaries->is_frugal && window_share(window) < FAILING_SHARE) {
         return window->current_bytes > FRUGAL_FACTOR * window->candidate_bytes &&
                window->rival_bytes > FRUGAL_FACTOR * window->candidate_bytes;
     }
@@ -273,8 +279,15 @@ static bool window_is_complete(const struct dictionaries *dictionaries,
                                                 class->window.original_bytes >= WINDOW_BYTES;
 }
 
-static double window_share(const struct window *window) {
-    return (double)window->current_bytes / (double)window->original_bytes;
+/* Counts a watched window, and starts sampling if a regular or an early test is due. */
+static void watch_judge(const struct dictionaries *dictionaries, struct dictionary_class *class) {
+    const bool is_worse = window_share(&class->window) > WORSE_FACTOR * class->usual_share;
+    class->windows_left = is_worse ? 0 : class->windows_left - 1;
+    class->watched_bytes += class->window.original_bytes;
+    if (class->windows_left == 0 || (dictionaries->watched_bytes_max != 0 &&
+                                     class->watched_bytes > dictionaries->watched_bytes_max)) {
+        class->stage = STAGE_SAMPLING;
+    }
 }
 
 /* Judges a complete window, and starts the next one. */
@@ -296,13 +309,7 @@ static void window_end(struct dictionaries *dictionaries, struct dictionary_clas
         class->stage = STAGE_WATCHING;
         break;
     case STAGE_WATCHING:
-        class->watched_bytes += window->original_bytes;
-        class->windows_left =
-            window_share(window) > WORSE_FACTOR * class->usual_share ? 0 : class->windows_left - 1;
-        if (class->windows_left == 0 || (dictionaries->watched_bytes_max != 0 &&
-                                         class->watched_bytes > dictionaries->watched_bytes_max)) {
-            class->stage = STAGE_SAMPLING;
-        }
+        watch_judge(dictionaries, class);
         break;
     }
     class->window = (struct window){0};

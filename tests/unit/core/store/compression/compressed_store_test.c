@@ -315,6 +315,28 @@ START_TEST(kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another) {
 }
 END_TEST
 
+/* The new kinds are too rare among the old one to get a dictionary at their first attempt. */
+START_TEST(arrived_values_that_have_failed_are_tried_again_before_the_promise_ends) {
+    for (unsigned new_kinds = 1; new_kinds <= 6; new_kinds += 5) {
+        open_store();
+        for (unsigned kind = 0; kind < 3; kind++) {
+            add(SAMPLE_TEXT + kind, KEYS / 6);
+            sweep_later();
+        }
+        compression_sweep_note_arrival(fixture.store);
+        for (unsigned i = 0; i < KEYS / 3; i++) {
+            add(SAMPLE_TEXT + 2, 2);
+            add(SAMPLE_TEXT + 3 + i % new_kinds, 1);
+        }
+        for (unsigned steps = 0; promises(); steps++) {
+            ck_assert(step() && steps < STEPS_MAX);
+        }
+        ck_assert_uint_gt(compressed_keys(), keys * 19 / 20);
+        fixture_close(&fixture);
+    }
+}
+END_TEST
+
 START_TEST(writing_as_much_as_the_store_holds_is_one_turnover_of_the_adaptive_clock) {
     open_compressed();
     fixture.harness.options.maxmemory_policy = MAXMEMORY_ALLKEYS_ADAPTIVE;
@@ -468,6 +490,7 @@ int main(void) {
         new_data_is_compressed_after_more_changes_than_there_are_dictionaries,
         only_arrived_data_is_compressed_thoroughly,
         kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another,
+        arrived_values_that_have_failed_are_tried_again_before_the_promise_ends,
         writing_as_much_as_the_store_holds_is_one_turnover_of_the_adaptive_clock,
         arrived_data_gets_no_dictionary_for_a_small_variation,
         a_small_store_soon_notices_a_change_that_keeps_the_ratio,
