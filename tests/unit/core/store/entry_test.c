@@ -301,7 +301,8 @@ START_TEST(entry_keeps_its_content_with_a_mark_and_can_still_be_changed) {
         entry = entry_with_mark(heap, entry_with_mark(heap, entry, true), true);
         check(entry, &plan);
         marked += entry_is_marked(entry);
-        ck_assert_uint_le(heap->used_bytes, bytes + bytes / 8 + 2 * HEAP_FINE_STEP_BYTES);
+        ck_assert_uint_le(heap->used_bytes,
+                          bytes + bytes / 8 + memory_class_bytes(HEAP_FINE_STEP_BYTES));
         const uint64_t dice = random_below(&fixture.random, 3);
         if (dice == 0) {
             entry = entry_with_mark(heap, entry, false);
