@@ -87,6 +87,18 @@ void replicator_set_log(struct replicator *replicator, const struct served_log *
 
 /* ---- for the saving thread ---- */
 
+/* Implements saving_links.lock. */
+static void links_lock(void *context) {
+    const struct replicator *replicator = context;
+    replica_lock_for_change(replicator->server->replica);
+}
+
+/* Implements saving_links.unlock. */
+static void links_unlock(void *context) {
+    const struct replicator *replicator = context;
+    mutex_unlock(&replicator->server->replica->mutex);
+}
+
 static bool links_are_whole(void *context) {
     const struct replicator *replicator = context;
     return replica_is_whole(replicator->server->replica);
@@ -109,7 +121,8 @@ static void links_log_changed(void *context) {
 struct saving_links replicator_saving_links(struct replicator *replicator) {
     return (struct saving_links){
         .context = replicator,
-        .appending = &replicator->server->replica->mutex,
+        .lock = links_lock,
+        .unlock = links_unlock,
         .is_whole = links_are_whole,
         .set_log = links_set_log,
         .wake = links_wake,

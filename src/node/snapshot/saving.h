@@ -45,9 +45,10 @@ struct served_log {
 /* The node's links to others, as far as saving needs them. */
 struct saving_links {
     void *context;
-    /* Held while a link to a primary appends to node_state.log, and so while node_state.log
-     * changes. */
-    struct mutex *appending;
+    /* Locks out the link to the primary, which appends to node_state.log. That field changes only
+     * under this lock. */
+    void (*lock)(void *context);
+    void (*unlock)(void *context);
     /* All of the data is here: it may be saved. */
     bool (*is_whole)(void *context);
     /* From now on this log is on. What was on before is not used any more when this returns. */

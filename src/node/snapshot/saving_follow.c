@@ -183,7 +183,7 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
 /* Under a stop, while no link appends: workers look at another log, or none. */
 static void attach(struct saving *saving, struct oplog *log) {
     struct node *node = &saving->server->node;
-    mutex_lock(saving->links.appending);
+    saving->links.lock(saving->links.context);
     node_state_writable(node)->log = log;
     replication_set_log(saving->server->replication, log);
     node_state_writable(node)->log_memory =
@@ -194,7 +194,7 @@ static void attach(struct saving *saving, struct oplog *log) {
         gate_configure(node->workers[i]);
         loop_wake(node->workers[i]->loop);
     }
-    mutex_unlock(saving->links.appending);
+    saving->links.unlock(saving->links.context);
 }
 
 /* Gives the workers the log that was changed. */

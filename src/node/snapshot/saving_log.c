@@ -173,10 +173,10 @@ static void switch_locked(struct log_switch *change) {
 /* Under a stop. */
 static void switch_log(void *context) {
     struct log_switch *change = context;
-    struct mutex *mutex = change->saving->links.appending;
-    mutex_lock(mutex);
+    const struct saving_links *links = &change->saving->links;
+    links->lock(links->context);
     switch_locked(change);
-    mutex_unlock(mutex);
+    links->unlock(links->context);
 }
 
 /* No image is being taken meanwhile: its positions are the log's. */

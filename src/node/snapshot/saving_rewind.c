@@ -26,12 +26,12 @@
 #define AVAILABLE_BYTES_MIN ((size_t)32 * 1024 * 1024)
 
 static struct applying *applying_borrow(const struct saving *saving) {
-    mutex_lock(saving->links.appending);
+    saving->links.lock(saving->links.context);
     return node_state(&saving->server->node)->applying;
 }
 
 static void applying_return(const struct saving *saving) {
-    mutex_unlock(saving->links.appending);
+    saving->links.unlock(saving->links.context);
 }
 
 static void target_await(void *context, const struct slot_set *slots) {

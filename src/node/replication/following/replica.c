@@ -22,6 +22,34 @@ void replica_init(struct replica *replica, struct server *server) {
     replica->server = server;
     atomic_init(&replica->signs, REPLICA_WHOLE);
     mutex_init(&replica->mutex, MUTEX_REPLICA);
+    pthread_cond_init(&replica->append_ended, NULL);
+}
+
+void replica_lock_for_change(struct replica *replica) {
+    mutex_lock(&replica->mutex);
+    replica->waiting_changes++;
+    while (replica->is_appending) {
+        mutex_wait(&replica->append_ended, &replica->mutex);
+    }
+    replica->waiting_changes--;
+}
+
+enum oplog_received replica_append(struct replica *replica,
+                                   const struct oplog_received_frame *frame,
+                                   struct oplog_batch *batch) {
+    ASSERT_HELD(&replica->mutex);
+    struct oplog *log = node_state(&replica->server->node)->log;
+    if (replica->waiting_changes > 0) {
+        /* Keeps the mutex, so that the waiting thread is next woken between two steps. */
+        return oplog_append_frame(log, frame, batch);
+    }
+    replica->is_appending = true;
+    mutex_unlock(&replica->mutex);
+    const enum oplog_received answer = oplog_append_frame(log, frame, batch);
+    mutex_lock(&replica->mutex);
+    replica->is_appending = false;
+    pthread_cond_broadcast(&replica->append_ended);
+    return answer;
 }
 
 static void identity_clear(struct replica_identity *words) {
@@ -81,6 +109,7 @@ void replica_destroy(struct replica *replica) {
     buffer_free(&replica->import_login);
     identity_clear(&replica->identity);
     saving_change_clear(&replica->change);
+    pthread_cond_destroy(&replica->append_ended);
     mutex_destroy(&replica->mutex);
 }
 
@@ -237,7 +266,7 @@ void replica_follow_node(struct replica *replica, const char *host, struct repli
                          const struct raft_id *id) {
     ASSERT(node_is_stopped(&replica->server->node));
     replica_import_end(replica);
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     note_former(replica);
     if (is_primary(replica)) {
         begin(replica);
@@ -250,7 +279,7 @@ void replica_follow_node(struct replica *replica, const char *host, struct repli
 
 void replica_wait(struct replica *replica) {
     replica_import_end(replica);
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     if (is_primary(replica)) {
         begin(replica);
         replica->copy.is_complete = true; /* What there is, is all that it is to hold. */
@@ -262,14 +291,14 @@ void replica_wait(struct replica *replica) {
 }
 
 void replica_lacks(struct replica *replica) {
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     replica->copy.is_complete = false;
     replica_give_signs(replica);
     mutex_unlock(&replica->mutex);
 }
 
 void replica_resume_sync(struct replica *replica) {
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     replica->copy.needs_base = true;
     mutex_unlock(&replica->mutex);
     replica_lacks(replica);
@@ -277,7 +306,7 @@ void replica_resume_sync(struct replica *replica) {
 
 void replica_hand_over(struct replica *replica, const char *host, uint16_t port) {
     replica_follow(replica, host, port);
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     replica->hand_over = HAND_OVER_ASKED;
     mutex_unlock(&replica->mutex);
 }
@@ -405,7 +434,7 @@ static void promote(struct replica *replica) {
 }
 
 void replica_promote(struct replica *replica, bool has_others) {
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     replica->has_others = has_others;
     if (replica->state != REPLICA_OFF) {
         promote(replica);
@@ -429,7 +458,7 @@ static void set_import(struct replica *replica, bool is_import) {
 }
 
 void replica_import_begin(struct replica *replica, const struct replica_import *source) {
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     ASSERT(leads_shard(replica));
     set_import(replica, true);
     if (source->user.length > 0) {
@@ -444,7 +473,7 @@ void replica_import_begin(struct replica *replica, const struct replica_import *
 }
 
 void replica_import_end(struct replica *replica) {
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     if (replica->is_import) {
         log_notice("This shard is no longer replicating from %s:%u.", replica->host, replica->port);
         replica->state = REPLICA_OFF;
@@ -565,7 +594,7 @@ static void take_base(struct replica *replica, int64_t now_ms) {
 /* Lets the writes go that have waited for a snapshot. Under a stop. */
 static void settle_writes(void *context) {
     struct replica *replica = context;
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     replica->has_writes_visit = false;
     guard_writes(replica, leads_shard(replica));
     mutex_unlock(&replica->mutex);
@@ -635,7 +664,7 @@ static void count_divergence(struct replica *replica) {
 
 static void promote_late(void *context) {
     struct replica *replica = context;
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     if (replica->promotes) {
         promote(replica);
     }
@@ -644,7 +673,7 @@ static void promote_late(void *context) {
 
 void replica_log_changed(struct replica *replica) {
     struct server *server = replica->server;
-    mutex_lock(&replica->mutex);
+    replica_lock_for_change(replica);
     count_divergence(replica);
     /* Known also where the link has gone meanwhile. */
     slot_set_add_all(&replica->slots->missing, &replica->change.touched);

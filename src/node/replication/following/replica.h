@@ -15,12 +15,17 @@
  * Thread: any, unless a function says otherwise; all is behind the mutex. It is held by the
  * replicator during each step of the link, in which nothing waits; so who holds all workers still
  * may take it. While the node is a replica, node_state.log changes under a stop and with the mutex.
+ *
+ * The replicator releases the mutex while it writes the WAL, so that a hung disk does not block
+ * INFO. Its step is unfinished then. Other threads therefore need replica_lock_for_change() to
+ * change the role, the WAL or the state of the sync.
  */
 #ifndef TARN_REPLICATOR_REPLICA_H
 #define TARN_REPLICATOR_REPLICA_H
 
 #include "base/io/mutex.h"
 #include "core/cluster/raft/raft_id.h"
+#include "core/oplog/oplog.h"
 #include "core/replication/follower.h"
 #include "core/replication/handshake.h"
 #include "core/replication/redis_follower.h"
@@ -93,6 +98,10 @@ struct replica {
     atomic_uint rescue_scope;  /* enum rescue_scope; likewise */
     struct primary_link *link; /* the replicator's */
 
+    bool is_appending; /* replica_append() has released the mutex */
+    pthread_cond_t append_ended;
+    uint32_t waiting_changes; /* threads in replica_lock_for_change() */
+
     enum replica_state state;
     uint64_t generation;           /* of whom to follow: a link of an older one ends */
     uint64_t link_generation;      /* of the link that there is, or was last */
@@ -135,6 +144,9 @@ void replica_init(struct replica *replica, struct server *server);
 bool replica_lend_identity(const struct node *node, struct replica_identity *identity);
 /* All threads have ended. */
 void replica_destroy(struct replica *replica);
+
+/* Takes the mutex, and waits until no replica_append() is in progress. */
+void replica_lock_for_change(struct replica *replica);
 
 /* Takes over what the options say. Under a stop of all workers, or before they run. */
 void replica_configure(struct replica *replica);
@@ -206,6 +218,10 @@ void replica_log_changed(struct replica *replica);
 
 extern const struct follower_target replica_target; /* its context is the replica */
 
+/* Calls oplog_append_frame() on the node's WAL, and lets readers take the mutex meanwhile. */
+enum oplog_received replica_append(struct replica *replica,
+                                   const struct oplog_received_frame *frame,
+                                   struct oplog_batch *batch);
 /* A step has ended: gives the signs. */
 void replica_give_signs(struct replica *replica);
 /* What is known to be missing has come: tells clients. */

@@ -182,7 +182,7 @@ static bool target_frame(void *context, const struct message_frame *frame, struc
     struct oplog_batch batch = OPLOG_BATCH_EMPTY;
     buffer_append_span(&batch.bytes, frame->part);
     struct oplog_received_frame received = {.position = frame->position, .time_ms = frame->time_ms};
-    enum oplog_received answer = oplog_append_frame(state->log, &received, &batch);
+    enum oplog_received answer = replica_append(context, &received, &batch);
     ASSERT(answer == OPLOG_RECEIVED);
     oplog_batch_free(&batch);
     replica_heal_step(context, oplog_end_position(state->log));
