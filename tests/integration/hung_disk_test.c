@@ -186,6 +186,57 @@ START_TEST(a_replaced_primary_releases_the_clients_that_wait_for_its_disk) {
 }
 END_TEST
 
+/* Checks that a new client can monitor a node whose WAL hangs, and can read an unchanged slot. */
+static void expect_monitoring(const struct server *server) {
+    redisContext *client = server_connect(server);
+    EXPECT_PART(client, "proto", "HELLO 2");
+    EXPECT(client, "+OK", "CLIENT SETINFO lib-name probe");
+    EXPECT(client, "+OK", "SELECT 0");
+    EXPECT_PART(client, "# Server", "INFO everything");
+    eventually_part(client_ask(client, "PING").bytes, "MISCONF The disk is not responding");
+    EXPECT(client, "1", "GET a");
+    redisFree(client);
+}
+
+/* The primary hangs in a sync, and the replica in a write. The second case has a quorum. */
+START_TEST(ping_and_info_are_answered_while_the_wal_hangs) {
+    injection_begin();
+    const char *workers = _i == 0 ? "--workers 1" : "--workers 3";
+    struct server primary = server_start("--appendonly yes", ALWAYS, workers, NULL);
+    struct server replica = server_start("--appendonly yes", ALWAYS, workers, NULL);
+    char follow[64];
+    snprintf(follow, sizeof(follow), "REPLICAOF 127.0.0.1 %d", primary.port);
+    ck_assert_str_eq(node_ask(&replica, follow).bytes, "+OK");
+    node_expect_soon(&replica, "master_link_status:up", "INFO replication");
+    redisContext *writer = server_connect(&primary);
+    EXPECT(writer, "+OK", "SET a 1");
+    client_ask(writer, "WAITAOF 1 1 0");
+    if (_i == 1) {
+        EXPECT(writer, "+OK", "CONFIG SET write-quorum 2");
+    }
+
+    hang_begin(&primary, &(struct hang){.kind = INJECTION_SYNC, .path_part = "/log/"});
+    hang_begin(&replica, &(struct hang){.kind = INJECTION_WRITE, .path_part = "/log/"});
+    client_send(writer, "SET b 2");
+    eventually_int(injection_of(&replica)->calls[INJECTION_WRITE].waiting, >=, 1);
+    expect_monitoring(&replica);
+    expect_monitoring(&primary);
+
+    /* A promotion waits for the unfinished write, and keeps it. */
+    redisContext *admin = server_connect(&replica);
+    client_send(admin, "REPLICAOF NO ONE");
+    injection_heal_disk(&primary);
+    node_expect_soon(&primary, "+PONG", "PING");
+    injection_heal_disk(&replica);
+    node_expect_soon(&replica, "role:master", "INFO replication");
+    ck_assert_str_eq(node_ask(&replica, "GET b").bytes, "2");
+    redisFree(admin);
+    redisFree(writer);
+    server_stop(&replica);
+    server_stop(&primary);
+}
+END_TEST
+
 START_TEST(a_hung_server_log_blocks_no_request) {
     injection_begin();
     struct server server = server_start("--enable-debug-command yes", NULL);
@@ -231,6 +282,7 @@ int main(int count, char **arguments) {
     } else {
         tcase_add_loop_test(tcase, a_node_whose_disk_hangs_stops_no_writes_and_recovers, 0,
                             HANGS_IN_CI);
+        tcase_add_loop_test(tcase, ping_and_info_are_answered_while_the_wal_hangs, 0, 2);
         tcase_add_test(tcase, a_hung_server_log_blocks_no_request);
         tcase_add_test(tcase, a_hung_lookup_of_the_snapshot_blocks_no_http_request);
     }

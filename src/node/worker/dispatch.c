@@ -799,7 +799,8 @@ note_reply(const struct worker *worker, struct connection *connection, const str
         LIKELY(!cluster_reads_without_lease(worker, row))) {
         connection->flags |= CONNECTION_SERVED;
     }
-    if (UNLIKELY(row->session != NULL || (row->flags & COMMAND_GATHERS) != 0)) {
+    if (UNLIKELY(row->session != NULL || (row->flags & COMMAND_GATHERS) != 0) &&
+        ((row->rules & RULE_SKIPS_WAL) == 0 || !gate_may_skip(worker->node, connection))) {
         connection->flags |= CONNECTION_FOLLOWS;
     }
     if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && shows_data(row)) {

@@ -9,6 +9,7 @@
 #include "node/worker/deadlines.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/notes.h"
+#include "node/worker/pubsub/pubsub.h"
 #include "node/worker/slots/replica_expiry.h"
 
 #include <errno.h>
@@ -253,6 +254,19 @@ void gate_await_end(struct node *node) {
 
 static bool log_gates(const struct node *node) {
     return node_state(node)->log != NULL && node_state(node)->log_gates;
+}
+
+bool gate_may_skip(const struct node *node, const struct connection *connection) {
+    const unsigned excluded = CONNECTION_WROTE | CONNECTION_IN_EXEC | CONNECTION_IN_SCRIPT;
+    return log_gates(node) && (connection->flags & excluded) == 0 && connection->tracker == NULL &&
+           pubsub_subscriptions(connection) == 0 &&
+           connection->last_change <= oplog_safe_position(node_state(node)->log);
+}
+
+bool gate_is_hung(const struct node *node) {
+    const struct oplog *log = node_state(node)->log;
+    return log_gates(node) && oplog_safe_position(log) < oplog_end_position(log) &&
+           disk_watch_read(clock_coarse_us()).blocking_ms >= DISK_WATCH_HUNG_MS;
 }
 
 static bool may_leave(const struct worker *worker, const struct connection *connection) {

@@ -14,6 +14,9 @@
  * and pushes for it are deferred. Output that waits for other members of a quorum, too, goes
  * through the quorum gate instead, behind which requests run on (quorum_gate.h).
  *
+ * PING, INFO and the commands of a handshake wait only for their own connection (RULE_SKIPS_WAL),
+ * so that monitoring works while the disk hangs.
+ *
  * While the log cannot be written or synced, only answers to changes wait: new changes are refused,
  * and reads go on, with what they would show had the disk not failed. After GATE_FAILURE_MS an
  * error comes in the place of what waits, and says that the outcome is unknown: the change was made
@@ -126,6 +129,12 @@ static inline void gate_carry(const struct worker *worker, struct connection *co
 void gate_note_data(struct connection *connection);
 /* The same for a reply that shows only one slot, whose store the worker has locked. */
 void gate_note_slot(const struct worker *worker, struct connection *connection, uint16_t slot);
+
+/* Whether RULE_SKIPS_WAL applies to this connection. It does not if the client may be using PING as
+ * a barrier for its own writes, for invalidations or for messages. */
+bool gate_may_skip(const struct node *node, const struct connection *connection);
+/* Whether writes are waiting for a hung disk. */
+bool gate_is_hung(const struct node *node);
 
 /* Something is there for whoever reads the log, or asks replicas. */
 void gate_tell_reader(struct node *node);

@@ -175,6 +175,7 @@ const struct command info_commands[] = {
         .name = "info",
         .arity = -1,
         .flags = COMMAND_LOADING | COMMAND_STALE | COMMAND_ALL_WORKERS,
+        .rules = RULE_SKIPS_WAL,
         .categories = CATEGORY_DANGEROUS,
         .session = info_command,
         .group = "server",
