@@ -132,8 +132,10 @@ class LostChanges(SiteScenarios):
         west[0].ask("ACL", "OVERRIDE", "DELETE", wide)
         self.restart(east)
         eventually(lambda: all(node.ask("ACL", "OVERRIDES", "LOST") for node in east))
-        west[0].ask("ACL", "OVERRIDE", "RESET", "filler")
+        for saved in Path(self.folder).glob("*/cluster/member.users"):
+            saved.unlink()      # Otherwise the cluster would apply the changes once there is space.
         self.restart(east)
+        eventually(lambda: west[0].ask("ACL", "OVERRIDE", "RESET", "filler"))
         self.follow("users delete deleted")
         self.follow("users set kept")
         self.assertIn("passwords again: rotated.", self.check(west[0])[0])

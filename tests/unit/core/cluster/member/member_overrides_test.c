@@ -1217,26 +1217,46 @@ START_TEST(a_missed_change_that_needs_no_space_applies_to_full_overrides) {
     for (size_t user = 0; user < LONG_NAMES_FITTING - 1; user++) {
         commit(at(STANDBY), OVERRIDE_SET, long_name(user));
     }
-    return_with_crash(at(0));
-    ck_assert(has(at(0), OVERRIDE_DELETE, "deleted"));
+    world_start(at(0));
+    AWAIT(has(at(STANDBY), OVERRIDE_DELETE, "deleted"));
+    run_ms(3000, world->count);
     ck_assert_uint_gt(user_at(at(0), "rotated")->version, version);
     ck_assert_uint_eq(member_overrides(at(0)->member)->lost.count, 2);
+    commit(at(STANDBY), OVERRIDE_RESET, long_name(0));
+    commit(at(STANDBY), OVERRIDE_RESET, long_name(1));
+    AWAIT(has(at(STANDBY), OVERRIDE_DELETE, long_name(LONG_NAMES - 1)));
     end();
 }
 END_TEST
 
-START_TEST(a_missed_change_that_does_not_fit_is_listed_as_lost) {
+START_TEST(a_missed_change_that_does_not_fit_is_listed_until_there_is_space) {
     form_sites(2);
     lose_changes(true);
     for (size_t user = 0, length = LONG_NAME_BYTES; length > 0; user++) {
         submit(at(STANDBY), OVERRIDE_SET, long_name(user) + LONG_NAME_BYTES - length);
         length /= finish()[0] == 0 ? 1 : 2;
     }
-    return_with_crash(at(0));
+    world_start(at(0));
+    AWAIT(lists_lost(at(0), "created"));
+    run_ms(3000, world->count);
     const struct overrides *lost = &member_overrides(at(0)->member)->lost;
     ck_assert(has(at(0), OVERRIDE_DELETE, "deleted"));
     ck_assert(overrides_find(lost, OVERRIDE_USER, span_of_string("created")) != NULL);
     ck_assert_uint_eq(lost->count, 3);
+
+    /* Neither futile retries nor a node with older changes write anything. */
+    const uint64_t version = member_overrides(at(0)->member)->set.version;
+    return_with_crash(at(2));
+    ck_assert_uint_eq(member_overrides(at(0)->member)->set.version, version);
+
+    world_stop(at(0), true);
+    commit(at(STANDBY), OVERRIDE_DELETE, "temporary");
+    commit(at(STANDBY), OVERRIDE_RESET, "reinstated");
+    commit(at(STANDBY), OVERRIDE_RESET, long_name(0));
+    return_with_crash(at(0));
+    ck_assert(has(at(0), OVERRIDE_SET, "created") && !lists_lost(at(0), "created"));
+    ck_assert(has(at(0), OVERRIDE_DELETE, "deleted") && has(at(0), OVERRIDE_DELETE, "temporary"));
+    ck_assert(user_at(at(0), "reinstated") == NULL && user_at(at(0), "withdrawn") == NULL);
     end();
 }
 END_TEST
@@ -1279,7 +1299,7 @@ int main(void) {
         a_false_positive_in_the_resets_of_a_returning_node_changes_no_user,
         a_change_that_the_second_group_skipped_applies_in_the_third,
         a_missed_change_that_needs_no_space_applies_to_full_overrides,
-        a_missed_change_that_does_not_fit_is_listed_as_lost,
+        a_missed_change_that_does_not_fit_is_listed_until_there_is_space,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));
 }

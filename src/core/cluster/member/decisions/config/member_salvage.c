@@ -13,14 +13,20 @@
 #define NAME_BYTES_MAX 128
 /* Set in the version of a saved item that its group may have salvaged from an ancestor. */
 #define VERSION_INDIRECT (UINT64_C(1) << 63)
+/* The interval between offers of changes that did not fit. */
+#define RETRY_MS 1000
+
+/* The missed changes that fitted into the overrides. These values are permanent. */
+enum extent { EXTENT_NO_LARGER, EXTENT_DELETIONS, EXTENT_BOTH, EXTENT_ALL, EXTENTS };
 
 /* What the notes of this group say about an earlier group. */
 struct ancestry {
-    bool is_ancestor;  /* this group descends from it; otherwise the numbers are 0 */
-    unsigned depth;    /* the number of groups in between */
-    uint64_t forked;   /* the last version that both have */
-    uint64_t salvaged; /* its last version whose changes were considered here */
-    uint64_t written;  /* this group's version of all salvaged items, or 0 */
+    bool is_ancestor;   /* this group descends from it; otherwise the numbers are 0 */
+    unsigned depth;     /* the number of groups in between */
+    uint64_t forked;    /* the last version that both have */
+    uint64_t salvaged;  /* its last version whose changes were considered here */
+    enum extent extent; /* how much of that version was applied */
+    uint64_t written;   /* this group's version of all salvaged items, or 0 */
 };
 
 /* Reads the notes about GROUP. */
@@ -31,14 +37,22 @@ static struct ancestry ancestry_of(const struct member *member, const struct raf
         notes_read(&member->state, note_key_at(NOTE_FORK, depth), &fork, 1);
         notes_read(&member->state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
         if (fork.major != 0 && fork.major == bytes_load_u64(group->bytes)) {
+            const uint64_t progress =
+                salvage.major == 0 ? fork.minor * EXTENTS + EXTENT_ALL : salvage.major;
             return (struct ancestry){.is_ancestor = true,
                                      .depth = depth,
                                      .forked = fork.minor,
-                                     .salvaged = salvage.major == 0 ? fork.minor : salvage.major,
+                                     .salvaged = progress / EXTENTS,
+                                     .extent = (enum extent)(progress % EXTENTS),
                                      .written = salvage.minor};
         }
     }
     return (struct ancestry){.is_ancestor = false};
+}
+
+/* Whether this version of an ancestor's overrides was offered, but did not fit completely. */
+static bool awaits_space(const struct ancestry *ancestry, uint64_t version) {
+    return ancestry->is_ancestor && version == ancestry->salvaged && ancestry->extent != EXTENT_ALL;
 }
 
 /* Logs a warning about one change of a user. */
@@ -94,8 +108,10 @@ static bool is_missed(const struct comparison *sets, const struct override *old,
     const bool may_be_outdated =
         (old->version & VERSION_INDIRECT) != 0 ||
         (item == NULL && notes_show_reset(sets->state, ancestry->depth, old->name));
+    const bool had_space =
+        ancestry->extent >= (old->action == OVERRIDE_DELETE ? EXTENT_DELETIONS : EXTENT_ALL);
     return old->subject == OVERRIDE_USER && is_replaceable(sets->state, ancestry, item) &&
-           version > (item == NULL ? ancestry->salvaged : ancestry->forked) &&
+           version > (item == NULL && had_space ? ancestry->salvaged : ancestry->forked) &&
            (old->action == OVERRIDE_DELETE || !may_be_outdated);
 }
 
@@ -139,25 +155,44 @@ static void write_missed(const struct comparison *sets, unsigned kinds, struct b
     }
 }
 
-/* Appends the entry that salvages the old set. If space is short, deletions take precedence, and
- * then the changes that need no space. */
+/* Fills an empty batch with the missed changes that fit. If space is short, deletions take
+ * precedence, and then the changes that need no space. */
+static enum extent write_fitting(const struct comparison *sets, struct buffer *batch) {
+    static const unsigned kinds[] = {[EXTENT_NO_LARGER] = CHANGES_NO_LARGER,
+                                     [EXTENT_DELETIONS] = CHANGES_DELETIONS,
+                                     [EXTENT_BOTH] = CHANGES_DELETIONS | CHANGES_NO_LARGER,
+                                     [EXTENT_ALL] = CHANGES_ALL};
+    for (enum extent extent = EXTENT_ALL;; extent--) {
+        write_missed(sets, kinds[extent], batch);
+        if (extent == EXTENT_NO_LARGER ||
+            !overrides_exceed_limit(sets->current, buffer_span(batch))) {
+            return extent;
+        }
+        buffer_clear(batch);
+    }
+}
+
+/* Appends the entry that salvages the old set. A retry appends one only if more changes fit. */
 static void propose(struct member *member, const struct comparison *sets) {
     ASSERT(member_has_applied_log(member));
-    struct buffer batch = BUFFER_EMPTY;
-    static const unsigned attempts[] = {CHANGES_ALL, CHANGES_DELETIONS | CHANGES_NO_LARGER,
-                                        CHANGES_DELETIONS, CHANGES_NO_LARGER};
-    for (size_t i = 0; i < sizeof(attempts) / sizeof(*attempts) && batch.length == 0; i++) {
-        write_missed(sets, attempts[i], &batch);
-        if (overrides_exceed_limit(sets->current, buffer_span(&batch))) {
-            buffer_clear(&batch);
-        }
+    const bool is_retry = awaits_space(&sets->ancestry, sets->old->version);
+    struct salvage_state *own = &member->overrides->salvage;
+    if (is_retry && own->full_version == sets->current->version &&
+        own->full_depth == sets->ancestry.depth) {
+        return;
     }
-    const struct note note = {.major = sets->old->version, .minor = sets->current->version + 1};
+    struct buffer batch = BUFFER_EMPTY;
+    const enum extent extent = write_fitting(sets, &batch);
+    const struct note note = {.major = sets->old->version * EXTENTS + extent,
+                              .minor = sets->current->version + 1};
     struct member_entry entry =
         note_entry(&member->state, note_key_at(NOTE_SALVAGE, sets->ancestry.depth), note);
     entry.kind = MEMBER_ENTRY_OVERRIDES;
     entry.changes = buffer_span(&batch);
-    if (member_submit(member, &entry)) {
+    if (is_retry && extent <= sets->ancestry.extent) {
+        own->full_version = sets->current->version;
+        own->full_depth = sets->ancestry.depth;
+    } else if (member_submit(member, &entry)) {
         struct fields fields = {.rest = entry.changes};
         for (struct override change; override_take(&fields, &change);) {
             report(member, &change, "Applying that lost change now.");
@@ -180,7 +215,8 @@ void member_salvage_received(struct member *member, struct span body) {
                                     .current = &member->state.overrides,
                                     .state = &member->state,
                                     .ancestry = ancestry_of(member, &group)};
-    if (fields_end(&fields) && sets.ancestry.is_ancestor && old.version > sets.ancestry.salvaged) {
+    if (fields_end(&fields) && sets.ancestry.is_ancestor &&
+        (old.version > sets.ancestry.salvaged || awaits_space(&sets.ancestry, old.version))) {
         propose(member, &sets);
     }
     overrides_free(&old);
@@ -365,14 +401,22 @@ void member_salvage_settle(struct member *member) {
     const struct ancestry ancestry = ancestry_of(member, &own->group);
     const struct raft_id id = member_leader(member);
     const struct member_node *leader = member_node_find(member, &id);
-    if (!ancestry.is_ancestor || own->set.version <= ancestry.salvaged) {
+    const bool is_retry = awaits_space(&ancestry, own->set.version);
+    if (is_retry && own->reported_version != ancestry.written) {
+        own->reported_version = ancestry.written;
+        report_missing(member);
+        member_say(member, MEMBER_WARNING,
+                   "Some lost changes of users do not fit into the cluster's overrides. They apply "
+                   "once there is space. Remove unused overrides with tarn-cluster users reset.");
+    }
+    if (!is_retry && (!ancestry.is_ancestor || own->set.version <= ancestry.salvaged)) {
         report_missing(member);
         report_unordered(member, &ancestry);
         overrides_free(&own->set);
         /* A file that survives is harmless, by invariant 2. */
         (void)own_file_remove(member->plan.disk, SALVAGE_FILE_NAME, OWN_FILE_MAGIC);
     } else if (leader != NULL && member->now_ms >= own->offer_due_ms) {
-        own->offer_due_ms = member->now_ms + member->timing.heartbeat_ms;
+        own->offer_due_ms = member->now_ms + (is_retry ? RETRY_MS : member->timing.heartbeat_ms);
         offer(member, leader);
     }
 }

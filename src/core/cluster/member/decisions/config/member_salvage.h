@@ -24,9 +24,12 @@
  *     replaced it. Neither withholds a deletion.
  *  6. An ancestor that lacks an earlier ancestor's lost change may have reset the user, or never
  *     received the change. The change applies, and the server log names the user.
+ *  7. If some changes do not fit, the nodes with the salvaged version keep offering it. A retry
+ *     writes an entry only if it reaches a greater enum extent. Older versions stay rejected.
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
- * NOTE_SALVAGE: the salvaged version of the old group, and the version that the entry has written.
+ * NOTE_SALVAGE: the salvaged version of the old group times EXTENTS plus its extent, and the
+ * version that the entry has written.
  * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed. Resets
  * that were salvaged from depth N count at depth N + 1, so they affect only earlier ancestors.
  * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write() with VERSION_INDIRECT.
@@ -50,6 +53,10 @@ struct salvage_state {
     struct raft_id group; /* that the node has left */
     struct overrides set; /* of that group; version 0: nothing is pending */
     uint64_t offer_due_ms;
+    uint64_t reported_version; /* written by the last partial salvage that this node has logged */
+    /* On the leader: the version of the overrides and the ancestor at the last futile retry. */
+    uint64_t full_version;
+    unsigned full_depth;
 };
 
 /* Saves the overrides if the node is about to discard them with its Raft log. */
