@@ -215,6 +215,35 @@ START_TEST(a_write_waits_for_all_its_values_in_tiered_storage) {
 }
 END_TEST
 
+/* The keys belong to different workers, and a stalled read delays one of them. The replica's
+ * snapshot could end at any offset that the target shows. */
+START_TEST(a_write_across_workers_reaches_a_saving_shard_atomically) {
+    start_mixed(SAVES, "--appendonly yes --appendfsync no --log-direct no --cold-size-max 1gb "
+                       "--cold-spills-all yes");
+    ask(SOURCE, ":30001", "SETRANGE {t}cold 30000 x");
+    ask(SOURCE, ":2", "DEL {t}list {t}string");
+    snapshot_writes(REPLICA)->stall = true;
+    const struct reply_text id = move_begin(&nodes[TARGET], "1 16383");
+    server_expect_log(&nodes[REPLICA], SAVE_LINE);
+    redisContext *client = server_connect(&nodes[TARGET]);
+    eventually_int(info(client, "tarn_cold_keys"), >=, 1);
+    struct cold_disk_calls *reads = &injection_of(&nodes[TARGET])->calls[INJECTION_READ];
+    reads->stall = true;
+    const long long before = info(client, "rdb_changes_since_last_save");
+    ask(SOURCE, ":30002",
+        "EVAL redis.call('SET','b',1);return(redis.call('APPEND','{t}cold',1)) 0");
+    eventually_int(reads->waiting, >=, 1);
+    ck_assert_int_eq(info(client, "rdb_changes_since_last_save"), before);
+    injection_heal_disk(&nodes[TARGET]);
+    injection_heal_disk(&nodes[REPLICA]);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    node_expect_soon(&nodes[TARGET], ":30002", "STRLEN {t}cold");
+    ask(TARGET, "1", "GET b");
+    redisFree(client);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 /* The write comes too late for the sync of the copy, and takes several record batches. */
 START_TEST(a_target_with_a_wal_syncs_a_split_write_before_the_cutover) {
     start("--appendonly yes --appendfsync no --log-direct no");
@@ -312,5 +341,9 @@ int main(void) {
     tcase_add_test(mixed, a_replica_that_missed_the_migration_saves_when_it_reconnects);
     tcase_add_test(mixed, a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_digest);
     suite_add_tcase(suite, mixed);
+    TCase *workers = tcase_create("workers");
+    tcase_set_timeout(workers, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(workers, a_write_across_workers_reaches_a_saving_shard_atomically);
+    suite_add_tcase(suite, workers);
     return unit_run(suite);
 }

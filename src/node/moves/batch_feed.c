@@ -90,7 +90,7 @@ void batch_feed_digest(struct batch_feed *feed) {
     if (feed->has_whole_databases) {
         move_work_expect_all_digests(feed->digesting);
     }
-    move_work_add(feed->digesting, buffer_span(&payload));
+    move_work_add(feed->digesting, buffer_span(&payload), false);
     buffer_free(&payload);
     feed->stage = STAGE_DIGESTING;
 }

@@ -69,12 +69,13 @@ static bool may_split_write(struct span records) {
 
 void batch_intake_take(struct batch_intake *intake, struct span payload) {
     const int kind = payload.length == 0 ? 0 : (unsigned char)payload.bytes[0];
-    if (kind == MOVE_PAYLOAD_EFFECTS && !intake->has_split_write) {
-        intake->has_split_write = may_split_write(span_of(payload.bytes + 1, payload.length - 1));
-    }
+    const bool may_split = kind == MOVE_PAYLOAD_EFFECTS &&
+                           may_split_write(span_of(payload.bytes + 1, payload.length - 1));
+    intake->has_split_write |= may_split;
     if (kind != MOVE_PAYLOAD_LIBRARIES) {
         intake->lacks_sync |= kind != MOVE_PAYLOAD_EFFECTS && kind != MOVE_PAYLOAD_DIGEST;
-        move_work_add(intake->work, payload);
+        /* No sync can complete a write that a snapshot has split. */
+        move_work_add(intake->work, payload, may_split && moves_need_snapshots(intake->moves));
         return;
     }
     buffer_clear(&intake->libraries);

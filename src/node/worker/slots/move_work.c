@@ -18,6 +18,7 @@
 #include "node/worker/slots/moved_slots.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/store_task.h"
+#include "node/worker/write_token.h"
 
 #include <stdio.h>
 
@@ -29,6 +30,7 @@ struct part {
     struct part *next;
     uint32_t lanes; /* that are not done with it */
     enum move_payload_kind kind;
+    bool is_joint; /* the first lane applies it to all stores; changed only with their locks */
     size_t counted_bytes; /* 0: it is a check */
     uint64_t number;      /* the seed of a digest, or the batch's memory */
     struct span content;
@@ -65,6 +67,7 @@ struct move_work {
     struct slot_set stored; /* the slots under which the batch's keys can be stored */
     struct lane *lanes;
     uint32_t lanes_count;
+    uint64_t stores;           /* of the lanes, as bits */
     atomic_bool is_over;       /* stopped or failed */
     uint64_t positions[SLOTS]; /* of digests; each is written by its slot's lane */
 
@@ -253,10 +256,36 @@ static bool fetch_values(struct lane *lane) {
     return !replay_fetch_start(&lane->fetch, lane->task.worker);
 }
 
+/* Makes the stores of all lanes usable. If one stays busy, pauses the other workers until
+ * resume_workers(). Returns false if a script prevents that. */
+static bool lock_stores(const struct lane *lane) {
+    struct worker *worker = lane->task.worker;
+    if (worker->is_alone || locks_try(worker, lane->work->stores)) {
+        return true;
+    }
+    if (!write_token_take(worker)) {
+        return false;
+    }
+    stop_take_over(worker);
+    write_token_give_back(worker);
+    return true;
+}
+
+/* Ends the pause of lock_stores(), if there is one. */
+static void resume_workers(struct worker *worker) {
+    if (worker->is_alone) {
+        stop_give_back(worker);
+    }
+}
+
 /* Applies the next writes of the lane's part, as far as the budget goes. A step never ends inside a
  * write, because a snapshot or a recovered WAL can end after any step. */
-static enum outcome replay_effects(struct lane *lane) {
+static enum outcome replay_effects(struct lane *lane, const struct part *part) {
     struct worker *worker = lane->task.worker;
+    if (part->is_joint && !lock_stores(lane)) {
+        return PART_GOES_ON;
+    }
+    lane->fetch.stores = part->is_joint ? lane->work->stores : worker_bit(worker);
     for (bool is_in_write = false; is_in_write || has_budget(lane);
          is_in_write = continues_write(lane->rest)) {
         if (!is_in_write && replay_fetch_is_needed(worker->node) && !fetch_values(lane)) {
@@ -270,7 +299,7 @@ static enum outcome replay_effects(struct lane *lane) {
         if (!may_change(lane, record.database, record.slot)) {
             return PART_RESTS;
         }
-        if (!store_owns(worker_store(worker), record.slot) ||
+        if ((!part->is_joint && !store_owns(worker_store(worker), record.slot)) ||
             !effect_changes_data(record.effect.kind)) {
             lane->spent_bytes += LOOK_BYTES;
             continue;
@@ -337,7 +366,7 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
         return PART_GOES_ON;
     default:
         compression_sweep_note_arrival(worker_store(worker));
-        return kind == MOVE_PAYLOAD_IMAGE ? load_image(lane) : replay_effects(lane);
+        return kind == MOVE_PAYLOAD_IMAGE ? load_image(lane) : replay_effects(lane, part);
     }
 }
 
@@ -420,11 +449,37 @@ static enum outcome take_part(struct lane *lane, const struct part *part) {
     return change_slots(lane, part);
 }
 
+/* Returns the lane's next part, or NULL if there is none or the lane must wait for other lanes. */
 static struct part *part_of(struct lane *lane) {
     mutex_lock(&lane->work->mutex);
     struct part *part = lane->part;
+    if (part != NULL && part->is_joint &&
+        (lane != lane->work->lanes || part != lane->work->first)) {
+        part = NULL;
+    }
     mutex_unlock(&lane->work->mutex);
     return part;
+}
+
+/* Wakes the lanes that apply a joint part, or those that apply any other part. */
+static void wake_lanes(struct move_work *work, bool is_joint) {
+    if (is_joint) {
+        store_task_wake(&work->lanes[0].task);
+    } else {
+        move_work_wake(work);
+    }
+}
+
+/* Moves the other lanes past a joint part. Log records that wait after it become joint too, which
+ * is cheaper than switching threads for each payload. */
+static void pass_joint_part(struct move_work *work, struct part *part) {
+    ASSERT_HELD(&work->mutex);
+    for (; part->lanes > 1; part->lanes--) {
+        work->lanes[part->lanes - 1].part = part->next;
+    }
+    if (part->next != NULL && part->next->kind == MOVE_PAYLOAD_EFFECTS) {
+        part->next->is_joint = true;
+    }
 }
 
 /* The last lane frees the part, which is then the oldest one. A check leaves a slots note behind
@@ -439,11 +494,18 @@ static void leave_part(struct lane *lane, struct part *part) {
     replay_fetch_clear(&lane->fetch);
     mutex_lock(&work->mutex);
     lane->part = part->next;
+    if (part->is_joint) {
+        pass_joint_part(work, part);
+    }
     const bool is_last = --part->lanes == 0;
     if (is_last) {
         work->first = part->next;
         work->progress.done_bytes += part->counted_bytes;
         work->checks_count -= part->counted_bytes == 0;
+        if (part->next != NULL && part->next->is_joint != part->is_joint &&
+            !atomic_load(&work->is_over)) {
+            wake_lanes(work, part->next->is_joint);
+        }
     }
     mutex_unlock(&work->mutex);
     if (is_last) {
@@ -476,6 +538,9 @@ static bool lane_step(struct store_task *task) {
     check_store(lane);
     for (struct part *part; outcome == PART_DONE && !atomic_load(&lane->work->is_over) &&
                             (part = part_of(lane)) != NULL;) {
+        if (!part->is_joint) {
+            resume_workers(worker);
+        }
         outcome = take_part(lane, part);
         if (outcome == PART_DONE) {
             leave_part(lane, part);
@@ -483,6 +548,7 @@ static bool lane_step(struct store_task *task) {
     }
     gate_append(worker);
     worker->executor.changes += lane->call.changes;
+    resume_workers(worker);
     if (atomic_load(&lane->work->is_over)) {
         replay_fetch_clear(&lane->fetch);
         move_digest_end(&lane->digest, worker);
@@ -511,6 +577,7 @@ struct move_work *move_work_new(const struct move_work_plan *plan) {
             store->slot_first + store->slot_count) {
             struct lane *lane = &work->lanes[work->lanes_count++];
             lane->work = work;
+            work->stores |= worker_bit(node->workers[i]);
             lane->fetch = (struct replay_fetch){.node = node->workers[i]->node,
                                                 .stores = worker_bit(node->workers[i]),
                                                 .done = fetch_done,
@@ -539,6 +606,7 @@ static void add_part(struct move_work *work, struct part *part) {
         memory_free(part);
         return;
     }
+    const bool is_joint = part->is_joint;
     part->lanes = work->lanes_count;
     mutex_lock(&work->mutex);
     *(work->first == NULL ? &work->first : &work->last->next) = part;
@@ -550,7 +618,7 @@ static void add_part(struct move_work *work, struct part *part) {
         }
     }
     mutex_unlock(&work->mutex);
-    move_work_wake(work);
+    wake_lanes(work, is_joint);
 }
 
 static bool is_payload(struct span payload) {
@@ -568,11 +636,12 @@ static bool is_payload(struct span payload) {
     }
 }
 
-void move_work_add(struct move_work *work, struct span payload) {
+void move_work_add(struct move_work *work, struct span payload, bool is_joint) {
     if (!is_payload(payload)) {
         fail_as_damaged(work);
         return;
     }
+    ASSERT(!is_joint || payload.bytes[0] == MOVE_PAYLOAD_EFFECTS);
     if (payload.bytes[0] == MOVE_PAYLOAD_ANCHOR) {
         move_work_expect_all_digests(work);
     }
@@ -582,6 +651,7 @@ void move_work_add(struct move_work *work, struct span payload) {
     struct part *part = memory_alloc(sizeof(*part) + payload.length);
     *part = (struct part){
         .kind = (enum move_payload_kind)payload.bytes[0],
+        .is_joint = is_joint && work->lanes_count > 1,
         .counted_bytes = payload.length,
         .number = has_number ? bytes_load_u64(payload.bytes + 1) : 0,
         .content = span_of(part->bytes + head_bytes, payload.length - head_bytes),
@@ -610,7 +680,10 @@ uint64_t move_work_digest_position(const struct move_work *work, uint16_t slot) 
 }
 
 void move_work_stop(struct move_work *work) {
+    /* With the mutex, so that no lane wakes another that the owner has already seen idle. */
+    mutex_lock(&work->mutex);
     atomic_store(&work->is_over, true);
+    mutex_unlock(&work->mutex);
     move_work_wake(work);
 }
 

@@ -12,6 +12,8 @@
  *     write in the same payload. Its effects are in the log when it ends.
  *  3. No key is changed that the node's shard owns, and none on a node that is no primary.
  *  4. After a failure or move_work_stop(), no further step changes anything.
+ *  5. A joint payload is the exception to 1. Once all lanes have reached it, the first lane applies
+ *     it to all stores. Each of its writes is therefore in one record batch of the WAL.
  *
  * A flush of the database is a failure. The lanes rest while writes are paused or the log has no
  * room. The caller bounds the payloads that wait.
@@ -42,8 +44,9 @@ struct move_work_plan {
 
 struct move_work *move_work_new(const struct move_work_plan *plan);
 
-/* Copies the payload, which comes from outside: anything wrong in it is a failure. */
-void move_work_add(struct move_work *work, struct span payload);
+/* Copies the payload, which comes from outside: anything wrong in it is a failure. Only log
+ * records can be joint. */
+void move_work_add(struct move_work *work, struct span payload, bool is_joint);
 /* The digest is complete only with all slots, not just the batch's: see MOVE_PAYLOAD_ANCHOR. To be
  * called before the first digest is added. */
 void move_work_expect_all_digests(struct move_work *work);
