@@ -155,6 +155,24 @@ START_TEST(a_half_close_ends_a_forwarded_wait_but_keeps_earlier_replies) {
 }
 END_TEST
 
+/* The resolver deletes the decision of the MSET in the background, and the pause holds that up. */
+START_TEST(the_paused_cleanup_of_a_transaction_is_not_a_blocked_client) {
+    begin(2, server_worker_options[_i], "");
+    redisContext *entry = server_connect(&nodes[0]);
+    EXPECT(client, "+OK", "MSET a 1 b 1");
+    EXPECT(entry, "+OK", "CLIENT PAUSE 1000000 WRITE");
+    EXPECT(owner, "+OK", "CLIENT PAUSE 1000000 WRITE");
+    server_sleep_ms(500);
+    ck_assert_int_eq(info(entry, "blocked_clients") + info(owner, "blocked_clients"), 0);
+    EXPECT(entry, "+OK", "CLIENT UNPAUSE");
+    EXPECT(owner, "+OK", "CLIENT UNPAUSE");
+    EXPECT(client, ":2", "DEL a b");
+    ck_assert_int_eq(info(entry, "blocked_clients") + info(owner, "blocked_clients"), 0);
+    redisFree(entry);
+    end();
+}
+END_TEST
+
 /* The entry node runs the PING after the owner has answered. If the owner stays frozen for too
  * long, the transaction is dropped instead. */
 START_TEST(an_earlier_pause_does_not_stop_a_closed_client_inside_its_transaction) {
@@ -299,6 +317,7 @@ int main(int argc, char **argv) {
         a_single_server_runs_the_whole_pipeline_of_a_reset_connection,
         a_closed_client_runs_until_its_shard_is_unavailable,
         a_half_close_ends_a_forwarded_wait_but_keeps_earlier_replies,
+        the_paused_cleanup_of_a_transaction_is_not_a_blocked_client,
         an_earlier_pause_does_not_stop_a_closed_client_inside_its_transaction,
         waits_for_a_shard_that_is_down_end,
         a_busy_script_suspends_no_timeout,

@@ -13,6 +13,7 @@
 #include "node/worker/long_reads.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/remote.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/tracking/trackers.h"
 #include "node/worker/worker.h"
@@ -121,13 +122,17 @@ void connection_detach(struct connection *connection, struct detachment *detachm
 
 void connection_suspend(struct connection *connection) {
     struct worker *home = connection->home;
-    atomic_fetch_add(&home->node->counters.blocked_clients, 1);
+    const struct request_list *list = connection->requests;
+    connection->counts_as_blocked =
+        !list->items[list->next].is_step || remote_step_of(connection).needs_admission;
+    atomic_fetch_add(&home->node->counters.blocked_clients, connection->counts_as_blocked);
     connection_move(connection, CONNECTION_SUSPENDED, &home->suspended);
 }
 
 void connection_end_suspension(struct connection *connection) {
     if (connection_state(connection) == CONNECTION_SUSPENDED) {
-        atomic_fetch_sub(&connection->home->node->counters.blocked_clients, 1);
+        atomic_fetch_sub(&connection->home->node->counters.blocked_clients,
+                         connection->counts_as_blocked);
         connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
     }
 }

@@ -261,8 +261,9 @@ struct connection {
     /* Set if the connection was accepted beyond maxclients. It is then closed unless it turns out
      * to come from another node: link_candidate.h. Otherwise NULL. */
     struct link_candidate *candidate;
-    bool has_departed; /* a reply could not be sent because the client has disconnected */
-    bool is_lingering; /* its input has ended while replies were held: rule 4 of delays.h */
+    bool has_departed;      /* a reply could not be sent because the client has disconnected */
+    bool is_lingering;      /* its input has ended while replies were held: rule 4 of delays.h */
+    bool counts_as_blocked; /* while it is suspended: connection_suspend() */
 
     /* Input. */
     char *input;
@@ -333,7 +334,8 @@ void connection_close(struct connection *connection);
 void connection_detach(struct connection *connection, struct detachment *detachment);
 
 /* CLIENT PAUSE holds its next request: until that ends it waits in its home's list of such, and
- * counts as blocked. At home. */
+ * counts as blocked. The later steps of a cross-shard transaction do not count, because they may
+ * come from the resolver instead of a client. At home. */
 void connection_suspend(struct connection *connection);
 /* Makes a suspended connection runnable. Does nothing in any other state. */
 void connection_end_suspension(struct connection *connection);
