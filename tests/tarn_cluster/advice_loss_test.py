@@ -69,6 +69,13 @@ class Majority(advice.Scenarios):
             node.wipe()
         self.assertNotIn("Lower write-quorum", self.follow("permanently lost", at=self.running[2]))
 
+    def test_the_primary_of_a_new_pair_is_its_only_voter(self) -> None:
+        for _ in range(6):      # The first voter is random.
+            pair = [self.start("cluster-node-timeout 1500") for _ in range(2)]
+            self.tool("create", *pair, "--replicas", 1, "--yes")
+            self.assertEqual([node.info("role") for node in pair if node.info("tarn_cluster_is_voter") == "1"], ["master"])
+            self.lose(*pair)
+
     @covers(Trouble.NO_MAJORITY, nodes=1)
     def the_primary_is_lost_during_a_full_sync(self) -> None:
         self.enable_faults()

@@ -18,6 +18,7 @@ from .suggestion import suggest
 
 PATIENCE_SECONDS = 60
 MEET_SECONDS = 5
+VOTE_TRANSFER_SECONDS = 10
 VOTERS_LEAST = 3                # with fewer, nodes of Tarn report a weakness
 NO_FUNCTIONS_BYTES = 10         # of a dump: version and checksum
 
@@ -223,6 +224,18 @@ def _wait_for_group(links: Sequence[Link], has_replicas: bool, standby: Sequence
         return (all(counts.get(kind, "0") == "0" for kind in passing)
                 and (not wants_voters or int(info["tarn_cluster_voters"]) >= VOTERS_LEAST))
     wait_until("the nodes have chosen their voters", lambda: all(map(is_whole, [*links, *standby])))
+    if not wants_voters:
+        _wait_for_voting_primary(links)
+
+
+def _wait_for_voting_primary(links: Sequence[Link]) -> None:
+    """Waits until no replica is a voter, in a cluster with a single voter. Until then, the loss of that replica needs manual
+    recovery. The delay grows with cluster-node-timeout, so a timeout here is not an error."""
+    def is_voting_replica(link: Link) -> bool:
+        info = parse_info(link.text("INFO", "cluster", "replication"))
+        return info.get("role") == "slave" and info.get("tarn_cluster_is_voter") == "1"
+    deadline = time.monotonic() + VOTE_TRANSFER_SECONDS
+    wait_until("a primary is the voter", lambda: time.monotonic() > deadline or not any(map(is_voting_replica, links)))
 
 
 def join(cluster: Cluster, node: Newcomer) -> Cluster:
