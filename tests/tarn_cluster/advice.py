@@ -311,7 +311,9 @@ class Scenarios(unittest.TestCase):
             program, *words = (str(self.start() if word == "HOST:PORT" else values.get(word, word))
                                for word in shlex.split(command))
             if program == "redis-cli":
-                said += subprocess.run([program, "-e", *words], check=True, capture_output=True, text=True).stdout
+                result = subprocess.run([program, "-e", *words], check=False, capture_output=True, text=True)
+                self.assertEqual(result.returncode, 0, f"{command}\n{result.stdout}{result.stderr}")
+                said += result.stdout
             else:
                 said += self.tool(*words, typed="y\ny\n", status=int(words[0] == "check"))
         return said

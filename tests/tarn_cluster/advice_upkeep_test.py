@@ -80,7 +80,7 @@ class Slots(advice.Scenarios):
         owner.start()
         replica.start()
         eventually(lambda: write(thief, "new") and self._is_one_cluster())
-        self.follow(values={"FILE": f"{self.folder}/keys.rdb"})
+        self.follow("merge the keys", values={"FILE": f"{self.folder}/keys.rdb"})
         eventually(lambda: "keys=2," in owner.info("db1"))
 
 

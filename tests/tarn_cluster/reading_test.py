@@ -14,9 +14,10 @@ from tarn_cluster.findings import findings, not_survived, weaknesses
 from tarn_cluster.heal import unfinished
 from tarn_cluster.layout import Place, closeness, moves_apart, neediest_shard, shards_of, spare_moves
 from tarn_cluster.link import Access, Address, ip_address
-from tarn_cluster.node import owners_of, parse_nodes, parse_slots, parse_zones, printable, slot_ranges
+from tarn_cluster.node import Node, owners_of, parse_nodes, parse_slots, parse_zones, printable, slot_ranges
 from tarn_cluster.plan import Move
 from tarn_cluster.screen import as_json, show_status, slots_picture
+from tarn_cluster.trouble import Trouble
 from tarn_cluster.verbs import Run
 
 SEEDS = 200
@@ -39,6 +40,14 @@ def cluster(text=NODES, zones=None):
 
 class Reading(unittest.TestCase):
     """Each test is named after what it proves."""
+
+    def test_stranded_keys_are_merged_only_from_an_elected_primary(self) -> None:
+        for role in "master", "slave":
+            found = cluster()
+            found.nodes[A].info = {"role": role}
+            with mock.patch.object(Node, "whole_keys", {1: 1}):
+                advice, = (finding.command for finding in findings(found) if finding.kind == Trouble.STRANDED_KEYS)
+            self.assertEqual("--rdb" in advice, role == "master")
 
     def test_nodes_are_read_as_servers_write_them(self):
         first, second, copy = parse_nodes(NODES, Address("seed", 1))

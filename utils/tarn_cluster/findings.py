@@ -214,6 +214,9 @@ def _of_databases(cluster: Cluster) -> Iterator[Finding]:
             advice = cluster.suggest("heal") if not owner else "stop the clients, then merge the keys: " + " && ".join((
                 suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"), cluster.suggest("restore", "FILE"),
                 cluster.suggest("reshard", "--from", owner.address, "--to", node.address, "--slot", ANCHOR)))
+            # A restarted primary refuses SYNC until it is elected again, and a replica may be elected instead.
+            if node.is_loading or node.info.get("role") == "slave":
+                advice = "wait until its shard has elected a primary, then run `check` again"
             yield Finding(Trouble.STRANDED_KEYS,
                           f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in unsharded "
                           f"databases but does not own slot {ANCHOR}, so clients cannot access them", advice)
