@@ -4,7 +4,7 @@ import os
 import shutil
 import time
 from contextlib import closing
-from typing import Tuple
+from typing import Set, Tuple
 
 import advice
 from advice import Machine, covers, eventually
@@ -12,8 +12,22 @@ from tarn_cluster.link import Access, Link, NodeError
 from tarn_cluster.node import parse_info
 from tarn_cluster.trouble import Trouble
 
-# A running node renames these files while its directory is copied.
-TEMPORARY = shutil.ignore_patterns("*.tmp")
+
+def copy_live(source: str, target: str, *ignored: str) -> None:
+    """Copies a running node's directory, and starts over if a file is created, renamed or deleted meanwhile. Suspending the
+    node instead could cause a failover."""
+    def paths() -> Set[Tuple[str, str]]:
+        return {(directory, name) for directory, _, names in os.walk(source) for name in names}
+
+    def attempt() -> bool:
+        shutil.rmtree(target, ignore_errors=True)
+        before = paths()
+        try:
+            shutil.copytree(source, target, ignore=shutil.ignore_patterns(*ignored))
+        except shutil.Error as error:
+            raise AssertionError(error) from error
+        return paths() == before
+    eventually(attempt)
 
 
 class CopiedDisks(advice.Scenarios):
@@ -78,7 +92,7 @@ class CopiedDisks(advice.Scenarios):
         """Of a shard's two nodes, stops one and restores the other. Returns them in that order."""
         nodes = self.create(6, "write-quorum 2", "appendfsync always", "cluster-allow-replica-migration no", shards=3)
         lost, restored = nodes[restores_primary], nodes[not restores_primary]
-        shutil.copytree(restored.directory, f"{self.folder}/copy", ignore=TEMPORARY)
+        copy_live(restored.directory, f"{self.folder}/copy")
         self.write("later")
         time.sleep(3)   # The other nodes learn within a second what a node has synced.
         self.lose(lost, restored)
@@ -110,7 +124,7 @@ class CopiedDisks(advice.Scenarios):
         primary, replica = self.create(2, "appendfsync always", 'save ""')
         replica.start("appendonly no")
         eventually(self._has_all_data)
-        shutil.copytree(primary.directory, f"{self.folder}/copy", ignore=shutil.ignore_patterns("*.tmp", "cluster"))
+        copy_live(primary.directory, f"{self.folder}/copy", "cluster")
         if changes_history:
             primary.start()
         eventually(lambda: primary.ask("SET", "lost", 1))
@@ -182,7 +196,7 @@ class CopiedDisks(advice.Scenarios):
         self.save(original)
         self.verify()
         member.kill()
-        shutil.copytree(member.directory, f"{self.folder}/own", ignore=TEMPORARY)
+        shutil.copytree(member.directory, f"{self.folder}/own")
         self.start_from_copy(member)
         self.follow("its own data directory", lambda: self.start_from_copy(member, "own"))
 
@@ -228,7 +242,7 @@ class CopiedDisks(advice.Scenarios):
             admin.ask("ACL", "OVERRIDE", "SET", "default", "off")
             admin.ask("CONFIG", "OVERRIDE", "SET", "timeout", 900)      # Its disk now has the commit of the users.
             shutil.rmtree(clone.directory)
-            shutil.copytree(f"{original.directory}/cluster", f"{clone.directory}/cluster", ignore=TEMPORARY)
+            copy_live(f"{original.directory}/cluster", f"{clone.directory}/cluster")
             admin.ask("ACL", "OVERRIDE", "RESET", "default")
         clone.start("appendonly no", waits=False)
         eventually(lambda: "same ID" in clone.log())

@@ -19,7 +19,7 @@ def delete(*paths: Path) -> None:
         if path.is_dir():
             shutil.rmtree(path, ignore_errors=True)
         else:
-            path.unlink()
+            path.unlink(missing_ok=True)
 
 
 def alter(path: Path, how: str, old: bytes) -> None:

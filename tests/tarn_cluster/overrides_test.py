@@ -125,7 +125,7 @@ class Overrides(undo_test.Tools):
         first.send("CONFIG SET timeout 900")
         self.assertEqual(third.option("timeout"), "900")
         self.assertCountEqual(third.ask("CONFIG", "OVERRIDES"), [[b"timeout", b"900", b"0"], [b"slowlog-max-len", b"7", b"128"]])
-        self.assertNotIn(b"sesame", next(third.directory.rglob("raft.log")).read_bytes())
+        self.assertNotIn(b"sesame", (third.directory / "cluster/raft.log").read_bytes())
 
         with ThreadPoolExecutor(3) as pool:
             replies = pool.map(lambda peer: peer.send(*(f"ACL SETUSER busy ~{peer}:{i}" for i in range(10))), peers)
