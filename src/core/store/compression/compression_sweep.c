@@ -41,6 +41,8 @@
  * the store is a full cache, a class samples again when its uncompressed input reaches this
  * fraction of the heap. */
 #define WATCHED_PART 16
+/* After a fruitless retry, uncompressed data must grow by this fraction of the heap. */
+#define RETRY_PART 32
 #define ELEMENT_WORK 8
 
 /* ---- when a round is due ---- */
@@ -66,16 +68,35 @@ static bool may_tighten(const struct store *store) {
            compression_totals(store).quick_bytes > store->heap.used_bytes / CACHE_ROUND_PART;
 }
 
+/* Whether arrived data justifies a search for better dictionaries. */
+static bool may_search(const struct store *store) {
+    return store->compression->sweep.owed_bytes > 0 && store->options->value_compression &&
+           !compression_sweep_is_full_cache(store);
+}
+
 /* Whether arrived data calls for regrouping, which runs only if no round is due. */
 static bool may_regroup(const struct store *store) {
-    return store->compression->sweep.owed_bytes > 0 && store->options->value_compression &&
-           !compression_sweep_is_full_cache(store) && regrouping_is_due(store);
+    return may_search(store) && regrouping_is_due(store);
+}
+
+/* Returns the size of the heap without the compressed values. */
+static uint64_t uncompressed_bytes(const struct store *store) {
+    return store->heap.used_bytes - compression_totals(store).bytes;
+}
+
+/* Whether the last resort for arrived data is due: a round that tries the marked values again.
+ * Regrouping ignores them, and they may have failed only because others dominated the samples. */
+static bool may_retry(const struct store *store) {
+    const struct compression_sweep *sweep = &store->compression->sweep;
+    return may_search(store) && !regrouping_is_due(store) &&
+           uncompressed_bytes(store) >
+               sweep->retried_bytes + sweep->pending_bytes + store->heap.used_bytes / RETRY_PART;
 }
 
 bool compression_sweep_uses_reserve(const struct store *store) {
     const struct compression_sweep *sweep = &store->compression->sweep;
     return sweep->round.is_running
-               ? sweep->round.is_thorough
+               ? sweep->round.is_thorough || sweep->round.is_retry
                : sweep->pending_bytes < round_bytes(store) && may_regroup(store);
 }
 
@@ -84,9 +105,8 @@ bool compression_sweep_uses_reserve(const struct store *store) {
  * still add dictionaries, because it measures their savings. */
 static bool must_be_frugal(const struct store *store) {
     const uint32_t count = store->compression->dictionaries.count;
-    return store->compression->sweep.owed_bytes > 0 && count >= COSTLY_DICTIONARIES_MIN &&
-           count * DICTIONARY_BYTES > store->heap.used_bytes / COSTLY_PART &&
-           !compression_sweep_is_full_cache(store);
+    return may_search(store) && count >= COSTLY_DICTIONARIES_MIN &&
+           count * DICTIONARY_BYTES > store->heap.used_bytes / COSTLY_PART;
 }
 
 /* Returns the heap size from which the store promises memory. */
@@ -99,7 +119,7 @@ static size_t find_promising_heap_bytes(const struct store *store) {
         return SIZE_MAX;
     }
     if (sweep->round.is_expected || sweep->round.is_fruitful || may_tighten(store) ||
-        may_regroup(store)) {
+        may_regroup(store) || may_retry(store)) {
         return 0;
     }
     if (sweep->fruitless_rounds > 0) {
@@ -166,6 +186,7 @@ void compression_sweep_note_free_memory(struct store *store) {
     sweep->fruitless_bytes = 0;
     sweep->is_unselective = false;
     sweep->evicted_ms = 0;
+    sweep->retried_bytes = 0;
     regrouping_reset(store);
 }
 
@@ -222,19 +243,22 @@ static bool round_begin(struct store *store) {
     struct compression_sweep *sweep = &compression->sweep;
     const bool has_grown = sweep->pending_bytes >= round_bytes(store);
     const bool is_thorough = !has_grown && may_tighten(store);
+    const bool is_retry = !has_grown && !is_thorough && may_retry(store);
     const int64_t periods = compression_sweep_is_full_cache(store) ? FULL_CACHE_PERIODS : 1;
-    if (!has_grown && !is_thorough && !is_old(store, sweep->round_ended_ms, periods)) {
+    if (!has_grown && !is_thorough && !is_retry && !is_old(store, sweep->round_ended_ms, periods)) {
         return false;
     }
+    const uint32_t outdated = is_retry ? 0 : choose_outdated(compression);
     sweep->round = (struct compression_round){
         .is_running = true,
         .is_expected = has_grown && sweep->fruitless_rounds == 0,
-        .is_selective = sweep->fruitless_rounds == 0 && !sweep->is_unselective &&
+        .is_selective = !is_retry && sweep->fruitless_rounds == 0 && !sweep->is_unselective &&
                         sweep->pending_bytes > store->heap.used_bytes / SELECTIVE_PART,
-        .ignores_marks = sweep->adoptions != compression->dictionaries.adoptions ||
+        .ignores_marks = is_retry || sweep->adoptions != compression->dictionaries.adoptions ||
                          is_old(store, sweep->marks_checked_ms, MARK_PERIODS),
         .is_thorough = is_thorough,
-        .dictionaries = is_thorough ? choose_loosest(compression) : choose_outdated(compression),
+        .is_retry = is_retry,
+        .dictionaries = is_thorough ? choose_loosest(compression) : outdated,
         .new_bytes = has_grown ? sweep->pending_bytes : 0,
         .keys = count_keys(store),
     };
@@ -270,6 +294,9 @@ static void round_end(struct store *store) {
         compression_expanded_bytes(store) <=
             sweep->arrived_bytes + sweep->arrived_bytes / OVERWRITE_PART) {
         sweep->owed_bytes = UINT64_MAX;
+    }
+    if (round->is_retry && round->freed_bytes <= heap_bytes / FRUITFUL_PART) {
+        sweep->retried_bytes = uncompressed_bytes(store);
     }
     sweep->is_tight = round->is_thorough && round->freed_bytes == 0;
     sweep->round_ended_ms = store->now_ms;
@@ -377,28 +404,11 @@ static struct compression_progress round_step(struct store *store) {
     return progress;
 }
 
-/* Begins the last round of the reserve, which tries all plain values again. Regrouping ignores
- * them, and they may have failed only because other values dominated the samples. */
-static void round_begin_last(struct store *store) {
-    store->compression->sweep.round = (struct compression_round){
-        .is_running = true,
-        .is_expected = true,
-        .ignores_marks = true,
-        .is_thorough = true,
-        .keys = count_keys(store),
-    };
-    store->compression->sweep.walk = (struct cold_walk){0};
-}
-
-/* Takes a step of regrouping, which can pass each key once for every failure. The last round
- * follows when regrouping gives up. */
+/* Takes a step of regrouping, which can pass each key once for every failure. */
 static struct compression_progress regroup(struct store *store) {
     const size_t before = store->heap.used_bytes;
     const size_t passed_bytes = before / (count_keys(store) + 1) * regrouping_step(store);
     const bool searches = regrouping_target(&store->compression->regrouping) == DICTIONARY_EMPTY;
-    if (!regrouping_is_due(store)) {
-        round_begin_last(store);
-    }
     return (struct compression_progress){
         .freed_bytes = count_freed(store, before),
         .expected_bytes = passed_bytes / FRUITFUL_PART / REGROUPING_FAILURES_MAX +

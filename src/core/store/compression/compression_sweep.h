@@ -27,11 +27,12 @@ static inline size_t compression_thorough_work(size_t length) {
 
 struct compression_round {
     bool is_running;
-    bool is_expected;      /* it promises memory until its end */
+    bool is_expected;      /* it began because of new data, and recent rounds were fruitful */
     bool is_fruitful;      /* its last step freed enough memory */
     bool is_selective;     /* it takes only the idlest values */
     bool ignores_marks;    /* it tries values again that failed before */
-    bool is_thorough;      /* it belongs to the reserve, and uses compression_tighten() */
+    bool is_thorough;      /* it uses compression_tighten() */
+    bool is_retry;         /* it is the last resort for arrived data */
     uint32_t dictionaries; /* a bit for each one whose values it compresses again */
     uint64_t new_bytes;    /* the pending bytes that caused the round, or 0 */
     uint64_t freed_bytes;
@@ -56,6 +57,7 @@ struct compression_sweep {
      * node lowers this to its shortage. */
     uint64_t owed_bytes;
     uint64_t arrived_bytes; /* the uncompressed size of the store when data last arrived */
+    uint64_t retried_bytes; /* the memory that the last fruitless retry left uncompressed */
     int64_t evicted_ms;
     bool is_tight;                      /* the last round was thorough, and freed nothing */
     atomic_size_t promising_heap_bytes; /* the store promises memory if its heap has this size */

@@ -331,9 +331,24 @@ START_TEST(arrived_values_that_have_failed_are_tried_again_before_the_promise_en
         for (unsigned steps = 0; promises(); steps++) {
             ck_assert(step() && steps < STEPS_MAX);
         }
-        ck_assert_uint_gt(compressed_keys(), keys * 19 / 20);
+        ck_assert_uint_gt(compressed_keys(), keys * 99 / 100);
         fixture_close(&fixture);
     }
+}
+END_TEST
+
+START_TEST(arrived_base64_values_are_tried_again_only_once) {
+    open_store();
+    add(SAMPLE_BASE64, KEYS);
+    sweep();
+    for (unsigned i = 0; i < 10; i++) {
+        add(SAMPLE_BASE64, 5);
+        compression_sweep_note_arrival(fixture.store);
+        sweep();
+        ck_assert(!promises());
+    }
+    ck_assert_uint_lt(attempts(), KEYS * 3);
+    fixture_close(&fixture);
 }
 END_TEST
 
@@ -491,6 +506,7 @@ int main(void) {
         only_arrived_data_is_compressed_thoroughly,
         kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another,
         arrived_values_that_have_failed_are_tried_again_before_the_promise_ends,
+        arrived_base64_values_are_tried_again_only_once,
         writing_as_much_as_the_store_holds_is_one_turnover_of_the_adaptive_clock,
         arrived_data_gets_no_dictionary_for_a_small_variation,
         a_small_store_soon_notices_a_change_that_keeps_the_ratio,
