@@ -41,7 +41,7 @@
  * the store is a full cache, a class samples again when its uncompressed input reaches this
  * fraction of the heap. */
 #define WATCHED_PART 16
-/* After a fruitless retry, uncompressed data must grow by this fraction of the heap. */
+/* The next retry is due when uncompressed data has grown by this fraction of the heap. */
 #define RETRY_PART 32
 #define ELEMENT_WORK 8
 
@@ -95,9 +95,11 @@ static bool may_retry(const struct store *store) {
 
 bool compression_sweep_uses_reserve(const struct store *store) {
     const struct compression_sweep *sweep = &store->compression->sweep;
-    return sweep->round.is_running
-               ? sweep->round.is_thorough || sweep->round.is_retry
-               : sweep->pending_bytes < round_bytes(store) && may_regroup(store);
+    const bool has_grown = sweep->pending_bytes >= round_bytes(store);
+    if (!has_grown && !sweep->round.is_expected && may_retry(store)) {
+        return true;
+    }
+    return sweep->round.is_running ? sweep->round.is_thorough : !has_grown && may_regroup(store);
 }
 
 /* Whether the store is using the reserve and its dictionaries are already costly. A slightly better
@@ -140,6 +142,9 @@ void compression_sweep_review(struct store *store) {
     sweep->heap_bytes = store->heap.used_bytes;
     if (sweep->round.is_thorough && sweep->owed_bytes == 0) {
         sweep->round.is_fruitful = false;
+    }
+    if (sweep->retried_bytes > uncompressed_bytes(store)) {
+        sweep->retried_bytes = uncompressed_bytes(store);
     }
     regrouping_review(store, may_regroup(store));
     store->compression->dictionaries.is_frugal = must_be_frugal(store);
@@ -186,7 +191,6 @@ void compression_sweep_note_free_memory(struct store *store) {
     sweep->fruitless_bytes = 0;
     sweep->is_unselective = false;
     sweep->evicted_ms = 0;
-    sweep->retried_bytes = 0;
     regrouping_reset(store);
 }
 
@@ -295,7 +299,9 @@ static void round_end(struct store *store) {
             sweep->arrived_bytes + sweep->arrived_bytes / OVERWRITE_PART) {
         sweep->owed_bytes = UINT64_MAX;
     }
-    if (round->is_retry && round->freed_bytes <= heap_bytes / FRUITFUL_PART) {
+    /* A retry that has found a useful dictionary is repeated for the values that came before it. */
+    if (round->is_retry && (sweep->adoptions == store->compression->dictionaries.adoptions ||
+                            round->freed_bytes <= heap_bytes / FRUITFUL_PART)) {
         sweep->retried_bytes = uncompressed_bytes(store);
     }
     sweep->is_tight = round->is_thorough && round->freed_bytes == 0;

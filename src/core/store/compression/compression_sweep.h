@@ -57,7 +57,7 @@ struct compression_sweep {
      * node lowers this to its shortage. */
     uint64_t owed_bytes;
     uint64_t arrived_bytes; /* the uncompressed size of the store when data last arrived */
-    uint64_t retried_bytes; /* the memory that the last fruitless retry left uncompressed */
+    uint64_t retried_bytes; /* the least uncompressed memory since the last retry */
     int64_t evicted_ms;
     bool is_tight;                      /* the last round was thorough, and freed nothing */
     atomic_size_t promising_heap_bytes; /* the store promises memory if its heap has this size */
