@@ -193,13 +193,12 @@ static void expect_monitoring(const struct server *server) {
     EXPECT(client, "+OK", "CLIENT SETINFO lib-name probe");
     EXPECT(client, "+OK", "SELECT 0");
     EXPECT_PART(client, "# Server", "INFO everything");
-    eventually_part(client_ask(client, "PING").bytes, "MISCONF The disk is not responding");
     EXPECT(client, "1", "GET a");
     redisFree(client);
 }
 
 /* The primary hangs in a sync, and the replica in a write. The second case has a quorum. */
-START_TEST(ping_and_info_are_answered_while_the_wal_hangs) {
+START_TEST(info_and_logins_are_answered_while_the_wal_hangs) {
     injection_begin();
     const char *workers = _i == 0 ? "--workers 1" : "--workers 3";
     struct server primary = server_start("--appendonly yes", ALWAYS, workers, NULL);
@@ -282,7 +281,7 @@ int main(int count, char **arguments) {
     } else {
         tcase_add_loop_test(tcase, a_node_whose_disk_hangs_stops_no_writes_and_recovers, 0,
                             HANGS_IN_CI);
-        tcase_add_loop_test(tcase, ping_and_info_are_answered_while_the_wal_hangs, 0, 2);
+        tcase_add_loop_test(tcase, info_and_logins_are_answered_while_the_wal_hangs, 0, 2);
         tcase_add_test(tcase, a_hung_server_log_blocks_no_request);
         tcase_add_test(tcase, a_hung_lookup_of_the_snapshot_blocks_no_http_request);
     }

@@ -263,12 +263,6 @@ bool gate_may_skip(const struct node *node, const struct connection *connection)
            connection->last_change <= oplog_safe_position(node_state(node)->log);
 }
 
-bool gate_is_hung(const struct node *node) {
-    const struct oplog *log = node_state(node)->log;
-    return log_gates(node) && oplog_safe_position(log) < oplog_end_position(log) &&
-           disk_watch_read(clock_coarse_us()).blocking_ms >= DISK_WATCH_HUNG_MS;
-}
-
 static bool may_leave(const struct worker *worker, const struct connection *connection) {
     const struct oplog *log = node_state(worker->node)->log;
     return LIKELY(oplog_safe_position(log) >= connection->gate) ||

@@ -14,7 +14,7 @@
  * and pushes for it are deferred. Output that waits for other members of a quorum, too, goes
  * through the quorum gate instead, behind which requests run on (quorum_gate.h).
  *
- * PING, INFO and the commands of a handshake wait only for their own connection (RULE_SKIPS_WAL),
+ * INFO and the commands of a handshake wait only for their own connection (RULE_SKIPS_WAL),
  * so that monitoring works while the disk hangs.
  *
  * While the log cannot be written or synced, only answers to changes wait: new changes are refused,
@@ -130,11 +130,9 @@ void gate_note_data(struct connection *connection);
 /* The same for a reply that shows only one slot, whose store the worker has locked. */
 void gate_note_slot(const struct worker *worker, struct connection *connection, uint16_t slot);
 
-/* Whether RULE_SKIPS_WAL applies to this connection. It does not if the client may be using PING as
+/* Whether RULE_SKIPS_WAL applies to this connection. It does not if the client may use the reply as
  * a barrier for its own writes, for invalidations or for messages. */
 bool gate_may_skip(const struct node *node, const struct connection *connection);
-/* Whether writes are waiting for a hung disk. */
-bool gate_is_hung(const struct node *node);
 
 /* Something is there for whoever reads the log, or asks replicas. */
 void gate_tell_reader(struct node *node);

@@ -7,7 +7,6 @@
 #include "node/worker/cluster.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/gate.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/session/client_commands.h"
@@ -22,20 +21,11 @@ static bool is_listening(const struct connection *connection) {
            pubsub_subscriptions(connection) > 0;
 }
 
-/* Whether PING fails because of a hung disk, as it does for a failing one. Redis Sentinel would
- * never replace a primary that answers PONG. */
-static bool reports_hung_disk(const struct session *session) {
-    const struct node *node = session->worker->node;
-    return session->connection->face != FACE_SENTINEL && gate_may_skip(node, session->connection) &&
-           gate_is_hung(node);
-}
-
-/* PING [message]. */
+/* PING [message]. It waits for the WAL, because Redis Sentinel would never replace a primary that
+ * answers PONG while its disk hangs. */
 static void ping_command(struct session *session) {
     if (session->args_count > 2) {
         reply_error(session->reply, "ERR wrong number of arguments for 'ping' command");
-    } else if (reports_hung_disk(session)) {
-        reply_error(session->reply, "MISCONF The disk is not responding. Check the storage device");
     } else if (is_listening(session->connection)) {
         /* Among messages the answer has the shape of one. */
         reply_array(session->reply, 2);
@@ -329,7 +319,7 @@ const struct command connection_commands[] = {
         .name = "ping",
         .arity = -1,
         .flags = COMMAND_FAST,
-        .rules = RULE_WHILE_SUBSCRIBED | RULE_TELLS_HEALTH | RULE_SKIPS_WAL,
+        .rules = RULE_WHILE_SUBSCRIBED | RULE_TELLS_HEALTH,
         .categories = CATEGORY_CONNECTION,
         .session = ping_command,
         .group = "connection",
