@@ -1,5 +1,6 @@
 /* A node whose disk hangs is not ready, stops no writes, and recovers with its disk. A slow disk
  * causes no failover. With --all, the program runs the cases that CI has no time for. */
+#include "core/cluster/member/formats/member_file.h"
 #include "tests/integration/cold.h"
 #include "tests/integration/faces.h"
 #include "tests/integration/injection.h"
@@ -157,6 +158,35 @@ START_TEST(a_slow_disk_causes_no_failover) {
 }
 END_TEST
 
+/* Replaces the member file with another valid version, as the node does in an election. */
+static void rewrite_member_file(const struct server *server) {
+    char path[UNIT_FOLDER_BYTES + sizeof("/cluster")];
+    snprintf(path, sizeof(path), "%s/cluster", server->folder);
+    struct disk disk;
+    struct member_file file = MEMBER_FILE_EMPTY;
+    ck_assert_int_eq(disk_open(&disk, path), 0);
+    ck_assert_int_eq(member_file_load(&disk, &file), 0);
+    file.promise_ms++;
+    ck_assert_int_eq(member_file_save(&disk, &file), 0);
+    member_file_free(&file);
+    disk_close(&disk);
+}
+
+START_TEST(a_slow_check_of_a_rewritten_member_file_causes_no_failover) {
+    struct server nodes[NODES];
+    cluster_begin(nodes, "");
+    struct injection *faults = injection_of(&nodes[PRIMARY]);
+    snprintf(faults->path_part, sizeof(faults->path_part), MEMBER_FILE_NAME);
+    faults->calls[INJECTION_LOOKUP].delay_us = 1500000;
+    rewrite_member_file(&nodes[PRIMARY]);
+    /* A check of a changed file takes up to five lookups. */
+    eventually_int(faults->calls[INJECTION_LOOKUP].count, >, 5);
+    injection_heal_disk(&nodes[PRIMARY]);
+    ck_assert_str_eq(node_ask(&nodes[PRIMARY], "SET b 2").bytes, "+OK");
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 /* Each shard is slow in turn, because either may be the deciding one. */
 START_TEST(a_cross_shard_write_survives_syncs_that_outlast_its_slot_locks) {
     struct server nodes[2];
@@ -276,6 +306,7 @@ int main(int count, char **arguments) {
         tcase_add_loop_test(tcase, a_node_whose_disk_hangs_stops_no_writes_and_recovers,
                             HANGS_IN_CI, (int)UNIT_COUNT(hangs));
         tcase_add_test(tcase, a_slow_disk_causes_no_failover);
+        tcase_add_test(tcase, a_slow_check_of_a_rewritten_member_file_causes_no_failover);
         tcase_add_test(tcase, a_cross_shard_write_survives_syncs_that_outlast_its_slot_locks);
         tcase_add_test(tcase, a_replaced_primary_releases_the_clients_that_wait_for_its_disk);
     } else {

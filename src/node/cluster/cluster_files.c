@@ -22,11 +22,14 @@ struct cluster_files {
     struct offload *checker;
     uint64_t due_ms;
     bool is_checking;
-    /* The checker owns these four while it runs. */
+    /* The checker owns the fields from here to member_check while it runs. */
     int error; /* why the directory cannot be restored, or 0 */
-    bool suspects_loss;
-    struct file_stamp log_stamp;    /* a copy */
-    struct file_stamp member_stamp; /* as of the previous check */
+    bool lacks_file;
+    bool has_log_changed;
+    bool has_member_changed;
+    struct file_stamp log_stamp;           /* a copy */
+    struct file_stamp member_stamp;        /* as of the previous check */
+    struct member_file_check member_check; /* valid if has_member_changed */
     atomic_bool are_missing;
     atomic_uint_least64_t losses;
     struct member_hints hints; /* the checker's thread also saves these, and owns them meanwhile */
@@ -57,15 +60,23 @@ static void check(void *argument) {
         log_warning("Cannot restore %s: %s.", files->path, disk_restore_error(error));
     }
     files->error = error;
-    const bool is_new = files->member_stamp.kind == FILE_STAMP_BLANK ||
-                        file_stamp_detect_change(&files->member_stamp, disk, MEMBER_FILE_NAME);
-    if (is_new) {
+    files->lacks_file = disk_lacks(disk, MEMBER_FILE_NAME) || disk_lacks(disk, RAFT_STORE_NAME);
+    files->has_log_changed = file_stamp_detect_change(&files->log_stamp, disk, RAFT_STORE_NAME);
+    files->has_member_changed =
+        files->member_stamp.kind == FILE_STAMP_BLANK ||
+        file_stamp_detect_change(&files->member_stamp, disk, MEMBER_FILE_NAME);
+    if (files->has_member_changed) {
         files->member_stamp = file_stamp_finished(disk, MEMBER_FILE_NAME);
+        files->member_check = member_check_file(disk);
     }
-    files->suspects_loss = is_new || atomic_load(&files->are_missing) ||
-                           disk_lacks(disk, MEMBER_FILE_NAME) ||
-                           disk_lacks(disk, RAFT_STORE_NAME) ||
-                           file_stamp_detect_change(&files->log_stamp, disk, RAFT_STORE_NAME);
+}
+
+/* Whether the check found a change that the member's own writes do not explain. Confirming a loss
+ * blocks the cluster thread, so on a slow disk a false alarm would cause a failover. */
+static bool suspects_loss(const struct cluster_files *files, const struct member *member) {
+    return files->lacks_file || atomic_load(&files->are_missing) ||
+           (files->has_log_changed && files->log_stamp.inode == member_log_stamp(member).inode) ||
+           (files->has_member_changed && member_is_file_lost(member, files->member_check));
 }
 
 /* Saves the hints. Logs an error when it first occurs, but leaves a deleted directory to
@@ -85,7 +96,7 @@ static void save_hints(void *argument) {
  * itself. Returns true if a loss has ended. */
 static bool repair(struct cluster_files *files, struct member *member, uint64_t now_ms) {
     const bool are_missing =
-        files->error != 0 || (files->suspects_loss && member_repair_files(member, now_ms));
+        files->error != 0 || (suspects_loss(files, member) && member_repair_files(member, now_ms));
     if (are_missing == atomic_exchange(&files->are_missing, are_missing)) {
         return false;
     }

@@ -88,16 +88,21 @@ struct file_stamp member_log_stamp(const struct member *member) {
                                : raft_member_stamp(member->log);
 }
 
-/* Whether the member file is missing, corrupt, or from another node, group or startup. */
-static bool is_file_lost(const struct member *member) {
+struct member_file_check member_check_file(const struct disk *disk) {
     struct member_file stored = MEMBER_FILE_EMPTY;
-    const int status = member_file_load_from(member->plan.disk, MEMBER_FILE_NAME, &stored);
-    const bool is_other = status == 0 && member->next.phase == 0 &&
-                          (!raft_id_equal(&stored.id, &member->file.id) ||
-                           !raft_id_equal(&stored.group, &member->file.group) ||
-                           stored.starts != member->file.starts);
+    const int status = member_file_load(disk, &stored);
+    const struct member_file_check check = {
+        .status = status, .id = stored.id, .group = stored.group, .starts = stored.starts};
     member_file_free(&stored);
-    return is_other || status == -ENOENT || status == -EBADMSG;
+    return check;
+}
+
+bool member_is_file_lost(const struct member *member, struct member_file_check check) {
+    const bool is_other =
+        check.status == 0 && member->next.phase == 0 &&
+        (!raft_id_equal(&check.id, &member->file.id) ||
+         !raft_id_equal(&check.group, &member->file.group) || check.starts != member->file.starts);
+    return is_other || check.status == -ENOENT || check.status == -EBADMSG;
 }
 
 bool member_repair_files(struct member *member, uint64_t now_ms) {
@@ -105,7 +110,7 @@ bool member_repair_files(struct member *member, uint64_t now_ms) {
     const bool lacks_log = member->log != NULL &&
                            (disk_lacks(member->plan.disk, RAFT_STORE_NAME) ||
                             file_stamp_detect_change(&stamp, member->plan.disk, RAFT_STORE_NAME));
-    const bool lacks_file = is_file_lost(member);
+    const bool lacks_file = member_is_file_lost(member, member_check_file(member->plan.disk));
     advance_clock(member, now_ms);
     if (lacks_log) {
         raft_member_request_save(member->log);
