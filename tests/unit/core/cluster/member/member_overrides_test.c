@@ -1261,6 +1261,49 @@ START_TEST(a_missed_change_that_does_not_fit_is_listed_until_there_is_space) {
 }
 END_TEST
 
+START_TEST(a_salvaged_user_stays_replaceable_after_an_entry_with_only_deletions) {
+    start_nodes(2, STANDBY + 1);
+    form();
+    world_stop(at(STANDBY), false);
+    pass_ms(5000);
+    commit(at(0), OVERRIDE_SET, "rotated");
+    world_stop(at(2), false);
+    commit(at(0), OVERRIDE_SET, "rotated");
+    commit(at(0), OVERRIDE_DELETE, long_name(LONG_NAMES - 1));
+    recover_from(at(STANDBY));
+    return_with_crash(at(2));
+    const uint64_t version = user_at(at(STANDBY), "rotated")->version;
+    /* The deletion needs the reserve, which an entry that sets a user cannot use. */
+    for (size_t user = 0; user < LONG_NAMES_FITTING - 1; user++) {
+        commit(at(STANDBY), OVERRIDE_SET, long_name(user));
+    }
+    return_with_crash(at(0));
+    ck_assert_uint_gt(user_at(at(STANDBY), "rotated")->version, version);
+    end();
+}
+END_TEST
+
+START_TEST(a_retry_creates_no_override_of_the_default_user) {
+    start_nodes(2, STANDBY + 1);
+    form();
+    world_stop(at(STANDBY), false);
+    pass_ms(5000);
+    commit(at(0), OVERRIDE_SET, USER_DEFAULT_NAME);
+    commit(at(0), OVERRIDE_SET, long_name(LONG_NAMES - 1));
+    recover_from(at(STANDBY));
+    for (size_t user = 0; user < LONG_NAMES_FITTING - 1; user++) {
+        commit(at(STANDBY), OVERRIDE_SET, long_name(user));
+    }
+    world_start(at(0));
+    AWAIT(lists_lost(at(0), USER_DEFAULT_NAME));
+    commit(at(STANDBY), OVERRIDE_RESET, long_name(0));
+    run_ms(3000, world->count);
+    ck_assert(has(at(0), OVERRIDE_SET, long_name(LONG_NAMES - 1)));
+    ck_assert(user_at(at(0), USER_DEFAULT_NAME) == NULL && lists_lost(at(0), USER_DEFAULT_NAME));
+    end();
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_change_is_answered_once_every_running_node_has_applied_it,
@@ -1300,6 +1343,8 @@ int main(void) {
         a_change_that_the_second_group_skipped_applies_in_the_third,
         a_missed_change_that_needs_no_space_applies_to_full_overrides,
         a_missed_change_that_does_not_fit_is_listed_until_there_is_space,
+        a_salvaged_user_stays_replaceable_after_an_entry_with_only_deletions,
+        a_retry_creates_no_override_of_the_default_user,
     };
     return unit_run(unit_suite("member_overrides", tests, UNIT_COUNT(tests)));
 }

@@ -1,6 +1,7 @@
 #include "core/cluster/member/decisions/config/member_salvage.h"
 #include "base/io/own_file.h"
 #include "base/logger_style.h"
+#include "core/access/users.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/formats/member_notes.h"
@@ -105,8 +106,11 @@ static bool is_missed(const struct comparison *sets, const struct override *old,
                       const struct override *item) {
     const struct ancestry *ancestry = &sets->ancestry;
     const uint64_t version = old->version & ~VERSION_INDIRECT;
+    /* Without an override of the default user, a new requirepass leaves no trace in the state. */
+    const bool may_undo_requirepass = item == NULL && awaits_space(ancestry, sets->old->version) &&
+                                      span_equal(old->name, span_of_string(USER_DEFAULT_NAME));
     const bool may_be_outdated =
-        (old->version & VERSION_INDIRECT) != 0 ||
+        may_undo_requirepass || (old->version & VERSION_INDIRECT) != 0 ||
         (item == NULL && notes_show_reset(sets->state, ancestry->depth, old->name));
     const bool had_space =
         ancestry->extent >= (old->action == OVERRIDE_DELETE ? EXTENT_DELETIONS : EXTENT_ALL);
@@ -126,21 +130,20 @@ static unsigned kinds_of(const struct override *change, const struct override *i
 }
 
 /* Appends the missed changes of these kinds. Items of an earlier salvage are written again, so that
- * one version identifies all salvaged items. */
+ * one version identifies all salvaged items. Not with only deletions, which need the reserve. */
 static void write_missed(const struct comparison *sets, unsigned kinds, struct buffer *batch) {
     for (size_t i = 0; i < sets->old->count; i++) {
         struct override change = sets->old->items[i];
         const struct override *item = overrides_find(sets->current, change.subject, change.name);
         if (!is_missed(sets, &change, item) || (kinds_of(&change, item) & kinds) == 0) {
-            if (item == NULL || item->version != sets->ancestry.written) {
+            if (kinds == CHANGES_DELETIONS || item == NULL ||
+                item->version != sets->ancestry.written) {
                 continue;
             }
             change = *item;
         }
-        if ((kinds_of(&change, item) & kinds) != 0) {
-            change.version = item == NULL ? 0 : item->version;
-            override_write(&change, batch);
-        }
+        change.version = item == NULL ? 0 : item->version;
+        override_write(&change, batch);
     }
     /* A reset removes a user that no file defines. A deletion stays, which is the safe side. */
     for (size_t i = 0; i < sets->current->count; i++) {
@@ -183,8 +186,10 @@ static void propose(struct member *member, const struct comparison *sets) {
     }
     struct buffer batch = BUFFER_EMPTY;
     const enum extent extent = write_fitting(sets, &batch);
+    const bool keeps_written = extent == EXTENT_DELETIONS && sets->ancestry.written != 0;
     const struct note note = {.major = sets->old->version * EXTENTS + extent,
-                              .minor = sets->current->version + 1};
+                              .minor = keeps_written ? sets->ancestry.written
+                                                     : sets->current->version + 1};
     struct member_entry entry =
         note_entry(&member->state, note_key_at(NOTE_SALVAGE, sets->ancestry.depth), note);
     entry.kind = MEMBER_ENTRY_OVERRIDES;
@@ -402,8 +407,9 @@ void member_salvage_settle(struct member *member) {
     const struct raft_id id = member_leader(member);
     const struct member_node *leader = member_node_find(member, &id);
     const bool is_retry = awaits_space(&ancestry, own->set.version);
-    if (is_retry && own->reported_version != ancestry.written) {
-        own->reported_version = ancestry.written;
+    const uint64_t progress = ancestry.salvaged * EXTENTS + ancestry.extent;
+    if (is_retry && own->reported_progress != progress) {
+        own->reported_progress = progress;
         report_missing(member);
         member_say(member, MEMBER_WARNING,
                    "Some lost changes of users do not fit into the cluster's overrides. They apply "

@@ -26,10 +26,14 @@
  *     received the change. The change applies, and the server log names the user.
  *  7. If some changes do not fit, the nodes with the salvaged version keep offering it. A retry
  *     writes an entry only if it reaches a greater enum extent. Older versions stay rejected.
+ *     A retry creates no override of the default user, whose requirepass may have changed.
+ *  8. Two exceptions to 2 keep a user deleted, which is the safe side. After EXTENT_NO_LARGER, a
+ *     retry repeats a salvaged deletion that the operator has reset. Deletions that follow an
+ *     earlier salvage and reach only EXTENT_DELETIONS count as the new group's own.
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
  * NOTE_SALVAGE: the salvaged version of the old group times EXTENTS plus its extent, and the
- * version that the entry has written.
+ * version that the entry has written. EXTENT_DELETIONS keeps that of an earlier entry.
  * NOTE_RESETS: a Bloom filter of the users whose overrides the new group has removed. Resets
  * that were salvaged from depth N count at depth N + 1, so they affect only earlier ancestors.
  * The body of OVERRIDES_SALVAGE: the old group (20), overrides_write() with VERSION_INDIRECT.
@@ -53,7 +57,7 @@ struct salvage_state {
     struct raft_id group; /* that the node has left */
     struct overrides set; /* of that group; version 0: nothing is pending */
     uint64_t offer_due_ms;
-    uint64_t reported_version; /* written by the last partial salvage that this node has logged */
+    uint64_t reported_progress; /* version and extent of the last partial salvage logged here */
     /* On the leader: the version of the overrides and the ancestor at the last futile retry. */
     uint64_t full_version;
     unsigned full_depth;
