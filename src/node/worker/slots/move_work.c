@@ -285,6 +285,10 @@ static enum outcome replay_effects(struct lane *lane, const struct part *part) {
     if (part->is_joint && !lock_stores(lane)) {
         return PART_GOES_ON;
     }
+    /* change_slots() has done this for the first lane. */
+    for (uint32_t i = 1; part->is_joint && i < lane->work->lanes_count; i++) {
+        compression_sweep_note_arrival(worker_store(lane->work->lanes[i].task.worker));
+    }
     lane->fetch.stores = part->is_joint ? lane->work->stores : worker_bit(worker);
     for (bool is_in_write = false; is_in_write || has_budget(lane);
          is_in_write = continues_write(lane->rest)) {
