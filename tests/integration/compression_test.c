@@ -424,19 +424,36 @@ START_TEST(data_fits_after_dump_and_restore) {
 }
 END_TEST
 
+/* Runs a command, and undoes it within the usual limit. Returns the number of keys without room. */
+static long long run_and_undo(const struct cache *cache, const char *command) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    server_sleep_ms(20); /* The command needs a later timestamp. */
+    EXPECT(cache->client, "+OK", command);
+    set_limit(cache, LIMIT_BYTES, "allkeys-lru");
+    const long long at_ms = now.tv_sec * 1000LL + now.tv_nsec / 1000000 + 1;
+    redisReply *status = job_await(cache->client, job_begin(cache->client, "APPLY AT %lld", at_ms));
+    ck_assert_msg(job_is(status, "done"), "%s", job_field(status, "error")->str);
+    const long long keys = job_field(status, "no_room")->integer;
+    freeReplyObject(status);
+    return keys;
+}
+
 START_TEST(data_fits_after_point_in_time_recovery) {
     struct cache cache = cache_start(_i, WAL);
     fill(&cache);
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    server_sleep_ms(20); /* The flush needs a later timestamp. */
-    EXPECT(cache.client, "+OK", "FLUSHALL");
-    const long long at_ms = now.tv_sec * 1000LL + now.tv_nsec / 1000000 + 1;
-    redisReply *status = job_await(cache.client, job_begin(cache.client, "APPLY AT %lld", at_ms));
-    ck_assert_msg(job_is(status, "done"), "%s", job_field(status, "error")->str);
-    freeReplyObject(status);
+    ck_assert_int_eq(run_and_undo(&cache, "FLUSHALL"), 0);
     expect_writable(&cache);
     expect_fitting(&cache);
+    cache_stop(&cache);
+}
+END_TEST
+
+START_TEST(recovery_gives_up_on_a_value_for_which_compression_cannot_make_room) {
+    struct cache cache = cache_start(_i, WAL " --maxmemory 0");
+    ck_assert(add_keys(&cache, PLAIN_KEYS / 16));
+    EXPECT(cache.client, ":17000001", "SETRANGE large 17000000 x");
+    ck_assert_int_eq(run_and_undo(&cache, "SET large 1"), 1);
     cache_stop(&cache);
 }
 END_TEST
@@ -458,6 +475,7 @@ int main(int argc, char **argv) {
         data_fits_after_a_slot_migration,
         data_fits_after_dump_and_restore,
         data_fits_after_point_in_time_recovery,
+        recovery_gives_up_on_a_value_for_which_compression_cannot_make_room,
     };
     const int count = (int)UNIT_COUNT(variants);
     const int first = argc > 1 && strcmp(argv[1], "all") == 0 ? 0 : count - 2;

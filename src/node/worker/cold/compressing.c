@@ -4,6 +4,8 @@
 #include "node/worker/cold/spilling.h"
 #include "node/worker/session/transactions.h"
 
+#include <stdlib.h>
+
 /* Values stay or become plain only if this much memory is free beyond the margins. One step can
  * decompress a value of the maximum size in each store. */
 #define FREE_BYTES_PER_STORE ((int64_t)COMPRESSION_VALUE_BYTES_MAX * 2)
@@ -19,6 +21,8 @@
 #define TICK_EXEMPT_BYTES_MAX 32768
 /* A client with more bytes in its input buffer is a bulk writer. */
 #define MODEST_INPUT_BYTES 4096
+/* How long compressing_demand() stays in effect. */
+#define DEMAND_MS 1000
 #define NO_CEILING UINT64_MAX
 
 void compressing_configure(struct node *node) {
@@ -121,11 +125,16 @@ bool compressing_exempts(struct worker *worker, const struct connection *connect
 
 /* ---- steps ---- */
 
+/* Whether restored data is waiting for room. The clock may have been set back. */
+static bool has_demand(const struct store *store) {
+    return llabs(store->now_ms - store->compression->demanded_ms) < DEMAND_MS;
+}
+
 /* Limits thorough compression to what the node lacks, plus an allowance for visits and for a
  * promotion, and renews the store's promise. */
 static void review(const struct node *node, struct store *store) {
     struct compression *compression = store->compression;
-    if (compression->sweep.owed_bytes > 0) {
+    if (compression->sweep.owed_bytes > 0 && !has_demand(store)) {
         const int64_t shortage = (int64_t)node_counted_memory(node) + ALLOWANCE_BYTES +
                                  node->store_options->maxmemory / ALLOWANCE_PART -
                                  node->store_options->maxmemory;
@@ -193,6 +202,12 @@ size_t compressing_free_some(struct store *store) {
     return has_stepped ? progress.expected_bytes + 1 : 0;
 }
 
+void compressing_demand(struct store *store, int64_t now_ms) {
+    store->compression->demanded_ms = now_ms;
+    compression_sweep_note_arrival(store);
+    compressing_free_some(store);
+}
+
 /* With plenty of free memory: forgets what was learned from earlier data, and decompresses values
  * if the option is off. Returns whether more work is left. */
 static bool relax(struct store *store) {
@@ -236,8 +251,10 @@ void compressing_step(struct worker *worker) {
     struct node *node = worker->node;
     struct store *store = worker_store(worker);
     const int64_t margin = margin_of(node);
-    const bool is_free = !removal_is_short_by(
-        worker, -margin - 2 * spilling_margin(node) - FREE_BYTES_PER_STORE * node->worker_count);
+    const bool is_free =
+        !has_demand(store) &&
+        !removal_is_short_by(worker, -margin - 2 * spilling_margin(node) -
+                                         FREE_BYTES_PER_STORE * node->worker_count);
     review(node, store);
     end_visits(store, compression_visit_is_due, !is_free);
     bool goes_on = compression_visit_is_due(store);

@@ -42,6 +42,9 @@ bool compressing_exempts_records(struct worker *worker);
 /* Takes one step in a usable store, for code that cannot return to its loop. Returns how far the
  * step lets memory exceed the limit, or 0 if the store promises no more memory. Any node. */
 size_t compressing_free_some(struct store *store);
+/* Takes such a step for restored data that waits for room. The store keeps working on its reserve
+ * between frequent calls, even if the node is far below maxmemory. */
+void compressing_demand(struct store *store, int64_t now_ms);
 
 /* Returns by how much the data is larger in a snapshot than in memory. Any node, and any thread. */
 uint64_t compressing_hidden_bytes(const struct node *node);
