@@ -96,7 +96,7 @@ static bool may_retry(const struct store *store) {
 bool compression_sweep_uses_reserve(const struct store *store) {
     const struct compression_sweep *sweep = &store->compression->sweep;
     const bool has_grown = sweep->pending_bytes >= round_bytes(store);
-    if (!has_grown && !sweep->round.is_expected && may_retry(store)) {
+    if (!has_grown && !sweep->round.is_expected && (sweep->round.is_retry || may_retry(store))) {
         return true;
     }
     return sweep->round.is_running ? sweep->round.is_thorough : !has_grown && may_regroup(store);
