@@ -451,7 +451,7 @@ END_TEST
 
 START_TEST(recovery_gives_up_on_a_value_for_which_compression_cannot_make_room) {
     struct cache cache = cache_start(_i, WAL " --maxmemory 0");
-    ck_assert(add_keys(&cache, PLAIN_KEYS / 16));
+    ck_assert(add_keys(&cache, SERVER_SHARE(PLAIN_KEYS)));
     EXPECT(cache.client, ":17000001", "SETRANGE large 17000000 x");
     ck_assert_int_eq(run_and_undo(&cache, "SET large 1"), 1);
     cache_stop(&cache);

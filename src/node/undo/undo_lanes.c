@@ -417,7 +417,7 @@ static void compress(struct lane *lane) {
         struct worker *owner = worker->node->workers[i];
         const bool is_usable = (worker->locks.usable & worker_bit(owner)) != 0;
         if (is_usable || locks_begin_visit(worker, owner)) {
-            compressing_demand(worker_store(owner), worker->now_ms);
+            compressing_demand(worker_store(owner));
             worker_publish_heap(owner);
             lane->asked_stores |= worker_bit(owner);
             if (!is_usable) {

@@ -202,8 +202,8 @@ size_t compressing_free_some(struct store *store) {
     return has_stepped ? progress.expected_bytes + 1 : 0;
 }
 
-void compressing_demand(struct store *store, int64_t now_ms) {
-    store->compression->demanded_ms = now_ms;
+void compressing_demand(struct store *store) {
+    store->compression->demanded_ms = store->now_ms;
     compression_sweep_note_arrival(store);
     compressing_free_some(store);
 }

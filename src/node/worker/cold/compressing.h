@@ -44,7 +44,7 @@ bool compressing_exempts_records(struct worker *worker);
 size_t compressing_free_some(struct store *store);
 /* Takes such a step for restored data that waits for room. The store keeps working on its reserve
  * between frequent calls, even if the node is far below maxmemory. */
-void compressing_demand(struct store *store, int64_t now_ms);
+void compressing_demand(struct store *store);
 
 /* Returns by how much the data is larger in a snapshot than in memory. Any node, and any thread. */
 uint64_t compressing_hidden_bytes(const struct node *node);
