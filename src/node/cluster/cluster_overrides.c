@@ -17,7 +17,7 @@ bool cluster_overrides_offer(struct cluster_seat *seat, const struct member *mem
         return false;
     }
     overrides->offered_serial = view.serial;
-    view.set = overrides_copy(&view.set);
+    view.set = member_salvage_preview(member);
     view.lost = overrides_copy(&view.lost);
     mutex_lock(&seat->mutex);
     view_free(&overrides->offered);

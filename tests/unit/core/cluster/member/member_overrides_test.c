@@ -1002,6 +1002,53 @@ START_TEST(changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unles
 }
 END_TEST
 
+/* Checks that the node puts the changes of lose_changes() into effect, unless superseded. */
+static void expect_lost_changes(const struct node *node) {
+    static const struct {
+        const char *name;
+        enum override_action action;
+    } users[] = {{"deleted", OVERRIDE_DELETE}, {"reinstated", OVERRIDE_DELETE},
+                 {"created", OVERRIDE_SET},    {"reset", OVERRIDE_RESET},
+                 {"renewed", OVERRIDE_SET},    {"revoked", OVERRIDE_DELETE},
+                 {"restored", OVERRIDE_RESET}, {"withdrawn", OVERRIDE_RESET}};
+    struct overrides set = member_salvage_preview(node->member);
+    ck_assert_uint_eq(set.version, member_overrides(node->member)->set.version);
+    for (size_t i = 0; i < UNIT_COUNT(users); i++) {
+        const struct override *stored = user_at(node, users[i].name);
+        const struct override *item =
+            overrides_find(&set, OVERRIDE_USER, span_of_string(users[i].name));
+        ck_assert_int_eq(item == NULL ? OVERRIDE_RESET : item->action, users[i].action);
+        ck_assert(item == NULL || item->version == (stored == NULL ? 0 : stored->version));
+    }
+    overrides_free(&set);
+}
+
+START_TEST(a_returning_node_keeps_its_revocations_until_they_are_salvaged) {
+    form_sites(2);
+    lose_changes(true);
+    world_start(at(0));
+    AWAIT(at(0)->member->overrides->salvage.set.version != 0);
+    at(0)->member->overrides->salvage.offer_due_ms = UINT64_MAX;
+    run_ms(3000, world->count);
+    ck_assert(is_usable(at(0)) && has(at(STANDBY), OVERRIDE_SET, "deleted"));
+    expect_lost_changes(at(0));
+
+    set_cut(0, STANDBY, true);
+    restart_as(at(0), FEATURES_KNOWN);
+    AWAIT(is_usable(at(0)));
+    expect_lost_changes(at(0));
+
+    set_cut(0, STANDBY, false);
+    AWAIT(has(at(0), OVERRIDE_DELETE, "deleted"));
+    expect_lost_changes(at(0));
+    commit(at(0), OVERRIDE_RESET, "reinstated");
+    struct overrides set = member_salvage_preview(at(0)->member);
+    ck_assert_ptr_null(overrides_find(&set, OVERRIDE_USER, span_of_string("reinstated")));
+    overrides_free(&set);
+    end();
+}
+END_TEST
+
 /* Stops all nodes, and continues with only this one in a new group. */
 static void recover_from(struct node *node) {
     for (size_t i = 0; i < world->count; i++) {
@@ -1337,6 +1384,7 @@ int main(void) {
         a_read_that_began_before_a_briefing_does_not_undo_it,
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
         changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
+        a_returning_node_keeps_its_revocations_until_they_are_salvaged,
         changes_of_users_that_missed_two_recoveries_apply_unless_superseded,
         the_last_change_that_two_recoveries_lost_prevails_or_is_reported,
         a_false_positive_in_the_resets_of_a_returning_node_changes_no_user,

@@ -402,6 +402,7 @@ void member_overrides_change_begin(struct member *member, uint64_t ticket, struc
 
 void member_overrides_settle(struct member *member) {
     if (member_overrides_are_expected(member) && has_joined(member)) {
+        member_salvage_load(member);
         request_confirmation(member);
         if (is_confirmed(member)) {
             member_salvage_settle(member);

@@ -40,7 +40,7 @@ struct member_node;
 
 enum overrides_freshness { OVERRIDES_MISSING, OVERRIDES_UNCONFIRMED, OVERRIDES_USABLE };
 
-/* The overrides that a node must put into effect. */
+/* The overrides that a node must put into effect, through member_salvage_preview(). */
 struct overrides_view {
     struct overrides set;
     struct overrides lost; /* only to be reported: member_salvage.h */

@@ -261,15 +261,14 @@ static void write_set(struct member *member, const char *name, const struct over
     member_file_free(&file);
 }
 
-/* Reads the files that an earlier process has left, once. */
-static void load(struct member *member) {
+void member_salvage_load(struct member *member) {
     struct salvage_state *own = &member->overrides->salvage;
     struct overrides_view *view = &member->overrides->view;
     if (!own->is_loaded) {
         own->is_loaded = true;
         own->group = read_set(member, SALVAGE_FILE_NAME, &own->set);
         (void)read_set(member, LOST_FILE_NAME, &view->lost);
-        view->serial += view->lost.count != 0;
+        view->serial += view->lost.count != 0 || own->set.version != 0;
     }
 }
 
@@ -352,7 +351,7 @@ void member_salvage_save(struct member *member) {
         member->state.map->slots_owned == 0 || member->plan.features < FEATURES_AGING) {
         return;
     }
-    load(member);
+    member_salvage_load(member);
     if (own->set.version == set->version && raft_id_equal(&own->group, &member->file.group)) {
         return;
     }
@@ -362,6 +361,36 @@ void member_salvage_save(struct member *member) {
         .is_loaded = true, .group = member->file.group, .set = overrides_copy(set)};
     mark_indirect(&member->state, &own->set);
     write_set(member, SALVAGE_FILE_NAME, &own->set);
+}
+
+struct overrides member_salvage_preview(const struct member *member) {
+    const struct salvage_state *own = &member->overrides->salvage;
+    const struct comparison sets = {.old = &own->set,
+                                    .current = &member->overrides->view.set,
+                                    .state = &member->state,
+                                    .ancestry = ancestry_of(member, &own->group)};
+    struct overrides set = overrides_copy(sets.current);
+    if (!sets.ancestry.is_ancestor || own->set.version <= sets.ancestry.salvaged ||
+        own->has_warned) {
+        return set;
+    }
+    struct buffer batch = BUFFER_EMPTY;
+    if (set.version == member->state.overrides.version) {
+        (void)write_fitting(&sets, &batch);
+    } else {
+        /* A briefing may include resets that the notes do not show yet. */
+        write_missed(&sets, CHANGES_DELETIONS, &batch);
+    }
+    (void)overrides_apply(&set, buffer_span(&batch));
+    buffer_free(&batch);
+    /* Acknowledgments and new changes must name the versions that the group has. */
+    set.version = sets.current->version;
+    for (size_t i = 0; i < set.count; i++) {
+        struct override *item = &set.items[i];
+        const struct override *stored = overrides_find(sets.current, item->subject, item->name);
+        item->version = stored == NULL ? 0 : stored->version;
+    }
+    return set;
 }
 
 /* Logs the users from earlier groups that the saved group has either reset or never received. */
@@ -389,6 +418,7 @@ static void offer(struct member *member, const struct member_node *leader) {
         member_overrides_send(member, leader, OVERRIDES_SALVAGE, buffer_span(&body));
     } else if (!own->has_warned && leader->has_current_features) {
         own->has_warned = true;
+        member->overrides->view.serial++;
         report_missing(member);
     }
     buffer_free(&body);
@@ -396,7 +426,6 @@ static void offer(struct member *member, const struct member_node *leader) {
 
 void member_salvage_settle(struct member *member) {
     struct salvage_state *own = &member->overrides->salvage;
-    load(member);
     if (member->overrides->view.lost.version != member->state.overrides.version) {
         update_lost(member, (struct overrides){.count = 0});
     }

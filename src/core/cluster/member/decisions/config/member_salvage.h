@@ -30,6 +30,8 @@
  *  8. Two exceptions to 2 keep a user deleted, which is the safe side. After EXTENT_NO_LARGER, a
  *     retry repeats a salvaged deletion that the operator has reset. Deletions that follow an
  *     earlier salvage and reach only EXTENT_DELETIONS count as the new group's own.
+ *  9. A returning node that has the new group's state keeps the missed changes in effect until the
+ *     leader has considered them, or is known to be too old for that. Other changes apply as usual.
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
  * NOTE_SALVAGE: the salvaged version of the old group times EXTENTS plus its extent, and the
@@ -63,6 +65,11 @@ struct salvage_state {
     unsigned full_depth;
 };
 
+/* Reads the files that an earlier process has left, once. */
+void member_salvage_load(struct member *member);
+/* Returns the overrides to put into effect: those of the view, with the changes that this node
+ * expects the leader to salvage. All versions are the view's. The caller frees the set. */
+struct overrides member_salvage_preview(const struct member *member);
 /* Saves the overrides if the node is about to discard them with its Raft log. */
 void member_salvage_save(struct member *member);
 /* Offers saved overrides, or finishes with them. Call only while the state is confirmed. */
