@@ -153,8 +153,13 @@ struct map *map_rejoin(const struct map *map, const struct map *old, struct buff
     put_returns(&rejoin);
     put_removals(&rejoin, false);
     put_removals(&rejoin, true);
-    struct map *rest = map_change_apply(old, old->index, buffer_span(&rejoin.entry), report);
+    /* Keys in unsharded databases must not keep their slot from the new cluster. */
+    struct map *loose = map_copy(old);
+    loose->is_anchored = false;
+    struct map *rest = map_change_apply(loose, old->index, buffer_span(&rejoin.entry), report);
+    map_return(loose);
     if (rest != NULL) {
+        rest->is_anchored = old->is_anchored && rest->slots[SLOT_ANCHOR].owner != MAP_NOBODY;
         name_parts(map, rest);
     }
     memory_free(rejoin.change);

@@ -158,12 +158,36 @@ START_TEST(a_replica_that_moved_to_a_shard_that_stays_returns_to_its_own) {
 }
 END_TEST
 
+START_TEST(unsharded_keys_of_the_old_cluster_do_not_decide_who_keeps_their_slot) {
+    two_shards();
+    ck_assert(maps_apply(slots_of('a', SLOT_ANCHOR, SLOT_ANCHOR)));
+    struct map *old = map_copy(maps.map);
+    old->is_anchored = true;
+    ck_assert(maps_apply(failed('a')));
+    struct map *unserved = map_borrow(maps.map);
+    ck_assert(maps_apply(promote('b')));
+    struct map *served = maps.map;
+    maps.map = old;
+
+    struct map *merged = merge(served);
+    expect_owner(merged, SLOT_ANCHOR, 'b');
+    map_return(merged);
+    struct map *rest = map_rejoin(unserved, old, &maps.report);
+    expect_owner(rest, SLOT_ANCHOR, 'a');
+    ck_assert(rest->is_anchored);
+    map_return(rest);
+    map_return(served);
+    map_return(unserved);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         what_the_new_cluster_serves_stays_as_it_is,
         a_shard_that_only_the_old_cluster_serves_is_as_it_is_there,
         nodes_and_slots_that_only_the_old_cluster_has_come_along,
         a_replica_that_moved_to_a_shard_that_stays_returns_to_its_own,
+        unsharded_keys_of_the_old_cluster_do_not_decide_who_keeps_their_slot,
     };
     return unit_run(maps_suite("map_rejoin", tests, UNIT_COUNT(tests)));
 }
