@@ -8,6 +8,7 @@
 #include "tools/diverged_folder.h"
 #include "tools/diverged_reach.h"
 #include "tools/diverged_replay.h"
+#include "tools/diverged_slots.h"
 #include "tools/file_place.h"
 #include "tools/primaries.h"
 #include "tools/time_text.h"
@@ -52,6 +53,8 @@ const char diverged_help[] =
     "              A file listed as copy-of-slot contains a replica's version of a slot that was\n"
     "              overwritten after a consistency check could not determine the correct copy.\n"
     "              It is replayed only if FILE names it\n"
+    "              A file named slot-*.aof contains all keys of a slot that went to another\n"
+    "              shard. Only list and keys read it. Restore it with redis-cli --pipe\n"
     "              The password is read from TARN_PASSWORD, REDISCLI_AUTH or TARN_AUTH\n"
     "              The TLS options are --tls, --cacert FILE, --cacertdir DIR, --cert FILE,\n"
     "              --key FILE and --sni NAME, as in redis-cli\n";
@@ -385,6 +388,25 @@ static int act(struct diverged_folder *folder, enum action action, const struct 
     return code;
 }
 
+/* Like act(), for a directory that has slot files. Only list and keys read those. */
+static int act_with_slots(struct diverged_folder *folder, enum action action,
+                          const struct options *options) {
+    const char *name =
+        action == ACTION_LIST ? NULL : options->words[action_rows[action].words_max - 1];
+    if (name != NULL && !diverged_slots_match(name)) {
+        return act(folder, action, options);
+    }
+    const bool has_others = name == NULL && folder->files.count > 0;
+    int code = has_others ? act(folder, action, options) : EX_OK;
+    if (action == ACTION_LIST || action == ACTION_KEYS) {
+        const int printed = diverged_slots_print(&folder->disk, name, action == ACTION_KEYS);
+        code = code == EX_OK ? printed : code;
+    } else if (!has_others) {
+        code = EX_NOINPUT;
+    }
+    return code;
+}
+
 /* Reads the action and its words and options. False: they do not fit the usage. */
 static bool parse(int count, char *const *words, enum action *action, struct options *options) {
     *action = ACTIONS;
@@ -438,11 +460,15 @@ static int act_on_folder(enum action action, const struct options *options) {
     if (code != EX_OK) {
         return code;
     }
-    code = act(&folder, action, options);
+    const bool has_slots = diverged_slots_exist(&folder.disk);
+    code = has_slots ? act_with_slots(&folder, action, options) : act(&folder, action, options);
     diverged_folder_close(&folder);
     if (fflush(stdout) != 0 && code == EX_OK) {
         fprintf(stderr, "tarn-log: cannot write: %s\n", strerror(errno));
         code = EX_IOERR;
+    }
+    if (has_slots) {
+        diverged_slots_advise();
     }
     return code;
 }

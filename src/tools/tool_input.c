@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/oplog/divergence.h"
 #include "core/oplog/segments.h"
+#include "tools/diverged_slots.h"
 #include "tools/file_place.h"
 
 #include <errno.h>
@@ -75,10 +76,10 @@ static int kind_of_folder(const char *path, enum input_kind *kind) {
     error = segments_read(&segments, &disk);
     error = error != 0 ? error : divergence_files_read(&files, &disk);
     error = error != 0 ? error : disk.list(disk.context, count_name, &names);
-    *kind = segments.count > 0 ? INPUT_LOG
-            : files.count > 0  ? INPUT_DIVERGENCE
-            : names == 0       ? INPUT_EMPTY_FOLDER
-                               : INPUT_FOLDER;
+    *kind = segments.count > 0                               ? INPUT_LOG
+            : files.count > 0 || diverged_slots_exist(&disk) ? INPUT_DIVERGENCE
+            : names == 0                                     ? INPUT_EMPTY_FOLDER
+                                                             : INPUT_FOLDER;
     segments_free(&segments);
     divergence_files_free(&files);
     disk_close(&disk);

@@ -209,6 +209,26 @@ START_TEST(the_folder_of_a_server_stands_for_the_log_in_it) {
 }
 END_TEST
 
+START_TEST(slot_files_are_listed_with_the_command_that_restores_them) {
+    struct fixture *fixture = fixture_open();
+    ck_assert_int_eq(run(fixture,
+                         "mkdir -p server/divergence && printf '%%s\\r\\n' "
+                         "'*2' '$6' SELECT '$1' 3 '*4' '$7' RESTORE '$3' old '$1' 0 '$1' x "
+                         ">server/divergence/slot-5439-db3-1.aof"),
+                     0);
+    ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged keys server/divergence"), EX_OK);
+    assert_says(fixture, "database=3 key=\"old\" file=slot-5439-db3-1.aof\n");
+    ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged list server"), EX_OK);
+    assert_says(fixture, "slot-5439-db3-1.aof keys=1\n");
+    ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged dump server"), EX_NOINPUT);
+    assert_says(fixture, "--pipe");
+    ck_assert_int_eq(run(fixture, "truncate -s -4 server/divergence/*"), 0);
+    ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged keys server"), EX_DATAERR);
+    ck_assert_int_eq(run(fixture, "rm -r server"), 0);
+    fixture_close(fixture);
+}
+END_TEST
+
 START_TEST(what_is_no_log_is_named_with_the_command_for_it_and_nothing_is_written_there) {
     static const struct {
         const char *arguments;
@@ -534,6 +554,7 @@ int main(void) {
     const TTest *tests[] = {
         segments_are_listed_and_a_whole_log_is_verified,
         the_folder_of_a_server_stands_for_the_log_in_it,
+        slot_files_are_listed_with_the_command_that_restores_them,
         what_is_no_log_is_named_with_the_command_for_it_and_nothing_is_written_there,
         damage_is_named_with_the_code_of_wrong_data,
         dump_shows_effects_of_frames,
