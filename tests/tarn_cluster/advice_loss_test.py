@@ -107,6 +107,7 @@ class Majority(advice.Scenarios):
     @covers(Trouble.TWO_CLUSTERS)
     def the_old_majority_returns(self) -> None:
         *old, left = self.create(3)
+        self.write("slow to save", 4000)
         self.lose(*old)
         self.follow("permanently lost", kind=Trouble.NO_MAJORITY)
         self.write("recovered")
@@ -115,7 +116,10 @@ class Majority(advice.Scenarios):
             node.start()
         eventually(lambda: all(node.info("tarn_cluster_leader") for node in old))
         left.ask("CONFIG", "SET", "cluster-secret", "right")
-        self.follow(values={"OLD-NODE": old[0]})
+        said = self.follow(values={"OLD-NODE": old[0]})
+        self.assertRegex(said, r"What will be lost:\s+Writes that only the old cluster accepted")
+        self.assertNotIn("No data.", said)
+        self.assertEqual(said.count(f"a replica of {left}"), len(old), said)
 
     @covers(Trouble.NO_TOPOLOGY, nodes=1)
     def a_node_returns_after_recovery(self) -> None:

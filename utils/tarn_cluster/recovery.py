@@ -36,6 +36,9 @@ SETTLE_SECONDS = 5
 ELECTION_SECONDS = 2            # for an automatic failover, which a forced one must not preempt
 JOIN_SECONDS = 15               # for waiting peers to join, once the cluster has a leader
 POLL_SECONDS = 0.3
+MERGE_LOSS = ("Writes that only the old cluster accepted, even if they were acknowledged. Its primaries save their keys in "
+              "divergence files, which `tarn-log diverged keys DIR` lists. Keys of unsharded databases may instead stay on "
+              "their old primary, which `tarn-cluster check` then reports.")
 
 
 class RecoveryRun(Run):
@@ -109,7 +112,7 @@ class RecoveryRun(Run):
                                                          for text in (disk_problem(node), memory_shortage(node)) if text]),
                              ("New nodes", differences),
                              ("Plan", [f"{i}. {line}" for i, line in enumerate(step_lines(plan), 1)]),
-                             ("What will be lost", losses or ["No data."])):
+                             ("What will be lost", ([MERGE_LOSS] if self._merged else []) + losses or ["No data."])):
             self.say_list(title, lines)
         if found.standby and all(node.problem for node in found.standby):
             self.say(f"Site {found.cluster.sites.standby} is unreachable. Make sure that nobody has promoted it.")
@@ -136,9 +139,10 @@ class RecoveryRun(Run):
         others = [view.node for view in _separated(found)]
         is_split = found.newest.leads
         self.say(f"The clusters of {found.newest.node.address} and {named(node.address for node in others)} will be merged. "
-                 "The recovered cluster's data is kept. Writes that only the old cluster accepted are saved in "
-                 "divergence files." if is_split else
+                 "The recovered cluster's data is kept." if is_split else
                  f"These nodes have new addresses, and will be reconnected: {named(node.address for node in others)}")
+        if is_split:
+            self.say_list("What will be lost", [MERGE_LOSS])
         if not agreed(self.args):
             return False
         for node in others:
@@ -151,7 +155,23 @@ class RecoveryRun(Run):
             return not _separated(now) and not any(view.node.warns("two_clusters") for view in now.views)
         wait_until("the surviving nodes are connected"
                    + (f". If the clusters cannot be merged, {EMPTY_OLD_NODES}" if is_split else ""), is_connected)
+        if is_split:
+            self._wait_for_saved_keys()
         return True
+
+    def _wait_for_saved_keys(self) -> None:
+        """Waits while the shards that lost their slots move keys to divergence files. Only empty nodes become replicas."""
+        before, deadline = 0, 0.0
+        while keys := sum(node.keys - sum(node.whole_keys.values())
+                          for shard in self._survey().cluster.shards if not shard[0].slots for node in shard):
+            if not before:
+                self.say("Waiting for the old nodes to save their keys.")
+            if not before or keys < before:
+                before, deadline = keys, time.monotonic() + PATIENCE_SECONDS
+            elif time.monotonic() > deadline:
+                self.say("Some old nodes still have keys, and cannot become replicas: check their server logs.")
+                return
+            time.sleep(POLL_SECONDS)
 
     # ---- the steps ----
 
