@@ -1,5 +1,6 @@
 /* One behaviour of a node's part in the cluster each, in a cluster without faults but those that a
  * test makes (tests/simulation/cluster_world.h). */
+#include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/formats/member_bus.h"
 #include "core/cluster/member/formats/member_file.h"
 #include "core/store/features.h"
@@ -1317,6 +1318,9 @@ START_TEST(the_old_clusters_data_wins_only_if_that_is_said) {
     struct node *old;
     struct node *other;
     form_two_clusters(&old, &other);
+    const struct member_adopt unreadable = {.group = old->group, .map = span_of_string("unknown")};
+    struct buffer rest = BUFFER_EMPTY;
+    ck_assert_uint_eq(member_rejoin(other->member, &unreadable, &rest).length, 0);
     char ip[MAP_IP_BYTES];
     struct member_meeting meeting = {
         .ip = ip, .bus_port = (uint16_t)(other->port + 10000), .old_data_wins = true};

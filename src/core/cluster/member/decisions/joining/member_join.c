@@ -364,7 +364,11 @@ static void adopt_received(struct member *member, const struct member_node *node
     member_entry_write(&entry, &bytes);
     buffer_free(&rest);
     struct raft_id leader = member_leader(member);
-    if (bytes.length > RAFT_ENTRY_BYTES_MAX) {
+    if (entry.map.length == 0) {
+        ask_answer(member, ask, MEMBER_ADOPT_REFUSED,
+                   "ERR Cannot merge the old cluster's topology and keep the recovered data. "
+                   "Move the old nodes' data directories aside, and add them as empty nodes");
+    } else if (bytes.length > RAFT_ENTRY_BYTES_MAX) {
         ask_answer(member, ask, MEMBER_ADOPT_REFUSED, "ERR The cluster is too large to be merged");
     } else if (member_leads(member)) {
         member_forward_received(member, buffer_span(&bytes));

@@ -105,7 +105,8 @@ void member_join_forget(struct member *member);
 /* ---- member_rejoin.c ---- */
 
 /* The state that this group takes over from the one that asks. Only a part of it, if this group was
- * founded from that one by an override. `rest` may hold it. */
+ * founded from that one by an override. `rest`, an empty buffer, may hold it. The result is empty
+ * if that part cannot be computed: the whole state would let the old data win. */
 struct span member_rejoin(const struct member *member, const struct member_adopt *adopt,
                           struct buffer *rest);
 /* NULL, or why the old cluster's data cannot win by this meeting. */

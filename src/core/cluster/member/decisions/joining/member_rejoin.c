@@ -21,10 +21,12 @@ struct span member_rejoin(const struct member *member, const struct member_adopt
     struct member_state old = MEMBER_STATE_EMPTY;
     struct buffer report = BUFFER_EMPTY;
     if (!member_state_overrides(&member->state, &adopt->group) ||
-        is_old_wanted(member, &adopt->group) || !member_state_read(&old, adopt->map)) {
+        is_old_wanted(member, &adopt->group)) {
         return adopt->map;
     }
-    struct map *map = map_rejoin(member->state.map, old.map, &report);
+    struct map *map = member_state_read(&old, adopt->map)
+                          ? map_rejoin(member->state.map, old.map, &report)
+                          : NULL;
     if (map != NULL) {
         map_return(old.map);
         old.map = map;
@@ -32,7 +34,7 @@ struct span member_rejoin(const struct member *member, const struct member_adopt
     }
     member_state_free(&old);
     buffer_free(&report);
-    return map == NULL ? adopt->map : buffer_span(rest);
+    return buffer_span(rest);
 }
 
 const char *member_rejoin_refusal(const struct member *member, const struct member_meet *meet) {
