@@ -48,6 +48,7 @@ class Reading(unittest.TestCase):
             with mock.patch.object(Node, "whole_keys", {1: 1}):
                 advice, = (finding.command for finding in findings(found) if finding.kind == Trouble.STRANDED_KEYS)
             self.assertEqual("--rdb" in advice, role == "master")
+            self.assertEqual("deleted ones return" in advice, role == "master")
 
     def test_nodes_are_read_as_servers_write_them(self):
         first, second, copy = parse_nodes(NODES, Address("seed", 1))

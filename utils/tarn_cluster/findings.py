@@ -211,7 +211,8 @@ def _of_databases(cluster: Cluster) -> Iterator[Finding]:
         if node.whole_keys and not node.primary_id and ANCHOR not in node.slots:
             owner = cluster.nodes.get(cluster.owners[ANCHOR])
             # The restore merges these keys with the owner's. The migration then replaces the stranded copies.
-            advice = cluster.suggest("heal") if not owner else "stop the clients, then merge the keys: " + " && ".join((
+            merge = "stop the clients, then merge the keys (existing keys are preserved, but deleted ones return): "
+            advice = cluster.suggest("heal") if not owner else merge + " && ".join((
                 suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"), cluster.suggest("restore", "FILE"),
                 cluster.suggest("reshard", "--from", owner.address, "--to", node.address, "--slot", ANCHOR)))
             # A restarted primary refuses SYNC until it is elected again, and a replica may be elected instead.
