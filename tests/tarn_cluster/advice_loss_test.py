@@ -108,6 +108,7 @@ class Majority(advice.Scenarios):
     def the_old_majority_returns(self) -> None:
         *old, left = self.create(3)
         self.write("slow to save", 4000)
+        eventually(lambda: left.ask("DBSIZE") == len(self.data))
         self.lose(*old)
         self.follow("permanently lost", kind=Trouble.NO_MAJORITY)
         self.write("recovered")
