@@ -66,7 +66,7 @@ static void bench_free(struct bench *bench) {
     memory_free(bench);
 }
 
-/* The primary sets the key to this number. */
+/* The primary sets the key to this number. Like the replicator, this holds the replica's mutex. */
 static void receive(struct bench *bench, const char *key, int64_t number) {
     struct buffer content = BUFFER_EMPTY;
     struct effect_record record = {
@@ -81,8 +81,10 @@ static void receive(struct bench *bench, const char *key, int64_t number) {
         .part = buffer_span(&content),
     };
     struct buffer report = BUFFER_EMPTY;
+    mutex_lock(&bench->replica.mutex);
     ck_assert_msg(replica_target.frame(&bench->replica, &frame, &report), "%.*s",
                   (int)report.length, report.bytes);
+    mutex_unlock(&bench->replica.mutex);
     buffer_free(&report);
     buffer_free(&content);
 }
