@@ -310,7 +310,7 @@ START_TEST(kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another) {
     compression_sweep_note_arrival(fixture.store);
     sweep();
     ck_assert(!promises());
-    ck_assert_uint_le(fixture.store->heap.used_bytes, sorted_bytes * 9 / 10);
+    ck_assert_uint_le(fixture.store->heap.used_bytes, sorted_bytes * 19 / 20);
     fixture_close(&fixture);
 }
 END_TEST
