@@ -389,13 +389,14 @@ class RecoveryRun(Run):
 
 
 def _require_primaries(leaders: List[View]) -> None:
-    """Refuses a merge while a primary is down in both clusters. The servers treat a shard with a failed primary as one
-    that the recovered cluster never served, and prefer its old data."""
+    """Refuses a merge while a primary is down in both clusters. The servers refuse it too, but only from version 0.4.0
+    on, and a dry run does not ask them."""
     for row in (row for view in leaders for row in view.rows.values() if row.slots):
         if all(row.id in view.rows and view.rows[row.id].failed for view in leaders):
             raise NodeError(f"the primary {row.address} is down, so a merge could replace its shard's data with older "
                             "data. Restart it, or send CLUSTER FAILOVER TAKEOVER to one of its replicas, and run the "
-                            "command again. To use the old cluster's data for that shard, merge with CLUSTER MEET")
+                            "command again. To use the old cluster's data for that shard, first remove its nodes "
+                            "from the recovered cluster with CLUSTER FORGET")
 
 
 def _separated(found: Survivors) -> List[View]:

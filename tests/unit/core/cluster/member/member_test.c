@@ -1314,6 +1314,84 @@ START_TEST(an_old_cluster_that_loses_its_majority_follows_the_override) {
 }
 END_TEST
 
+struct split {
+    struct node *old;
+    struct node *recovered;
+    struct node *stopped; /* a primary that has served in the recovered cluster */
+};
+
+/* Splits seven shards into an old and a recovered cluster, and checks that neither side can merge
+ * them while a recovered primary is down. */
+static struct split refuse_merge(void) {
+    begin(7, 1);
+    meet_all();
+    for (uint16_t i = 0; i < 7; i++) {
+        ck_assert_str_eq(give_slot(&world->nodes[i], i), "");
+    }
+    pass_ms(3000);
+    struct split split = {.old = NULL};
+    size_t losses = world_status(leader()).voters / 2 + 1;
+    for (struct node *node = world->nodes; node < world->nodes + 7; node++) {
+        if (losses > 0 && world_status(node).is_voter) {
+            losses--;
+            split.old = node;
+            world_stop(node, false);
+        } else {
+            split.stopped = split.recovered;
+            split.recovered = node;
+        }
+    }
+    ck_assert(split.old != NULL && split.stopped != NULL);
+    pass_ms(3000);
+    world->is_overridden = true;
+    world->is_split = true;
+    member_override(split.recovered->member, TICKET, world_clock(split.recovered));
+    ck_assert_str_eq(await(), "");
+    AWAIT(world_status(split.recovered).voters == 3 && world_may_serve(split.stopped));
+    for (struct node *node = world->nodes; node < world->nodes + 7; node++) {
+        for (struct node *other = world->nodes; other < node; other++) {
+            cut(node, other, (node->member == NULL) != (other->member == NULL));
+        }
+    }
+    for (struct node *node = world->nodes; node < world->nodes + 7; node++) {
+        if (node->member == NULL) {
+            world_start(node);
+        }
+    }
+    pass_ms(6000);
+    memset(world->network.is_cut, 0, sizeof(world->network.is_cut));
+    world_stop(split.stopped, false);
+    pass_ms(6000);
+    char cause[64];
+    snprintf(cause, sizeof(cause), ":%u is unreachable", split.stopped->port);
+    world_meet(split.old, split.recovered, TICKET);
+    ck_assert_ptr_nonnull(strstr(await(), cause));
+    world_meet(split.recovered, split.old, TICKET);
+    ck_assert_ptr_nonnull(strstr(await(), cause));
+    return split;
+}
+
+START_TEST(a_merge_is_refused_until_a_recovered_primary_returns) {
+    const struct split split = refuse_merge();
+    world_start(split.stopped);
+    AWAIT(world_may_serve(split.stopped) && !has_failed(split.recovered, split.stopped));
+    world_meet(split.recovered, split.old, TICKET);
+    ck_assert_str_eq(await(), "");
+    AWAIT(!has_failed(split.recovered, split.old) && world_may_serve(split.old));
+    end();
+}
+END_TEST
+
+START_TEST(a_merge_is_refused_until_a_recovered_primary_is_removed) {
+    const struct split split = refuse_merge();
+    forget(split.recovered, split.stopped);
+    world_meet(split.recovered, split.old, TICKET);
+    ck_assert_str_eq(await(), "");
+    AWAIT(!has_failed(split.recovered, split.old) && world_may_serve(split.old));
+    end();
+}
+END_TEST
+
 START_TEST(the_old_clusters_data_wins_only_if_that_is_said) {
     struct node *old;
     struct node *other;
@@ -1644,6 +1722,8 @@ int main(void) {
         the_old_clusters_data_wins_only_if_that_is_said,
         an_old_majority_can_be_merged_after_an_election,
         an_old_cluster_that_loses_its_majority_follows_the_override,
+        a_merge_is_refused_until_a_recovered_primary_returns,
+        a_merge_is_refused_until_a_recovered_primary_is_removed,
         one_that_did_not_vote_forms_a_new_cluster_when_all_voters_are_lost,
         a_primary_without_replicas_is_given_a_spare_one,
         the_replica_that_is_behind_is_given_away,

@@ -347,6 +347,11 @@ static void adopt_received(struct member *member, const struct member_node *node
     if (ask->forwarded_ms != 0 && member->now_ms - ask->forwarded_ms < member->timing.election_ms) {
         return;
     }
+    char error[MEMBER_ERROR_BYTES];
+    if (!member_rejoin_is_safe(member, &adopt->group, error)) {
+        ask_answer(member, ask, MEMBER_ADOPT_REFUSED, error);
+        return;
+    }
     ask->forwarded_ms = member->now_ms;
     /* Nodes that know none could not read them in the entry. With shared configuration, the level
      * may rise before the entry is applied. */

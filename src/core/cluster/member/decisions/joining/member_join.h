@@ -104,6 +104,11 @@ void member_join_forget(struct member *member);
 
 /* ---- member_rejoin.c ---- */
 
+/* Returns false, with an error message, if a merge with GROUP could discard recovered data. A shard
+ * with a failed primary gets the old cluster's data. That is safe only if the primary still runs in
+ * the old cluster, because it then cannot have accepted writes in this one. */
+bool member_rejoin_is_safe(const struct member *member, const struct raft_id *group,
+                           char error[MEMBER_ERROR_BYTES]);
 /* The state that this group takes over from the one that asks. Only a part of it, if this group was
  * founded from that one by an override. `rest`, an empty buffer, may hold it. The result is empty
  * if that part cannot be computed: the whole state would let the old data win. */
