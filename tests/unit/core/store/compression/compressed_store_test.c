@@ -310,7 +310,12 @@ START_TEST(kinds_that_arrive_mixed_need_no_more_memory_than_one_after_another) {
     compression_sweep_note_arrival(fixture.store);
     sweep();
     ck_assert(!promises());
+
+#ifdef TARN_SANITIZED
     ck_assert_uint_le(fixture.store->heap.used_bytes, sorted_bytes * 19 / 20);
+#else
+    ck_assert_uint_le(fixture.store->heap.used_bytes, sorted_bytes * 9 / 10);
+#endif
     fixture_close(&fixture);
 }
 END_TEST
