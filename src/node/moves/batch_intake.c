@@ -69,13 +69,16 @@ static bool may_split_write(struct span records) {
 
 void batch_intake_take(struct batch_intake *intake, struct span payload) {
     const int kind = payload.length == 0 ? 0 : (unsigned char)payload.bytes[0];
+    /* A snapshot could store half of a write that several workers apply, so one worker applies such
+     * a payload if snapshots make the batch durable. Otherwise, only the first one matters. */
+    const bool needs_snapshots = moves_need_snapshots(intake->moves);
     const bool may_split = kind == MOVE_PAYLOAD_EFFECTS &&
+                           (needs_snapshots || !intake->has_split_write) &&
                            may_split_write(span_of(payload.bytes + 1, payload.length - 1));
     intake->has_split_write |= may_split;
     if (kind != MOVE_PAYLOAD_LIBRARIES) {
         intake->lacks_sync |= kind != MOVE_PAYLOAD_EFFECTS && kind != MOVE_PAYLOAD_DIGEST;
-        /* No sync can complete a write that a snapshot has split. */
-        move_work_add(intake->work, payload, may_split && moves_need_snapshots(intake->moves));
+        move_work_add(intake->work, payload, may_split && needs_snapshots);
         return;
     }
     buffer_clear(&intake->libraries);

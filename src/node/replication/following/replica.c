@@ -548,7 +548,7 @@ int64_t replica_visible_offset(const struct replica *replica, int64_t received) 
     ASSERT_HELD(&replica->mutex);
     const struct node_state *state = node_state(&replica->server->node);
     const int64_t silence_ms = clock_monotonic_us() / 1000 - replica->figures.heard_ms;
-    /* The replicator reads nothing while it waits for the disk. */
+    /* Ignore the primary's silence during a WAL append, because the link is not read then. */
     const bool is_unreachable = silence_ms > UNREACHABLE_MS && !replica->is_appending;
     if (replica->state != REPLICA_CONNECTED || is_unreachable || state->follows_redis) {
         return received;

@@ -125,7 +125,8 @@ bool compressing_exempts(struct worker *worker, const struct connection *connect
 
 /* ---- steps ---- */
 
-/* Whether restored data is waiting for room. The clock may have been set back. */
+/* Whether a restore has asked for memory within DEMAND_MS. The absolute difference lets the request
+ * expire after the clock is set back. */
 static bool has_demand(const struct store *store) {
     return llabs(store->now_ms - store->compression->demanded_ms) < DEMAND_MS;
 }

@@ -44,8 +44,8 @@ struct move_work_plan {
 
 struct move_work *move_work_new(const struct move_work_plan *plan);
 
-/* Copies the payload, which comes from outside: anything wrong in it is a failure. Only log
- * records can be joint. */
+/* Queues a copy of the payload. A malformed payload makes the work fail. With `is_joint`, which
+ * requires a payload of WAL records, one lane applies it to all stores. */
 void move_work_add(struct move_work *work, struct span payload, bool is_joint);
 /* The digest is complete only with all slots, not just the batch's: see MOVE_PAYLOAD_ANCHOR. To be
  * called before the first digest is added. */
