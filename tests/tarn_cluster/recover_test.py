@@ -57,19 +57,6 @@ class Plans(unittest.TestCase):
             found = survivors(copy)
             self.assertIn(loss, next(loss_lines(make_plan(found), found)))
 
-    def test_a_merge_is_refused_while_a_primary_is_down_in_both_clusters(self) -> None:
-        found = survivors({}, {})
-        for view in found.views:
-            view.node.info["tarn_cluster_is_leader"] = "1"
-        run = mock.Mock()
-        reconnect = recovery.RecoveryRun._reconnect     # pylint: disable=protected-access
-        with mock.patch.object(recovery, "agreed", return_value=False):
-            with self.assertRaisesRegex(NodeError, "host:9 is down"):
-                reconnect(run, found)
-            for rows in {}, {"lost": replace(found.lost[0], problem="")}:
-                found.views[1] = found.views[1]._replace(rows=rows)
-                self.assertFalse(reconnect(run, found))
-
     def test_a_running_majority_is_not_overridden(self) -> None:
         with self.assertRaisesRegex(NodeError, "most voters are running"):
             make_plan(survivors({}, {}, {}))

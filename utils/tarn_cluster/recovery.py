@@ -138,8 +138,6 @@ class RecoveryRun(Run):
         """Introduces the survivors to each other, after which they may need no recovery. False: this is a dry run."""
         others = [view.node for view in _separated(found)]
         is_split = found.newest.leads
-        if is_split:
-            _require_primaries([view for view in found.views if view.leads])
         self.say(f"The clusters of {found.newest.node.address} and {named(node.address for node in others)} will be merged. "
                  "The recovered cluster's data is kept." if is_split else
                  f"These nodes have new addresses, and will be reconnected: {named(node.address for node in others)}")
@@ -386,17 +384,6 @@ class RecoveryRun(Run):
     def _owner(self, asked: Node, shard: ShardPlan) -> Node:
         """Returns the shard's current primary, as one node sees it."""
         return next((row for row in self._rows(asked).values() if shard.primary.slots[0] in row.slots), shard.primary)
-
-
-def _require_primaries(leaders: List[View]) -> None:
-    """Refuses a merge while a primary is down in both clusters. The servers refuse it too, but only from version 0.4.0
-    on, and a dry run does not ask them."""
-    for row in (row for view in leaders for row in view.rows.values() if row.slots):
-        if all(row.id in view.rows and view.rows[row.id].failed for view in leaders):
-            raise NodeError(f"the primary {row.address} is down, so a merge could replace its shard's data with older "
-                            "data. Restart it, or send CLUSTER FAILOVER TAKEOVER to one of its replicas, and run the "
-                            "command again. To use the old cluster's data for that shard, first remove its nodes "
-                            "from the recovered cluster with CLUSTER FORGET")
 
 
 def _separated(found: Survivors) -> List[View]:

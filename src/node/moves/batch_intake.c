@@ -70,7 +70,8 @@ static bool may_split_write(struct span records) {
 void batch_intake_take(struct batch_intake *intake, struct span payload) {
     const int kind = payload.length == 0 ? 0 : (unsigned char)payload.bytes[0];
     /* A snapshot could store half of a write that several workers apply, so one worker applies such
-     * a payload if snapshots make the batch durable. Otherwise, only the first one matters. */
+     * a payload if snapshots make the batch durable. Otherwise, one split write already forces a
+     * sync. */
     const bool needs_snapshots = moves_need_snapshots(intake->moves);
     const bool may_split = kind == MOVE_PAYLOAD_EFFECTS &&
                            (needs_snapshots || !intake->has_split_write) &&

@@ -110,7 +110,9 @@ void member_lead_changes(struct member *member, struct buffer *changes);
 /* Appends the entry if this node leads, or else sends it to the leader, where it may be lost.
  * Returns true if it was appended. */
 bool member_submit(struct member *member, const struct member_entry *entry);
-void member_forward_received(struct member *member, struct span bytes);
+/* Appends a forwarded entry if this node leads. The sender's topology has at least MAP_INDEX. The
+ * sender repeats an entry that is dropped. */
+void member_forward_received(struct member *member, struct span bytes, uint64_t map_index);
 bool member_proposals_settle(struct member *member);
 /* Those that would tell this one are not asked for any more, and tell nobody. */
 void member_proposals_withdraw(struct member *member, member_done done);

@@ -90,10 +90,23 @@ bool member_submit(struct member *member, const struct member_entry *entry) {
     return is_appended;
 }
 
-void member_forward_received(struct member *member, struct span bytes) {
+/* Whether the entry merges an overridden cluster, and may have been computed from a topology that
+ * will be outdated when it is applied. It could then replace a newly promoted primary. */
+static bool is_outdated_merge(const struct member *member, const struct member_entry *entry,
+                              uint64_t map_index) {
+    if (entry->kind != MEMBER_ENTRY_ADOPT ||
+        !member_state_overrides(&member->state, &entry->group)) {
+        return false;
+    }
+    struct raft_status status;
+    raft_status_read(raft_member_raft(member->log), &status);
+    return map_index < member->state.map->index || status.applied < status.last_index;
+}
+
+void member_forward_received(struct member *member, struct span bytes, uint64_t map_index) {
     struct member_entry entry;
     if (member_leads(member) && member_entry_read(bytes, &entry) &&
-        bytes.length <= RAFT_ENTRY_BYTES_MAX) {
+        bytes.length <= RAFT_ENTRY_BYTES_MAX && !is_outdated_merge(member, &entry, map_index)) {
         lead_propose(member, bytes);
     }
 }

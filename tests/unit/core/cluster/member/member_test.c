@@ -3,6 +3,7 @@
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/formats/member_bus.h"
 #include "core/cluster/member/formats/member_file.h"
+#include "core/cluster/member/group/member_group.h"
 #include "core/store/features.h"
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/cluster/member/members.h"
@@ -1392,6 +1393,38 @@ START_TEST(a_merge_is_refused_until_a_recovered_primary_is_removed) {
 }
 END_TEST
 
+/* Forwards a merge to the leader, and returns whether the leader appended it. */
+static bool appends_merge(struct member *member, const struct node *old, uint64_t map_index) {
+    struct buffer bytes = BUFFER_EMPTY;
+    member_entry_write(&(struct member_entry){.kind = MEMBER_ENTRY_ADOPT,
+                                              .group = old->group,
+                                              .merge = 1,
+                                              .map = span_of_string("unknown")},
+                       &bytes);
+    struct raft_status before;
+    struct raft_status after;
+    raft_status_read(raft_member_raft(member->log), &before);
+    member_forward_received(member, buffer_span(&bytes), map_index);
+    raft_status_read(raft_member_raft(member->log), &after);
+    buffer_free(&bytes);
+    return after.last_index > before.last_index;
+}
+
+START_TEST(the_leader_drops_a_merge_from_an_outdated_topology) {
+    const struct split split = refuse_merge();
+    struct node *node = world->nodes;
+    while (node->member == NULL || !world_status(node).is_leader ||
+           raft_id_equal(&node->group, &split.old->group)) {
+        node++;
+    }
+    ck_assert(!appends_merge(node->member, split.old, node->map->index - 1));
+    ck_assert(appends_merge(node->member, split.old, node->map->index));
+    /* The previous entry is not applied yet. */
+    ck_assert(!appends_merge(node->member, split.old, node->map->index));
+    end();
+}
+END_TEST
+
 START_TEST(the_old_clusters_data_wins_only_if_that_is_said) {
     struct node *old;
     struct node *other;
@@ -1724,6 +1757,7 @@ int main(void) {
         an_old_cluster_that_loses_its_majority_follows_the_override,
         a_merge_is_refused_until_a_recovered_primary_returns,
         a_merge_is_refused_until_a_recovered_primary_is_removed,
+        the_leader_drops_a_merge_from_an_outdated_topology,
         one_that_did_not_vote_forms_a_new_cluster_when_all_voters_are_lost,
         a_primary_without_replicas_is_given_a_spare_one,
         the_replica_that_is_behind_is_given_away,

@@ -376,7 +376,7 @@ static void adopt_received(struct member *member, const struct member_node *node
     } else if (bytes.length > RAFT_ENTRY_BYTES_MAX) {
         ask_answer(member, ask, MEMBER_ADOPT_REFUSED, "ERR The cluster is too large to be merged");
     } else if (member_leads(member)) {
-        member_forward_received(member, buffer_span(&bytes));
+        member_forward_received(member, buffer_span(&bytes), member->state.map->index);
     } else if (!raft_id_is_none(&leader)) {
         member_send(member, &leader,
                     &(struct member_message){.kind = MEMBER_FORWARD, .bytes = buffer_span(&bytes)});

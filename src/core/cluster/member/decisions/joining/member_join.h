@@ -105,8 +105,8 @@ void member_join_forget(struct member *member);
 /* ---- member_rejoin.c ---- */
 
 /* Returns false, with an error message, if a merge with GROUP could discard recovered data. A shard
- * with a failed primary gets the old cluster's data. That is safe only if the primary still runs in
- * the old cluster, because it then cannot have accepted writes in this one. */
+ * with a failed primary gets the old cluster's data. That is known to be safe only if the primary
+ * still runs in the old cluster, because it then cannot have accepted writes in this one. */
 bool member_rejoin_is_safe(const struct member *member, const struct raft_id *group,
                            char error[MEMBER_ERROR_BYTES]);
 /* The state that this group takes over from the one that asks. Only a part of it, if this group was

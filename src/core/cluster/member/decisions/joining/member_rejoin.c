@@ -46,7 +46,7 @@ bool member_rejoin_is_safe(const struct member *member, const struct raft_id *gr
             snprintf(error, MEMBER_ERROR_BYTES,
                      "ERR The recovered cluster's primary %.50s:%u is unreachable. Restart it or "
                      "promote a replica, and merge again. To use the old cluster's data for that "
-                     "shard, remove its nodes with CLUSTER FORGET first",
+                     "shard, CLUSTER FORGET its nodes, replicas first",
                      map_facts_host(&primary->facts), map_facts_port(&primary->facts, false));
             return false;
         }
