@@ -86,7 +86,8 @@ static void exchange(struct load *load) {
     }
     char *field = strchr(text, ' ');
     const uint64_t resident = strtoull(field, &field, 10);
-    const uint64_t bytes = (resident - strtoull(field, NULL, 10)) * (uint64_t)getpagesize();
+    const uint64_t bytes =
+        (resident - (uint64_t)strtoull(field, NULL, 10)) * (uint64_t)getpagesize();
     load->peak_bytes = bytes > load->peak_bytes ? bytes : load->peak_bytes;
 }
 

@@ -170,7 +170,7 @@ int main(int count, char **arguments) {
     load->start_ns = elapsed_ns(load);
     run(load);
     printf("{\"per_second\": %.1f, \"p50_ms\": %.3f, \"p99_ms\": %.3f, \"max_ms\": %.3f}\n",
-           (double)load->answered_requests * SECOND_NS / (double)elapsed_ns(load),
+           (double)load->answered_requests * (double)SECOND_NS / (double)elapsed_ns(load),
            quantile_ms(load, 0.5), quantile_ms(load, 0.99), quantile_ms(load, 1));
     free(load);
     return 0;

@@ -248,7 +248,7 @@ static bool read_rate(struct load *load) {
         return false;
     }
     const double rate = strtod(line, NULL);
-    load->interval_us = rate > 0 ? 1e6 * JOB_REQUESTS / rate : 0;
+    load->interval_us = rate > 0 ? 1e6 * (double)JOB_REQUESTS / rate : 0;
     load->next_due_us = (double)load->now_us;
     return true;
 }

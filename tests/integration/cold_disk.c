@@ -52,5 +52,5 @@ ssize_t pwritev(int fd, const struct iovec *iovec, int count, off_t offset) {
 }
 
 /* The same functions, by the names that programs with large file offsets use. */
-__typeof__(pread64) pread64 __attribute__((alias("pread")));
-__typeof__(pwritev64) pwritev64 __attribute__((alias("pwritev")));
+__typeof__(pread) pread64 __attribute__((alias("pread")));
+__typeof__(pwritev) pwritev64 __attribute__((alias("pwritev")));

@@ -186,7 +186,7 @@ START_TEST(the_unix_socket_belongs_to_unixsocketgroup) {
     struct stat status;
     ck_assert_int_eq(stat(text, &status), 0);
     ck_assert_uint_eq(status.st_gid, group->gr_gid);
-    ck_assert_uint_eq(status.st_mode & ALLPERMS, 0770);
+    ck_assert_uint_eq(status.st_mode & 07777, 0770);
     snprintf(text, sizeof(text), "%s/other", server.folder);
     struct process_end end =
         process_run("--check-config", "--dir", server.folder, "--port", "0", "--unixsocket", text,

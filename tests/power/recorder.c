@@ -134,7 +134,7 @@ static int open_recorded(int above, const char *name, int flags, mode_t mode) {
 }
 
 static mode_t mode_of(int flags, va_list more) {
-    return (flags & (O_CREAT | __O_TMPFILE)) != 0 ? va_arg(more, mode_t) : 0;
+    return (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(more, mode_t) : 0;
 }
 
 int open(const char *name, int flags, ...) {
@@ -379,7 +379,7 @@ int syncfs(int fd) {
 ALSO(open) int open64(const char *name, int flags, ...);
 ALSO(openat) int openat64(int above, const char *name, int flags, ...);
 ALSO(mkostemp) int mkostemp64(char *name, int flags);
-ALSO(pwritev) ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset);
-ALSO(pwrite) ssize_t pwrite64(int fd, const void *bytes, size_t length, off64_t offset);
-ALSO(ftruncate) int ftruncate64(int fd, off64_t size);
-ALSO(fallocate) int fallocate64(int fd, int mode, off64_t offset, off64_t length);
+ALSO(pwritev) ssize_t pwritev64(int fd, const struct iovec *parts, int count, off_t offset);
+ALSO(pwrite) ssize_t pwrite64(int fd, const void *bytes, size_t length, off_t offset);
+ALSO(ftruncate) int ftruncate64(int fd, off_t size);
+ALSO(fallocate) int fallocate64(int fd, int mode, off_t offset, off_t length);

@@ -623,7 +623,7 @@ static int folder_recreate(const struct folder *folder, const char *path, bool m
         return error != 0 ? error : -EXDEV;
     }
     disk_watch_begin(0);
-    (void)finish(mkdir(path, old.st_mode & ALLPERMS)); /* A private directory stays private. */
+    (void)finish(mkdir(path, old.st_mode & 07777)); /* A private directory stays private. */
     error = open_path(&fresh, AT_FDCWD, path);
     if (error != 0) {
         return error;

@@ -5,6 +5,7 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <link.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -86,7 +87,8 @@ static void append_exported(const struct symbols *symbols, struct fixed_text *te
     }
     fixed_text_string(text, " (");
     if ((uintptr_t)found.dli_fbase != symbols->load_bias) {
-        fixed_text_string(text, basename(found.dli_fname));
+        const char *slash = strrchr(found.dli_fname, '/');
+        fixed_text_string(text, slash == NULL ? found.dli_fname : slash + 1);
     }
     fixed_text_hex(text, "+0x", (uintptr_t)address - (uintptr_t)found.dli_fbase);
 }

@@ -81,7 +81,8 @@ bool bus_publication_next_relayed(struct bus_relayed *message, struct buffer *bo
 }
 
 uint64_t bus_publication_count(enum bus_kind kind, struct span body) {
-    uint64_t count = kind == BUS_PUBLICATION && body.length > 0 && (body.bytes[0] & FLAG_MORE) == 0;
+    uint64_t count = kind == BUS_PUBLICATION && body.length > 0 &&
+                     ((unsigned char)body.bytes[0] & FLAG_MORE) == 0;
     for (struct span message; kind == BUS_PUBLICATIONS && bus_batch_take(&body, &message);) {
         count++;
     }
