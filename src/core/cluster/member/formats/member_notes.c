@@ -28,6 +28,35 @@ struct member_entry note_entry(const struct member_state *state, unsigned key, s
     return entry;
 }
 
+struct fork_notes fork_notes_of(const struct member_state *state) {
+    struct fork_notes notes = {.version = state->overrides.version};
+    notes_read(state, NOTE_FORK, notes.items, FORK_NOTES_COUNT);
+    return notes;
+}
+
+struct note fork_notes_get(const struct fork_notes *notes, enum note_key key, unsigned depth) {
+    const unsigned index = note_key_at(key, depth) - NOTE_FORK;
+    ASSERT(index < FORK_NOTES_COUNT);
+    return notes->items[index];
+}
+
+void fork_notes_write(const struct fork_notes *notes, struct buffer *out) {
+    fields_put_u64(out, notes->version);
+    for (size_t i = 0; i < FORK_NOTES_COUNT; i++) {
+        fields_put_u64(out, notes->items[i].major);
+        fields_put_u64(out, notes->items[i].minor);
+    }
+}
+
+struct fork_notes fork_notes_take(struct fields *fields) {
+    struct fork_notes notes = {.version = fields_take_u64(fields)};
+    for (size_t i = 0; i < FORK_NOTES_COUNT; i++) {
+        notes.items[i].major = fields_take_u64(fields);
+        notes.items[i].minor = fields_take_u64(fields);
+    }
+    return notes;
+}
+
 /* Copies the parent's notes about its ancestors, each one level deeper. */
 static void inherit_ancestors(struct member_state *state, const struct member_state *parent) {
     for (unsigned key = NOTE_FORK; key < note_key_at(NOTE_FORK, NOTE_ANCESTORS_MAX - 1); key++) {
@@ -104,11 +133,10 @@ void notes_mark_resets(struct member_state *state, const struct member_entry *en
     }
 }
 
-bool notes_show_reset(const struct member_state *state, unsigned depth, struct span name) {
+bool notes_show_reset(const struct fork_notes *notes, unsigned depth, struct span name) {
     const struct note bits = bits_of(name);
     for (unsigned i = 0; i <= depth; i++) {
-        struct note resets;
-        notes_read(state, note_key_at(NOTE_RESETS, i), &resets, 1);
+        const struct note resets = fork_notes_get(notes, NOTE_RESETS, i);
         if ((resets.major & bits.major) != 0 && (resets.minor & bits.minor) != 0) {
             return true;
         }

@@ -35,6 +35,22 @@ struct note {
     uint64_t minor;
 };
 
+#define FORK_NOTES_COUNT ((size_t)NOTE_ANCESTORS_MAX * (NOTE_RESETS - NOTE_FORK + 1))
+
+/* A copy of a group's notes about its ancestors. */
+struct fork_notes {
+    uint64_t version; /* of the group's overrides when the copy was made */
+    struct note items[FORK_NOTES_COUNT];
+};
+
+/* Copies those notes. The state may be empty. */
+struct fork_notes fork_notes_of(const struct member_state *state);
+/* Returns NOTE_FORK, NOTE_SALVAGE or NOTE_RESETS for the ancestor at DEPTH. */
+struct note fork_notes_get(const struct fork_notes *notes, enum note_key key, unsigned depth);
+/* Encode and decode the version and both numbers of each note, with 8 bytes for each number. */
+void fork_notes_write(const struct fork_notes *notes, struct buffer *out);
+struct fork_notes fork_notes_take(struct fields *fields);
+
 /* Reads the notes with `count` consecutive keys. The state may be empty. */
 void notes_read(const struct member_state *state, unsigned first_key, struct note *notes,
                 size_t count);
@@ -50,7 +66,7 @@ void notes_mark_fork(struct buffer *state, const struct member_state *parent,
 void notes_mark_resets(struct member_state *state, const struct member_entry *entry);
 /* Whether the user's override was reset or purged since the fork from the ancestor at DEPTH. False
  * positives are possible. */
-bool notes_show_reset(const struct member_state *state, unsigned depth, struct span name);
+bool notes_show_reset(const struct fork_notes *notes, unsigned depth, struct span name);
 /* Whether the table of tickets is nearly full. All notes are dropped when it overflows, which takes
  * MEMBER_TICKETS_MAX different nodes. */
 bool notes_may_vanish(const struct member_state *state);

@@ -70,6 +70,12 @@ static bool has(const struct node *node, enum override_action action, const char
     return user_at(node, name) != NULL && user_at(node, name)->action == action;
 }
 
+/* Whether the node's notes show a reset of this user since the last recovery. */
+static bool seems_reset(const struct node *node, const char *name) {
+    const struct fork_notes notes = fork_notes_of(&node->member->state);
+    return notes_show_reset(&notes, 0, span_of_string(name));
+}
+
 /* Whether the node runs and accepts logins. */
 static bool is_usable(const struct node *node) {
     return node->member != NULL && member_overrides(node->member)->freshness == OVERRIDES_USABLE;
@@ -1049,6 +1055,36 @@ START_TEST(a_returning_node_keeps_its_revocations_until_they_are_salvaged) {
 }
 END_TEST
 
+/* Returns the action that the node puts into effect for this user. */
+static enum override_action action_in_effect(const struct node *node, const char *name) {
+    struct overrides set = member_salvage_preview(node->member);
+    const struct override *item = overrides_find(&set, OVERRIDE_USER, span_of_string(name));
+    const enum override_action action = item == NULL ? OVERRIDE_RESET : item->action;
+    overrides_free(&set);
+    return action;
+}
+
+/* Node 2 has rejoined, and is the only member that node 0 reaches. Neither reaches the leader. */
+START_TEST(a_briefing_from_the_new_group_keeps_the_revocations_of_a_returning_node) {
+    start_nodes(1, STANDBY + 1);
+    form();
+    lose_changes(false);
+    return_with_crash(at(2));
+    world_stop(at(STANDBY), false);
+    for (int i = 0; i < 2; i++) {
+        world_start(at(0));
+        run_ms(3 * (uint64_t)BRIEFING_WAIT_MS, world->count);
+        ck_assert(at(0)->member->state.map == NULL && has(at(0), OVERRIDE_DELETE, "revoked"));
+        ck_assert_int_eq(action_in_effect(at(0), "deleted"), OVERRIDE_DELETE);
+        ck_assert_int_eq(action_in_effect(at(0), "reset"), OVERRIDE_RESET);
+        ck_assert_int_eq(action_in_effect(at(0), "revoked"), OVERRIDE_DELETE);
+        ck_assert_int_eq(action_in_effect(at(0), "renewed"), OVERRIDE_SET);
+        world_stop(at(0), false);
+    }
+    end();
+}
+END_TEST
+
 /* Stops all nodes, and continues with only this one in a new group. */
 static void recover_from(struct node *node) {
     for (size_t i = 0; i < world->count; i++) {
@@ -1060,6 +1096,30 @@ static void recover_from(struct node *node) {
     member_override(node->member, TICKET, world_clock(node));
     ck_assert_str_eq(await(), "");
 }
+
+START_TEST(a_returning_node_keeps_a_deletion_that_it_has_only_from_a_briefing) {
+    start_nodes(1, 4);
+    form();
+    commit(at(0), OVERRIDE_SET, "a");
+    world_stop(at(3), false);
+    pass_ms(5000);
+    world_stop(at(2), false);
+    commit(at(0), OVERRIDE_DELETE, "a");
+    world_stop(at(0), false);
+    restart_as(at(1), FEATURES_KNOWN);
+    world_start(at(3));
+    pass_ms(5000);
+    ck_assert_uint_lt(at(3)->member->state.overrides.version, user_at(at(3), "a")->version);
+    recover_from(at(2));
+    world_start(at(3));
+    for (int i = 0; i < 2 * BRIEFING_WAIT_MS / WORLD_TURN_MS; i++) {
+        turn(world->count);
+        ck_assert_int_eq(action_in_effect(at(3), "a"), OVERRIDE_DELETE);
+    }
+    ck_assert(has(at(2), OVERRIDE_DELETE, "a"));
+    end();
+}
+END_TEST
 
 START_TEST(a_removed_node_gets_a_deletion_whose_version_is_not_higher_after_a_recovery) {
     for (uint64_t seed = 1; seed <= 4; seed++) {
@@ -1214,7 +1274,7 @@ static void lose_change_of_alice(uint64_t seed) {
     world_stop(at(2), false);
     commit(at(0), OVERRIDE_DELETE, "deleted");
     form_second_group();
-    for (int i = 0; !notes_show_reset(&at(4)->member->state, 0, span_of_string("alice")); i++) {
+    for (int i = 0; !seems_reset(at(4), "alice"); i++) {
         char name[16];
         snprintf(name, sizeof(name), "%d", i);
         commit(at(4), OVERRIDE_SET, name);
@@ -1385,6 +1445,8 @@ int main(void) {
         a_change_of_users_waits_for_the_standby_site_and_reports_a_timeout,
         changes_of_users_that_missed_a_promotion_or_recovery_apply_once_unless_superseded,
         a_returning_node_keeps_its_revocations_until_they_are_salvaged,
+        a_briefing_from_the_new_group_keeps_the_revocations_of_a_returning_node,
+        a_returning_node_keeps_a_deletion_that_it_has_only_from_a_briefing,
         changes_of_users_that_missed_two_recoveries_apply_unless_superseded,
         the_last_change_that_two_recoveries_lost_prevails_or_is_reported,
         a_false_positive_in_the_resets_of_a_returning_node_changes_no_user,

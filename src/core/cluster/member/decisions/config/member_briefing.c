@@ -4,6 +4,7 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/formats/member_notes.h"
 #include "core/store/features.h"
 
 /* The pause between two requests to one node. */
@@ -12,23 +13,49 @@
 #define STARTUP_ASKS 8
 
 _Static_assert(OVERRIDES_BYTES_MAX + (PROFILE_USERS_MAX + PROFILE_DIGESTS) * sizeof(uint64_t) +
-                       128 <=
+                       sizeof(struct fork_notes) + 128 <=
                    MEMBER_MESSAGE_BYTES_MAX,
                "a briefing and its headers fit into a message");
 
+/* Returns the notes of the last briefing, or empty notes. */
+static struct fork_notes briefed_notes(const struct member *member) {
+    struct fields fields = {.rest = buffer_span(&member->overrides->briefed_notes)};
+    return fork_notes_take(&fields);
+}
+
+struct fork_notes member_briefing_notes(const struct member *member, const struct overrides *set) {
+    const struct member_overrides *own = member->overrides;
+    const struct fork_notes briefed = briefed_notes(member);
+    const bool is_briefed = raft_id_equal(&own->briefed_group, &member->file.group) &&
+                            (member->state.map == NULL || briefed.version == set->version);
+    return is_briefed ? briefed : fork_notes_of(&member->state);
+}
+
 /* ---- the sender ---- */
 
-void member_briefing_write(const struct member *member, struct buffer *out) {
+/* Appends a briefing, or nothing if this node cannot give one. RECEIVER is NULL for a clone. */
+static void write_briefing(const struct member *member, const struct member_node *receiver,
+                           struct buffer *out) {
     if (member_me(member) == MAP_NOBODY || member->next.phase != 0 ||
         member_distrusts_users(member) || member->overrides->briefing.deadline_ms != 0) {
         return;
     }
+    const struct overrides *set = member_overrides_latest(member);
+    struct fork_notes notes = {.version = 0};
+    if (receiver != NULL && map_find(member->state.map, receiver->id.bytes) != MAP_NOBODY) {
+        notes = member_briefing_notes(member, set);
+    }
     fields_put_id(out, &member->file.group);
     fields_put_u8(out, member->leads_since_ms != 0);
-    overrides_write(member_overrides_latest(member), out);
+    overrides_write(set, out);
+    fork_notes_write(&notes, out);
     if (member_self(member)->profile != NULL) {
         profile_write(member_self(member)->profile, out);
     }
+}
+
+void member_briefing_write(const struct member *member, struct buffer *out) {
+    write_briefing(member, NULL, out);
 }
 
 void member_briefing_requested(struct member *member, const struct member_node *node,
@@ -36,7 +63,7 @@ void member_briefing_requested(struct member *member, const struct member_node *
     struct fields fields = {.rest = body};
     struct buffer briefing = BUFFER_EMPTY;
     if (fields_take_u64(&fields) <= member_overrides_latest(member)->version && !fields.is_bad) {
-        member_briefing_write(member, &briefing);
+        write_briefing(member, node, &briefing);
     }
     if (briefing.length != 0) {
         member_overrides_send(member, node, OVERRIDES_BRIEFING, buffer_span(&briefing));
@@ -95,6 +122,16 @@ static void keep_hidden(struct overrides *newer, const struct overrides *older,
     memory_free(profile);
 }
 
+/* Stores the notes of the briefing in use, which puts a pending salvage into effect. */
+static void adopt_notes(struct member *member, const struct fork_notes *notes) {
+    buffer_clear(&member->overrides->briefed_notes);
+    fork_notes_write(notes, &member->overrides->briefed_notes);
+    if (fork_notes_get(notes, NOTE_FORK, 0).major != 0) {
+        member_salvage_load(member);
+        member->overrides->view.serial++;
+    }
+}
+
 void member_briefing_take(struct member *member, struct span bytes) {
     struct briefing_state *own = &member->overrides->briefing;
     const struct overrides *used = &member_overrides(member)->set;
@@ -103,12 +140,17 @@ void member_briefing_take(struct member *member, struct span bytes) {
     const struct raft_id group = fields_take_id(&fields);
     const bool is_from_leader = fields_take_u8(&fields) != 0;
     overrides_take(&fields, &told);
+    const struct fork_notes notes = fork_notes_take(&fields);
     if (!fields.is_bad && raft_id_equal(&group, &member->file.group)) {
         /* The versions of two histories cannot be compared. */
         if (told.version > known_version(member) || (is_outdated(member) && !own->has_answer)) {
             keep_hidden(&told, used, fields.rest);
             member_overrides_adopt(member, &told);
             member->overrides->briefed_group = is_outdated(member) ? RAFT_ID_NONE : group;
+            adopt_notes(member, &notes);
+        } else if (notes.version > briefed_notes(member).version) {
+            /* A restart keeps the overrides of a briefing, but not its notes. */
+            adopt_notes(member, &notes);
         }
         own->has_answer = true;
         own->has_leader_answer |= is_from_leader;

@@ -13,6 +13,8 @@
  *  2. The newest briefing counts, whichever member answers first.
  *  3. If an override is gone, the user stays hidden unless the sender has it. So a purged deletion
  *     uncovers no definition in the receiver's files, but a reset does, as on the members.
+ *  4. The fork notes let a returning member keep its revocations (member_salvage.h). A clone or a
+ *     removed node gets empty notes, because its changes are never salvaged.
  *
  * OVERRIDES_BRIEFING_REQUEST has the lowest version that is wanted (8). A briefing, also the body
  * of OVERRIDES_BRIEFING; numbers are little endian
@@ -20,6 +22,7 @@
  *   0       20    the sender's group
  *   20      1     whether the sender leads
  *   21      ...   overrides_write()
+ *   ...     ...   fork_notes_write()
  *   ...     ...   profile_write(), or nothing
  *
  * Thread: the member's.
@@ -29,8 +32,10 @@
 
 #include "base/buffer.h"
 
+struct fork_notes;
 struct member;
 struct member_node;
+struct overrides;
 
 /* The longest time for which a node waits for a briefing. */
 #define BRIEFING_WAIT_MS 3000
@@ -40,7 +45,7 @@ struct member_node;
 
 /* ---- for the node ---- */
 
-/* Appends a briefing, or nothing if this node cannot give one. */
+/* Appends a briefing for a clone, or nothing if this node cannot give one. */
 void member_briefing_write(const struct member *member, struct buffer *out);
 /* Adopts the overrides of a briefing if they are newer. Ignores invalid bytes. */
 void member_briefing_take(struct member *member, struct span bytes);
@@ -63,6 +68,8 @@ struct briefing_peer {
 void member_briefing_settle(struct member *member, bool is_removed);
 /* Whether logins, and the departure of a removed node, must wait for an answer. */
 bool member_briefing_is_awaited(const struct member *member);
+/* Returns the notes that describe SET: those of its briefing, or else those of the state. */
+struct fork_notes member_briefing_notes(const struct member *member, const struct overrides *set);
 /* Logs a warning if a removed node leaves without the briefing that it needed. */
 void member_briefing_warn_if_missed(struct member *member);
 /* Take the bodies of OVERRIDES_BRIEFING_REQUEST and OVERRIDES_BRIEFING. */

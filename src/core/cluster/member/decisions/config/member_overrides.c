@@ -425,5 +425,6 @@ void member_overrides_free(struct member *member) {
     overrides_free(&member->overrides->view.set);
     overrides_free(&member->overrides->view.lost);
     overrides_free(&member->overrides->salvage.set);
+    buffer_free(&member->overrides->briefed_notes);
     buffer_free(&member->overrides->changes);
 }

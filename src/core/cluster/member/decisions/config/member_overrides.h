@@ -78,6 +78,7 @@ struct member_overrides {
     uint64_t ask_due_ms;
     struct briefing_state briefing;
     struct raft_id briefed_group; /* whose briefing is in the view, until a leader confirms it */
+    struct buffer briefed_notes;  /* its fork_notes_write(); empty after a restart */
     uint64_t poll_due_ms;
     size_t polled; /* the place in member.nodes that was last asked for newer overrides */
     struct salvage_state salvage;

@@ -30,16 +30,19 @@ struct ancestry {
     uint64_t written;   /* this group's version of all salvaged items, or 0 */
 };
 
+/* Encodes a version and its extent as the major number of NOTE_SALVAGE. */
+static uint64_t progress_of(uint64_t version, enum extent extent) {
+    return version * EXTENTS + extent;
+}
+
 /* Reads the notes about GROUP. */
-static struct ancestry ancestry_of(const struct member *member, const struct raft_id *group) {
+static struct ancestry ancestry_of(const struct fork_notes *notes, const struct raft_id *group) {
     for (unsigned depth = 0; depth < NOTE_ANCESTORS_MAX; depth++) {
-        struct note fork;
-        struct note salvage;
-        notes_read(&member->state, note_key_at(NOTE_FORK, depth), &fork, 1);
-        notes_read(&member->state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
+        const struct note fork = fork_notes_get(notes, NOTE_FORK, depth);
+        const struct note salvage = fork_notes_get(notes, NOTE_SALVAGE, depth);
         if (fork.major != 0 && fork.major == bytes_load_u64(group->bytes)) {
             const uint64_t progress =
-                salvage.major == 0 ? fork.minor * EXTENTS + EXTENT_ALL : salvage.major;
+                salvage.major == 0 ? progress_of(fork.minor, EXTENT_ALL) : salvage.major;
             return (struct ancestry){.is_ancestor = true,
                                      .depth = depth,
                                      .forked = fork.minor,
@@ -73,7 +76,7 @@ static void report(struct member *member, const struct override *change, const c
 struct comparison {
     const struct overrides *old;
     const struct overrides *current;
-    const struct member_state *state;
+    const struct fork_notes *notes;
     struct ancestry ancestry;
 };
 
@@ -83,12 +86,10 @@ static bool is_inherited(const struct ancestry *ancestry, const struct override 
 }
 
 /* Whether an item of the state was salvaged from the ancestor at DEPTH, or from an earlier one. */
-static bool was_salvaged(const struct member_state *state, unsigned depth,
+static bool was_salvaged(const struct fork_notes *notes, unsigned depth,
                          const struct override *item) {
     for (; depth < NOTE_ANCESTORS_MAX; depth++) {
-        struct note salvage;
-        notes_read(state, note_key_at(NOTE_SALVAGE, depth), &salvage, 1);
-        if (item->version == salvage.minor) {
+        if (item->version == fork_notes_get(notes, NOTE_SALVAGE, depth).minor) {
             return true;
         }
     }
@@ -96,9 +97,9 @@ static bool was_salvaged(const struct member_state *state, unsigned depth,
 }
 
 /* Whether an item of the state, which may be NULL, comes from the old group or an earlier one. */
-static bool is_replaceable(const struct member_state *state, const struct ancestry *ancestry,
+static bool is_replaceable(const struct fork_notes *notes, const struct ancestry *ancestry,
                            const struct override *item) {
-    return is_inherited(ancestry, item) || was_salvaged(state, ancestry->depth + 1, item);
+    return is_inherited(ancestry, item) || was_salvaged(notes, ancestry->depth + 1, item);
 }
 
 /* Whether the old group's item is a change that replaces ITEM, which may be NULL. */
@@ -106,15 +107,16 @@ static bool is_missed(const struct comparison *sets, const struct override *old,
                       const struct override *item) {
     const struct ancestry *ancestry = &sets->ancestry;
     const uint64_t version = old->version & ~VERSION_INDIRECT;
-    /* Without an override of the default user, a new requirepass leaves no trace in the state. */
+    /* A retry does not create an override of the default user. That override could replace a
+     * newer requirepass, which the state does not record. */
     const bool may_undo_requirepass = item == NULL && awaits_space(ancestry, sets->old->version) &&
                                       span_equal(old->name, span_of_string(USER_DEFAULT_NAME));
     const bool may_be_outdated =
         may_undo_requirepass || (old->version & VERSION_INDIRECT) != 0 ||
-        (item == NULL && notes_show_reset(sets->state, ancestry->depth, old->name));
+        (item == NULL && notes_show_reset(sets->notes, ancestry->depth, old->name));
     const bool had_space =
         ancestry->extent >= (old->action == OVERRIDE_DELETE ? EXTENT_DELETIONS : EXTENT_ALL);
-    return old->subject == OVERRIDE_USER && is_replaceable(sets->state, ancestry, item) &&
+    return old->subject == OVERRIDE_USER && is_replaceable(sets->notes, ancestry, item) &&
            version > (item == NULL && had_space ? ancestry->salvaged : ancestry->forked) &&
            (old->action == OVERRIDE_DELETE || !may_be_outdated);
 }
@@ -187,7 +189,7 @@ static void propose(struct member *member, const struct comparison *sets) {
     struct buffer batch = BUFFER_EMPTY;
     const enum extent extent = write_fitting(sets, &batch);
     const bool keeps_written = extent == EXTENT_DELETIONS && sets->ancestry.written != 0;
-    const struct note note = {.major = sets->old->version * EXTENTS + extent,
+    const struct note note = {.major = progress_of(sets->old->version, extent),
                               .minor = keeps_written ? sets->ancestry.written
                                                      : sets->current->version + 1};
     struct member_entry entry =
@@ -216,10 +218,11 @@ void member_salvage_received(struct member *member, struct span body) {
     struct overrides old = {.count = 0};
     const struct raft_id group = fields_take_id(&fields);
     overrides_take(&fields, &old);
+    const struct fork_notes notes = fork_notes_of(&member->state);
     const struct comparison sets = {.old = &old,
                                     .current = &member->state.overrides,
-                                    .state = &member->state,
-                                    .ancestry = ancestry_of(member, &group)};
+                                    .notes = &notes,
+                                    .ancestry = ancestry_of(&notes, &group)};
     if (fields_end(&fields) && sets.ancestry.is_ancestor &&
         (old.version > sets.ancestry.salvaged || awaits_space(&sets.ancestry, old.version))) {
         propose(member, &sets);
@@ -304,7 +307,8 @@ static void update_lost(struct member *member, struct overrides added) {
  * state counts as a later change. */
 static void report_missing(struct member *member) {
     const struct salvage_state *own = &member->overrides->salvage;
-    const struct ancestry ancestry = ancestry_of(member, &own->group);
+    const struct fork_notes notes = fork_notes_of(&member->state);
+    const struct ancestry ancestry = ancestry_of(&notes, &own->group);
     const bool is_old_disk = raft_id_equal(&own->group, &member->file.group) &&
                              own->set.version < member->state.overrides.version;
     struct overrides lost = {.count = 0};
@@ -320,8 +324,7 @@ static void report_missing(struct member *member) {
             report(member, old,
                    "That change is lost or superseded. Review the user, and repeat the change if "
                    "it is still needed.");
-            if (ancestry.is_ancestor ? is_replaceable(&member->state, &ancestry, item)
-                                     : !is_old_disk) {
+            if (ancestry.is_ancestor ? is_replaceable(&notes, &ancestry, item) : !is_old_disk) {
                 struct override listed = *old;
                 listed.version = version_of(member, old->name);
                 overrides_add(&lost, &listed);
@@ -333,12 +336,11 @@ static void report_missing(struct member *member) {
 
 /* Sets VERSION_INDIRECT in a copy of the node's overrides. An item from a briefing can be newer
  * than the state, whose notes then do not show its origin. */
-static void mark_indirect(const struct member_state *state, struct overrides *set) {
-    struct note fork;
-    notes_read(state, NOTE_FORK, &fork, 1);
+static void mark_indirect(const struct fork_notes *notes, struct overrides *set) {
+    const struct note fork = fork_notes_get(notes, NOTE_FORK, 0);
     for (size_t i = 0; fork.major != 0 && i < set->count; i++) {
         struct override *item = &set->items[i];
-        if (was_salvaged(state, 0, item) || item->version > state->overrides.version) {
+        if (was_salvaged(notes, 0, item) || item->version > notes->version) {
             item->version |= VERSION_INDIRECT;
         }
     }
@@ -359,23 +361,25 @@ void member_salvage_save(struct member *member) {
     overrides_free(&own->set);
     *own = (struct salvage_state){
         .is_loaded = true, .group = member->file.group, .set = overrides_copy(set)};
-    mark_indirect(&member->state, &own->set);
+    const struct fork_notes notes = fork_notes_of(&member->state);
+    mark_indirect(&notes, &own->set);
     write_set(member, SALVAGE_FILE_NAME, &own->set);
 }
 
 struct overrides member_salvage_preview(const struct member *member) {
     const struct salvage_state *own = &member->overrides->salvage;
+    const struct fork_notes notes = member_briefing_notes(member, &member->overrides->view.set);
     const struct comparison sets = {.old = &own->set,
                                     .current = &member->overrides->view.set,
-                                    .state = &member->state,
-                                    .ancestry = ancestry_of(member, &own->group)};
+                                    .notes = &notes,
+                                    .ancestry = ancestry_of(&notes, &own->group)};
     struct overrides set = overrides_copy(sets.current);
     if (!sets.ancestry.is_ancestor || own->set.version <= sets.ancestry.salvaged ||
         own->has_warned) {
         return set;
     }
     struct buffer batch = BUFFER_EMPTY;
-    if (set.version == member->state.overrides.version) {
+    if (set.version == notes.version) {
         (void)write_fitting(&sets, &batch);
     } else {
         /* A briefing may include resets that the notes do not show yet. */
@@ -396,10 +400,10 @@ struct overrides member_salvage_preview(const struct member *member) {
 /* Logs the users from earlier groups that the saved group has either reset or never received. */
 static void report_unordered(struct member *member, const struct ancestry *ancestry) {
     const struct overrides *current = &member->state.overrides;
+    const struct fork_notes notes = fork_notes_of(&member->state);
     for (size_t i = 0; ancestry->is_ancestor && i < current->count; i++) {
         const struct override *item = &current->items[i];
-        if (item->action == OVERRIDE_SET &&
-            was_salvaged(&member->state, ancestry->depth + 1, item) &&
+        if (item->action == OVERRIDE_SET && was_salvaged(&notes, ancestry->depth + 1, item) &&
             overrides_find(&member->overrides->salvage.set, item->subject, item->name) == NULL) {
             report(member, item, "A later reset may be lost. Review the user.");
         }
@@ -432,11 +436,12 @@ void member_salvage_settle(struct member *member) {
     if (own->set.version == 0) {
         return;
     }
-    const struct ancestry ancestry = ancestry_of(member, &own->group);
+    const struct fork_notes notes = fork_notes_of(&member->state);
+    const struct ancestry ancestry = ancestry_of(&notes, &own->group);
     const struct raft_id id = member_leader(member);
     const struct member_node *leader = member_node_find(member, &id);
     const bool is_retry = awaits_space(&ancestry, own->set.version);
-    const uint64_t progress = ancestry.salvaged * EXTENTS + ancestry.extent;
+    const uint64_t progress = progress_of(ancestry.salvaged, ancestry.extent);
     if (is_retry && own->reported_progress != progress) {
         own->reported_progress = progress;
         report_missing(member);

@@ -30,8 +30,9 @@
  *  8. Two exceptions to 2 keep a user deleted, which is the safe side. After EXTENT_NO_LARGER, a
  *     retry repeats a salvaged deletion that the operator has reset. Deletions that follow an
  *     earlier salvage and reach only EXTENT_DELETIONS count as the new group's own.
- *  9. A returning node that has the new group's state keeps the missed changes in effect until the
- *     leader has considered them, or is known to be too old for that. Other changes apply as usual.
+ *  9. A returning node keeps the missed changes in effect until the leader has considered them, or
+ *     is known to be too old for that. Other changes apply as usual. This needs the new group's
+ *     notes, from the state or from a briefing since startup.
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
  * NOTE_SALVAGE: the salvaged version of the old group times EXTENTS plus its extent, and the
