@@ -1,11 +1,13 @@
 """The advice of `check` after nodes, disks or connections are lost, without cluster-peers."""
 
 import re
+from unittest import mock
 
 import advice
 from advice import Machine, covers, eventually
 from compat.cluster import FUNCTION
 from compat.server import REDIS_SERVER, port_pick
+from tarn_cluster import members
 from tarn_cluster.link import NodeError
 from tarn_cluster.trouble import Trouble
 
@@ -68,6 +70,21 @@ class Majority(advice.Scenarios):
         for node in lost:
             node.wipe()
         self.assertNotIn("Lower write-quorum", self.follow("permanently lost", at=self.running[2]))
+
+    def test_replace_advises_recovery_before_the_nodes_report_the_lost_majority(self) -> None:
+        left, *lost = self.create(3, "cluster-node-timeout 3000")
+        new = self.start()
+        self.lose(*lost)
+        eventually(lambda: left.ask("CLUSTER", "NODES").count(b"fail") == 2)
+        self.assertIn("tarn-cluster recover", self.tool("replace", lost[0], new, "--node", left, "--yes", status=69))
+
+    def test_the_wait_for_a_voting_primary_grows_with_the_node_timeout(self) -> None:
+        replica = mock.Mock()
+        replica.ask_each.return_value = [[b"cluster-node-timeout", b"60000"]]
+        replica.text.side_effect = [f"role:slave\r\ntarn_cluster_is_voter:{vote}\r\n" for vote in [1] * 72 + [0]]
+        with mock.patch.object(members, "time", monotonic=lambda: replica.text.call_count):
+            members._wait_for_voting_primary([replica])     # pylint: disable=protected-access
+        self.assertEqual(replica.text.call_count, 73)
 
     def test_the_primary_of_a_new_pair_is_its_only_voter(self) -> None:
         for _ in range(6):      # The first voter is random.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import Callable, Container, Dict, Iterable, List, Optional, Sequence, Tuple
 
@@ -18,7 +18,8 @@ from .suggestion import suggest
 
 PATIENCE_SECONDS = 60
 MEET_SECONDS = 5
-VOTE_TRANSFER_SECONDS = 10
+VOTE_TRANSFER_SECONDS = 10      # in addition to the server's own delay
+NODE_TIMEOUT_SECONDS_MAX = 60   # the server clamps cluster-node-timeout to this value
 VOTERS_LEAST = 3                # with fewer, nodes of Tarn report a weakness
 NO_FUNCTIONS_BYTES = 10         # of a dump: version and checksum
 
@@ -230,12 +231,43 @@ def _wait_for_group(links: Sequence[Link], has_replicas: bool, standby: Sequence
 
 def _wait_for_voting_primary(links: Sequence[Link]) -> None:
     """Waits until no replica is a voter, in a cluster with a single voter. Until then, the loss of that replica needs manual
-    recovery. The delay grows with cluster-node-timeout, so a timeout here is not an error."""
+    recovery. The replica keeps its vote for 1.2 node timeouts. The cluster works meanwhile, so a timeout is not an error."""
     def is_voting_replica(link: Link) -> bool:
         info = parse_info(link.text("INFO", "cluster", "replication"))
         return info.get("role") == "slave" and info.get("tarn_cluster_is_voter") == "1"
-    deadline = time.monotonic() + VOTE_TRANSFER_SECONDS
-    wait_until("a primary is the voter", lambda: time.monotonic() > deadline or not any(map(is_voting_replica, links)))
+    deadline = time.monotonic() + VOTE_TRANSFER_SECONDS + 2 * max(map(_node_timeout_seconds, links))
+    while time.monotonic() < deadline and any(map(is_voting_replica, links)):
+        time.sleep(0.1)
+
+
+def _node_timeout_seconds(link: Link) -> float:
+    """Returns the node's cluster-node-timeout, or the default if our user may not read it."""
+    answer = link.ask_each([("CONFIG", "GET", "cluster-node-timeout")])[0]
+    milliseconds = int(answer[1]) if isinstance(answer, list) and answer else 0
+    return min(milliseconds / 1000 or 1, NODE_TIMEOUT_SECONDS_MAX)
+
+
+def read_after_election(read: Callable[[], Cluster], address: Address) -> Cluster:
+    """Reads the cluster. If its majority is in doubt, waits until it has a leader or reports the loss. The nodes need up to
+    two node timeouts for that."""
+    cluster = read()
+    if _is_majority_in_doubt(cluster):
+        with closing(Link(address, cluster.access)) as link:
+            deadline = time.monotonic() + 1 + 2 * _node_timeout_seconds(link)
+        while time.monotonic() < deadline and _is_majority_in_doubt(cluster):
+            time.sleep(0.2)
+            cluster = read()
+    return cluster
+
+
+def _is_majority_in_doubt(cluster: Cluster) -> bool:
+    """Whether the leader or half of the voters are unreachable, but no node warns of that yet."""
+    nodes = cluster.nodes.values()
+    voters = max(node.number("tarn_cluster_voters") for node in nodes)
+    reached = sum(node.number("tarn_cluster_is_voter") for node in nodes)
+    lacks_voters = voters > 0 and 2 * reached <= voters and any(node.problem for node in nodes)
+    return ((cluster.lacks_majority or lacks_voters)
+            and not any(node.warns("no_majority") or node.warns("home_unreachable") for node in nodes))
 
 
 def join(cluster: Cluster, node: Newcomer) -> Cluster:

@@ -25,8 +25,8 @@ from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
 from .layout import Place, shards_of, with_standby
 from .link import Access, Address, NodeError
-from .members import (choose_sharded, create, forget, is_begun, new_nodes, replicate, set_sharded, settle, shard_for,
-                      wait_for_copies, wait_for_standby)
+from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, replicate, set_sharded,
+                      settle, shard_for, wait_for_copies, wait_for_standby)
 from .move import Mover
 from .node import Node, count_text, named, slot_ranges
 from .quorums import intended_quorum_notes
@@ -448,7 +448,7 @@ class Run:
 
     def _read_to_move(self) -> Cluster:
         """The cluster as it is once the slots that are on their way have arrived. Fails if it has lost its majority."""
-        cluster = self.read()
+        cluster = read_after_election(self.read, self.args.node)
         require_leader(cluster)
         if cluster.lacks_majority and any(node.warns("no_majority") for node in cluster.nodes.values()):
             raise NodeError("no majority of the voters is reachable, so the cluster topology cannot change. Restart the "
