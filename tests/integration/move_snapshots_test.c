@@ -244,6 +244,42 @@ START_TEST(a_write_across_workers_reaches_a_saving_shard_atomically) {
 }
 END_TEST
 
+/* A slow script holds the second store, so the first worker must pause the other one. Several
+ * connections take turns, because the script must run on that other worker. */
+START_TEST(a_write_across_workers_reaches_a_target_with_a_busy_store) {
+    redisContext *clients[4];
+    start(SAVES);
+    struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    const size_t saves = server_log_count(&nodes[REPLICA], SAVE_LINE);
+    ask(SOURCE, "+OK", "SET a 0");
+    snapshot_writes(REPLICA)->stall = true;
+    id = move_begin(&nodes[TARGET], "1 15495");
+    eventually_int(server_log_count(&nodes[REPLICA], SAVE_LINE), >, saves);
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        clients[i] = server_connect(&nodes[TARGET]);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        const long long before = info(clients[i], "rdb_changes_since_last_save");
+        void *reply = NULL;
+        redisAppendCommand(clients[i], "EVAL_RO %s 1 {t}list",
+                           "for i = 1, 20 do redis.call('LRANGE', KEYS[1], 0, -1) end");
+        ck_assert_int_eq(redisBufferWrite(clients[i], NULL), REDIS_OK);
+        ask(SOURCE, ":0", "EVAL return(redis.call('INCR','a')-redis.call('INCR','b')) 0");
+        ck_assert_int_eq(redisGetReply(clients[i], &reply), REDIS_OK);
+        ck_assert_int_eq(((redisReply *)reply)->type, REDIS_REPLY_NIL);
+        freeReplyObject(reply);
+        eventually_int(info(clients[i], "rdb_changes_since_last_save"), >=, before + 2);
+        redisFree(clients[i]);
+    }
+    injection_heal_disk(&nodes[REPLICA]);
+    move_expect_end(&nodes[TARGET], &id, "completed");
+    node_expect_soon(&nodes[TARGET], "4", "GET a");
+    ask(TARGET, "4", "GET b");
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 /* The write comes too late for the sync of the copy, and takes several record batches. */
 START_TEST(a_target_with_a_wal_syncs_a_split_write_before_the_cutover) {
     start("--appendonly yes --appendfsync no --log-direct no");
@@ -344,6 +380,7 @@ int main(void) {
     TCase *workers = tcase_create("workers");
     tcase_set_timeout(workers, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(workers, a_write_across_workers_reaches_a_saving_shard_atomically);
+    tcase_add_test(workers, a_write_across_workers_reaches_a_target_with_a_busy_store);
     suite_add_tcase(suite, workers);
     return unit_run(suite);
 }
