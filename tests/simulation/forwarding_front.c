@@ -128,8 +128,11 @@ static void send_flight(struct inlet *inlet, bool is_asking) {
 static void depart(struct client *client) {
     struct world *world = client->world;
     const struct request *request = &world->requests[client->next];
-    const uint16_t importer =
-        map_of(world, client->front)->slots[request->key % USED_SLOTS].migrating_to;
+    const struct map_slot *slot = &map_of(world, client->front)->slots[request->key % USED_SLOTS];
+    if (!flight_note_owner(&client->owner, slot->owner)) {
+        client->refusal = FLIGHT_NOT_REFUSED;
+    }
+    const uint16_t importer = slot->migrating_to;
     const bool asks = importer != MAP_NOBODY &&
                       (client->refusal == FLIGHT_ASK || world->weakness == WEAKNESS_ALWAYS_ASKS);
     const uint16_t node = asks ? importer : owner_of(client, request);

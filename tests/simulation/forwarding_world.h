@@ -104,6 +104,7 @@ struct client {
     bool is_flying;
     int64_t paused_until_ms;
     enum flight_refusal refusal;
+    uint16_t owner; /* see flight_note_owner() */
     struct outage outage;
     struct inlet inlets[NODES];
 };

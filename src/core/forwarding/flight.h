@@ -88,6 +88,15 @@ bool flight_lose(struct flight *flight);
 
 /* ---- trying again ---- */
 
+/* Records the shard that owns a request's slot, before each try. Returns false if the owner has
+ * changed. The caller must then forget an ASK: it says nothing about a migration from the new
+ * owner, which may still have the key. */
+static inline bool flight_note_owner(uint16_t *last_owner, uint16_t owner) {
+    const bool is_same = *last_owner == owner;
+    *last_owner = owner;
+    return is_same;
+}
+
 /* For how long one request, or all requests for one node, have found nobody to run them. A zeroed
  * outage is none. Times are monotonic, and above 0. */
 struct outage {

@@ -701,7 +701,7 @@ void forwarder_depart(struct connection *connection) {
         return;
     }
     overdue_start_timeout(connection);
-    const struct attempt *attempt = &connection->forwarder->attempt;
+    struct attempt *attempt = &connection->forwarder->attempt;
     const struct map *map = worker->forwarding->map;
     const struct request *request = next_request(connection);
     const struct destination destination = destination_of(worker, connection, request);
@@ -746,6 +746,9 @@ void forwarder_depart(struct connection *connection) {
     if (UNLIKELY(destination.shard == MAP_NOBODY)) {
         forwarder_try_again(connection, NULL);
         return;
+    }
+    if (!flight_note_owner(&attempt->owner, destination.shard)) {
+        attempt->refusal = FLIGHT_NOT_REFUSED;
     }
     const uint16_t importer = map->slots[destination.slot].migrating_to;
     const bool asks = attempt->refusal == FLIGHT_ASK && importer != MAP_NOBODY;

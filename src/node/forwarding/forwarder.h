@@ -36,6 +36,7 @@ struct attempt {
     struct attempt_place place;
     struct outage outage;
     enum flight_refusal refusal; /* of the last try that did not lack a script */
+    uint16_t owner;              /* see flight_note_owner() */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
     bool needs_pins;             /* a read over shards has seen a key change */
     bool needs_primary;          /* a replica has failed to serve it */
