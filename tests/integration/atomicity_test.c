@@ -363,9 +363,14 @@ START_TEST(nothing_runs_halfway) {
         ask(&scene, scene.client, "MSET $D 0 $P 0 $Q 0", "+OK");
         checks[i](&scene);
     }
+    /* Nodes shut down cleanly with a prepared part, and with locked slots. */
+    prepare(&scene, scene.client, "INCR $D\nINCR $P\n");
+    server_pause(&nodes[2]);
+    nodes_stop(nodes, 2);
+    server_resume(&nodes[2]);
+    nodes_stop(&nodes[2], 1);
     redisFree(scene.client);
     redisFree(scene.other);
-    nodes_stop(nodes, UNIT_COUNT(scene.nodes));
 }
 END_TEST
 

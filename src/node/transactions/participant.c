@@ -61,6 +61,9 @@ static struct participant *participant_of(struct connection *connection) {
 static void release(const struct node *node, struct participant *participant) {
     const enum participation_state before =
         participation_release(&participant->core, node->keyspace->pins);
+    if (node->cluster == NULL) {
+        return; /* The server is shutting down, and nothing is left to wake. */
+    }
     if (before != PARTICIPATION_IDLE) {
         pin_waits_wake(node);
     }
