@@ -21,6 +21,7 @@
 #include "base/assertion.h"
 #include "base/hash/hash.h"
 #include "base/memory.h"
+#include "core/oplog/engine.h"
 #include "core/oplog/oplog.h"
 #include "core/oplog/recovery.h"
 #include "core/oplog/segments.h"
@@ -426,6 +427,11 @@ static void follow(struct simulation *simulation) {
             follower_close(simulation);
             break;
         }
+        if (simulation->forges_ahead && failures_count(simulation) > 0 && frame.is_from_tail &&
+            span_equal(frame.content, span_of("!", 1))) {
+            follower_close(simulation); /* A failed write can lack its end marker. */
+            break;
+        }
         check(simulation, frame_is(simulation, &frame, index), "a follower sees what was appended");
     }
     simulated_disk_set_before_read(simulation->simulated, NULL, NULL);
@@ -615,8 +621,11 @@ static void end_life(struct simulation *simulation) {
     uint64_t end = oplog_end_position(simulation->oplog);
     if (below(simulation, 4) == 0) {
         simulated_disk_heal(simulation->simulated);
+        /* A log that has failed to begin its next segment may keep the tail for recovery. */
+        const bool lacks_segment = simulation->oplog->file == NULL;
         check(simulation, oplog_close(simulation->oplog) == 0, "a log on a working disk closes");
-        check(simulation, !disk_has(&simulation->disk, TAIL_NAME), "a close leaves no tail");
+        check(simulation, lacks_segment || !disk_has(&simulation->disk, TAIL_NAME),
+              "a close leaves no tail");
         simulation->written = end;
         simulation->synced = end;
     } else if (simulation->is_direct && below(simulation, 4) == 0) {

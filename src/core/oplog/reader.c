@@ -14,6 +14,8 @@
 #define KEPT_BYTES_MAX (OPLOG_READ_BYTES * 8)
 /* The system is asked to read ahead for so many reads of a direct segment. */
 #define READ_AHEAD_READS 4
+/* Bytes of the tail that claim a WAL offset farther ahead are not worth a checksum. */
+#define PROOF_DISTANCE_MAX (UINT64_C(1) << 40)
 
 /* Bytes of the current segment. */
 struct window {
@@ -301,12 +303,45 @@ static int file_proves(struct oplog_reader *reader, uint64_t offset, const struc
     }
 }
 
+/* Whether these bytes of the ring have a frame header that proves the position synced. The header's
+ * location cannot be checked, because its segment's header may be the damaged part. */
+static bool ring_bytes_prove(const unsigned char *bytes, size_t count, const struct proof *proof) {
+    for (size_t i = 0; i + OPLOG_FRAME_HEADER_BYTES <= count; i++) {
+        struct frame_header header;
+        if (bytes_load_u64(bytes + i + 8) - proof->position - 1 < PROOF_DISTANCE_MAX &&
+            frame_header_read(bytes + i, proof->history, &header) &&
+            header.synced > proof->position) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Looks for a proof in the tail, which alone has the latest frames. 1, 0 or a negative errno. */
+static int tail_proves(const struct disk *disk, const struct proof *proof) {
+    struct tail *tail = NULL;
+    int answer = tail_open(disk, &tail);
+    unsigned char *bytes = memory_alloc(OPLOG_READ_BYTES_MIN);
+    for (uint64_t address = 0; answer == 0 && tail != NULL && address < tail->ring_bytes;) {
+        const int64_t count = tail_read_raw(tail, bytes, OPLOG_READ_BYTES_MIN, address);
+        if (count < OPLOG_FRAME_HEADER_BYTES) {
+            answer = count < 0 ? (int)count : 0;
+            break;
+        }
+        answer = ring_bytes_prove(bytes, (size_t)count, proof);
+        address += (uint64_t)count - OPLOG_FRAME_HEADER_BYTES + 1;
+    }
+    memory_free(bytes);
+    tail_close(tail);
+    return answer;
+}
+
 /* Whether the place at reader->position, the offset of its segment, had been synced. Counts torn
  * bytes on the way. 1, 0 or a negative errno. */
 static int was_synced(struct oplog_reader *reader, uint64_t offset) {
     size_t broken = reader->index;
     uint64_t epoch = segment_at(reader, broken)->name.epoch;
-    /* The frames that say so may be in the tail alone. But the floor passes only synced bytes. */
+    /* The floor passes only synced bytes. */
     int answer = reader->tail != NULL && reader->place.address + offset < reader->tail->floor;
     for (size_t i = broken; answer == 0 && i < reader->segments.count; i++) {
         const struct segment_found *found = segment_at(reader, i);
@@ -332,6 +367,11 @@ static int was_synced(struct oplog_reader *reader, uint64_t offset) {
         uint64_t scan_from =
             start < OPLOG_SEGMENT_HEADER_BYTES ? OPLOG_SEGMENT_HEADER_BYTES : start;
         answer = file_proves(reader, scan_from, &proof);
+    }
+    if (answer == 0 && !reader->plan.is_live) {
+        const struct proof proof = {.history = segment_history(reader, broken),
+                                    .position = reader->position};
+        answer = tail_proves(reader->plan.disk, &proof);
     }
     if (reader->index != broken) {
         file_close(reader);
