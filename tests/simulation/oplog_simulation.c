@@ -254,8 +254,9 @@ static void check_recovery(struct simulation *simulation, const struct oplog_rec
         check(simulation, recovery->end >= promised, "nothing that was promised is lost");
         check(simulation,
               strstr(recovery->report.bytes, "\"" TAIL_NAME "\"") == NULL ||
-                  simulation->recovered < simulation->count || simulation->forges_ahead,
-              "the tail is reported as damaged only if a frame is lost");
+                  simulation->recovered < simulation->count || simulation->forges_ahead ||
+                  recovery->end > simulation->written,
+              "the tail is reported as damaged only if a frame is lost or a write failed");
         check(simulation, !recovery->is_behind || simulation->was_power_lost,
               "a log ends before its snapshot only after a loss of power");
     } else {
