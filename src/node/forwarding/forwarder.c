@@ -747,7 +747,7 @@ void forwarder_depart(struct connection *connection) {
         forwarder_try_again(connection, NULL);
         return;
     }
-    if (!flight_note_owner(&attempt->owner, destination.shard)) {
+    if (!flight_note_owner(&connection->forwarder->owner, destination.shard)) {
         attempt->refusal = FLIGHT_NOT_REFUSED;
     }
     const uint16_t importer = map->slots[destination.slot].migrating_to;

@@ -36,7 +36,6 @@ struct attempt {
     struct attempt_place place;
     struct outage outage;
     enum flight_refusal refusal; /* of the last try that did not lack a script */
-    uint16_t owner;              /* see flight_note_owner() */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
     bool needs_pins;             /* a read over shards has seen a key change */
     bool needs_primary;          /* a replica has failed to serve it */
@@ -61,6 +60,7 @@ struct forwarder {
     int64_t due_ms;                  /* monotonic: the end of a pause */
     struct loop_timer timeout_timer; /* of a blocking command: overdue.h */
     struct attempt attempt;
+    uint16_t owner;            /* for flight_note_owner(); a flight can outlast its attempt */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */

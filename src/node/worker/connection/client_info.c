@@ -30,7 +30,8 @@ void client_info_flags(const struct connection *connection, bool has_lost,
         {(connection->flags & CONNECTION_READONLY) != 0 &&
              (connection->face != FACE_STANDALONE ||
               connection->home->node->options->standalone_replica_reads ||
-              map_has_standby(connection->home->node->cluster->map)),
+              (connection->home->node->cluster != NULL && /* NULL at shutdown */
+               map_has_standby(connection->home->node->cluster->map))),
          'r'},
         {(connection->flags & CONNECTION_NO_EVICT) != 0, 'e'},
         {(connection->flags & CONNECTION_NO_TOUCH) != 0, 'T'},
