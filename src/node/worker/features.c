@@ -32,10 +32,16 @@ void features_limit(struct features *features, enum features_side side,
     mutex_unlock(&features->mutex);
 }
 
-static enum features_answer ask_side(const struct features_limit *limit, unsigned level,
-                                     struct buffer *error) {
+/* Returns one side's answer, and appends the error if it refuses. */
+static enum features_answer ask_side(const struct features_limit *limit, bool is_cluster,
+                                     unsigned level, struct buffer *error) {
     if (limit->known >= level) {
         return limit->used >= level ? FEATURES_GRANTED : FEATURES_WAIT;
+    }
+    if (is_cluster && limit->behind[0] == '\0') { /* A topology would name a node. */
+        buffer_append_string(error, "CLUSTERDOWN This node has not received the cluster topology. "
+                                    "It is still joining, or was removed. Connect to another node");
+        return FEATURES_REFUSED;
     }
     buffer_format(error,
                   "ERR Nodes of an older version cannot read the data that this command writes. "
@@ -48,7 +54,7 @@ enum features_answer features_ask(struct features *features, unsigned level, str
     enum features_answer answer = FEATURES_GRANTED;
     mutex_lock(&features->mutex);
     for (int side = 0; side < FEATURES_SIDES && answer == FEATURES_GRANTED; side++) {
-        answer = ask_side(&features->limits[side], level, error);
+        answer = ask_side(&features->limits[side], side == FEATURES_OF_CLUSTER, level, error);
     }
     atomic_uint *noted = answer == FEATURES_GRANTED ? &features->allowed : &features->wanted;
     if (answer != FEATURES_REFUSED && atomic_load(noted) < level) {

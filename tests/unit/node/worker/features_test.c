@@ -103,6 +103,10 @@ START_TEST(a_level_that_depends_on_the_arguments_is_checked_for_each_request) {
     limit(workers, FEATURES_OF_CLUSTER, 0, 0, "10.0.0.1:7000, 10.0.0.2:7000");
     expect(workers, &peer, "MAYBE key old\r\nMAYBE key new\r\nGET key\r\n",
            "+OK\r\n" REFUSAL "$3\r\nold\r\n");
+    limit(workers, FEATURES_OF_CLUSTER, 0, 0, "");
+    expect(workers, &peer, "MAYBE key new\r\n",
+           "-CLUSTERDOWN This node has not received the cluster topology. It is still joining, or "
+           "was removed. Connect to another node\r\n");
     features_free(&workers->node.features);
     workers_free(workers);
     close(peer.fd);
