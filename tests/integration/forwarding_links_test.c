@@ -409,9 +409,34 @@ START_TEST(a_small_reply_waits_for_little_of_a_large_one) {
 }
 END_TEST
 
+START_TEST(an_owner_serves_only_members) {
+    struct server nodes[NODES];
+    faces_start(nodes, NODES, patient_options(server_worker_options[_i]).bytes);
+    faces_form(nodes, NODES, 1);
+    const struct server *primary = &nodes[0];
+    const struct reply_text id = node_id(&nodes[1]);
+    /* The replica is in another group, like a survivor that has yet to follow an override. */
+    const struct reply_text origin = text_of("capa tarn-origin-%s%040d999999", id.bytes, 0);
+    const struct reply_text request = text_of("REPLCONF tarn-forward 1 %s", origin.bytes);
+    redisContext *link = server_connect(primary);
+    EXPECT_PART(link, "-ERR syntax", "REPLCONF tarn-forward 1 capa tarn-origin-0");
+    ck_assert_str_eq(client_ask(link, request.bytes).bytes, "+OK");
+    node_expect_soon(primary, "served_links:1", "INFO forwarding");
+
+    node_do(primary, text_of("CLUSTER FORGET %s", id.bytes).bytes);
+    node_expect_soon(primary, "served_links:0", "INFO forwarding");
+    node_expect_soon(primary, "not a current member", request.bytes);
+    node_expect_soon(primary, "not a current member",
+                     text_of("REPLCONF %s rdb-only 1", origin.bytes).bytes);
+    redisFree(link);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_link_needs_a_user_with_all_rights,
+        an_owner_serves_only_members,
         with_a_secret_and_tls_only_nodes_open_links,
         an_owner_refuses_until_the_front_says_go_and_survives_nonsense,
         a_front_repeats_only_what_cannot_have_changed_anything,

@@ -103,6 +103,9 @@ redisContext *false_owner_accept(const struct false_owner *owner, const char *an
     ck_assert_msg(poll(&ready, 1, SERVER_PATIENCE_SECONDS * 1000) == 1, "the front does not dial");
     redisContext *link = redisConnectFd(accept(owner->listener, NULL, NULL));
     redisSetTimeout(link, (struct timeval){.tv_sec = SERVER_PATIENCE_SECONDS});
+    /* Like version 0.3.0, this owner knows no origins. */
+    expect_next_part(link, "[REPLCONF tarn-forward 1 capa tarn-origin-");
+    pipeline_send(link, "-ERR Unrecognized REPLCONF option: tarn-forward\r\n");
     EXPECT_NEXT(link, "[REPLCONF tarn-forward 1]");
     pipeline_send(link, answer);
     return link;

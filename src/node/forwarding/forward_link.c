@@ -4,11 +4,13 @@
 #include "base/io/socket_queue.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/numbers.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/link_vacancy.h"
 #include "node/forwarding/link_watch.h"
 #include "node/forwarding/outlet.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #define DAMAGED_FRAME "the node sent a corrupt message"
@@ -120,6 +122,47 @@ void forward_links_free(struct forwarding *forwarding) {
     forwarding->map = NULL;
 }
 
+/* ---- origins ---- */
+
+const char *forward_link_origin(const struct node *node, char word[FORWARD_LINK_ORIGIN_BYTES]) {
+    const struct map *map = node->cluster->map;
+    char id[MAP_ID_TEXT_BYTES];
+    char group[MAP_ID_TEXT_BYTES];
+    snprintf(word, FORWARD_LINK_ORIGIN_BYTES, FORWARD_LINK_ORIGIN "%s%s%" PRIu64,
+             map_id_format(id, map->nodes[node->cluster->myself].id),
+             map_id_format(group, map->group), map->index);
+    return word;
+}
+
+/* Parses what forward_link_origin() writes. Returns false if the word is invalid. */
+static bool parse_origin(struct span word, struct map_origin *origin) {
+    const struct span prefix = span_of_string(FORWARD_LINK_ORIGIN);
+    const size_t digits = MAP_ID_TEXT_BYTES - 1;
+    const size_t index_at = prefix.length + 2 * digits;
+    return word.length > index_at && span_starts_with(word, prefix) &&
+           map_id_parse(span_of(word.bytes + prefix.length, digits), origin->node) &&
+           map_id_parse(span_of(word.bytes + prefix.length + digits, digits), origin->group) &&
+           number_parse_unsigned(span_of(word.bytes + index_at, word.length - index_at),
+                                 &origin->index);
+}
+
+bool forward_link_check_origin(struct session *session, struct span word,
+                               struct map_origin *origin) {
+    const struct cluster *cluster = session_node(session)->cluster;
+    if (!parse_origin(word, origin)) {
+        session_reply_syntax_error(session);
+        return false;
+    }
+    if (cluster == NULL || !map_serves_origin(cluster->map, origin)) {
+        /* Unlike NOPERM, this error is retried: either node may be about to change its group. */
+        reply_error(
+            session->reply,
+            "ERR the entry node is not a current member of this cluster. Connect to another node");
+        return false;
+    }
+    return true;
+}
+
 /* ---- dialling ---- */
 
 /* Borrows the current options for a step of the dial. */
@@ -135,9 +178,12 @@ static void follow_dial(struct forward_link *link, const char *failure) {
     } else if (stream_is_open(&link->stream)) {
         read_identity(link);
         link->state = LINK_GREETING;
-        node_greeting_begin(
-            &link->greeting, &link->dial,
-            (const char *[]){"REPLCONF", FORWARD_LINK_WORD, FORWARD_LINK_VERSION, NULL});
+        link->has_origin = true;
+        char word[FORWARD_LINK_ORIGIN_BYTES];
+        const char *origin = forward_link_origin(link->forwarding->worker->node, word);
+        node_greeting_begin(&link->greeting, &link->dial,
+                            (const char *[]){"REPLCONF", FORWARD_LINK_WORD, FORWARD_LINK_VERSION,
+                                             "capa", origin, NULL});
     }
 }
 
@@ -196,6 +242,12 @@ static void take_greeting(struct forward_link *link, struct span bytes) {
     const struct span text = link->greeting.text;
     const bool is_old = status == NODE_GREETING_REFUSED &&
                         span_starts_with(text, span_of_string(OLD_VERSION_ERROR));
+    if (is_old && link->has_origin && link->greeting.stage == NODE_GREETING_REQUEST) {
+        link->has_origin = false;
+        node_dial_send(&link->dial,
+                       (const char *[]){"REPLCONF", FORWARD_LINK_WORD, FORWARD_LINK_VERSION, NULL});
+        return;
+    }
     link->is_denied = is_old || status == NODE_GREETING_DENIED;
     if (status == NODE_GREETING_DONE) {
         come_up(link);
@@ -252,6 +304,8 @@ struct offer {
     struct detachment detachment;
     struct worker *worker;
     char *user;
+    bool has_origin;
+    struct map_origin origin;
 };
 
 /* Makes a link of the socket, once the answer to REPLCONF has left. */
@@ -262,6 +316,8 @@ static void take_socket(struct detachment *detachment, struct transport *transpo
     } else {
         struct forward_link *link = link_new(forwarding_of(offer->worker), false);
         link->user = offer->user;
+        link->has_origin = offer->has_origin;
+        link->origin = offer->origin;
         link->state = LINK_UP;
         link->mux.out = &link->stream.out;
         socket_queue_limit(transport->fd);
@@ -274,6 +330,8 @@ static void take_socket(struct detachment *detachment, struct transport *transpo
 void forward_link_offer(struct session *session, bool has_secret) {
     struct connection *connection = session->connection;
     const bool has_proved = connection->user == &user_superuser;
+    const bool has_origin = session->args_count > 3;
+    struct map_origin origin = {.index = 0};
     if (session_node(session)->cluster == NULL || connection->face != FACE_OWN) {
         reply_error(session->reply, "ERR This instance has cluster support disabled");
     } else if (has_secret && !has_proved) {
@@ -288,12 +346,14 @@ void forward_link_offer(struct session *session, bool has_secret) {
     } else if (!connection_is_at_last_request(connection)) {
         reply_error(session->reply,
                     "ERR REPLCONF " FORWARD_LINK_WORD " must be the last request in a pipeline");
-    } else {
+    } else if (!has_origin || forward_link_check_origin(session, session->args[4], &origin)) {
         struct offer *offer = memory_alloc(sizeof(*offer));
         *offer = (struct offer){
             .detachment.take = take_socket,
             .worker = connection->home,
             .user = has_proved ? NULL : memory_copy_string(connection->user->name),
+            .has_origin = has_origin,
+            .origin = origin,
         };
         reply_ok(session->reply);
         connection_detach(connection, &offer->detachment);
@@ -474,6 +534,9 @@ void forward_links_cron(struct forwarding *forwarding) {
         const int64_t asked_ms = link->state == LINK_UP ? link->pinged_ms : link->heard_ms;
         if (!has_rights(link)) {
             end(link, "the connection's ACL user no longer has the required permissions");
+        } else if (!link->is_dialled && link->has_origin &&
+                   !map_serves_origin(worker->node->cluster->map, &link->origin)) {
+            end(link, "the entry node is no longer a member of this cluster");
         } else if (awaits_pong && worker->steady_ms - asked_ms > timeout_ms) {
             end(link, "the node is not responding");
         } else if (!awaits_pong && silent_ms >= ping_ms) {

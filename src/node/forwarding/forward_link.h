@@ -15,18 +15,24 @@
  *  4. A tunnel acts as any user. So the owner accepts a link only from a peer that has proved
  *     cluster-secret, or, without a secret, from a user with all rights, for as long as it has
  *     them.
+ *  5. The entry node names its origin, and the owner serves only members (map_origin.h). Versions
+ *     before 0.4.0 name none, and reject a request that does. It is then repeated without one.
  *
  * Thread: the worker's.
  */
 #ifndef TARN_FORWARDING_FORWARD_LINK_H
 #define TARN_FORWARDING_FORWARD_LINK_H
 
+#include "core/cluster/map/map_origin.h"
 #include "core/forwarding/mux.h"
 #include "node/dial/node_greeting.h"
 #include "node/forwarding/forwarding.h"
 
 #define FORWARD_LINK_WORD "tarn-forward" /* of REPLCONF; the version follows */
 #define FORWARD_LINK_VERSION "1"
+/* A value of REPLCONF capa. The node ID, the group ID and the index follow without separators. */
+#define FORWARD_LINK_ORIGIN "tarn-origin-"
+#define FORWARD_LINK_ORIGIN_BYTES 128
 #define FORWARD_LINK_READ_BYTES ((size_t)256 * 1024) /* in one read */
 #define FORWARD_LINK_REST_MS 20                      /* between two dials */
 #define FORWARD_LINK_DENIED_MS 250 /* between two dials if the node has refused the link */
@@ -52,6 +58,7 @@ struct forward_link {
     struct forwarding *forwarding;
     enum forward_link_state state;
     bool is_dialled; /* this end is the front */
+    bool has_origin; /* the request for the link has named one */
     struct mux mux;
     struct stream stream;
     struct buffer unsent;      /* frames, while the link is not up or has no socket */
@@ -64,6 +71,7 @@ struct forward_link {
     /* Of an accepted link. */
     char *user;    /* whose rights it has; NULL: the peer has proved the secret */
     bool is_bound; /* it counts in node_counters.vacancy_promises */
+    struct map_origin origin;
 
     /* Of a dialled link. */
     unsigned char node[MAP_ID_BYTES];
@@ -100,7 +108,12 @@ void forward_link_end(struct forward_link *link, const char *reason);
 /* Appends the address of the link's node, as errors name it. */
 void forward_link_name(const struct forward_link *link, struct buffer *text);
 
-/* Runs REPLCONF tarn-forward VERSION. From the answer on, the connection is a link. */
+/* Writes this node's origin, and returns `word`. */
+const char *forward_link_origin(const struct node *node, char word[FORWARD_LINK_ORIGIN_BYTES]);
+/* Parses a peer's origin. Replies with an error and returns false unless this node serves it. */
+bool forward_link_check_origin(struct session *session, struct span word,
+                               struct map_origin *origin);
+/* Runs REPLCONF tarn-forward VERSION [capa ORIGIN]. After the reply, the connection is a link. */
 void forward_link_offer(struct session *session, bool has_secret);
 
 /* ---- all links of a worker ---- */

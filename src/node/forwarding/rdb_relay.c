@@ -90,8 +90,10 @@ static void follow_dial(struct rdb_relay *relay, const char *failure) {
         hang_up(relay, span_of_string(failure));
     } else if (stream_is_open(&relay->primary)) {
         relay->state = RELAY_GREETING;
+        char word[FORWARD_LINK_ORIGIN_BYTES];
+        const char *origin = forward_link_origin(relay->forwarding->worker->node, word);
         node_greeting_begin(&relay->greeting, &relay->dial,
-                            (const char *[]){"REPLCONF", "rdb-only", "1",
+                            (const char *[]){"REPLCONF", "capa", origin, "rdb-only", "1",
                                              relay->without_keys ? "rdb-filter-only" : NULL,
                                              "functions", NULL});
     }

@@ -328,7 +328,12 @@ static bool take_word(struct session *session, uint32_t i) {
         return report_backup(session, i + 1, BACKUP_DUE);
     }
     if (span_is(word, "capa")) {
-        capability(session, session->args[i + 1]);
+        const struct span value = session->args[i + 1];
+        if (span_starts_with(value, span_of_string(FORWARD_LINK_ORIGIN))) {
+            struct map_origin origin; /* of an RDB relay */
+            return forward_link_check_origin(session, value, &origin);
+        }
+        capability(session, value);
         return true;
     }
     if (span_is(word, "version")) {
@@ -345,6 +350,13 @@ static bool is_link(const struct session *session) {
     uint32_t count = session->args_count;
     return (count == 4 || (count == 6 && span_is(args[4], FAILOVER_WORD))) &&
            span_is(args[1], HANDSHAKE_WORD);
+}
+
+/* Whether the request is REPLCONF tarn-forward VERSION [capa ORIGIN]. */
+static bool is_forward_link(const struct session *session) {
+    const uint32_t count = session->args_count;
+    return (count == 3 || (count == 5 && span_is(session->args[3], "capa"))) &&
+           span_is(session->args[1], FORWARD_LINK_WORD);
 }
 
 static bool is_move_link(const struct session *session) {
@@ -389,7 +401,7 @@ static void replconf_command(struct session *session) {
         begin_link(session);
         return;
     }
-    if (session->args_count == 3 && span_is(session->args[1], FORWARD_LINK_WORD)) {
+    if (is_forward_link(session)) {
         forward_link_offer(session, secret_of(session).length > 0);
         return;
     }
