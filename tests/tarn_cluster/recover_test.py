@@ -12,9 +12,11 @@ from advice import eventually
 from compat.server import port_pick
 from tarn_cluster import recovery
 from tarn_cluster.cluster import Cluster
+from tarn_cluster.findings import of_settings
 from tarn_cluster.findings_membership import of_membership
+from tarn_cluster.findings_users import of_users
 from tarn_cluster.link import Access, Address, Link, NodeError, RejectedError, Word
-from tarn_cluster.node import Node, is_replacement, parse_nodes
+from tarn_cluster.node import Node, UserOverride, is_replacement, parse_nodes
 from tarn_cluster.recovery_plan import loss_lines, make_plan
 from tarn_cluster.survivors import Survivors, View
 from tarn_cluster.trouble import Trouble
@@ -119,6 +121,23 @@ class Plans(unittest.TestCase):
         finding = of_membership(cluster)[0]
         self.assertRegex(finding.text, "Missing nodes: host:9$")
         self.assertIn("wait for loading to finish on host:2", finding.command)
+
+    def test_the_users_of_the_majority_are_not_assumed_to_be_current(self) -> None:
+        cluster = survivors({}, {}).cluster
+        for revoked in {}, {"app": "off #a +@all"}, {"app": "on #a +get"}, {"app": "on #b +get"}:
+            for node in cluster.nodes.values():
+                node.users = revoked if node.id == "0" else {"app": "on #a +@all"}
+            self.assertRegex(next(of_settings(cluster)).command,
+                             "if NODE has .* copy NODE app" if revoked else "is new: .*\n.*was deleted: .* delete app")
+
+    def test_storing_one_revocation_does_not_undo_another(self) -> None:
+        cluster = survivors({}).cluster
+        first, second = cluster.nodes["0"], cluster.nodes["lost"]
+        first.user_overrides = second.user_overrides = {"app": UserOverride("on #a #b", None, "unchanged")}
+        first.users = {"app": "on #a"}
+        for users, words in ({}, "delete app"), ({"app": "off #a"}, "copy host:9"), ({"app": "on #b"}, "set app resetpass"):
+            second.users = users
+            self.assertIn(words, next(of_users(cluster)).command)
 
     def test_a_takeover_without_effect_ends(self) -> None:
         found = survivors({})

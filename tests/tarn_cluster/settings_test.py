@@ -65,8 +65,8 @@ class Settings(undo_test.Tools):
         return said
 
     def mend(self, said: str) -> None:
-        """Runs the commands about settings that the tool has suggested."""
-        lines = re.findall(r"tarn-cluster ((?:config|users) .*)", said)
+        """Runs the commands about settings that the tool has suggested. Missing users count as new."""
+        lines = re.findall(r"(?<!was deleted:) \S*tarn-cluster ((?:config|users) .*)", said)
         self.assertTrue(lines)
         for line in lines:
             self.say(*shlex.split(line), "--yes")

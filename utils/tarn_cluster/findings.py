@@ -443,26 +443,36 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
 
 def remedy_of(cluster: Cluster, setting: Setting) -> str:
     """Returns the command that gives all nodes the usual value, or the safest value in use if durability depends on it.
-    If no value is the usual one, the command has a placeholder. A user that half of the nodes lack may be new, or may
-    have been deleted while a node was down. So there is a command for each case. Passwords are not copied: during a
+    If no value is the usual one, the command has a placeholder. Passwords are not copied: during a
     rotation, that would create an override in which the old password outlives its removal from the files."""
     if setting.may_be_rotating:
         words = ("users", "set", setting.name, "resetpass") if setting.kind == USER else ("config", "set", setting.name)
         return either("during a rotation, finish the current step on the remaining nodes",
                       f"if none is in progress, set one {'password' if setting.kind == USER else 'secret'} on all nodes: "
                       + cluster.suggest(*words, "-"))
+    if setting.kind == USER:
+        return _user_remedy(cluster, setting)
     usual, *others = (variant for variant in setting.variants if variant.value is not None)
     is_open = any(len(other.nodes) == len(usual.nodes) for other in others)
-    if setting.kind == USER:
-        copy = cluster.suggest("users", "copy", "NODE" if is_open else usual.nodes[0].address, setting.name)
-        if any(variant.value is None and len(variant.nodes) >= len(usual.nodes) for variant in setting.variants):
-            return f"if the user is new: {copy}\n    if the user was deleted: {cluster.suggest('users', 'delete', setting.name)}"
-        return copy
     for safest in DURABLE_VALUES.get(setting.name, ()):
         if any(variant.value == safest for variant in setting.variants):
             return cluster.suggest("config", "set", setting.name, safest)
     value = "-" if is_secret(setting.name) else "VALUE" if is_open else usual.value
     return cluster.suggest("config", "set", setting.name, value)
+
+
+def _user_remedy(cluster: Cluster, setting: Setting) -> str:
+    """Returns a command for each possible cause. The majority decides nothing, because it may have missed a revocation."""
+    name = setting.name
+    defined = [variant for variant in setting.variants if variant.value is not None]
+    if len(defined) == 1:
+        remedies = ["if the user is new: " + cluster.suggest("users", "copy", defined[0].nodes[0].address, name)]
+    else:
+        remedies = ["compare the rules, because outdated ones can restore revoked access: " + cluster.suggest("users", "get", name),
+                    "if NODE has the current rules and passwords: " + cluster.suggest("users", "copy", "NODE", name)]
+    if len(defined) < len(setting.variants):
+        remedies.append("if the user was deleted: " + cluster.suggest("users", "delete", name))
+    return either(*remedies)
 
 
 def _warnings(cluster: Cluster, title: str) -> List[str]:

@@ -34,6 +34,17 @@ def _revoking_nodes(views: List[_View]) -> List[Node]:
             and not accepts_logins_of(view.active, view.override.rules)]
 
 
+def _revoking_words(name: str, nodes: List[Node]) -> List[str]:
+    """Returns the arguments of `users` that keep the revocations of all these nodes."""
+    rules = [(node.users or {}).get(name) for node in nodes]
+    if None in rules:
+        return ["delete", name]
+    for node, own in zip(nodes, rules):
+        if all(accepts_logins_of(other, own) for other in rules):
+            return ["copy", str(node.address), name]
+    return ["set", name, "resetpass", "-"]
+
+
 def _file_state(views: List[_View]) -> str:
     """Returns how the files came to reject a login of the override, as ACL OVERRIDES VERBOSE names it. The result is
     empty if some file accepts the logins, or is as it was before the override. That includes a rotation in progress."""
@@ -61,8 +72,8 @@ def of_users(cluster: Cluster) -> Iterator[Finding]:
                              "to keep it: " + cluster.suggest("users", "set", name, "on")))
     for name, views in _views(cluster).items():
         if nodes := _revoking_nodes(views):
-            is_deleted = name not in (nodes[0].users or ())
-            words = ("delete", name) if is_deleted else ("copy", str(nodes[0].address), name)
+            words = _revoking_words(name, nodes)
+            is_deleted = words[0] == "delete"
             yield Finding(Trouble.REVOCATION_NOT_STORED,
                           f"the user {shown(name)} was {'deleted' if is_deleted else 'disabled or lost a password'} on "
                           f"{named(node.address for node in nodes)}, but the cluster's override will undo that at the "
