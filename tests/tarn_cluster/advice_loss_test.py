@@ -1,13 +1,14 @@
 """The advice of `check` after nodes, disks or connections are lost, without cluster-peers."""
 
 import re
+from typing import List, Tuple
 from unittest import mock
 
 import advice
 from advice import Machine, covers, eventually
 from compat.cluster import FUNCTION
 from compat.server import REDIS_SERVER, port_pick
-from tarn_cluster import members
+from tarn_cluster import members, recovery
 from tarn_cluster.link import NodeError
 from tarn_cluster.trouble import Trouble
 
@@ -123,12 +124,13 @@ class Majority(advice.Scenarios):
 
     @covers(Trouble.TWO_CLUSTERS)
     def the_old_majority_returns(self) -> None:
-        *old, left = self.create(3)
+        *old, left = self.create(3, "user revoked on >sesame")
         self.write("slow to save", 4000)
         eventually(lambda: left.ask("DBSIZE") == len(self.data))
         self.lose(*old)
         self.follow("permanently lost", kind=Trouble.NO_MAJORITY)
         self.write("recovered")
+        left.ask("ACL", "DELUSER", "revoked")
         left.ask("CONFIG", "SET", "cluster-secret", "partitioned")
         for node in old:
             node.start()
@@ -138,6 +140,50 @@ class Majority(advice.Scenarios):
         self.assertRegex(said, r"What will be lost:\s+Writes that only the old cluster accepted")
         self.assertNotIn("No data.", said)
         self.assertEqual(said.count(f"a replica of {left}"), len(old), said)
+        self.assertRegex(said, f"(?s)user revoked on {left}: missing.*is recovered.*Warning: the user revoked differs")
+        self.run_line(re.findall("if the user was deleted.*", said)[0], {})
+
+    def split_and_stop(self, stops_voter: bool) -> Tuple[Machine, Machine, List[Machine]]:
+        """Recovers with two primaries, stops one, and revives the old cluster. Returns the running primary, the stopped
+        one and the old nodes."""
+        nodes = self.create(6, shards=2)
+        eventually(lambda: all(node.info("tarn_cluster_voters") == "5" for node in nodes))
+        old = nodes[1:3] + nodes[4:]
+        self.lose(*old)
+        self.follow("permanently lost", kind=Trouble.NO_MAJORITY)
+        eventually(lambda: sorted(node.info("tarn_cluster_is_voter") for node in self.running) == ["0", "1"])
+        left, down = sorted(self.running, key=lambda node: (node.info("tarn_cluster_is_voter") == "1") == stops_voter)
+        self.lose(down)
+        left.ask("CONFIG", "SET", "cluster-secret", "partitioned")
+        for node in old:
+            node.start()
+        eventually(lambda: sum(node.info("role") == "master" for node in old) == 2)
+        left.ask("CONFIG", "SET", "cluster-secret", "right")
+        self.assertIn(str(down), self.advice("first restart", Trouble.TWO_CLUSTERS, left))
+        return left, down, old
+
+    @covers(Trouble.TWO_CLUSTERS, nodes=1)
+    def a_recovered_primary_is_down_during_a_merge(self) -> None:
+        left, down, old = self.split_and_stop(stops_voter=False)
+        eventually(lambda: b"master,fail " in left.ask("CLUSTER", "NODES"))
+        self.assertIn(f"primary {down} is unreachable. Restart it", self.tool("recover", old[0], "--node", left, "--yes", status=69))
+        self.follow("first restart", down.start, at=left)
+        eventually(lambda: all(b"fail" not in node.ask("CLUSTER", "NODES") for node in (left, down)))
+        self.follow("then run", at=left, values={"OLD-NODE": old[0]})
+
+    def test_the_old_copy_is_kept_if_the_recovered_voter_is_lost(self) -> None:
+        left, down, old = self.split_and_stop(stops_voter=True)
+        with mock.patch.object(recovery, "SETTLE_SECONDS", 0):
+            for listed in (), old[:1]:
+                said = self.tool("recover", *listed, "--node", left, "--yes", status=69)
+                self.assertIn(f"down: {down} (primary)\n    first restart", said)
+        back_up, _, recover = re.findall(r" \d\. .*", said)
+        self.run_line(back_up, {"DIR": f"{self.folder}/backup"})
+        self.lose(*old)
+        for node in old:
+            node.wipe()
+        self.run_line(re.findall("To restore.*", self.run_line(recover, {}))[0], {"DIR": f"{self.folder}/backup"})
+        self.verify()
 
     @covers(Trouble.NO_TOPOLOGY, nodes=1)
     def a_node_returns_after_recovery(self) -> None:

@@ -53,11 +53,13 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
         yield outsider_finding(cluster, cluster.outsider)
     if any(node.warns("two_clusters") for node in nodes):
         sees_both = sum(node.number("tarn_cluster_is_leader") for node in nodes) > 1
+        down = named(sorted(node.address for node in nodes if node.problem and not node.is_loading))
         yield Finding(Trouble.TWO_CLUSTERS,
                       "the old cluster is still running beside the recovered one, and both may accept writes",
-                      either("stop the old cluster's clients, then run: "
+                      either(*([f"first restart the missing nodes with their data, if possible: {down}"] if down else []),
+                             "stop the old cluster's clients, then run: "
                              + (recover if sees_both else cluster.suggest("recover", "OLD-NODE")),
-                             f"if they cannot be merged, {EMPTY_OLD_NODES}"))
+                             f"if the merge fails although all recovered nodes are running, {EMPTY_OLD_NODES}"))
     for node in nodes:
         if node.warns("no_map") and "myself" in node.flags:
             yield Finding(Trouble.NO_TOPOLOGY, f"{node.address} has not received the cluster topology",

@@ -15,7 +15,9 @@ from typing import Callable, Dict, FrozenSet, Iterator, List, Optional, Tuple
 from . import heal
 from .cluster import Cluster, find_foreign_peer, read_cluster
 from .command_line import agreed
+from .findings import remedy_of
 from .findings_membership import EMPTY_OLD_NODES, discard_stray
+from .findings_users import of_users
 from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
 from .node import Node, named, online_ids, parse_info, read_nodes, slot_ranges
@@ -23,7 +25,7 @@ from .plan import SLOTS
 from .quorums import intention_words
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
 from .recovery_sites import home_survivors
-from .settings import OPTION, USER
+from .settings import OPTION, USER, Setting, differences, read_settings
 from .settings_change import Alignment
 from .settings_overrides import Overrides
 from .settings_verbs import SettingsRun
@@ -54,10 +56,19 @@ class RecoveryRun(Run):
         if len(found.newest.rows) == 1 and (peer := find_foreign_peer(node, self.access)):
             raise NodeError(f"{node.address} has claimed slots outside the cluster of its peer {peer}. Recovering it would "
                             f"create a second cluster.\n    {discard_stray(found.cluster, node)}")
-        if _separated(found):
-            if not self._reconnect(found):
-                return 0
-            found = self._survey()
+        try:
+            if _separated(found):
+                if not self._reconnect(found):
+                    return 0
+                found = self._survey()
+            return self._restore_service(found)
+        finally:
+            if self._merged:
+                with suppress(NodeError):
+                    self._report_users(read_cluster(node.address, self.access, counts_slots=False))
+
+    def _restore_service(self, found: Survivors) -> int:
+        """Plans the recovery of connected survivors, asks, and carries it out."""
         found, plan = self._plan(found)
         steps = list(step_lines(plan))
         if not steps:
@@ -105,12 +116,12 @@ class RecoveryRun(Run):
     def _show(self, found: Survivors, plan: RecoveryPlan) -> None:
         """Prints the plan and its risks."""
         losses = list(loss_lines(plan, found))
-        differences = list(self._compare_newcomers(found, plan))
+        newcomers = list(self._compare_newcomers(found, plan))
         self.say(f"Surviving nodes: {named(sorted(view.node.address for view in found.views))}")
         for title, lines in (("Lost nodes", [node.problem for node in plan.lost]),
                              ("Nodes that need repair", [text for node in found.cluster.nodes.values()
                                                          for text in (disk_problem(node), memory_shortage(node)) if text]),
-                             ("New nodes", differences),
+                             ("New nodes", newcomers),
                              ("Plan", [f"{i}. {line}" for i, line in enumerate(step_lines(plan), 1)]),
                              ("What will be lost", ([MERGE_LOSS] if self._merged else []) + losses or ["No data."])):
             self.say_list(title, lines)
@@ -143,6 +154,7 @@ class RecoveryRun(Run):
                  f"These nodes have new addresses, and will be reconnected: {named(node.address for node in others)}")
         if is_split:
             self.say_list("What will be lost", [MERGE_LOSS])
+            self._compare_users(Cluster({view.node.id: view.node for view in found.views}, self.access, asked=self.args.node))
         if not agreed(self.args):
             return False
         for node in others:
@@ -158,6 +170,26 @@ class RecoveryRun(Run):
         if is_split:
             self._wait_for_saved_keys()
         return True
+
+    def _compare_users(self, both: Cluster) -> None:
+        """Shows the users that a merge leaves different. Either cluster may have revoked a login, so none is copied."""
+        users = _differing_users(read_settings(both))
+        self.say_list("Users that differ", [
+            f"{user.title} on {named(node.address for node in variant.nodes)}: {user.text_of(variant)}"
+            for user in users for variant in user.variants])
+        if users:
+            self.say("These differences will remain, so revoked logins may still work. Correct them after the merge: "
+                     + both.suggest("users"))
+        if any(node.users is None for node in both.nodes.values()):
+            self.say("Cannot compare the users of all nodes: this requires permission to run ACL LIST.")
+
+    def _report_users(self, merged: Cluster) -> None:
+        """Prints the commands that correct the users after a merge."""
+        for user in _differing_users(read_settings(merged)):
+            self.say_list(f"Warning: the {user.title} differs between nodes, so a revoked login may still work",
+                          [remedy_of(merged, user)])
+        for finding in of_users(merged):
+            self.say_list(f"Warning: {finding.text}", [finding.command])
 
     def _wait_for_saved_keys(self) -> None:
         """Waits while the shards that lost their slots move keys to divergence files. Only empty nodes become replicas."""
@@ -384,6 +416,12 @@ class RecoveryRun(Run):
     def _owner(self, asked: Node, shard: ShardPlan) -> Node:
         """Returns the shard's current primary, as one node sees it."""
         return next((row for row in self._rows(asked).values() if shard.primary.slots[0] in row.slots), shard.primary)
+
+
+def _differing_users(cluster: Cluster) -> List[Setting]:
+    """Returns the users that differ between nodes, except those that an override will make equal."""
+    nodes = list(cluster.nodes.values())
+    return [user for user in differences(nodes, [USER]) if not any(user.name in node.user_overrides for node in nodes)]
 
 
 def _separated(found: Survivors) -> List[View]:

@@ -12,11 +12,14 @@ from .link import NodeError
 from .node import Node, count_text, named, slot_ranges
 from .plan import ANCHOR
 from .recovery_sites import better_standby_error
-from .survivors import Survivors, is_serving
+from .suggestion import suggest
+from .survivors import Survivors, View, is_serving
+from .trouble import either
 from .writability import disk_problem, memory_shortage
 
 # Options that require several nodes per shard, each with the number of nodes that its value does not count.
 QUORUM_OPTIONS = {"write-quorum": 0, COUNT_OPTION: 1}
+RESTART_FIRST = "first restart them with their data, and run the command again"
 
 
 class Copy(NamedTuple):
@@ -68,13 +71,16 @@ class RecoveryPlan(NamedTuple):
 def make_plan(found: Survivors) -> RecoveryPlan:
     """Raises NodeError if recovery could split the cluster or abandon a running node."""
     if found.returned:
-        raise NodeError("these old nodes were removed as lost, and cannot rejoin with their data: "
-                        f"{', '.join(map(str, found.returned))}. To continue, {EMPTY_OLD_NODES}. Then run the command again")
+        raise _old_nodes_error(found)
     if fenced := next((view.node for view in found.views if view.node.fence), None):
         raise NodeError(f"{fenced.address} must be stopped first. It reports: {fenced.fence}")
     if sum(view.leads for view in found.views) > 1 or any(view.node.warns("two_clusters") for view in found.views):
         for node in found.cluster.nodes.values():
             _require_disk(node, "must save the new cluster topology")
+        if down := _missing_nodes(found, found.views):
+            raise NodeError(either(f"the nodes form two separate clusters, and these nodes are down: {down}", RESTART_FIRST,
+                                   "if they are permanently lost, add the address of a node of each cluster. If that does "
+                                   "not help, back up the old cluster, stop it, and run the command again"))
         raise NodeError("the nodes form two separate clusters. Add the address of a node of each, and check that their "
                         f"cluster bus ports are reachable. If they still cannot be merged, {EMPTY_OLD_NODES}")
     for node in found.lost:
@@ -98,6 +104,35 @@ def make_plan(found: Survivors) -> RecoveryPlan:
     unowned = [slot for slot, owner in enumerate(found.cluster.owners) if not owner]
     unowned += [slot for shard in shards if not shard.members for slot in shard.primary.slots]
     return RecoveryPlan(seed, shards, found.lost, unowned, _lower_options(shards))
+
+
+def _missing_nodes(found: Survivors, views: Sequence[View]) -> str:
+    """Names the stopped nodes that these survivors need: primaries, and any possible voter while there is no leader."""
+    ids, addresses = {view.node.id for view in found.views}, {view.node.address for view in found.views}
+    rows = [row for view in views for row in view.rows.values()
+            if row.id not in ids and row.address not in addresses and not row.is_standby
+            and (row.slots or view.node.info.get("tarn_cluster_leader") not in ids)]
+    primaries = {row.address for row in rows if row.slots}
+    return named(f"{address} (primary)" if address in primaries else str(address)
+                 for address in sorted({row.address for row in rows}))
+
+
+def _old_nodes_error(found: Survivors) -> NodeError:
+    """Returns the error for old nodes that cannot be merged. While nodes of the recovered cluster are down, the old
+    nodes may have the only other copy of a shard, so emptying them is the last resort."""
+    old, access = found.returned, found.cluster.access
+    names = ", ".join(map(str, old))
+    recovered = [view for view in found.views if view.node.address not in old and not view.node.warns("no_map")]
+    if not (down := _missing_nodes(found, recovered)):
+        return NodeError(f"these old nodes were removed as lost, and cannot rejoin with their data: {names}. To continue, "
+                         f"{EMPTY_OLD_NODES}. Then run the command again")
+    steps = ["stop the old cluster's clients, and save its data: " + suggest(view.node.address, access, "tarn-cluster", "backup", "DIR")
+             for view in found.views if view.leads and view.node.address in old]
+    steps += [f"{EMPTY_OLD_NODES}: {names}",
+              "recover, and then run the restore command if one is printed: "
+              + suggest(recovered[0].node.address, access, "tarn-cluster", "recover", *old)]
+    return NodeError(either(f"old nodes have returned, but these nodes of the recovered cluster are down: {down}", RESTART_FIRST,
+                            "only if they are permanently lost:", *(f"{i}. {step}" for i, step in enumerate(steps, 1))))
 
 
 def _require_disk(node: Node, why: str) -> None:
