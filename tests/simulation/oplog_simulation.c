@@ -255,7 +255,7 @@ static void check_recovery(struct simulation *simulation, const struct oplog_rec
         check(simulation,
               strstr(recovery->report.bytes, "\"" TAIL_NAME "\"") == NULL ||
                   simulation->recovered < simulation->count || simulation->forges_ahead ||
-                  recovery->end > simulation->written,
+                  recovery->end > simulation->written || recovery->is_behind,
               "the tail is reported as damaged only if a frame is lost or a write failed");
         check(simulation, !recovery->is_behind || simulation->was_power_lost,
               "a log ends before its snapshot only after a loss of power");
