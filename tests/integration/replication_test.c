@@ -604,6 +604,31 @@ START_TEST(who_follows_a_replica_that_was_promoted_in_the_middle_of_a_sync_copie
 }
 END_TEST
 
+/* The promotion leaves a gap in the WAL between offsets 0 and 1. */
+START_TEST(a_replica_promoted_during_a_sync_from_an_empty_primary_can_follow_again) {
+    struct server primary = start(server_worker_options[_i]);
+    struct server second = start(server_worker_options[1 - _i]);
+    redisContext *client = server_connect(&primary);
+    redisContext *replica = server_connect(&second);
+    struct proxy proxy;
+    proxy_start(&proxy, primary.port);
+    atomic_store(&proxy.left, 20000); /* The list of empty slots is longer. */
+    follow(replica, proxy.port);
+    eventually_int(atomic_load(&proxy.left), <=, 0);
+    proxy_stop(&proxy);
+    EXPECT(replica, "+OK", "REPLICAOF NO ONE");
+    EXPECT(replica, "+OK", "SET own 1");
+    follow(replica, primary.port);
+    wait_for_link(replica, true);
+    expect_same(client, replica);
+    ck_assert_int_eq(info(replica, "tarn_divergence_keys"), 1);
+    redisFree(replica);
+    redisFree(client);
+    server_stop(&second);
+    server_stop(&primary);
+}
+END_TEST
+
 /* What is written goes to the log before it goes to the data. */
 START_TEST(a_replica_tells_its_lag_in_bytes_and_in_ms) {
     struct server primary = start(server_worker_options[_i]);
@@ -864,6 +889,7 @@ int main(void) {
         a_replica_that_is_promoted_before_its_copy_is_on_disk_brings_it_there,
         a_replica_in_the_middle_of_a_sync_counts_for_nothing_and_loses_nothing,
         who_follows_a_replica_that_was_promoted_in_the_middle_of_a_sync_copies_all,
+        a_replica_promoted_during_a_sync_from_an_empty_primary_can_follow_again,
         a_replica_tells_its_lag_in_bytes_and_in_ms,
         a_primary_that_cannot_save_its_data_gets_replicas,
         a_replica_of_a_replica_begins_behind_a_single_write,

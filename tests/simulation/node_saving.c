@@ -257,8 +257,10 @@ static bool change_save(struct node *node) {
     if (disk_make_inside(&kept, &node->home, SAVING_DIVERGENCE) != 0) {
         return false;
     }
-    struct divergence_plan plan = {
-        .log = node->log_folder, .kept = &kept, .position = common.position};
+    struct divergence_plan plan = {.log = node->log_folder,
+                                   .kept = &kept,
+                                   .position =
+                                       log_cut_save_from(node->log_folder, common.position)};
     struct divergence_saved saved;
     bool is_done = divergence_save(&plan, &saved) == OPLOG_DONE;
     slot_set_clear(&node->touched);

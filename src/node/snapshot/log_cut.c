@@ -60,6 +60,20 @@ bool log_cut_replaces(const struct message_plan *primary, const struct lineage_l
            common.position == own->end;
 }
 
+uint64_t log_cut_save_from(const struct disk *log, uint64_t position) {
+    struct segments segments = SEGMENTS_EMPTY;
+    if (position == 0) {
+        segments_read(&segments, log); /* After a failure, saving fails too and is retried. */
+    }
+    for (size_t i = 0; i < segments.count; i++) {
+        if (segments.found[i].name.first == 1) {
+            position = 1;
+        }
+    }
+    segments_free(&segments);
+    return position;
+}
+
 int log_cut(const struct log_cut_plan *plan, struct log_cut *done) {
     const struct message_plan *primary = plan->primary;
     uint64_t start = 0;

@@ -150,11 +150,12 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
                       strerror(-error));
         return false;
     }
+    const uint64_t from = position == 0 ? start_without_window(saving) : position;
     struct loss loss = {.change = change};
     struct divergence_plan plan = {
         .log = saving->log_folder,
         .kept = &kept,
-        .position = position == 0 ? start_without_window(saving) : position,
+        .position = log_cut_save_from(saving->log_folder, from),
         .bytes_max = (uint64_t)saving_options(saving)->divergence_size_max,
         .frame = frame_is_lost,
         .context = &loss,
