@@ -27,8 +27,9 @@ struct feed {
     struct link_compression compression;
     struct buffer plain; /* one filling, before compression */
 
-    uint64_t base;       /* position from which the log goes on */
-    struct history told; /* that the replica is in */
+    uint64_t base;         /* position from which the log goes on */
+    struct history told;   /* that the replica is in */
+    struct history imaged; /* to which the replica attributes slot snapshots */
     struct slot_set wanted;
     struct slot_set differing; /* to be imaged, too, when has_differing */
     struct slot_set outvoted;  /* of these: see feed_heal() */
@@ -187,6 +188,7 @@ static void plan_send(struct feed *feed, const struct message_hello *hello) {
     plan_make(feed, hello, plan);
     feed->base = plan->position;
     feed->told = plan->history;
+    feed->imaged = lineage_current(&plan->lineage);
     feed->figures.mode = plan->mode;
     feed->figures.sent = plan->position;
     message_write_plan(&feed->message, feed->plan.seed, plan);
@@ -389,8 +391,27 @@ static void send_heal(struct feed *feed, struct buffer *out) {
         heal.is_outvoted |= (feed->wanted.bits[i] & feed->outvoted.bits[i]) != 0;
     }
     message_write_heal(out, feed->plan.seed, &heal);
+    feed->imaged = heal.history;
     feed->figures.healed += slot_set_count(&feed->wanted);
     feed->heals = false;
+}
+
+/* Completes slot snapshots. Ends the link if they include writes of a later history than the one
+ * announced: the replica would keep them even if that history is discarded. The next link resumes
+ * with the missing slots. */
+static bool send_slots(struct feed *feed, struct buffer *out, const struct message_slot *slots,
+                       size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        feed->images_end =
+            slots[i].position > feed->images_end ? slots[i].position : feed->images_end;
+    }
+    const struct lineage_part end = {.history = feed->imaged, .position = feed->images_end};
+    if (!lineage_holds(lineage_of(feed), &end)) {
+        return fail(feed, "the replication ID of this node changed during the sync");
+    }
+    message_write_slots(out, feed->plan.seed, slots, count);
+    feed->figures.images += count;
+    return true;
 }
 
 /* True: something was sent, or the stage is over. */
@@ -420,13 +441,7 @@ static bool images_step(struct feed *feed, struct buffer *out) {
         send_chunk(feed, out);
         return true;
     case FEED_IMAGE_SLOTS:
-        message_write_slots(out, feed->plan.seed, slots, count);
-        feed->figures.images += count;
-        for (size_t i = 0; i < count; i++) {
-            feed->images_end =
-                slots[i].position > feed->images_end ? slots[i].position : feed->images_end;
-        }
-        return true;
+        return send_slots(feed, out, slots, count);
     case FEED_IMAGE_END:
         images_end(feed);
         buffer_free(&feed->chunk);
