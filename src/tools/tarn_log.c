@@ -10,6 +10,7 @@
 #include "core/oplog/reader.h"
 #include "core/oplog/segments.h"
 #include "core/oplog/tail_check.h"
+#include "core/undo/log_time.h"
 #include "tools/diverged.h"
 #include "tools/file_place.h"
 #include "tools/home_cut.h"
@@ -236,9 +237,14 @@ static int list(const struct segments *segments) {
     return EX_OK;
 }
 
+/* Returns the offset of the WAL's first record batch. */
+static uint64_t first_offset(const struct segments *segments) {
+    return segments->count == 0 ? 0 : log_skip_gap(segments, segments->found[0].name.first);
+}
+
 /* Reads all frames, and prints what the log has. Returns the exit code. */
 static int verify(struct walk *walk, const struct segments *segments) {
-    uint64_t first = segments->count == 0 ? 0 : segments->found[0].name.first;
+    uint64_t first = first_offset(segments);
     int code = walk_frames(walk, first, OPLOG_READ_ALL);
     printf("%s: %zu segments, positions %llu to %llu, %llu record batches, %llu records\n",
            code == EX_OK ? "valid" : "valid only in this range", segments->count,
@@ -252,7 +258,7 @@ static int verify(struct walk *walk, const struct segments *segments) {
 }
 
 static int dump(struct walk *walk, const struct segments *segments) {
-    uint64_t first = segments->count == 0 ? 0 : segments->found[0].name.first;
+    uint64_t first = first_offset(segments);
     walk->output = stdout;
     return walk_frames(walk, walk->arguments->has_from ? walk->arguments->from : first,
                        walk->arguments->to);

@@ -186,15 +186,15 @@ static void rebuild(struct node *node, const struct moment *moment, const struct
 }
 
 /* A snapshot at the log's very first position may be a restored backup. So it serves only from the
- * first frame on, or from the node's last start. */
+ * first frame on, or from the node's last start. So does the empty base, which outlives snapshots
+ * at offset 0. */
 static bool is_before_log(const struct past_files *files, int64_t time_ms, struct buffer *report) {
     struct bases bases;
     bool is_before = false;
     bases_list(files, &bases, report);
     for (size_t i = 0; i < bases.count; i++) {
         const struct base *base = &bases.list[i];
-        is_before = is_before || (base->place != BASE_EMPTY && base->saved_ms <= time_ms &&
-                                  time_ms < base->end_ms);
+        is_before = is_before || (base->saved_ms <= time_ms && time_ms < base->end_ms);
     }
     bases_free(&bases);
     return is_before;

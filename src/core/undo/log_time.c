@@ -2,6 +2,15 @@
 
 #include "core/oplog/segments.h"
 
+uint64_t log_skip_gap(const struct segments *segments, uint64_t position) {
+    for (size_t i = 0; position == 0 && i < segments->count; i++) {
+        if (segments->found[i].name.first == 1) {
+            return 1;
+        }
+    }
+    return position;
+}
+
 /* The index of the segment with which a cursor begins. There is at least one segment. */
 static size_t first_segment(const struct segments *segments, const struct log_cursor_plan *plan) {
     size_t first = 0;
@@ -44,7 +53,8 @@ void log_cursor_open(struct log_cursor *cursor, const struct log_cursor_plan *pl
         return;
     }
     if (segments.count > 0) {
-        cursor->position = segments.found[first_segment(&segments, plan)].name.first;
+        cursor->position =
+            log_skip_gap(&segments, segments.found[first_segment(&segments, plan)].name.first);
     }
     segments_free(&segments);
     cursor->paced = cursor->position;

@@ -41,4 +41,11 @@ bool log_cursor_next(struct log_cursor *cursor, struct oplog_frame *frame);
 /* False: the log could not be read, or the pace gave up. */
 bool log_cursor_close(struct log_cursor *cursor);
 
+struct segments;
+
+/* Returns the offset at which to start reading from `position`. A node that is promoted during a
+ * full sync at offset 0 continues at offset 1 (oplog_part()). That gap holds no records, but a
+ * reader would report it as corruption. */
+uint64_t log_skip_gap(const struct segments *segments, uint64_t position);
+
 #endif

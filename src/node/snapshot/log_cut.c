@@ -4,6 +4,7 @@
 #include "core/oplog/divergence.h"
 #include "core/oplog/segments.h"
 #include "core/snapshot/snapshot_reader.h"
+#include "core/undo/log_time.h"
 
 #include <errno.h>
 
@@ -62,14 +63,8 @@ bool log_cut_replaces(const struct message_plan *primary, const struct lineage_l
 
 uint64_t log_cut_save_from(const struct disk *log, uint64_t position) {
     struct segments segments = SEGMENTS_EMPTY;
-    if (position == 0) {
-        segments_read(&segments, log); /* After a failure, saving fails too and is retried. */
-    }
-    for (size_t i = 0; i < segments.count; i++) {
-        if (segments.found[i].name.first == 1) {
-            position = 1;
-        }
-    }
+    segments_read(&segments, log); /* After a failure, saving fails too and is retried. */
+    position = log_skip_gap(&segments, position);
     segments_free(&segments);
     return position;
 }

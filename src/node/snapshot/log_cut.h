@@ -36,9 +36,7 @@ struct log_cut {
  * log must be whole on disk before it is closed. */
 bool log_cut_replaces(const struct message_plan *primary, const struct lineage_log *own);
 
-/* Returns the offset from which to save a WAL that diverged at `position`. A node that is promoted
- * during a full sync at offset 0 continues at offset 1 (oplog_part()). That gap holds no records,
- * but a reader would report it as corruption. */
+/* Returns the offset from which to save a WAL that diverged at `position`: see log_skip_gap(). */
 uint64_t log_cut_save_from(const struct disk *log, uint64_t position);
 
 /* 0 or a negative errno: then again is allowed. */
