@@ -261,10 +261,11 @@ static void check_found(struct start *start) {
                 "what a start loads is the data of one moment");
     world_check(world, world_includes(world, &start->found, &node->saved),
                 "a start finds what a snapshot held");
-    world_check(
-        world,
-        world_includes(world, &start->found, node->was_power_lost ? &node->synced : &node->written),
-        "a start finds what was acknowledged");
+    const struct lineage_part *promised = node->was_power_lost ? &node->synced : &node->written;
+    /* Offset 0 acknowledges no write, and a WAL without a base is set aside with its history. */
+    const bool owes_nothing = node->lacks_base && promised->position == 0;
+    world_check(world, owes_nothing || world_includes(world, &start->found, promised),
+                "a start finds what was acknowledged");
 }
 
 /* The log begins. False: the disk failed. */
