@@ -463,5 +463,6 @@ void node_promote(struct node *node) {
     slot_set_clear(&node->slots.missing);
     node->follows = WORLD_NOBODY;
     node->has_written = false;
+    node->is_saved = false; /* A shutdown does not pause replication after its snapshot. */
     turn(node);
 }
