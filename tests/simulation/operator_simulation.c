@@ -1135,6 +1135,50 @@ static void stop_when_approved(struct run *run) {
     }
 }
 
+/* Has the primary add the node to its shard. */
+static void adopt(struct node *primary, const struct node *node) {
+    struct world *world = primary->world;
+    struct map_change change = {.kind = MAP_REPLICATE};
+    memcpy(change.node, node->id.bytes, MAP_ID_BYTES);
+    memcpy(change.peer, primary->id.bytes, MAP_ID_BYTES);
+    world_propose(primary, &change, 1, 1);
+    AWAIT(world, world->answers[1].is_there, "a proposal is answered");
+    world_that(world, world->answers[1].error[0] == '\0', "a replica can change its shard");
+}
+
+/* A replica discards its data for another shard, and returns before it has that shard's history.
+ * It may be down when it is reassigned. */
+static void reassign_a_replica_and_back(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, NODES_MAX)) {
+        return;
+    }
+    restart_soon(primary_of(&world->nodes[COPIES]));
+    pass(world, 2000);
+    if (!recovers(run, "the other shard starts a new history")) {
+        return;
+    }
+    struct node *home = primary_of(&world->nodes[0]);
+    struct node *replica = mate_of(home, 1 + (mate_of(home, 1) == world_leader(world)));
+    if (world_below(world, 2) == 0) {
+        world_stop(replica, false);
+    }
+    replica->server.lags_until = UINT64_MAX;
+    adopt(primary_of(&world->nodes[COPIES]), replica);
+    if (replica->member == NULL) {
+        restart_soon(replica);
+        AWAIT(world, replica->member != NULL, "the replica starts");
+        replica->server.lags_until = UINT64_MAX;
+    }
+    AWAIT(world, replica->server.copy.count == 0, "the replica discards its data");
+    pass(world, 1000);
+    adopt(home, replica);
+    pass(world, 1000);
+    world_that(world, !world_status(replica).is_rolled_back, "a change of shards is no rollback");
+    replica->server.lags_until = 0;
+    recovers(run, "the replica rejoins its first shard");
+}
+
 /* ---- seeds ---- */
 
 static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
@@ -1201,6 +1245,7 @@ static bool run_seed(uint64_t seed, void *totals) {
         restore_a_reserve_after_a_failover,
         restore_the_only_voter_in_an_outage,
         reconnect_before_an_election,
+        reassign_a_replica_and_back,
     };
     bool has_passed = true;
     for (size_t i = 0; i < sizeof(scenarios) / sizeof(*scenarios); i++) {

@@ -62,8 +62,16 @@ enum member_rollback member_rollback(const struct member *member) {
                : ROLLBACK_NONE;
 }
 
+/* Whether the primary of this node's shard runs, and has no newer topology. An old topology may
+ * still show this node in a former shard. */
+static bool is_confirmed_by_primary(struct member *member) {
+    const struct member_node *primary = member_node_at(member, member_shard(member)->primary);
+    return member_is_heard(member, primary) && (primary->pulse.flags & MEMBER_PULSE_WAITS) == 0 &&
+           primary->pulse.map_index <= member->state.map->index;
+}
+
 /* Whether this node is the primary, or has the history of a running primary and lacks nothing that
- * both of them have had. An old topology may still show this node in a former shard. */
+ * both of them have had. */
 static bool is_current(struct member *member) {
     if (!member->replication.is_loaded || member->role == MEMBER_WAITS ||
         member_shard(member) == NULL) {
@@ -71,9 +79,7 @@ static bool is_current(struct member *member) {
     }
     const struct member_node *primary = member_node_at(member, member_shard(member)->primary);
     return member->role == MEMBER_PRIMARY ||
-           (member_is_heard(member, primary) && (primary->pulse.flags & MEMBER_PULSE_WAITS) == 0 &&
-            primary->pulse.map_index <= member->state.map->index &&
-            primary->watermark.epoch == member->epoch &&
+           (is_confirmed_by_primary(member) && primary->watermark.epoch == member->epoch &&
             primary->watermark.history == history_hash(member) &&
             (member_rollback(member) == ROLLBACK_NONE ||
              member->replication.position >= primary->pulse.position));
@@ -139,6 +145,20 @@ static uint64_t serial_after(const struct member *member, uint64_t serial) {
     return wall_ms > serial ? wall_ms : serial + 1;
 }
 
+/* Withdraws the watermark of a shard that this node has left. The node discards that data, and may
+ * return before it has a watermark in SHARD, its new one. */
+static void withdraw_if_reassigned(struct member *member, uint64_t shard) {
+    struct member_watermark *mark = &member_self(member)->watermark;
+    if (shard != 0 && mark->shard != shard && mark->position != 0 &&
+        (member->watermark->is_own ||
+         (member->role == MEMBER_REPLICA && has_current_topology(member) &&
+          is_confirmed_by_primary(member)))) {
+        *mark = (struct member_watermark){.epoch = mark->epoch,
+                                          .shard = mark->shard,
+                                          .serial = serial_after(member, mark->serial)};
+    }
+}
+
 void member_watermark_update(struct member *member) {
     struct watermark_state *state = member->watermark;
     struct member_watermark *mark = &member_self(member)->watermark;
@@ -147,6 +167,7 @@ void member_watermark_update(struct member *member) {
     if (state->loaded_history == 0 && member->replication.is_loaded) {
         state->loaded_history = history_hash(member);
     }
+    withdraw_if_reassigned(member, shard);
     /* The watermark of an outdated node may be from a lost history. Its fence lasts until no
      * election could prefer it to another copy, so it then starts afresh. */
     const bool is_readmitted = state->was_outdated && member->file.outdated_index == 0;
