@@ -36,8 +36,8 @@ def mutated(sample: bytes, dice: random.Random) -> bytes:
 
 
 def node(port: int) -> Node:
-    """A primary that reaches back a day."""
-    return Node(str(port), Address("h", port), 0, frozenset(), "", (), {}, {},
+    """A primary with one slot that reaches back a day."""
+    return Node(str(port), Address("h", port), 0, frozenset(), "", (port,), {}, {},
                 info={"tarn_undo_earliest_ms": str(NOW_MS - 1440 * MINUTE_MS)})
 
 

@@ -161,6 +161,31 @@ class KeepNewer(Operations):
         wait_until("the former log is removed", lambda: drained.info("tarn_undo_former_logs") == "0")
         self.assertEqual(glob.glob(folders), [])
 
+    def test_a_slot_migrates_after_shards_were_flushed_at_different_times(self) -> None:
+        self.create(2)
+        first, second = self.primaries()
+        key = min(second.data())
+        first.ask("FLUSHALL")
+        flushed_ms = first.now_ms()
+        wait_until("no difference of clocks explains the delay", lambda: second.now_ms() > flushed_ms + GAP_MS_MAX)
+        second.ask_in_turn([("FLUSHALL",), ("SET", b"{%s}" % key, "newer")])
+        self.move(slot_of(key), second, first)
+        self.tool("undo", *KEEPING, "--yes")
+        self.assertEqual(self.data(), {**DATA, b"{%s}" % key: b"newer"})
+
+    def test_the_flush_of_a_drained_shard_is_no_part_of_a_later_flush(self) -> None:
+        self.create(3)
+        flushed, spared, drained = self.primaries()
+        drained.ask("FLUSHALL")
+        self.drain(drained)
+        for is_after_undo in (False, True):
+            spared.ask("APPEND", min(spared.data()), "between the flushes")
+            before = self.data()
+            flushed.ask("FLUSHALL")
+            said = self.tool("undo", "--before", "FLUSHALL", "--yes")
+            self.assertEqual(self.data(), before)
+            self.assertEqual("another FLUSHALL" not in said, is_after_undo, said)
+
     def test_slots_are_left_if_a_node_with_a_part_of_their_past_is_gone(self) -> None:
         self.create(2)
         first, gone = self.primaries()

@@ -13,6 +13,7 @@ from .plan import ANCHOR
 from .undo_job import UndoJobs
 from .undo_logs import OFFSET, FormerLog, former_logs
 from .undo_notes import Goal
+from .undo_plan import Step
 from .undo_points import present
 from .undo_shards import Shards, check_keeps_newer, why_unfit
 
@@ -61,8 +62,8 @@ def uncovered(covers: Sequence[Cover], slots: Sequence[int], since_ms: int) -> S
 class Marks:
     """What the logs of all shards say about some slots."""
 
-    def __init__(self, jobs: UndoJobs, shards: Shards, goal: Goal, slots: Sequence[int], choice: Sequence[Word]) -> None:
-        """Runs UNDO MARKS on each log. `choice` has the words that choose the slots and their keys."""
+    def __init__(self, jobs: UndoJobs, shards: Shards, goal: Goal, steps: Sequence[Step], choice: Sequence[Word]) -> None:
+        """Runs UNDO MARKS on each log. `choice` has the words that choose the steps' slots and their keys."""
         def read(node: Node) -> Tuple[bytes, Cover]:
             check_keeps_newer([node])
             moment = goal.moment_at(node)
@@ -85,7 +86,14 @@ class Marks:
             for records, cover in result:
                 self._add(records)
                 covers.append(cover)
-        self.unknown = uncovered(covers, slots, goal.until_ms or goal.time_ms)
+        # Shards may have run the command at different times, and a slot needs no log from before its own shard did.
+        self.unknown: Set[int] = set()
+        slots_since: Dict[int, List[int]] = {}
+        for step in steps:
+            since_ms = max(goal.until_ms or goal.time_ms, step.moment.time_ms if step.moment.note else 0)
+            slots_since.setdefault(since_ms, []).extend(step.slots)
+        for since_ms, slots in slots_since.items():
+            self.unknown |= uncovered(covers, slots, since_ms)
 
     def words(self, owner: Node, slots: Sequence[int]) -> List[Word]:
         """The marks in a command about these slots. The anchor has whole databases, with names of any slot."""

@@ -10,7 +10,7 @@ from .node import Node, count_text, printable
 from .suggestion import suggest
 from .times import Point, moment_text
 from .undo_job import UndoJobs
-from .undo_logs import EARLIEST, OFFSET, log_words
+from .undo_logs import EARLIEST, OFFSET, FormerLog, log_words
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
@@ -240,9 +240,10 @@ class Sought(NamedTuple):
         found = re.search(r"\(db (\d+)\)$", note.arguments)
         return self.database == (int(found[1]) if found else 0)
 
-    def among(self, notes: Sequence[Note], latest: Note) -> List[Note]:
-        """One node's notes of the command, without those that an undo had dealt with before the latest one came."""
-        undone_ms = max((note.time_ms for note in notes if note.command == "UNDO" and self.command != "UNDO"
+    def among(self, notes: Sequence[Note], latest: Note, undos: Sequence[Note] = ()) -> List[Note]:
+        """One node's notes of the command, without those that an undo had dealt with before the latest one came.
+        `undos` are those of other nodes that also count."""
+        undone_ms = max((note.time_ms for note in (*notes, *undos) if note.command == "UNDO" and self.command != "UNDO"
                          and note.time_ms < latest.time_ms), default=0)
         return [note for note in notes if (self.fits(note) and note.time_ms >= undone_ms)
                 or (latest.transaction and note.transaction == latest.transaction)]
@@ -256,8 +257,9 @@ class GoalBefore(Goal):
                  others: Sequence[Sequence[Node]] = ()) -> None:
         self._jobs, self._sought = jobs, sought
         self._latest, histories = _search(jobs, shards, others, sought, now_ms)
-        found = {logs[0].id: sought.among(history.notes, self._latest) for logs, history in zip(shards, histories)}
-        self._own = {name: own_note(notes, self._latest) for name, notes in found.items()}
+        self._undos = [note for history in histories for note in history.notes if note.command == "UNDO"]
+        found = {logs[0].id: self._candidates(logs[0], history) for logs, history in zip(shards, histories)}
+        self._own = {logs[0].id: self._choose(logs[0], found[logs[0].id]) for logs in shards}
         super().__init__(min(note.before_ms for note in self._own.values() if note))
         self.command = sought.command
         self._remark_on_others(found)
@@ -275,14 +277,26 @@ class GoalBefore(Goal):
             history = read_history(self._jobs, node, since_ms)
             if name and history.parts is not None:
                 history = _with_parts(read_history(self._jobs, node, since_ms - EARLIER_MS, name), {name: self._latest})
-            notes = history.notes
-            self._own[node.id] = own_note(self._sought.among(notes, self._latest), self._latest)
+            self._own[node.id] = self._choose(node, self._candidates(node, history))
         note = self._own[node.id]
         return super().moment_at(node)._replace(time_ms=note.before_ms if note else self.time_ms, note=note)
 
     def may_cut_transactions(self) -> bool:
         """A flush over shards pins all slots. So the flush is the only open transaction, and no shard has run it."""
         return not (self.command in FLUSHES and len(self._own) > 1 and all(self._own.values()))
+
+    def _candidates(self, node: Node, history: History) -> List[Note]:
+        """The node's notes of the command that are not undone yet. The undo of a drained shard runs on other shards."""
+        is_drained = not node.slots and not node.primary_id
+        return self._sought.among(history.notes, self._latest, self._undos if is_drained else ())
+
+    def _choose(self, node: Node, notes: Sequence[Note]) -> Optional[Note]:
+        """The node's part of the latest change. A shard that was drained before that change has none."""
+        latest = self._latest
+        is_matched_by_time = not (latest in notes or latest.transaction or _is_of_run(latest))
+        if is_matched_by_time and isinstance(node, FormerLog) and node.left_ms < latest.time_ms:
+            return None
+        return own_note(notes, latest)
 
     def _remark_on_others(self, found: Dict[str, List[Note]]) -> None:
         earlier: List[Note] = []

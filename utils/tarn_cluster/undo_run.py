@@ -146,14 +146,15 @@ class Pass:
         if not self._goal.may_cut_transactions():
             self.transactions.clear()
 
-    def _collect_marks(self, slots: Sequence[int], again: Set[int]) -> Tuple[Optional[Marks], Set[int]]:
-        """Returns the marks of these slots, and the slots that are left for lack of them. Those are added to `again`
+    def _collect_marks(self, steps: Sequence[Step], again: Set[int]) -> Tuple[Optional[Marks], Set[int]]:
+        """Returns the marks for these steps, and the slots that are left for lack of them. Those are added to `again`
         if a node has failed."""
+        slots = [slot for step in steps for slot in step.slots]
         if not self._goal.keeps_newer or not slots:
             return None, set()
         marks = None
         try:
-            marks = Marks(self._jobs, self._shards, self._goal, slots, ["SLOTS", slot_ranges(slots), *self._choice.words(slots)])
+            marks = Marks(self._jobs, self._shards, self._goal, steps, ["SLOTS", slot_ranges(slots), *self._choice.words(slots)])
             unknown, failures = marks.unknown, marks.failures
         except NodeError as error:
             unknown, failures = set(slots), [error]
@@ -170,7 +171,7 @@ class Pass:
         def needs_marks(step: Step) -> bool:
             return step.source is not step.owner or not is_first
         again: Set[int] = set()
-        marks, unknown = self._collect_marks([slot for step in filter(needs_marks, steps) for slot in step.slots], again)
+        marks, unknown = self._collect_marks(list(filter(needs_marks, steps)), again)
         steps = [step._replace(slots=slots) for step in steps if (slots := tuple(sorted(set(step.slots) - unknown)))]
         results = self._jobs.each(lambda step: self._run_step(step, marks if needs_marks(step) else None), steps)
         for step, result in zip(steps, results):

@@ -266,6 +266,7 @@ class UndoRun:
         were then. Otherwise the latest command of their owners counts."""
         sought, now_ms = Sought(self.args.before, self.args.db), self._read_clocks(owners)
         own = list(filter(None, map(self.shards.logs_of, owners)))
+        goal = None
         if len(own) < len(self.shards.logs()):
             try:
                 goal = GoalBefore(self.jobs, self.shards.logs(), sought, now_ms)
@@ -277,7 +278,10 @@ class UndoRun:
                     raise
         own_ids = {logs[0].id for logs in own}
         others = [logs for logs in self.shards.logs() if logs[0].id not in own_ids]
-        return GoalBefore(self.jobs, own, sought, now_ms, others)
+        of_owners = GoalBefore(self.jobs, own, sought, now_ms, others)
+        if goal and len(slots) == SLOTS and goal.time_ms == of_owners.time_ms:
+            of_owners.remarks = goal.remarks    # they include the earlier commands of drained shards
+        return of_owners
 
     def _read_clocks(self, nodes: Sequence[Node]) -> int:
         """Answers the time of the slowest clock, which is in no node's future."""
