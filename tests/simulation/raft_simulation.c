@@ -564,7 +564,8 @@ static void calm_time(struct world *world) {
         turn(world);
         struct node *leader = leader_find(world);
         struct span content = span_of("calm", 4);
-        if (leader != NULL && (asked_ms == 0 || world->now_ms - asked_ms > 10 * ELECTION_MS) &&
+        if (leader != NULL && leader->applied < last.index &&
+            (asked_ms == 0 || world->now_ms - asked_ms > 10 * ELECTION_MS) &&
             raft_member_propose(leader->member, &content, 1, &last) == RAFT_ACCEPTED) {
             asked_ms = world->now_ms;
         }
