@@ -33,7 +33,8 @@ size_t paging_free_bytes(void) {
     return bytes / FREE_SHARE;
 }
 
-void paging_begin(struct paging *paging) {
+/* If this is inlined, GCC 14 reports a dangling pointer, although paging_end() clears it. */
+__attribute__((noinline)) void paging_begin(struct paging *paging) {
     if (paging_of_thread == NULL) {
         paging_of_thread = paging;
     }
