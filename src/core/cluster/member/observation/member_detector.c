@@ -247,6 +247,12 @@ bool member_hears_voters(const struct member *member) {
     return 2 * heard > raft_config_voters(config);
 }
 
+bool member_is_deaf_leader(const struct member *member) {
+    const uint64_t grace_ms = GRACE_BEATS * member->timing.heartbeat_ms;
+    return member->leads_since_ms != 0 && member->now_ms - member->leads_since_ms >= grace_ms &&
+           member->now_ms - member->woke_ms >= grace_ms && !member_hears_voters(member);
+}
+
 bool member_lacks_votes(const struct member *member) {
     const struct raft_config *config = member_config(member);
     size_t dead = 0;

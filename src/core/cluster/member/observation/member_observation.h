@@ -66,6 +66,9 @@ void member_census_send(struct member *member);
 void member_observations_forget(struct member *member);
 /* This node has heard the leader just now, or as the leader most of the voters. */
 bool member_hears_voters(const struct member *member);
+/* Whether this node leads, but no majority of the voters has been heard for two heartbeats. Unlike
+ * member_hears_voters(), this gives a new leader time for the first pulses to arrive. */
+bool member_is_deaf_leader(const struct member *member);
 /* Too few voters are alive for a majority. */
 bool member_lacks_votes(const struct member *member);
 /* Most of the voters are other nodes, and linked. */

@@ -438,7 +438,9 @@ static void own_received(struct member *member, struct member_node *node,
         pulse_received(member, node, message->pulse);
         break;
     case MEMBER_FORWARD:
-        member_forward_received(member, message->bytes, node->pulse.map_index);
+        if (!member_sync_must_drop(member, message->bytes)) {
+            member_forward_received(member, message->bytes, node->pulse.map_index);
+        }
         break;
     case MEMBER_RAFT:
         member_raft_received(member, message->bytes);

@@ -173,6 +173,27 @@ START_TEST(primary_that_receives_nothing_is_replaced_whether_it_leads_or_not) {
 }
 END_TEST
 
+/* The primary still hears the leader, whose log entries still reach the other voters. */
+START_TEST(primary_is_replaced_if_it_and_the_leader_hear_only_each_other) {
+    for (uint64_t phase_ms = 0; phase_ms < 300; phase_ms += 50) {
+        form((struct layout){.count = 5, .members = 2, .quorum = 1});
+        for (int tries = 0; world_leader(world)->number < 2; tries++) {
+            ck_assert_int_lt(tries, 20);
+            ck_assert(member_transfer(world_leader(world)->member));
+            pass_ms(1000);
+        }
+        pass_ms(phase_ms);
+        const size_t leader = world_leader(world)->number;
+        for (size_t i = 1; i < world->count; i++) {
+            world->network.is_cut[i][0] = i != leader;
+            world->network.is_cut[i][leader] = i != leader;
+        }
+        AWAIT(confirms(at(1)));
+        end();
+    }
+}
+END_TEST
+
 /* The primary asks for short promises, so that the leader's promise ends before its leadership. */
 START_TEST(leader_that_receives_nothing_does_not_make_itself_the_primary) {
     form((struct layout){.count = 3, .members = 3, .quorum = 1});
@@ -488,6 +509,7 @@ int main(void) {
         large_cluster_finds_the_only_relay_of_a_primary,
         old_node_is_no_relay_and_its_cluster_gets_no_reserves,
         primary_that_receives_nothing_is_replaced_whether_it_leads_or_not,
+        primary_is_replaced_if_it_and_the_leader_hear_only_each_other,
         leader_that_receives_nothing_does_not_make_itself_the_primary,
         last_replica_that_left_succeeds_a_primary_that_is_cut_off,
         primary_with_a_reserve_and_a_slow_raft_log_is_not_replaced,

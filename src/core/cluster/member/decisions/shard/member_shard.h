@@ -160,6 +160,8 @@ void member_shard_forget(struct member *member);
 
 bool member_sync_settle(struct member *member);
 void member_sync_forget(struct member *member);
+/* Whether the leader must drop this forwarded entry, which its sender will repeat. */
+bool member_sync_must_drop(const struct member *member, struct span bytes);
 
 /* ---- member_yield.c ---- */
 

@@ -279,6 +279,24 @@ static void remove_leaving(struct member *member, struct buffer *changes) {
     }
 }
 
+/* A leader that does not hear the voters appends no entry that only shrinks an in-sync set. The
+ * primary may be cut off together with it. If their messages still arrive, the next leader would
+ * commit the entry, and have no replica to promote. */
+bool member_sync_must_drop(const struct member *member, struct span bytes) {
+    struct member_entry entry;
+    if (!member_is_deaf_leader(member) || !member_entry_read(bytes, &entry) ||
+        entry.kind != MEMBER_ENTRY_CHANGES) {
+        return false;
+    }
+    struct map_change *change = memory_alloc(sizeof(*change));
+    bool only_removes = entry.changes.length > 0;
+    while (map_change_read(&entry.changes, change)) {
+        only_removes &= change->kind == MAP_IN_SYNC && !change->flag;
+    }
+    memory_free(change);
+    return only_removes;
+}
+
 /* ---- members that join ---- */
 
 /* A follower in the set may be elected, so it must have every slot that was moved here. Its mark
