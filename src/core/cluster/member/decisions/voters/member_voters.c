@@ -162,9 +162,11 @@ static const struct raft_id *worst_voter(struct member *member, const struct cho
             raft_id_equal(&voter->id, &member->file.id) || is_retiring(member, &voter->id)) {
             continue;
         }
-        *has_failed =
-            choice->map->nodes[place].has_failed &&
-            !stops_with_all(member, member_node_find(member, &voter->id), choice->anybody_stays);
+        /* The topology shows a node as failed for a while after it has returned. */
+        const struct member_node *node = member_node_find(member, &voter->id);
+        const bool is_back = member_reaches(node) && member_is_heard(member, node);
+        *has_failed = choice->map->nodes[place].has_failed && !is_back &&
+                      !stops_with_all(member, node, choice->anybody_stays);
         size_t here = crowd_of(choice, place);
         if (*has_failed || worst == NULL || here > *crowd) {
             worst = &voter->id;
