@@ -68,9 +68,30 @@ static bool all_are_written_that_can(const struct world *world, const struct map
     return true;
 }
 
+/* Whether a shard that had no working disk has failed over to a replica assigned to it since. */
+static bool is_rescued(const struct world *world, const struct map *before, uint16_t shard) {
+    if (before->shards[shard].epoch == 0 || look_at(world, before, shard).can_write) {
+        return false;
+    }
+    const struct node *former = node_at(world, before, before->shards[shard].primary);
+    const struct map *map = former->map;
+    const struct node *primary =
+        node_at(world, map, map_primary_of(map, map_find(map, former->id.bytes)));
+    return primary->state_of_disk == MEMBER_DISK_WRITES &&
+           before->nodes[map_find(before, primary->id.bytes)].shard != shard;
+}
+
+static uint64_t count_rescued(const struct world *world, const struct map *before) {
+    uint64_t count = 0;
+    for (uint16_t shard = 0; shard < before->nodes_count; shard++) {
+        count += is_rescued(world, before, shard);
+    }
+    return count;
+}
+
 static void check_unmoved(struct world *world, const struct map *before) {
     for (uint16_t shard = 0; shard < before->nodes_count; shard++) {
-        if (before->shards[shard].epoch == 0) {
+        if (before->shards[shard].epoch == 0 || is_rescued(world, before, shard)) {
             continue;
         }
         struct shard_before found = look_at(world, before, shard);
@@ -168,7 +189,7 @@ void fill_disks(struct world *world, uint64_t limit_ms) {
         world_turn(world);
     }
     if (!any_log_fails(world)) {
-        world_that(world, world->failovers == failovers,
+        world_that(world, world->failovers <= failovers + count_rescued(world, before),
                    "a shard stays where a full disk has sent it");
         check_unmoved(world, before);
     }
