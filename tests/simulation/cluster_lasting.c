@@ -2,6 +2,7 @@
 
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
+#include "core/cluster/member/observation/member_observation.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,6 +183,26 @@ static bool holds_most(const struct node *node, const struct map *map) {
     return holds;
 }
 
+/* Whether the leader holds a report by which this node could win a running election, and displace
+ * a member that has less of the WAL. The leader cannot know yet that the node is cut off. */
+static bool may_displace(const struct node *node, const struct map *map) {
+    struct world *world = node->world;
+    const struct node *leader = world_leader(world);
+    const struct member_node *seen =
+        leader == NULL ? NULL : member_node_find(leader->member, &node->id);
+    if (seen == NULL || !member_is_heard(leader->member, seen) ||
+        (seen->pulse.flags & MEMBER_PULSE_REPORTS) == 0) {
+        return false;
+    }
+    bool is_ahead = false;
+    for (size_t i = 0; i < world->count; i++) {
+        const struct node *other = &world->nodes[i];
+        is_ahead |= shard_of(map, other) == shard_of(map, node) &&
+                    other->server.copy.count < node->server.copy.count;
+    }
+    return is_ahead;
+}
+
 /* How long the shard may go without a confirmed write; 0: for ever. */
 static uint64_t pause_allowed_ms(const struct world *world, const struct map *map, uint16_t shard,
                                  const struct core *core) {
@@ -197,6 +218,9 @@ static uint64_t pause_allowed_ms(const struct world *world, const struct map *ma
         if (map->nodes[place].shard != shard ||
             !(map->nodes[place].is_in_sync || map->nodes[place].is_reserve)) {
             continue;
+        }
+        if (!core->has[i] && may_displace(node, map)) {
+            return 0;
         }
         members++;
         is_settled &=
