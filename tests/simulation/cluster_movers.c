@@ -83,8 +83,11 @@ static void outlet_hold(void *context, const struct slot_set *slots, enum move_h
 static void outlet_propose(void *context, const struct map_change *change) {
     struct mover *mover = context;
     const char *error = change->move.error;
+    /* The target may drop its copy of a canceled migration before the steps see that topology. */
+    const struct map_move *move = map_move_find(mover->movers->slots->newest, mover->id);
+    const bool has_ended = move != NULL && move->state != MAP_MOVE_RUNNING;
     world_that(mover->movers->world,
-               strstr(error, "copy of") == NULL && strstr(error, "sent a") == NULL,
+               (has_ended || strstr(error, "copy of") == NULL) && strstr(error, "sent a") == NULL,
                "the two sides of a move understand each other");
     if (change->kind == MAP_MOVE_COMMIT) {
         uint64_t number;
