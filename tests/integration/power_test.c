@@ -129,6 +129,21 @@ static void await_log(const struct machine *machine, const char *state) {
     }
 }
 
+/* The write comes after the snapshot, while the name of the WAL's directory is being synced. */
+START_TEST(a_log_counts_as_enabled_only_once_earlier_writes_are_synced) {
+    struct machine machine =
+        machine_new_with(_i, SLOW_SYNC_US, "--appendfsync always", "--appendonly no");
+    ask(&machine, "+OK", "CONFIG SET appendonly yes");
+    eventually(server_has(&machine.server, "log"));
+    ask(&machine, "+OK", "SET key 1");
+    await_log(&machine, "aof_enabled:1");
+    machine_lose_power(&machine);
+    machine_start(&machine, "--appendfsync always", NULL);
+    ask(&machine, "1", "GET key");
+    machine_free(&machine);
+}
+END_TEST
+
 START_TEST(a_log_that_was_switched_on_again_is_there) {
     struct machine machine = machine_new(_i, "--appendfsync always", NULL);
     ask(&machine, "+OK", "CONFIG SET appendonly no");
@@ -242,6 +257,7 @@ int main(void) {
         {"first", the_first_write_of_a_new_folder_is_there, 4},
         {"switched", a_log_that_was_switched_off_stays_away, 4},
         {"again", a_log_that_was_switched_on_again_is_there, 3},
+        {"enabled", a_log_counts_as_enabled_only_once_earlier_writes_are_synced, 1},
         {"quorum", a_write_that_a_quorum_confirmed_is_on_this_disk_too, 2},
         {"replica", a_replica_that_waitaof_counted_has_the_copied_data, 2},
         {"divergence", writes_that_only_a_former_primary_had_are_kept, 2},

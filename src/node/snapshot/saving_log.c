@@ -321,13 +321,15 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log) {
 
 /* ---- the log that is kept ---- */
 
-/* CONFIG SET of appendfsync or log-direct changes a log that gates. */
+/* Makes replies wait for the WAL, and appends the workers' pending writes. Runs under a stop. Until
+ * now, CONFIG SET of appendfsync or log-direct has not affected this WAL. */
 static void let_log_gate(void *context) {
     struct saving *saving = context;
     oplog_set_sync(saving->log, saving_sync(saving_options(saving)));
     oplog_set_direct(saving->log, saving_direct(saving_options(saving)));
     node_state_writable(&saving->server->node)->log_gates = true;
     for (uint32_t i = 0; i < saving->server->node.worker_count; i++) {
+        gate_append(saving->server->node.workers[i]);
         gate_follow(saving->server->node.workers[i]);
     }
 }
@@ -357,5 +359,9 @@ bool saving_log_keep(struct saving *saving, bool *leaves, struct buffer *report)
     memcpy(saving->start_name, saving->name, sizeof(saving->start_name));
     saving->new_is_for_start = true;
     stop_visit(&saving->server->node, let_log_gate, saving);
+    /* Writes since the snapshot were acknowledged without waiting for the WAL. Sync them before
+     * INFO reports that it is enabled. A failure is reported and retried like any other WAL
+     * error. */
+    oplog_sync_wait(saving->log);
     return true;
 }
