@@ -110,6 +110,10 @@ static inline enum soak_outcome soak_transfer_parse(const char *reply,
     if (reply[0] == '\0' || reply[0] == '-') {
         return soak_is_refusal(reply) ? SOAK_REFUSED : SOAK_UNKNOWN;
     }
+    /* As in Redis, one shard refuses each script of a transaction instead of the EXEC. */
+    if (soak_begins(reply, "[-MISCONF") && strstr(reply, " -MISCONF") != NULL) {
+        return SOAK_REFUSED;
+    }
     const int found = sscanf(reply, "%*[[]:%*d :%" SCNu64 "%*[][ ]:%*d :%" SCNu64,
                              &pushes[0].length, &pushes[1].length);
     ck_assert_msg(found == 2, "node %d ran only part of transfer %" PRIu64 ": %.300s",
