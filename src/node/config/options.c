@@ -767,7 +767,8 @@ static const struct option rows[] = {
         .default_text = "yes",
         .help = "Records every write in the append-only log (WAL). A change with CONFIG SET waits "
                 "for any running snapshot and then takes a new one. INFO shows "
-                "aof_rewrite_in_progress:1 until the change is complete.",
+                "aof_rewrite_scheduled:1 or aof_rewrite_in_progress:1 until the change is "
+                "complete. Then check aof_last_bgrewrite_status and aof_last_write_status.",
     },
     {
         .name = "appendfsync",
