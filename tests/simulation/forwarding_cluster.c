@@ -216,6 +216,15 @@ static void hand_over(struct world *world, struct move move) {
     change.slot = move.slot;
     apply(world, change, 0);
     world->nodes[move.source].fit_from = world->last_map;
+    world->moved_ms[move.slot][1] = world->moved_ms[move.slot][0];
+    world->moved_ms[move.slot][0] = world->now_ms;
+}
+
+/* Whether the slot has left its owner and returned while one request could be stalled. ASKING does
+ * not identify a migration, so a new one would accept that request: see docs/guarantees.md. */
+static bool has_just_returned(const struct world *world, uint16_t slot) {
+    const int64_t left_ms = world->moved_ms[slot][1];
+    return left_ms != 0 && world->now_ms - left_ms < 2 * FAULT_MS_MAX;
 }
 
 /* Marks a slot as importing and migrating. */
@@ -269,7 +278,8 @@ static void cause_fault(struct world *world) {
     } else if (kind == 7 && may_change && move.slot != world->migrating_slot) {
         hand_over(world, move);
         world->totals->moves++;
-    } else if (kind == 8 && may_change && world->migrating_slot == USED_SLOTS) {
+    } else if (kind == 8 && may_change && world->migrating_slot == USED_SLOTS &&
+               !has_just_returned(world, move.slot)) {
         begin_migration(world, move);
     }
 }

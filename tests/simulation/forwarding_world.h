@@ -140,7 +140,8 @@ struct world {
 
     struct map *maps[MAPS_MAX];
     uint32_t last_map;
-    uint16_t migrating_slot; /* or USED_SLOTS */
+    uint16_t migrating_slot;         /* or USED_SLOTS */
+    int64_t moved_ms[USED_SLOTS][2]; /* each slot's last two changes of owner, latest first */
     struct node nodes[NODES];
     struct list links;
     struct list outlets;
