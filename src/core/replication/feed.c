@@ -181,11 +181,17 @@ static void plan_make(struct feed *feed, const struct message_hello *hello,
     plan->history = common.history;
 }
 
-static void plan_send(struct feed *feed, const struct message_hello *hello) {
+/* Queues the sync plan. Returns false if the written WAL has not reached its first history yet: a
+ * promotion during a sync forgets the earlier histories, whose last records may be unwritten. */
+static bool plan_send(struct feed *feed, const struct message_hello *hello) {
     struct message_plan *plan = memory_alloc_zeroed(sizeof(*plan));
     plan->version = feed->plan.version;
     memcpy(plan->node_id, feed->plan.node_id, MESSAGE_NODE_ID_BYTES);
     plan_make(feed, hello, plan);
+    if (plan->lineage.count > 0 && plan->position < plan->lineage.parts[0].position) {
+        memory_free(plan);
+        return false;
+    }
     feed->base = plan->position;
     feed->told = plan->history;
     feed->imaged = lineage_current(&plan->lineage);
@@ -193,16 +199,18 @@ static void plan_send(struct feed *feed, const struct message_hello *hello) {
     feed->figures.sent = plan->position;
     message_write_plan(&feed->message, feed->plan.seed, plan);
     memory_free(plan);
+    return true;
 }
 
-/* Answers a waiting hello once the source admits the replica. Returns whether it has answered. */
+/* Answers a waiting hello once the source admits the replica and a plan is possible. Returns
+ * whether it has answered. */
 static bool answer_hello(struct feed *feed) {
     const struct feed_source *source = &feed->plan.source;
     if (feed->hello == NULL ||
-        (source->admits != NULL && !source->admits(source->context, feed->hello))) {
+        (source->admits != NULL && !source->admits(source->context, feed->hello)) ||
+        !plan_send(feed, feed->hello)) {
         return false;
     }
-    plan_send(feed, feed->hello);
     memory_free(feed->hello);
     feed->hello = NULL;
     feed->stage = FEED_WANT;
