@@ -14,7 +14,7 @@
 #define KEPT_BYTES_MAX (OPLOG_READ_BYTES * 8)
 /* The system is asked to read ahead for so many reads of a direct segment. */
 #define READ_AHEAD_READS 4
-/* Bytes of the tail that claim a WAL offset farther ahead are not worth a checksum. */
+/* The search of the tail computes a checksum only if the WAL offset is at most this far ahead. */
 #define PROOF_DISTANCE_MAX (UINT64_C(1) << 40)
 
 /* Bytes of the current segment. */
@@ -303,24 +303,28 @@ static int file_proves(struct oplog_reader *reader, uint64_t offset, const struc
     }
 }
 
-/* Whether these bytes of the ring have a frame header that proves the position synced. The header's
- * location cannot be checked, because its segment's header may be the damaged part. */
-static bool ring_bytes_prove(const unsigned char *bytes, size_t count, const struct proof *proof) {
-    for (size_t i = 0; i + OPLOG_FRAME_HEADER_BYTES <= count; i++) {
-        struct frame_header header;
-        if (bytes_load_u64(bytes + i + 8) - proof->position - 1 < PROOF_DISTANCE_MAX &&
-            frame_header_read(bytes + i, proof->history, &header) &&
-            header.synced > proof->position) {
-            return true;
-        }
+/* Returns whether the frame with this WAL offset belongs at this address of the ring. If the header
+ * of its segment is damaged, the correct address is unknown, and any address is accepted. */
+static bool belongs_at(const struct oplog_reader *reader, const struct tail *tail,
+                       uint64_t position, uint64_t address) {
+    size_t index = reader->segments.count - 1;
+    while (index > 0 && segment_at(reader, index)->name.first > position) {
+        index--;
     }
-    return false;
+    const struct segment_found *found = segment_at(reader, index);
+    if (found->problem != NULL) {
+        return true;
+    }
+    const struct tail_place *place = &found->header.tail;
+    const uint64_t expected = place->address + segment_offset(found->name.first, position);
+    return place->id == tail->id && expected % tail->ring_bytes == address % tail->ring_bytes;
 }
 
-/* Looks for a proof in the tail, which alone has the latest frames. 1, 0 or a negative errno. */
-static int tail_proves(const struct disk *disk, const struct proof *proof) {
+/* Searches the tail for a frame of this history that was written after the reader's position had
+ * been synced. The latest frames may exist only there. Returns 1, 0 or a negative errno. */
+static int tail_proves(const struct oplog_reader *reader, const struct history *history) {
     struct tail *tail = NULL;
-    int answer = tail_open(disk, &tail);
+    int answer = tail_open(reader->plan.disk, &tail);
     unsigned char *bytes = memory_alloc(OPLOG_READ_BYTES_MIN);
     for (uint64_t address = 0; answer == 0 && tail != NULL && address < tail->ring_bytes;) {
         const int64_t count = tail_read_raw(tail, bytes, OPLOG_READ_BYTES_MIN, address);
@@ -328,8 +332,13 @@ static int tail_proves(const struct disk *disk, const struct proof *proof) {
             answer = count < 0 ? (int)count : 0;
             break;
         }
-        answer = ring_bytes_prove(bytes, (size_t)count, proof);
-        address += (uint64_t)count - OPLOG_FRAME_HEADER_BYTES + 1;
+        for (int64_t i = 0; answer == 0 && i + OPLOG_FRAME_HEADER_BYTES <= count; i++, address++) {
+            struct frame_header header;
+            answer = bytes_load_u64(bytes + i + 8) - reader->position - 1 < PROOF_DISTANCE_MAX &&
+                     frame_header_read(bytes + i, history, &header) &&
+                     header.synced > reader->position &&
+                     belongs_at(reader, tail, header.position, address);
+        }
     }
     memory_free(bytes);
     tail_close(tail);
@@ -369,9 +378,7 @@ static int was_synced(struct oplog_reader *reader, uint64_t offset) {
         answer = file_proves(reader, scan_from, &proof);
     }
     if (answer == 0 && !reader->plan.is_live) {
-        const struct proof proof = {.history = segment_history(reader, broken),
-                                    .position = reader->position};
-        answer = tail_proves(reader->plan.disk, &proof);
+        answer = tail_proves(reader, segment_history(reader, broken));
     }
     if (reader->index != broken) {
         file_close(reader);

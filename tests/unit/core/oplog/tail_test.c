@@ -310,6 +310,34 @@ START_TEST(damage_that_only_the_floor_shows_to_be_synced_is_not_cut_off_as_torn)
 }
 END_TEST
 
+START_TEST(a_header_inside_a_value_does_not_turn_a_torn_write_into_corruption) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    const struct history history = oplog_origin(fixture.oplog).history;
+    unsigned char value[OPLOG_FRAME_HEADER_BYTES];
+    frame_header_write(value, &(struct frame_header){.length = 1, .position = 999, .synced = 999},
+                       &history);
+    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
+    buffer_append(&batch.bytes, value, sizeof(value));
+    oplog_append(fixture.oplog, &batch, 1);
+    oplog_batch_free(&batch);
+    rest(fixture.oplog);
+    fixture_kill(&fixture);
+
+    char name[SEGMENT_NAME_BYTES];
+    segment_name_write(name, (struct segment_name){.epoch = 1});
+    const uint64_t end = OPLOG_FRAME_HEADER_BYTES + sizeof(value);
+    simulated_disk_flip_bit_at(fixture.simulated, name, 8 * segment_offset(0, end));
+    struct oplog_recovery recovery;
+    const struct oplog_recovery_plan plan = {
+        .disk = &fixture.disk, .from = end, .history = &history, .apply = frame_check};
+    ck_assert_int_eq(oplog_recover(&plan, &recovery), OPLOG_DONE);
+    ck_assert(recovery.is_torn);
+    oplog_recovery_free(&recovery);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
 START_TEST(a_log_that_goes_on_without_a_recovery_keeps_the_frames_of_the_old_tail) {
     struct fixture fixture;
     fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
@@ -511,6 +539,7 @@ int main(void) {
         without_room_for_a_whole_segment_the_segment_is_plain_and_the_tail_goes,
         with_auto_a_log_of_small_segments_has_no_tail_however_fast_it_grows,
         damage_that_only_the_floor_shows_to_be_synced_is_not_cut_off_as_torn,
+        a_header_inside_a_value_does_not_turn_a_torn_write_into_corruption,
         a_log_that_goes_on_without_a_recovery_keeps_the_frames_of_the_old_tail,
         a_full_ring_keeps_all_frames_that_are_not_synced,
         frames_without_room_in_their_segment_do_not_stop_a_start_on_a_full_disk,
