@@ -69,9 +69,9 @@ static bool may_split_write(struct span records) {
 
 void batch_intake_take(struct batch_intake *intake, struct span payload) {
     const int kind = payload.length == 0 ? 0 : (unsigned char)payload.bytes[0];
-    /* A snapshot could store half of a write that several workers apply, so one worker applies such
-     * a payload if snapshots make the batch durable. Otherwise, one split write already forces a
-     * sync. */
+    /* A snapshot can store half of a write that is split among workers. If durability relies on
+     * snapshots, each payload with such a write therefore goes to a single worker. With a WAL, the
+     * first such write forces a sync, so later payloads need not be checked. */
     const bool needs_snapshots = moves_need_snapshots(intake->moves);
     const bool may_split = kind == MOVE_PAYLOAD_EFFECTS &&
                            (needs_snapshots || !intake->has_split_write) &&

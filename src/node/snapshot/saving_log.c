@@ -321,8 +321,9 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log) {
 
 /* ---- the log that is kept ---- */
 
-/* Makes replies wait for the WAL, and appends the workers' pending writes. Runs under a stop. Until
- * now, CONFIG SET of appendfsync or log-direct has not affected this WAL. */
+/* Makes replies wait for the WAL, and appends the workers' pending writes. Also applies appendfsync
+ * and log-direct, which may have changed since the WAL was opened. Runs with the workers
+ * stopped. */
 static void let_log_gate(void *context) {
     struct saving *saving = context;
     oplog_set_sync(saving->log, saving_sync(saving_options(saving)));
