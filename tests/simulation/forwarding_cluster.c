@@ -216,15 +216,12 @@ static void hand_over(struct world *world, struct move move) {
     change.slot = move.slot;
     apply(world, change, 0);
     world->nodes[move.source].fit_from = world->last_map;
-    world->moved_ms[move.slot][1] = world->moved_ms[move.slot][0];
-    world->moved_ms[move.slot][0] = world->now_ms;
-}
-
-/* Whether the slot has left its owner and returned while one request could be stalled. ASKING does
- * not identify a migration, so a new one would accept that request: see docs/guarantees.md. */
-static bool has_just_returned(const struct world *world, uint16_t slot) {
-    const int64_t left_ms = world->moved_ms[slot][1];
-    return left_ms != 0 && world->now_ms - left_ms < 2 * FAULT_MS_MAX;
+    world->moved_map[move.slot] = world->last_map;
+    if (move.slot != world->migrating_slot) {
+        /* This models an atomic slot migration, which also raises the target's config epoch. */
+        struct map *map = world->maps[world->last_map];
+        map->shards[map->nodes[move.target].shard].config_epoch = ++map->current_epoch;
+    }
 }
 
 /* Marks a slot as importing and migrating. */
@@ -278,8 +275,7 @@ static void cause_fault(struct world *world) {
     } else if (kind == 7 && may_change && move.slot != world->migrating_slot) {
         hand_over(world, move);
         world->totals->moves++;
-    } else if (kind == 8 && may_change && world->migrating_slot == USED_SLOTS &&
-               !has_just_returned(world, move.slot)) {
+    } else if (kind == 8 && may_change && world->migrating_slot == USED_SLOTS) {
         begin_migration(world, move);
     }
 }

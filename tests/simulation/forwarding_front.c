@@ -114,6 +114,7 @@ static void send_flight(struct inlet *inlet, bool is_asking) {
              owner_of(client, request) != owner_of(client, first) || runs_here(client, request))) {
             break;
         }
+        inlet->link->routed_map[number] = (uint16_t)world->nodes[client->front].map;
         flight_add(&inlet->flight, request->kind != REQUEST_LENGTH);
         reply_array(&requests, 2);
         reply_integer(&requests, number);
@@ -129,7 +130,9 @@ static void depart(struct client *client) {
     struct world *world = client->world;
     const struct request *request = &world->requests[client->next];
     const struct map_slot *slot = &map_of(world, client->front)->slots[request->key % USED_SLOTS];
-    if (!flight_note_owner(&client->owner, slot->owner)) {
+    const struct flight_owner owner = {
+        map_of(world, client->front)->shards[slot->owner].config_epoch, slot->owner};
+    if (!flight_note_owner(&client->owner, owner)) {
         client->refusal = FLIGHT_NOT_REFUSED;
     }
     const uint16_t importer = slot->migrating_to;

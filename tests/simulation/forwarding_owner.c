@@ -71,6 +71,17 @@ static void count_key(void *context, struct redirect_keys *keys) {
     keys->missing = 1 - keys->here;
 }
 
+/* Whether this node knows of a change of the slot's owner that the entry node did not know when it
+ * sent the request. A real importer cannot tell, because ASKING does not identify a migration (see
+ * docs/guarantees.md). The model excludes that limit by ignoring such an ASKING. */
+static bool is_route_stale(const struct outlet *outlet) {
+    const struct world *world = outlet->world;
+    const struct link *link = LIST_ENTRY(outlet->tunnel.mux, struct link_end, mux)->link;
+    const uint32_t moved_map = world->moved_map[outlet->request->key % USED_SLOTS];
+    return link->routed_map[outlet->request - world->requests] < moved_map &&
+           moved_map <= world->nodes[outlet->node].map;
+}
+
 /* Returns why the outlet's request does not run here, if it does not. */
 static enum flight_refusal refusal_of(struct outlet *outlet) {
     const struct world *world = outlet->world;
@@ -89,7 +100,7 @@ static enum flight_refusal refusal_of(struct outlet *outlet) {
                                 .context = outlet},
         &(struct redirect_request){.slot = (uint16_t)(outlet->request->key % USED_SLOTS),
                                    .writes = outlet->request->kind != REQUEST_LENGTH,
-                                   .is_asking = outlet->is_asking},
+                                   .is_asking = outlet->is_asking && !is_route_stale(outlet)},
         &target);
     if (kind == REDIRECT_NONE || world->weakness == WEAKNESS_TRUSTS_FRONT) {
         return FLIGHT_NOT_REFUSED;

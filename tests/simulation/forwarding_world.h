@@ -81,7 +81,8 @@ struct link {
     struct link_end front;
     struct link_end owner;
     int64_t stalled_until_ms;
-    bool was_up; /* bytes have left the front */
+    bool was_up;                              /* bytes have left the front */
+    uint16_t routed_map[REQUESTS_IN_ALL_MAX]; /* the entry node's map when it sent each request */
 };
 
 struct inlet {
@@ -104,7 +105,7 @@ struct client {
     bool is_flying;
     int64_t paused_until_ms;
     enum flight_refusal refusal;
-    uint16_t owner; /* see flight_note_owner() */
+    struct flight_owner owner; /* see flight_note_owner() */
     struct outage outage;
     struct inlet inlets[NODES];
 };
@@ -140,8 +141,8 @@ struct world {
 
     struct map *maps[MAPS_MAX];
     uint32_t last_map;
-    uint16_t migrating_slot;         /* or USED_SLOTS */
-    int64_t moved_ms[USED_SLOTS][2]; /* each slot's last two changes of owner, latest first */
+    uint16_t migrating_slot;        /* or USED_SLOTS */
+    uint32_t moved_map[USED_SLOTS]; /* the map of each slot's last change of owner */
     struct node nodes[NODES];
     struct list links;
     struct list outlets;

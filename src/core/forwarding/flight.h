@@ -88,12 +88,19 @@ bool flight_lose(struct flight *flight);
 
 /* ---- trying again ---- */
 
+/* The owner of a request's slot. */
+struct flight_owner {
+    uint64_t config_epoch; /* rises whenever a slot migrates to the shard */
+    uint16_t shard;
+};
+
 /* Records the shard that owns a request's slot, before each try. Returns false if the owner has
- * changed. The caller must then forget an ASK: it says nothing about a migration from the new
- * owner, which may still have the key. */
-static inline bool flight_note_owner(uint16_t *last_owner, uint16_t owner) {
-    const bool is_same = *last_owner == owner;
-    *last_owner = owner;
+ * changed, or if the slot may have left and returned. The caller must then forget an ASK and try
+ * the owner again, which may have the key: the ASK says nothing about a later migration. A shard
+ * that only exports slots keeps its config epoch, so resharding causes no extra tries. */
+static inline bool flight_note_owner(struct flight_owner *last, struct flight_owner owner) {
+    const bool is_same = last->shard == owner.shard && last->config_epoch == owner.config_epoch;
+    *last = owner;
     return is_same;
 }
 

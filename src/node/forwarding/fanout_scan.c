@@ -16,9 +16,9 @@ struct scan {
     int64_t hops;    /* that have been answered */
     int64_t keys_count;
     struct reply keys;
-    uint16_t owner; /* see flight_note_owner() */
-    bool is_sent;   /* the question has been sent since the last pause */
-    bool asks;      /* the hop goes to the node that is importing the cursor's slot */
+    struct flight_owner owner;
+    bool is_sent; /* the question has been sent since the last pause */
+    bool asks;    /* the hop goes to the node that is importing the cursor's slot */
 };
 
 /* Reads the cursor and COUNT. The first shard reports any syntax error. */
@@ -48,7 +48,9 @@ static bool send_hop(struct fanout *fanout) {
     const struct outage outage =
         fanout->questions_count == 0 ? (struct outage){.since_ms = 0} : fanout->questions[0].outage;
     const struct map_slot *slot = slot_of(fanout);
-    scan->asks &= flight_note_owner(&scan->owner, slot->owner) && slot->migrating_to != MAP_NOBODY;
+    const struct flight_owner owner = {fanout_map(fanout)->shards[slot->owner].config_epoch,
+                                       slot->owner};
+    scan->asks &= flight_note_owner(&scan->owner, owner) && slot->migrating_to != MAP_NOBODY;
     fanout_clear(fanout);
     fanout_add_shard(fanout,
                      scan->asks ? fanout->map->nodes[slot->migrating_to].shard : slot->owner);

@@ -747,7 +747,9 @@ void forwarder_depart(struct connection *connection) {
         forwarder_try_again(connection, NULL);
         return;
     }
-    if (!flight_note_owner(&connection->forwarder->owner, destination.shard)) {
+    const struct flight_owner owner = {map->shards[destination.shard].config_epoch,
+                                       destination.shard};
+    if (!flight_note_owner(&connection->forwarder->owner, owner)) {
         attempt->refusal = FLIGHT_NOT_REFUSED;
     }
     const uint16_t importer = map->slots[destination.slot].migrating_to;

@@ -60,7 +60,7 @@ struct forwarder {
     int64_t due_ms;                  /* monotonic: the end of a pause */
     struct loop_timer timeout_timer; /* of a blocking command: overdue.h */
     struct attempt attempt;
-    uint16_t owner;            /* for flight_note_owner(); a flight can outlast its attempt */
+    struct flight_owner owner; /* for flight_note_owner(); a flight can outlast its attempt */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */

@@ -58,7 +58,7 @@ struct scatter {
     bool is_bulk;                /* the only request is a write of many keys: TUNNEL_BULK */
     bool goes_singly;            /* MIGRATE is moving a slot, so each round has one share */
     bool asks;                   /* and goes to the importer of that share's slot */
-    uint16_t owner;              /* see flight_note_owner() */
+    struct flight_owner owner;   /* see flight_note_owner() */
 };
 
 static void advance(struct connection *connection);
@@ -339,7 +339,8 @@ static uint32_t fill_legs(struct connection *connection) {
         const uint16_t shard = map->slots[share->slot].owner;
         struct leg *leg = share->is_answered || shard == MAP_NOBODY ? NULL : &scatter->legs[shard];
         if (leg != NULL && leg->count == 0) {
-            scatter->asks &= flight_note_owner(&scatter->owner, shard);
+            const struct flight_owner owner = {map->shards[shard].config_epoch, shard};
+            scatter->asks &= flight_note_owner(&scatter->owner, owner);
             leg->route = scatter->asks && map->slots[share->slot].migrating_to != MAP_NOBODY
                              ? (struct read_route){link_of(connection, share), TUNNEL_ASKING}
                              : replica_reads_route(connection, shard, scatter->suits_replicas);

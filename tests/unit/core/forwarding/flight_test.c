@@ -79,12 +79,26 @@ START_TEST(short_failures_of_a_node_do_not_add_up) {
 }
 END_TEST
 
+START_TEST(an_ask_expires_if_the_slot_has_left_or_may_have_returned) {
+    struct flight_owner last = {.config_epoch = 1, .shard = 0};
+    struct flight_owner owner = last;
+    ck_assert(flight_note_owner(&last, owner));
+    owner.config_epoch++;
+    ck_assert(!flight_note_owner(&last, owner));
+    ck_assert(flight_note_owner(&last, owner));
+    owner.shard++;
+    ck_assert(!flight_note_owner(&last, owner));
+    ck_assert(flight_note_owner(&last, owner));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         replies_answer_preludes_first_and_nothing_behind_a_refusal,
         a_lost_flight_is_sent_again_unless_an_unanswered_write_may_have_run,
         one_request_waits_for_the_timeout_and_later_ones_give_up_at_once,
         short_failures_of_a_node_do_not_add_up,
+        an_ask_expires_if_the_slot_has_left_or_may_have_returned,
     };
     return unit_run(unit_suite("flight", tests, UNIT_COUNT(tests)));
 }
