@@ -111,6 +111,12 @@ bool member_entry_read(struct span bytes, struct member_entry *entry) {
     return false;
 }
 
+struct span member_entry_changes(struct span bytes) {
+    struct member_entry entry;
+    const bool has_changes = member_entry_read(bytes, &entry) && entry.kind == MEMBER_ENTRY_CHANGES;
+    return has_changes ? entry.changes : (struct span){.length = 0};
+}
+
 /* ---- tickets, absorbed groups ---- */
 
 const struct member_ticket *member_state_ticket(const struct member_state *state,

@@ -134,6 +134,8 @@ struct member_entry {
 void member_entry_write(const struct member_entry *entry, struct buffer *out);
 /* It points into the bytes. False: they are no entry. */
 bool member_entry_read(struct span bytes, struct member_entry *entry);
+/* Returns the topology changes in an encoded entry. Empty if it is invalid or of another kind. */
+struct span member_entry_changes(struct span bytes);
 
 enum member_outcome {
     MEMBER_APPLIED,

@@ -42,16 +42,13 @@ void member_propose_changes(struct member *member, struct buffer *changes, membe
     member_propose_entry(member, &entry, changes, done, ticket, UINT64_MAX);
 }
 
-/* Who is to leave the map gives its vote away first: until then the entry waits for being sent
- * again. */
+/* Whether the leader may append the entry now. A node must give up its vote before it is removed.
+ * Until then the entry is dropped, and its sender repeats it. */
 static bool may_propose(struct member *member, struct span bytes) {
-    struct member_entry entry;
-    if (!member_entry_read(bytes, &entry) || entry.kind != MEMBER_ENTRY_CHANGES) {
-        return true;
-    }
+    struct span changes = member_entry_changes(bytes);
     struct map_change *change = memory_alloc(sizeof(*change));
     bool may = true;
-    while (map_change_read(&entry.changes, change)) {
+    while (map_change_read(&changes, change)) {
         struct raft_id id;
         memcpy(id.bytes, change->node, MAP_ID_BYTES);
         may &= change->kind != MAP_NODE_REMOVE || member->hooks->may_remove(member, &id);

@@ -103,6 +103,10 @@ bool member_is_heard(const struct member *member, const struct member_node *node
             member->now_ms - node->heard_ms < member->timing.silent_ms);
 }
 
+bool member_is_up(const struct member *member, const struct member_node *node) {
+    return (member_reaches(node) || node == member_self(member)) && member_is_heard(member, node);
+}
+
 static uint64_t census_beats(const struct member *member) {
     uint64_t nodes = member->state.map == NULL ? 0 : member->state.map->nodes_count;
     uint64_t beats = (nodes + CENSUS_RECEIVERS_MAX - 1) / CENSUS_RECEIVERS_MAX;

@@ -49,6 +49,9 @@ bool member_is_silent(const struct member *member, const struct member_node *nod
 bool member_is_suspected(const struct member *member, const struct member_node *node);
 /* A message came just now. So a new leader, or a node that did not run, hears nobody yet. */
 bool member_is_heard(const struct member *member, const struct member_node *node);
+/* Whether the node was heard recently and is still connected. A recent message alone is not enough,
+ * because it may be the last one from a process that has exited. */
+bool member_is_up(const struct member *member, const struct member_node *node);
 /* State of the node's disk, as the node or the leader told it last. */
 enum member_disk member_disk_of(const struct member_node *node);
 bool member_disk_is_low(const struct member_node *node);

@@ -68,7 +68,8 @@ struct briefing_peer {
 void member_briefing_settle(struct member *member, bool is_removed);
 /* Whether logins, and the departure of a removed node, must wait for an answer. */
 bool member_briefing_is_awaited(const struct member *member);
-/* Returns the notes that describe SET: those of its briefing, or else those of the state. */
+/* Returns the fork notes to use with the overrides in SET. If SET came from another node in a
+ * briefing, these are the notes sent with it. Otherwise they come from the local Raft state. */
 struct fork_notes member_briefing_notes(const struct member *member, const struct overrides *set);
 /* Logs a warning if a removed node leaves without the briefing that it needed. */
 void member_briefing_warn_if_missed(struct member *member);

@@ -136,10 +136,7 @@ static void lead_health(struct member *member) {
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         struct member_node *node = member_node_at(member, i);
         bool has_failed = member_is_silent(member, node, failed_after_ms(member, i));
-        /* The last pulse of a process that has just ended must not undo its replacement. */
-        const bool is_back =
-            member_is_heard(member, node) && (member_reaches(node) || node == member_self(member));
-        if ((map->nodes[i].has_failed ? !is_back : !has_failed) ||
+        if ((map->nodes[i].has_failed ? !member_is_up(member, node) : !has_failed) ||
             member->now_ms - node->election->proposed_ms < member->timing.election_ms) {
             continue;
         }

@@ -283,14 +283,13 @@ static void remove_leaving(struct member *member, struct buffer *changes) {
  * primary may be cut off together with it. If their messages still arrive, the next leader would
  * commit the entry, and have no replica to promote. */
 bool member_sync_must_drop(const struct member *member, struct span bytes) {
-    struct member_entry entry;
-    if (!member_is_deaf_leader(member) || !member_entry_read(bytes, &entry) ||
-        entry.kind != MEMBER_ENTRY_CHANGES) {
+    if (!member_is_deaf_leader(member)) {
         return false;
     }
+    struct span changes = member_entry_changes(bytes);
     struct map_change *change = memory_alloc(sizeof(*change));
-    bool only_removes = entry.changes.length > 0;
-    while (map_change_read(&entry.changes, change)) {
+    bool only_removes = changes.length > 0;
+    while (map_change_read(&changes, change)) {
         only_removes &= change->kind == MAP_IN_SYNC && !change->flag;
     }
     memory_free(change);

@@ -148,8 +148,9 @@ static bool can_spare(struct member *member, const struct choice *choice,
     return 2 * well > others;
 }
 
-/* The voter that is to go first: one that has failed, else the one that the others are nearest to;
- * never the leader. NULL: there is none. */
+/* Returns the voter to replace first, or NULL. A failed voter is preferred, and sets HAS_FAILED.
+ * Otherwise it is the voter that shares its host or zone with the most others. CROWD receives its
+ * crowd_of(). The leader and retiring voters are never chosen. */
 static const struct raft_id *worst_voter(struct member *member, const struct choice *choice,
                                          bool *has_failed, size_t *crowd) {
     const struct raft_id *worst = NULL;
@@ -164,8 +165,7 @@ static const struct raft_id *worst_voter(struct member *member, const struct cho
         }
         /* The topology shows a node as failed for a while after it has returned. */
         const struct member_node *node = member_node_find(member, &voter->id);
-        const bool is_back = member_reaches(node) && member_is_heard(member, node);
-        *has_failed = choice->map->nodes[place].has_failed && !is_back &&
+        *has_failed = choice->map->nodes[place].has_failed && !member_is_up(member, node) &&
                       !stops_with_all(member, node, choice->anybody_stays);
         size_t here = crowd_of(choice, place);
         if (*has_failed || worst == NULL || here > *crowd) {
