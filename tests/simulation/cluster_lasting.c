@@ -219,7 +219,7 @@ static uint64_t pause_allowed_ms(const struct world *world, const struct map *ma
             !(map->nodes[place].is_in_sync || map->nodes[place].is_reserve)) {
             continue;
         }
-        if (!core->has[i] && may_displace(node, map)) {
+        if (map->shards[shard].quorum <= 1 && !core->has[i] && may_displace(node, map)) {
             return 0;
         }
         members++;

@@ -14,7 +14,8 @@
  * more of the log. Successors are tried in turn, so each member without a link adds
  * LASTING_ATTEMPT_MS.
  *
- * A shard is exempt if a node outside the core is about to win an election with a longer log.
+ * With a quorum of 1, a shard is exempt if a node outside the core is about to win an election with
+ * a longer log. The winner may then acknowledge writes alone, so no other node can replace it.
  *
  * All this is judged at the moment of the freeze. So a cluster cannot get rid of its duty by
  * dropping members. The idea is that of the liveness mode of TigerBeetle's simulator.

@@ -259,6 +259,23 @@ START_TEST(replica_that_lacks_confirmed_writes_does_not_succeed) {
 }
 END_TEST
 
+/* Only node 1 gets the primary's last writes, so they are not acknowledged. */
+START_TEST(lagging_replicas_succeed_an_election_winner_that_is_cut_off) {
+    form((struct layout){.count = 5, .members = 5, .quorum = 3});
+    for (size_t i = 2; i < world->count; i++) {
+        world->is_data_cut[0][i] = true;
+        world->is_data_cut[1][i] = true;
+    }
+    pass_ms(200);
+    world_stop(at(0), false);
+    AWAIT(at(1)->role == MEMBER_PRIMARY);
+    ck_assert(!in_sync(at(1), at(2)));
+    isolate(1, true);
+    AWAIT(confirms(at(2)) || confirms(at(3)) || confirms(at(4)));
+    end();
+}
+END_TEST
+
 START_TEST(restarted_primary_goes_on_without_its_reserve_and_keeps_it) {
     lose_both_replicas();
     world_stop(at(0), false);
@@ -514,6 +531,7 @@ int main(void) {
         last_replica_that_left_succeeds_a_primary_that_is_cut_off,
         primary_with_a_reserve_and_a_slow_raft_log_is_not_replaced,
         replica_that_lacks_confirmed_writes_does_not_succeed,
+        lagging_replicas_succeed_an_election_winner_that_is_cut_off,
         restarted_primary_goes_on_without_its_reserve_and_keeps_it,
         lower_quorum_ends_the_reserves,
         primary_without_replication_links_yields,

@@ -271,7 +271,8 @@ static bool stays_in_sync(struct member *member, const struct election *election
 }
 
 /* Whether the members that leave the set become reserves. If the old primary has reported, links
- * may be the trouble, and the successor may never reach a quorum. */
+ * may be the trouble, and the successor may never reach a quorum. With a quorum above two, the
+ * reserves can hold an election even without both the old primary and its successor. */
 static bool leaves_reserves(struct member *member, const struct election *election) {
     const struct map_shard *shard = &election->map->shards[election->shard];
     uint32_t staying = 0;
@@ -280,7 +281,8 @@ static bool leaves_reserves(struct member *member, const struct election *electi
     }
     return staying < shard->quorum && staying < election->members && shard->slots > 0 &&
            member_features(member).known_by_group >= FEATURES_LINKS &&
-           has_reported(member, election, member_node_at(member, shard->primary));
+           (shard->quorum > 2 ||
+            has_reported(member, election, member_node_at(member, shard->primary)));
 }
 
 /* Writes the changes that make the successor's in-sync set. */
