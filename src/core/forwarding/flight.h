@@ -90,14 +90,14 @@ bool flight_lose(struct flight *flight);
 
 /* The owner of a request's slot. */
 struct flight_owner {
-    uint64_t config_epoch; /* rises whenever a slot migrates to the shard */
+    uint64_t config_epoch; /* rises whenever the shard imports a slot */
     uint16_t shard;
 };
 
 /* Records the shard that owns a request's slot, before each try. Returns false if the owner has
  * changed, or if the slot may have left and returned. The caller must then forget an ASK and try
  * the owner again, which may have the key: the ASK says nothing about a later migration. A shard
- * that only exports slots keeps its config epoch, so resharding causes no extra tries. */
+ * that only exports slots keeps its config epoch, and so causes no extra tries. */
 static inline bool flight_note_owner(struct flight_owner *last, struct flight_owner owner) {
     const bool is_same = last->shard == owner.shard && last->config_epoch == owner.config_epoch;
     *last = owner;
