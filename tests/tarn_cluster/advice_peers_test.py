@@ -74,9 +74,11 @@ class Peers(advice.Scenarios):
         left.start()
         eventually(lambda: self.write("alone") or True)
         self.assertNotIn("an override lowers", self.check(left)[0])
+        self.assertIn("will get NOQUORUM", self.tool("config", "reset", "write-quorum", "--node", left, "--dry-run"))
         for node in lost:
             node.start(waits=False)
         self.expect_old_nodes(lost, left)
+        self.assertNotIn("an override lowers", self.check(lost[0])[0])
         self.follow("with empty data directories", lambda: self.wipe(*lost), kind=Trouble.NO_REPLICA, at=left)
         self.verify()
         self.assertRegex(self.tool("check", "--node", left), "lowers write-quorum from 2 to 1.* config reset write-quorum")

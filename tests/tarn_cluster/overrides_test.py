@@ -246,7 +246,7 @@ class Overrides(undo_test.Tools):
         self.assertNotIn("differs", self.say("add", new, "--as-replica-of", first, "--yes"))
         self.assertEqual((new.login("old", "sesame-old"), new.option("maxmemory-policy")), (False, "allkeys-lru"))
         self.assertEqual(second.send("ACL SETUSER app on >sesame-app"), [b"OK"])
-        self.say("remove", new, "--yes")
+        self.assertIn("Stop it", self.say("remove", new, "--yes"))
         new.restart()
         self.assertFalse(new.login("old", "sesame-old"))
         self.assertTrue(new.login("app", "sesame-app"))

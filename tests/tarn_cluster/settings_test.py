@@ -133,6 +133,9 @@ class Settings(undo_test.Tools):
         self.assertIn("Set the option databases in", self.say("add", odd, "--copy-config", *login, status=69))
         self.assertEqual(odd.option("cluster-secret"), "")
 
+        stale = self.node(IN_CLUSTER + SECRET + ADMIN + "user stray on nopass\n")
+        self.assertIn(f"revoked may work on {stale}", self.say("add", stale, "--dry-run", *login))
+
         new = self.node(IN_CLUSTER + "user stray on nopass\n")
         self.assertIn("--copy-config", self.say("add", new, *login, status=69))
         self.assertIn("option cluster-secret", self.say("add", new, "--copy-config", "--dry-run", *login))

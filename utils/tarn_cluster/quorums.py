@@ -38,12 +38,19 @@ def intention_words(nodes: Sequence[Node], quorum: int) -> List[str]:
     return [INTENDED_OPTION, str(max([quorum, *map(int, values)]))] if all(values) else []
 
 
+def attainable_quorum(cluster: Cluster) -> int:
+    """Returns the highest write-quorum that all shards satisfy, or 0 if the topology may predate a recovery."""
+    if any(node.warns("no_map") or node.warns("two_clusters") for node in cluster.nodes.values()):
+        return 0
+    return min(map(len, living_shards(cluster)), default=0)
+
+
 def intended_quorum_notes(cluster: Cluster) -> List[str]:
     """Describes a write-quorum that `recover` has overwritten, once all shards have enough nodes again."""
     shards = living_shards(cluster)
     intended = max((int((node.options or {}).get(INTENDED_OPTION, 0)) for node in cluster.nodes.values()), default=0)
     quorum = min((_quorum_of(shard[0]) for shard in shards), default=0)
-    if not quorum < intended <= min(map(len, shards), default=0):
+    if not quorum < intended <= attainable_quorum(cluster):
         return []
     return [f"Note: write-quorum was lowered from {intended} to {quorum}, and every shard has enough nodes again. Set "
             f"{INTENDED_OPTION} to 0 to keep it, or run: {cluster.suggest('config', 'set', 'write-quorum', intended)}"]

@@ -101,6 +101,8 @@ class Alignment:
                 raise NodeError(lines[-1])
         elif self.settings and not copies:
             lines.append(f"These differences will remain. {remedy}")
+            if any(setting.kind == USER and setting.variants[1].value is not None for setting in self.settings):
+                lines.append(f"Warning: logins that the cluster has revoked may work on {address}.")
         elif self.settings:
             lines.append("The cluster's users and options are copied to the node first."
                          + ("" if can_store(self._node, self._kinds) else

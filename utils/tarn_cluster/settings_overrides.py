@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, Dict, FrozenSet, List, NamedTuple, Optional, Sequence, Tuple
 
-from .cluster import READERS, Cluster, living_shards
+from .cluster import READERS, Cluster
 from .link import NodeError
 from .node import Node, named, parse_info
+from .quorums import attainable_quorum
 from .settings import OPTION, USER, Setting, Variant, override_text
 
 Command = Sequence[str]
@@ -130,7 +131,7 @@ def lowered_quorum_notes(cluster: Cluster) -> List[str]:
     if not any(node.number("cluster_overrides_version") for node in cluster.nodes.values()):
         return []
     overrides, notes = Overrides(cluster), []
-    copies = min(map(len, living_shards(cluster)), default=0)
+    copies = attainable_quorum(cluster)
     for option, limit in (("write-quorum", copies), ("min-replicas-to-write", copies - 1)):
         rows = overrides.rows(OPTION, option)
         configured = max((int(row.hidden or 0) for row in rows), default=0)

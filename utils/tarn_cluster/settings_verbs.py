@@ -205,6 +205,10 @@ class SettingsRun:
             self._show_setting(setting_of(self.nodes, kind, name))
             self.say(f"The override of {shown(name)} will be removed, and each node will use its own configuration."
                      + (" Nodes that do not define this user will delete it." if kind == USER else ""))
+            if (kind, name) == (OPTION, "write-quorum"):
+                configured = max(int(row.hidden or 0) for row in self.overrides.rows(kind, name))
+                for line in option_warnings(self.cluster, str(configured)):
+                    self.say(line)
         if found and agreed(self.args):
             self._commit(self.overrides.nodes[0], [("ACL" if kind == USER else "CONFIG", "OVERRIDE", "RESET", *found)])
         return 0

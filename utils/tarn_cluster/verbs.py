@@ -369,6 +369,8 @@ class Run:
         self._place_anew([copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id], node)
         forget(cluster, cluster.nodes[node.id])
         self.say(f"{node.address} is no longer in the cluster.")
+        if not node.failed:
+            self.say("Stop it unless you need it elsewhere, because later changes to users do not reach it.")
         return 0
 
     def replace(self) -> int:
