@@ -369,22 +369,6 @@ START_TEST(nodes_that_copy_each_other_have_no_link_until_one_is_a_primary) {
 }
 END_TEST
 
-/* Holds the replicator where it has no lock that INFO wants. */
-static pid_t hold_replicator(const struct server *server, redisContext *client) {
-    pid_t thread;
-    bool is_free = false;
-    while (!is_free && (thread = thread_hold(server, "replicator")) >= 0) {
-        client_send(client, "INFO replication");
-        struct pollfd answer = {.fd = client->fd, .events = POLLIN};
-        is_free = poll(&answer, 1, 1000) == 1;
-        if (!is_free) {
-            thread_let_go(thread);
-        }
-        client_read(client);
-    }
-    return thread;
-}
-
 /* The thread that notices both is held until the new link is there, too. */
 START_TEST(a_replica_that_hears_of_a_new_link_before_the_end_of_its_own_feeds_nobody) {
     struct server servers[2] = {start(server_worker_options[_i]), start(server_worker_options[0])};
@@ -392,7 +376,7 @@ START_TEST(a_replica_that_hears_of_a_new_link_before_the_end_of_its_own_feeds_no
     redisContext *second = server_connect(&servers[1]);
     follow(second, servers[0].port);
     wait_for_link(second, true);
-    pid_t thread = hold_replicator(&servers[1], second);
+    pid_t thread = thread_hold(&servers[1], "replicator");
     if (thread >= 0) {
         follow(first, servers[1].port);
         expect_info(first, "master_sync_in_progress", 1);

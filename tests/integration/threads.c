@@ -1,5 +1,7 @@
 #include "tests/integration/threads.h"
 
+#include <poll.h>
+
 /* -1: there is none. */
 static pid_t thread_find(const struct server *server, const char *name) {
     char path[300];
@@ -30,12 +32,24 @@ pid_t thread_wait(const struct server *server, const char *name) {
 
 pid_t thread_hold(const struct server *server, const char *name) {
     pid_t found = thread_wait(server, name);
-    if (ptrace(PTRACE_SEIZE, found, NULL, NULL) != 0) {
-        unit_skip("ptrace is not allowed here");
-        return -1;
+    redisContext *client = server_connect(server);
+    for (bool is_held = false; !is_held;) {
+        if (ptrace(PTRACE_SEIZE, found, NULL, NULL) != 0) {
+            unit_skip("ptrace is not allowed here");
+            found = -1;
+            break;
+        }
+        ck_assert_int_eq(ptrace(PTRACE_INTERRUPT, found, NULL, NULL), 0);
+        ck_assert_int_eq(waitpid(found, NULL, __WALL), found);
+        client_send(client, "INFO replication persistence");
+        struct pollfd answer = {.fd = client->fd, .events = POLLIN};
+        is_held = poll(&answer, 1, 1000) == 1;
+        if (!is_held) {
+            thread_let_go(found);
+        }
+        client_read(client);
     }
-    ck_assert_int_eq(ptrace(PTRACE_INTERRUPT, found, NULL, NULL), 0);
-    ck_assert_int_eq(waitpid(found, NULL, __WALL), found);
+    redisFree(client);
     return found;
 }
 

@@ -10,8 +10,8 @@
 /* It may not have said its name yet. */
 pid_t thread_wait(const struct server *server, const char *name);
 
-/* The server's thread of that name stands still until it is let go of. -1: this machine does not
- * let the test do that, and the test counts as skipped. */
+/* Suspends the named thread until thread_let_go(), at a point where it holds no lock that INFO
+ * needs. Returns -1, and marks the test as skipped, if the machine does not permit that. */
 pid_t thread_hold(const struct server *server, const char *name);
 
 void thread_let_go(pid_t thread);
