@@ -270,8 +270,8 @@ static bool stays_in_sync(struct member *member, const struct election *election
            (i == election->best || !member_disk_hangs(node));
 }
 
-/* Whether the members that leave the set become reserves. If the old primary has reported, links
- * may be the trouble, and the successor may never reach a quorum. With a quorum above two, the
+/* Whether the members that leave the set become reserves. An old primary that reports may have
+ * yielded to a network fault that will also isolate its successor. With a quorum above two, the
  * reserves can hold an election even without both the old primary and its successor. */
 static bool leaves_reserves(struct member *member, const struct election *election) {
     const struct map_shard *shard = &election->map->shards[election->shard];

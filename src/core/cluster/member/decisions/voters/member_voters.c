@@ -150,7 +150,7 @@ static bool can_spare(struct member *member, const struct choice *choice,
 
 /* Returns the voter to replace first, or NULL. A failed voter is preferred, and sets HAS_FAILED.
  * Otherwise it is the voter that shares its host or zone with the most others. CROWD receives its
- * crowd_of(). The leader and retiring voters are never chosen. */
+ * placement score, where higher is worse. The leader and retiring voters are never chosen. */
 static const struct raft_id *worst_voter(struct member *member, const struct choice *choice,
                                          bool *has_failed, size_t *crowd) {
     const struct raft_id *worst = NULL;
