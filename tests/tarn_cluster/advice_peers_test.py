@@ -75,10 +75,15 @@ class Peers(advice.Scenarios):
         eventually(lambda: self.write("alone") or True)
         self.assertNotIn("an override lowers", self.check(left)[0])
         self.assertIn("will get NOQUORUM", self.tool("config", "reset", "write-quorum", "--node", left, "--dry-run"))
+        for words, warns in (("min-replicas-to-write 1", True), ("min-slaves-to-write 1", True), ("min-replicas-max-lag 5", False),
+                             ("min-replicas-to-write 1 min-replicas-max-lag 0", False)):
+            plan = self.tool("config", "set", *words.split(), "--node", left, "--dry-run")
+            self.assertEqual("NOREPLICAS" in plan, warns, plan)
         for node in lost:
             node.start(waits=False)
         self.expect_old_nodes(lost, left)
         self.assertNotIn("an override lowers", self.check(lost[0])[0])
+        self.assertIn("may be outdated", self.tool("config", "reset", "write-quorum", "--node", lost[0], "--dry-run"))
         self.follow("with empty data directories", lambda: self.wipe(*lost), kind=Trouble.NO_REPLICA, at=left)
         self.verify()
         self.assertRegex(self.tool("check", "--node", left), "lowers write-quorum from 2 to 1.* config reset write-quorum")

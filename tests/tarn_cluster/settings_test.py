@@ -183,11 +183,21 @@ class Settings(undo_test.Tools):
         first.ask("CLUSTER", "MEET", *lone.address, own_row(lone).bus_port)
         self.settle()
         wait_until("the cluster knows the quorum", lambda: lone.info("tarn_cluster_quorum") == "2")
-        self.assertIn("NOQUORUM", self.say("rebalance", "--dry-run"))
+        lone.ask("CONFIG", "SET", "min-replicas-to-write", 1)
+        self.assertRegex(self.say("rebalance", "--dry-run"), "(?s)NOQUORUM.*NOREPLICAS")
+        lone.ask("CONFIG", "SET", "min-replicas-to-write", 0)
         self.say("config", "set", "cluster-rebalance", "auto", "--yes")
         wait_until("the balancer waits", lambda: f"primary {lone} because it lacks enough replicas"
                    in str(first.ask("CLUSTER", "REBALANCE")))
         self.assertEqual(own_row(lone).slots, ())
+
+    def test_remove_warns_if_failover_or_writes_will_stop(self) -> None:
+        first, second, third = (self.node(IN_CLUSTER + "min-replicas-to-write 1\n") for _ in "abc")
+        self.say("create", first, second, third, "--replicas", 2, "--yes")
+        for said, lost, kept in ((self.say("remove", third, "--yes"), "automatic failover", "NOREPLICAS"),
+                                 (self.say("remove", second, "--dry-run"), "NOREPLICAS", "automatic failover")):
+            self.assertIn(lost, said)
+            self.assertNotIn(kept, said)
 
     def test_changes_reach_the_files_of_a_server_and_its_replica(self) -> None:
         users = Path(self.folder, "users.acl")

@@ -142,8 +142,8 @@ def _start_peers(cluster: Cluster) -> str:
     home = [node for node in cluster.nodes.values() if not node.is_standby]
     listed = max(len(parse_peers((node.options or {}).get("cluster-peers", ""))) for node in home)
     return "" if listed <= len(home) else (
-        "start the cluster-peers that are not members; those with empty data directories join by themselves. If one has "
-        "keys, run `check` there before you change anything, because it may have the real data")
+        "start the cluster-peers that are not members; those with empty data directories join by themselves. If one is "
+        "running or has keys, run `check` there before you change anything, because it may have the real data")
 
 
 def _add_replica(cluster: Cluster) -> str:

@@ -1,22 +1,26 @@
-"""Warnings about a write-quorum that a shard cannot satisfy, or that is still lowered. Pure functions."""
+"""Warnings about a quorum that a shard cannot satisfy, or that is still lowered. Pure functions."""
 
 from __future__ import annotations
 
-from typing import List, Sequence
+from typing import List, Mapping, Sequence
 
 from . import site_layout
 from .cluster import Cluster, living_shards, local_nodes
+from .members import VOTERS_LEAST
 from .node import Node, count_text
 from .plan import Move
 
 INTENDED_OPTION = "write-quorum-intended"
+MINIMUM_OPTIONS = ("min-replicas-to-write", "min-replicas-max-lag")     # A value of 0 in either disables both.
+QUORUM_OPTIONS = ("write-quorum", *MINIMUM_OPTIONS)
 
 
 def move_warnings(cluster: Cluster, moves: Sequence[Move]) -> List[str]:
     """Names each shard that gets slots, but could not serve them."""
     targets = {move.target for move in moves}
     return [line for shard in cluster.shards if shard[0].id in targets
-            for line in _warnings(local_nodes(shard), _quorum_of(shard[0]))]
+            for line in _warnings(shard[0], sum(not node.failed for node in local_nodes(shard)), _quorum_of(shard[0]),
+                                  _minimum_of(shard[0], {}))]
 
 
 def removal_warnings(cluster: Cluster, leaving: Node) -> List[str]:
@@ -24,12 +28,32 @@ def removal_warnings(cluster: Cluster, leaving: Node) -> List[str]:
     if leaving.is_standby:
         return site_layout.removal_warnings(cluster, leaving)
     return [line for shard in living_shards(cluster) if shard[0].id == leaving.primary_id
-            for line in _warnings([node for node in shard if node is not leaving], shard[0].quorum)]
+            for line in _warnings(shard[0], sum(node is not leaving for node in shard), shard[0].quorum, _minimum_of(shard[0], {}))]
 
 
-def option_warnings(cluster: Cluster, value: str) -> List[str]:
-    """Names each shard that is too small for this value of write-quorum."""
-    return [line for shard in living_shards(cluster) if value.isdecimal() for line in _warnings(shard, int(value))]
+def failover_warnings(cluster: Cluster, leaving: Node) -> List[str]:
+    """Warns if removing the node leaves too few nodes to elect a primary."""
+    running = [node.id for node in cluster.nodes.values() if not node.failed and not node.is_standby]
+    if not cluster.is_tarn or leaving.id not in running or len(running) != VOTERS_LEAST:
+        return []
+    return [f"Warning: {len(running) - 1} running nodes will remain, but automatic failover requires {VOTERS_LEAST}."]
+
+
+def option_warnings(cluster: Cluster, options: Mapping[str, str]) -> List[str]:
+    """Names each shard that is too small for these new option values, and warns if the shards' sizes are uncertain."""
+    changes = {name.replace("-slaves-", "-replicas-"): value for name, value in options.items() if value.isdecimal()}
+    quorum = int(changes.get("write-quorum", 0))
+    minimums = {node.id: _minimum_of(node, changes) for node in cluster.nodes.values() if changes.keys() & MINIMUM_OPTIONS}
+    lines = []
+    for shard in living_shards(cluster):
+        # A standalone primary does not count the replicas of its replicas.
+        size = 1 + shard[0].number("connected_slaves") if cluster.is_single else len(shard)
+        lines += _warnings(shard[0], size, quorum, minimums.get(shard[0].id, 0))
+    needed = max(quorum, 1 + max(minimums.values(), default=0))
+    if needed > 1 and _may_be_outdated(cluster):
+        lines.append(f"Warning: the topology may be outdated, and this change stops writes in any shard with fewer than "
+                     f"{needed} nodes. First run: {cluster.suggest('check')}")
+    return lines
 
 
 def intention_words(nodes: Sequence[Node], quorum: int) -> List[str]:
@@ -40,9 +64,7 @@ def intention_words(nodes: Sequence[Node], quorum: int) -> List[str]:
 
 def attainable_quorum(cluster: Cluster) -> int:
     """Returns the highest write-quorum that all shards satisfy, or 0 if the topology may predate a recovery."""
-    if any(node.warns("no_map") or node.warns("two_clusters") for node in cluster.nodes.values()):
-        return 0
-    return min(map(len, living_shards(cluster)), default=0)
+    return 0 if _may_be_outdated(cluster) else min(map(len, living_shards(cluster)), default=0)
 
 
 def intended_quorum_notes(cluster: Cluster) -> List[str]:
@@ -56,15 +78,31 @@ def intended_quorum_notes(cluster: Cluster) -> List[str]:
             f"{INTENDED_OPTION} to 0 to keep it, or run: {cluster.suggest('config', 'set', 'write-quorum', intended)}"]
 
 
+def _may_be_outdated(cluster: Cluster) -> bool:
+    """Whether the topology may list nodes that a recovery has removed."""
+    return any(node.warns("no_map") or node.warns("two_clusters") for node in cluster.nodes.values())
+
+
+def _minimum_of(node: Node, changes: Mapping[str, str]) -> int:
+    """Returns the number of replicas that min-replicas-to-write requires after the changes, or 0 if it is unknown."""
+    options = {**(node.options or {}), **changes}
+    count, lag = (int(options.get(name, 0)) for name in MINIMUM_OPTIONS)
+    return count if lag else 0
+
+
 def _quorum_of(primary: Node) -> int:
     """The cluster has not agreed on the quorum of a new node yet, so that node's option counts."""
     return int((primary.options or {}).get("write-quorum", primary.quorum))
 
 
-def _warnings(shard: Sequence[Node], quorum: int) -> List[str]:
-    count = sum(not node.failed for node in shard)
-    if count >= quorum:
-        return []
-    return [f"Warning: the shard of {shard[0].address} will have {count_text(count, 'node')}, but write-quorum is "
-            f"{quorum}. Its clients will get NOQUORUM errors until it has "
-            f"{count_text(quorum - count, 'more replica')}."]
+def _warnings(primary: Node, count: int, quorum: int, minimum: int) -> List[str]:
+    """Warns if a shard with this many running nodes cannot satisfy these values of write-quorum and min-replicas-to-write."""
+    subject = f"Warning: the shard of {primary.address} will have"
+    lines = []
+    if count < quorum:
+        lines.append(f"{subject} {count_text(count, 'node')}, but write-quorum is {quorum}. Its clients will get NOQUORUM "
+                     f"errors until it has {count_text(quorum - count, 'more replica')}.")
+    if 0 < count <= minimum:
+        lines.append(f"{subject} {count_text(count - 1, 'replica')}, but min-replicas-to-write is {minimum}. Its writes will "
+                     "fail with NOREPLICAS errors.")
+    return lines

@@ -139,8 +139,7 @@ class ConfigRestore:
         unsaved = [node.address for node in self._nodes if not can_store(node, self._kinds)]
         if unsaved and not self._is_shared:
             lines.append(f"These nodes have no config file, so the changes last only until a restart: {named(unsaved)}")
-        return [*lines, *option_warnings(self._cluster, self._options.get("write-quorum", "")), *self._saved.omissions,
-                *self._problem_lines()]
+        return [*lines, *option_warnings(self._cluster, self._options), *self._saved.omissions, *self._problem_lines()]
 
     def _problem_lines(self) -> List[str]:
         return [f"{problem.rstrip('.')}." for problem in self.problems]

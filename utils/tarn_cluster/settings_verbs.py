@@ -16,7 +16,7 @@ from .command_line import NOT_FINISHED, agreed
 from .findings import remedy_of
 from .link import Access, Link, NodeError
 from .node import Node, count_text, named
-from .quorums import option_warnings
+from .quorums import QUORUM_OPTIONS, option_warnings
 from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_node_settings, read_settings,
                        rule_text, setting_of, shown, values_of)
 from .settings_change import can_store, send, store, user_command
@@ -57,7 +57,7 @@ class SettingsRun:
             # An unknown name may be a misspelt name of a password.
             is_known = any(name in (node.options or ()) for node in self.nodes)
             self.say(f"{shown(name)} will be set to {option_text(name, value) if is_known else 'the given value'}.")
-        for line in option_warnings(self.cluster, dict(pairs).get("write-quorum", "")):
+        for line in option_warnings(self.cluster, dict(pairs)):
             self.say(line)
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
@@ -205,10 +205,10 @@ class SettingsRun:
             self._show_setting(setting_of(self.nodes, kind, name))
             self.say(f"The override of {shown(name)} will be removed, and each node will use its own configuration."
                      + (" Nodes that do not define this user will delete it." if kind == USER else ""))
-            if (kind, name) == (OPTION, "write-quorum"):
-                configured = max(int(row.hidden or 0) for row in self.overrides.rows(kind, name))
-                for line in option_warnings(self.cluster, str(configured)):
-                    self.say(line)
+        configured = {name: max((row.hidden or "0" for row in self.overrides.rows(kind, name)), key=int)
+                      for name in found if kind == OPTION and name in QUORUM_OPTIONS}
+        for line in option_warnings(self.cluster, configured):
+            self.say(line)
         if found and agreed(self.args):
             self._commit(self.overrides.nodes[0], [("ACL" if kind == USER else "CONFIG", "OVERRIDE", "RESET", *found)])
         return 0

@@ -355,7 +355,7 @@ class Run:
                             + cluster.suggest(*(["recover"] if cluster.is_tarn else ["replace", str(node.address), "HOST:PORT"])))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
-        for line in quorums.removal_warnings(cluster, node):
+        for line in (*quorums.removal_warnings(read_settings(cluster), node), *quorums.failover_warnings(cluster, node)):
             self.say(line)
         if node.slots and node.number("tarn_undo_reach_seconds") or node.number(FORMER_COUNT):
             self.say("History that only this node retains will no longer be available for point-in-time recovery.")
@@ -369,8 +369,8 @@ class Run:
         self._place_anew([copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id], node)
         forget(cluster, cluster.nodes[node.id])
         self.say(f"{node.address} is no longer in the cluster.")
-        if not node.failed:
-            self.say("Stop it unless you need it elsewhere, because later changes to users do not reach it.")
+        self.say(f"Stop it {'if it is still running' if node.failed else 'unless you need it elsewhere'}, because later "
+                 "changes to users do not reach it.")
         return 0
 
     def replace(self) -> int:
@@ -556,6 +556,9 @@ class Run:
                 self.say(line)
         for line in compression.move_warnings(cluster, moves):
             self.say(line)
+        # `add` has already read the options, and adjusted those that it will copy.
+        if moves and not any(node.options for node in cluster.nodes.values()):
+            read_settings(cluster)
         for line in quorums.move_warnings(cluster, moves):
             self.say(line + (" Use --with-replica HOST:PORT to add a replica first." if self.args.verb == "add" else ""))
         # A joining node is already part of `cluster`, but the remedy must name only current members.
