@@ -6,6 +6,7 @@ import os
 import secrets
 import ssl
 import subprocess
+from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any
@@ -45,6 +46,19 @@ class Clients:
         if done.returncode:
             raise Refused(done.stdout + done.stderr)
         return done.stdout
+
+    def delete(self, *words: str) -> Callable[[], bool]:
+        """Starts to delete objects, and returns a function that tells whether they are gone.
+
+        kubectl's own wait can hang if a StatefulSet reuses a name at once, so this compares UIDs.
+        """
+        def read_uids() -> set[str]:
+            return set(self.run("kubectl", "get", *words, "--ignore-not-found", "--no-headers",
+                                "-o", "custom-columns=:metadata.uid").split())
+        old = read_uids()
+        assert old, f"nothing to delete: {words}"
+        self.run("kubectl", "delete", "--wait=false", *words)
+        return lambda: old.isdisjoint(read_uids())
 
 
 class ControlPlane(Clients):

@@ -152,7 +152,7 @@ def lose_volume(cluster: Cluster) -> None:
     step("the primary's pod and volume are deleted, and the new pod rejoins")
     pod = next(pod for pod in cluster.pods() if cluster.ask(pod, "ROLE")[0] == "master")
     old_id = cluster.ask(pod, "CLUSTER", "MYID")
-    cluster.kubectl("delete", TIMEOUT, f"pvc/data-{pod}", f"pod/{pod}")
+    wait("the volume is gone", cluster.api.delete(f"pvc/data-{pod}", f"pod/{pod}"))
     cluster.wait_for_shards(1)
     assert old_id not in cluster.ask(pod, "CLUSTER", "NODES")
 
@@ -181,7 +181,7 @@ def cut_power(cluster: Cluster) -> None:
 
 def delete_all_pods(cluster: Cluster) -> None:
     step("all pods are deleted together, and return")
-    cluster.kubectl("delete", TIMEOUT, "pods", *cluster.pods())
+    wait("the old pods are gone", cluster.api.delete("pods", *cluster.pods()))
     cluster.wait_for_shards(2)
 
 
