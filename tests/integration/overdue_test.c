@@ -250,6 +250,8 @@ START_TEST(a_failed_watch_gives_nil_on_an_entry_node_that_refuses_writes) {
     begin(2, server_worker_options[_i], "");
     EXPECT(client, "+OK", "WATCH a");
     EXPECT_PART(owner, ":", "CLIENT KILL TYPE normal"); /* The watch ends with its tunnel. */
+    /* A request that is forwarded before the entry node sees the kill disconnects its client. */
+    node_expect_soon(&nodes[0], "tarn_forward_tunnels:0", "INFO forwarding");
     node_expect_soon(&nodes[0], "+OK", "CONFIG SET min-replicas-to-write 1 maxmemory 1");
     EXPECT(client, "+OK", "MULTI");
     EXPECT(client, "+QUEUED", "SET a 1");
