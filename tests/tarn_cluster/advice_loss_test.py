@@ -295,7 +295,7 @@ class Nodes(advice.Scenarios):
     def a_removed_node_returns_with_its_data(self) -> None:
         primary, _, removed = self.create(3)
         removed.kill()
-        self.follow("remove", kind=Trouble.NODE_FAILED)
+        self.assertIn("Stop it if it is still running", self.follow("remove", kind=Trouble.NODE_FAILED))
         removed.start()
         self.follow("with an empty data directory", removed.wipe, at=removed, values={"MEMBER": primary})
 

@@ -199,12 +199,22 @@ class Settings(undo_test.Tools):
             self.assertIn(lost, said)
             self.assertNotIn(kept, said)
 
+    def test_a_reset_warns_if_it_restores_a_minimum_of_replicas(self) -> None:
+        self.say("create", self.node(IN_CLUSTER + "cluster-shared-config yes\nmin-replicas-to-write 1\n"), "--replicas", 0, "--yes")
+        options = ("min-replicas-to-write", "min-replicas-max-lag")
+        self.say("config", "set", options[0], 0, options[1], 0, "--yes")
+        for option in options:
+            self.assertNotIn("NOREPLICAS", self.say("config", "reset", option, "--dry-run"))
+        self.assertIn("NOREPLICAS", self.say("config", "reset", *options, "--dry-run"))
+
     def test_changes_reach_the_files_of_a_server_and_its_replica(self) -> None:
         users = Path(self.folder, "users.acl")
         users.touch()
         primary = self.node("repl-diskless-sync-delay 0\n", REDIS_SERVER)
         replica = self.node(f"aclfile {users}\nreplicaof 127.0.0.1 {primary.address.port}\n")
         wait_until("the replica follows", lambda: replica.info("master_link_status") == "up")
+        self.assertNotIn("NOREPLICAS", self.say("config", "set", "min-replicas-to-write", 1, "--dry-run"))
+        self.assertIn("NOREPLICAS", self.say("config", "set", "min-replicas-to-write", 2, "--dry-run"))
         self.assertIn("Changed on 2 of 2 nodes, and stored on 2.", self.say(
             "users", "--yes", "set", "a'\x1bb", "on", "-", "+@all", "-hset", typed="\ufeffsesame\r\n"))
         self.say("config", "set", "masterauth", "-", "slowlog-log-slower-than", "-1", "save", "", "--yes", typed="sesame-2")

@@ -6,12 +6,13 @@ from typing import List, Mapping, Sequence
 
 from . import site_layout
 from .cluster import Cluster, living_shards, local_nodes
+from .fence import COUNT_OPTION, LAG_OPTION
 from .members import VOTERS_LEAST
 from .node import Node, count_text
 from .plan import Move
 
 INTENDED_OPTION = "write-quorum-intended"
-MINIMUM_OPTIONS = ("min-replicas-to-write", "min-replicas-max-lag")     # A value of 0 in either disables both.
+MINIMUM_OPTIONS = (COUNT_OPTION, LAG_OPTION)     # A value of 0 in either disables both.
 QUORUM_OPTIONS = ("write-quorum", *MINIMUM_OPTIONS)
 
 

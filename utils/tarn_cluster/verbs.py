@@ -355,7 +355,7 @@ class Run:
                             + cluster.suggest(*(["recover"] if cluster.is_tarn else ["replace", str(node.address), "HOST:PORT"])))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
-        for line in (*quorums.removal_warnings(read_settings(cluster), node), *quorums.failover_warnings(cluster, node)):
+        for line in (*quorums.removal_warnings(cluster, node), *quorums.failover_warnings(cluster, node)):
             self.say(line)
         if node.slots and node.number("tarn_undo_reach_seconds") or node.number(FORMER_COUNT):
             self.say("History that only this node retains will no longer be available for point-in-time recovery.")
@@ -449,7 +449,7 @@ class Run:
     # ---- what the verbs share ----
 
     def _read_to_move(self) -> Cluster:
-        """The cluster as it is once the slots that are on their way have arrived. Fails if it has lost its majority."""
+        """Reads the cluster and its settings, and counts migrating slots as moved. Fails without a majority of voters."""
         cluster = read_after_election(self.read, self.args.node)
         require_leader(cluster)
         if cluster.lacks_majority and any(node.warns("no_majority") for node in cluster.nodes.values()):
@@ -461,7 +461,7 @@ class Run:
             source, target = cluster.nodes[move.source], cluster.nodes[move.target]
             source.slots = tuple(sorted(set(source.slots) - set(move.slots)))
             target.slots = tuple(sorted({*target.slots, *move.slots}))
-        return cluster
+        return read_settings(cluster)
 
     def _joiner(self, cluster: Cluster, address: Address) -> Joiner:
         return Joiner(cluster, address, self.args.copy_config, self.say)
@@ -556,9 +556,6 @@ class Run:
                 self.say(line)
         for line in compression.move_warnings(cluster, moves):
             self.say(line)
-        # `add` has already read the options, and adjusted those that it will copy.
-        if moves and not any(node.options for node in cluster.nodes.values()):
-            read_settings(cluster)
         for line in quorums.move_warnings(cluster, moves):
             self.say(line + (" Use --with-replica HOST:PORT to add a replica first." if self.args.verb == "add" else ""))
         # A joining node is already part of `cluster`, but the remedy must name only current members.
