@@ -199,6 +199,24 @@ class Settings(undo_test.Tools):
             self.assertIn(lost, said)
             self.assertNotIn(kept, said)
 
+    def test_add_warns_about_the_overrides_that_the_node_will_get(self) -> None:
+        first, second, new = (self.node(IN_CLUSTER + "cluster-shared-config yes\n") for _ in "abc")
+        self.say("create", first, second, "--replicas", 1, "--yes")
+        self.assertNotRegex(self.say("add", new, "--dry-run"), "NOQUORUM|NOREPLICAS|cannot check")
+        self.say("config", "set", "write-quorum", 2, "min-replicas-to-write", 1, "--yes")
+        self.assertRegex(self.say("add", new, "--dry-run"), "NOQUORUM.*--with-replica.*\n.*NOREPLICAS")
+
+    def test_a_plan_says_when_it_cannot_read_the_minimum_of_replicas(self) -> None:
+        first, second, new = (self.node(IN_CLUSTER) for _ in "abc")
+        self.say("create", first, second, "--replicas", 1, "--yes")
+        for node in self.nodes:
+            node.ask("ACL", "SETUSER", "default", "-config|get")
+        self.assertIn("NOREPLICAS", self.say("config", "set", "min-replicas-to-write", 2, "--dry-run"))
+        for words in (("add", new), ("remove", second), ("config", "set", "min-replicas-max-lag", 5)):
+            self.assertIn("cannot check whether", self.say(*words, "--dry-run"))
+        self.assertNotIn("cannot check", self.say("config", "set", "timeout", 5, "--dry-run"))
+        self.assertIn("rejected CONFIG GET", self.say("config", "reset", "timeout", status=69))
+
     def test_a_reset_warns_if_it_restores_a_minimum_of_replicas(self) -> None:
         self.say("create", self.node(IN_CLUSTER + "cluster-shared-config yes\nmin-replicas-to-write 1\n"), "--replicas", 0, "--yes")
         options = ("min-replicas-to-write", "min-replicas-max-lag")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Callable, Optional
 
 from .cluster import Cluster
-from .compression import OPTION as COMPRESSION
 from .link import Address, Link, NodeError, PasswordError
 from .members import Newcomer, join
 from .node import own_row
@@ -35,11 +34,8 @@ class Joiner:
         self._alignment = Alignment(cluster, member, link)
         for line in self._alignment.plan_lines(copies_config):
             say(line)
-        if copies_config and member.options:
-            member.options.update(self._alignment.usual_options)
-        elif member.options and COMPRESSION in self._alignment.usual_options \
-                and all(setting.name != COMPRESSION for setting in self._alignment.settings):
-            member.options[COMPRESSION] = self._alignment.usual_options[COMPRESSION]    # An override will set it.
+        if member.options:
+            member.options.update(self._alignment.new_options(copies_config))
 
     @property
     def is_new(self) -> bool:

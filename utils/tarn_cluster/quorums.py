@@ -8,28 +8,32 @@ from . import site_layout
 from .cluster import Cluster, living_shards, local_nodes
 from .fence import COUNT_OPTION, LAG_OPTION
 from .members import VOTERS_LEAST
-from .node import Node, count_text
+from .node import Node, count_text, named
 from .plan import Move
 
 INTENDED_OPTION = "write-quorum-intended"
 MINIMUM_OPTIONS = (COUNT_OPTION, LAG_OPTION)     # A value of 0 in either disables both.
 QUORUM_OPTIONS = ("write-quorum", *MINIMUM_OPTIONS)
+DEFAULT_LAG = 10
 
 
-def move_warnings(cluster: Cluster, moves: Sequence[Move]) -> List[str]:
-    """Names each shard that gets slots, but could not serve them."""
+def move_warnings(cluster: Cluster, moves: Sequence[Move], remedy: str) -> List[str]:
+    """Names each shard that gets slots, but could not serve them. `remedy` is appended to each warning."""
     targets = {move.target for move in moves}
-    return [line for shard in cluster.shards if shard[0].id in targets
+    shards = [shard for shard in cluster.shards if shard[0].id in targets]
+    return [line + remedy for shard in shards
             for line in _warnings(shard[0], sum(not node.failed for node in local_nodes(shard)), _quorum_of(shard[0]),
-                                  _minimum_of(shard[0], {}))]
+                                  _minimum_of(shard[0], {}))] + _unread_notes(shards)
 
 
 def removal_warnings(cluster: Cluster, leaving: Node) -> List[str]:
     """Names the shard that needs this replica for its quorum, or as a standby copy."""
     if leaving.is_standby:
         return site_layout.removal_warnings(cluster, leaving)
-    return [line for shard in living_shards(cluster) if shard[0].id == leaving.primary_id
-            for line in _warnings(shard[0], sum(node is not leaving for node in shard), shard[0].quorum, _minimum_of(shard[0], {}))]
+    shards = [shard for shard in living_shards(cluster) if shard[0].id == leaving.primary_id]
+    return [line for shard in shards
+            for line in _warnings(shard[0], sum(node is not leaving for node in shard), shard[0].quorum,
+                                  _minimum_of(shard[0], {}))] + _unread_notes(shards)
 
 
 def failover_warnings(cluster: Cluster, leaving: Node) -> List[str]:
@@ -45,7 +49,7 @@ def option_warnings(cluster: Cluster, options: Mapping[str, str]) -> List[str]:
     changes = {name.replace("-slaves-", "-replicas-"): value for name, value in options.items() if value.isdecimal()}
     quorum = int(changes.get("write-quorum", 0))
     minimums = {node.id: _minimum_of(node, changes) for node in cluster.nodes.values() if changes.keys() & MINIMUM_OPTIONS}
-    lines = []
+    lines = _unread_notes(living_shards(cluster)) if minimums and COUNT_OPTION not in changes else []
     for shard in living_shards(cluster):
         # A standalone primary does not count the replicas of its replicas.
         size = 1 + shard[0].number("connected_slaves") if cluster.is_single else len(shard)
@@ -87,13 +91,20 @@ def _may_be_outdated(cluster: Cluster) -> bool:
 def _minimum_of(node: Node, changes: Mapping[str, str]) -> int:
     """Returns the number of replicas that min-replicas-to-write requires after the changes, or 0 if it is unknown."""
     options = {**(node.options or {}), **changes}
-    count, lag = (int(options.get(name, 0)) for name in MINIMUM_OPTIONS)
-    return count if lag else 0
+    return int(options.get(COUNT_OPTION, 0)) if int(options.get(LAG_OPTION, DEFAULT_LAG)) else 0
 
 
 def _quorum_of(primary: Node) -> int:
     """The cluster has not agreed on the quorum of a new node yet, so that node's option counts."""
     return int((primary.options or {}).get("write-quorum", primary.quorum))
+
+
+def _unread_notes(shards: Sequence[Sequence[Node]]) -> List[str]:
+    """Says that warnings may be missing, if the options of one of these primaries could not be read."""
+    unread = [shard[0].address for shard in shards if shard[0].options is None]
+    if not unread:
+        return []
+    return [f"Note: cannot check whether writes will have enough replicas, because CONFIG GET failed on {named(unread)}."]
 
 
 def _warnings(primary: Node, count: int, quorum: int, minimum: int) -> List[str]:

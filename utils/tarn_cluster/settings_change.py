@@ -78,10 +78,10 @@ class Alignment:
                          if setting.name not in overrides.names(setting.kind) or setting[:2] == own_user]
         self._kinds = sorted({setting.kind for setting in self.settings})
 
-    @property
-    def usual_options(self) -> Dict[str, str]:
-        """The cluster's values of the options that differ."""
-        return {setting.name: setting.variants[0].value or "" for setting in self._differences if setting.kind == OPTION}
+    def new_options(self, copies: bool) -> Dict[str, str]:
+        """Returns the option values that the node will get from overrides and, if `copies`, from the copied settings."""
+        return {setting.name: setting.variants[0].value or "" for setting in self._differences
+                if setting.kind == OPTION and (copies or setting not in self.settings)}
 
     def plan_lines(self, copies: bool,
                    remedy: str = "Use --copy-config to copy the cluster's users and options to the node first.") -> List[str]:

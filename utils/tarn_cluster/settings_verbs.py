@@ -24,6 +24,7 @@ from .settings_overrides import Command, Overrides
 from .single_server import read_servers
 
 DIFFERENT = 1                   # the exit code if nodes differ, or could not be compared
+READ_COMMANDS = {USER: "ACL LIST", OPTION: "CONFIG GET"}
 
 
 class SettingsRun:
@@ -92,12 +93,16 @@ class SettingsRun:
 
     # ---- showing ----
 
+    def _require_readable(self, kind: str) -> None:
+        """Fails if no node has reported this kind of settings."""
+        if all(values_of(node, kind) is None for node in self.nodes):
+            first = self.nodes[0]
+            raise NodeError(first.problem or f"{first.address} rejected {READ_COMMANDS[kind]}: specify another user with --user")
+
     def _show(self, kind: str) -> int:
         """Shows the settings that the user has named, or else those that differ."""
         silent = [node for node in self.nodes if values_of(node, kind) is None]
-        refusal = f"rejected {'ACL LIST' if kind == USER else 'CONFIG GET'}"
-        if len(silent) == len(self.nodes):
-            raise NodeError(silent[0].problem or f"{silent[0].address} {refusal}: specify another user with --user")
+        self._require_readable(kind)
         settings = self._matching(kind) if self.args.action else differences(self.nodes, [kind])
         for setting in settings:
             self._show_setting(setting)
@@ -108,7 +113,7 @@ class SettingsRun:
         if not self.args.action:
             self._show_overrides(kind, [setting.name for setting in settings])
         for node in silent:
-            self.say(f"Not compared: {node.problem or f'{node.address} {refusal}'}")
+            self.say(f"Not compared: {node.problem or f'{node.address} rejected {READ_COMMANDS[kind]}'}")
         return DIFFERENT if silent or settings and not self.args.action else 0
 
     def _show_overrides(self, kind: str, shown_names: Sequence[str]) -> None:
@@ -196,8 +201,7 @@ class SettingsRun:
     def _reset(self, kind: str, names: Sequence[str]) -> int:
         """Asks, then removes overrides. A name without an override is no error, so the command can be repeated."""
         found = [name for name in names if name in self.overrides.names(kind)]
-        if all(values_of(node, kind) is None for node in self.nodes):
-            raise NodeError(self.nodes[0].problem or f"cannot read the {kind}s: specify another user with --user")
+        self._require_readable(kind)
         for name in names:
             if name not in found:
                 self.say(f"The cluster has no override for the {kind} {shown(name)}.")

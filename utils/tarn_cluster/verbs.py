@@ -556,8 +556,9 @@ class Run:
                 self.say(line)
         for line in compression.move_warnings(cluster, moves):
             self.say(line)
-        for line in quorums.move_warnings(cluster, moves):
-            self.say(line + (" Use --with-replica HOST:PORT to add a replica first." if self.args.verb == "add" else ""))
+        remedy = " Use --with-replica HOST:PORT to add a replica in the same site first." if self.args.verb == "add" else ""
+        for line in quorums.move_warnings(cluster, moves, remedy):
+            self.say(line)
         # A joining node is already part of `cluster`, but the remedy must name only current members.
         for line in unsafe_scripts.growth_warnings(self.read_nodes()) if unsafe_scripts.may_break(cluster, moves) else ():
             self.say(line)
