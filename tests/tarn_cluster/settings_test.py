@@ -205,6 +205,10 @@ class Settings(undo_test.Tools):
         self.assertNotRegex(self.say("add", new, "--dry-run"), "NOQUORUM|NOREPLICAS|cannot check")
         self.say("config", "set", "write-quorum", 2, "min-replicas-to-write", 1, "--yes")
         self.assertRegex(self.say("add", new, "--dry-run"), "NOQUORUM.*--with-replica.*\n.*NOREPLICAS")
+        self.say("config", "set", "write-quorum", 1, "--yes")
+        for ignores in ("no", "yes"):
+            said = self.say("add", self.node(f"{IN_CLUSTER}write-quorum 2\ncluster-ignore-overrides {ignores}\n"), "--dry-run")
+            self.assertEqual("NOQUORUM" in said, ignores == "yes", said)
 
     def test_a_plan_says_when_it_cannot_read_the_minimum_of_replicas(self) -> None:
         first, second, new = (self.node(IN_CLUSTER) for _ in "abc")

@@ -49,7 +49,7 @@ def option_warnings(cluster: Cluster, options: Mapping[str, str]) -> List[str]:
     changes = {name.replace("-slaves-", "-replicas-"): value for name, value in options.items() if value.isdecimal()}
     quorum = int(changes.get("write-quorum", 0))
     minimums = {node.id: _minimum_of(node, changes) for node in cluster.nodes.values() if changes.keys() & MINIMUM_OPTIONS}
-    lines = _unread_notes(living_shards(cluster)) if minimums and COUNT_OPTION not in changes else []
+    lines = _unread_notes(living_shards(cluster)) if minimums else []
     for shard in living_shards(cluster):
         # A standalone primary does not count the replicas of its replicas.
         size = 1 + shard[0].number("connected_slaves") if cluster.is_single else len(shard)

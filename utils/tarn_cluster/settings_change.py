@@ -63,6 +63,7 @@ class Alignment:
     """The settings in which a joining node differs from its cluster, and their copy to that node."""
 
     def __init__(self, cluster: Cluster, node: Node, link: Link) -> None:
+        """Compares the node with the cluster. `settings` lists the differences that joining will not remove."""
         self._node, self._link, self._access = node, link, cluster.access
         others = [other for other in read_settings(cluster).nodes.values() if other.id != node.id]
         read_node_settings(node, link)
@@ -74,8 +75,9 @@ class Alignment:
         # Overrides reach the node when it joins. Only the tool's own user is needed before that.
         overrides = Overrides(cluster)
         own_user = (USER, cluster.access.user or "default")
+        ignores_overrides = (node.options or {}).get("cluster-ignore-overrides") == "yes"
         self.settings = [setting for setting in self._differences
-                         if setting.name not in overrides.names(setting.kind) or setting[:2] == own_user]
+                         if ignores_overrides or setting.name not in overrides.names(setting.kind) or setting[:2] == own_user]
         self._kinds = sorted({setting.kind for setting in self.settings})
 
     def new_options(self, copies: bool) -> Dict[str, str]:
