@@ -1,6 +1,7 @@
 /* A slot moves between real nodes by the classic way: SETSLOT, MIGRATE, ASK; clients find every key
  * at any time. */
 #include "tests/integration/collections.h"
+#include "tests/integration/injection.h"
 #include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
 
@@ -395,6 +396,120 @@ START_TEST(keys_of_a_slot_that_was_taken_over_are_kept_in_a_file) {
 }
 END_TEST
 
+/* Gives the slot to the target while a file blocks the source's divergence directory. */
+static void strand_keys(struct move *move) {
+    char path[COMMAND_BYTES];
+    snprintf(path, sizeof(path), "%s/divergence", move->nodes[0].folder);
+    FILE *obstacle = fopen(path, "w");
+    ck_assert_ptr_nonnull(obstacle);
+    fclose(obstacle);
+    EXPECT(move->source, "+OK", "SET elsewhere 1");
+    open_slot(move);
+    set_slot(move->target, "NODE", &move->target_id);
+    server_expect_log(&move->nodes[0], "Its remaining keys stay in memory");
+    EXPECT(move->source, ":3", "DBSIZE");
+    ck_assert_int_eq(unlink(path), 0);
+}
+
+/* Waits until the node has saved, deleted and reported the keys of strand_keys(). */
+static void expect_keys_saved(const struct server *node) {
+    server_expect_log(node,
+                      "2 keys that had not been migrated were saved to divergence/slot-" SLOT);
+    node_expect_soon(node, ":1", "DBSIZE");
+    node_expect_soon(node, "tarn_divergences:1\r\n", "INFO replication");
+}
+
+START_TEST(keys_of_a_lost_slot_are_saved_after_a_restart) {
+    struct move move = move_begin(_i, 2);
+    strand_keys(&move);
+    server_kill(&move.nodes[0]);
+    node_restart(&move.nodes[0], server_worker_options[_i]);
+    expect_keys_saved(&move.nodes[0]);
+    move_end(&move, 2);
+}
+END_TEST
+
+/* Makes the third node a replica of the source, which has three keys, and promotes it. */
+static void replace_source(const struct move *move) {
+    char command[COMMAND_BYTES];
+    snprintf(command, sizeof(command), "CLUSTER REPLICATE %.*s", ID_DIGITS, move->source_id.bytes);
+    node_expect_soon(&move->nodes[2], "+OK", command);
+    node_expect_soon(&move->nodes[2], ":3", "DBSIZE");
+    node_expect_soon(&move->nodes[2], "+OK", "CLUSTER FAILOVER");
+    node_expect_soon(&move->nodes[2], "role:master", "INFO replication");
+}
+
+START_TEST(keys_of_a_lost_slot_are_saved_after_a_failover) {
+    struct move move = move_begin(_i, 3);
+    strand_keys(&move);
+    replace_source(&move);
+    expect_keys_saved(&move.nodes[2]);
+    node_expect_soon(&move.nodes[0], ":1", "DBSIZE");
+    move_end(&move, 3);
+}
+END_TEST
+
+START_TEST(keys_of_a_slot_that_was_unassigned_during_a_failover_are_saved) {
+    struct move move = move_begin(_i, 3);
+    EXPECT(move.source, "+OK", "SET elsewhere 1");
+    EXPECT(move.source, "+OK", "CLUSTER DELSLOTS " SLOT);
+    replace_source(&move);
+    expect_soon(move.target, "+OK", "CLUSTER ADDSLOTS " SLOT);
+    expect_keys_saved(&move.nodes[2]);
+    move_end(&move, 3);
+}
+END_TEST
+
+/* The hung sync delays the cleanup until the slot is migrating back. A single round cannot take
+ * all keys, so a later one could find the new key. */
+START_TEST(the_cleanup_of_a_lost_slot_spares_keys_that_are_imported_later) {
+    injection_begin();
+    struct move move = move_begin(_i, 2);
+    struct injection *faults = injection_of(&move.nodes[0]);
+    snprintf(faults->path_part, sizeof(faults->path_part), "/divergence/slot-");
+    faults->calls[INJECTION_SYNC].stall = true;
+    EXPECT(move.source, "+OK", "DEBUG POPULATE 10000 {t}old");
+    open_slot(&move);
+    set_slot(move.target, "NODE", &move.target_id);
+    eventually_int(faults->calls[INJECTION_SYNC].waiting, >=, 1);
+    set_slot(move.source, "IMPORTING", &move.target_id);
+    EXPECT(move.source, "+OK", "ASKING");
+    EXPECT(move.source, "+OK", "SET {t}new 1");
+    injection_heal_disk(&move.nodes[0]);
+    server_expect_log(&move.nodes[0], "were saved to divergence/slot-" SLOT);
+    EXPECT(move.source, "+OK", "ASKING");
+    EXPECT(move.source, "1", "GET {t}new");
+    EXPECT(move.source, ":10003", "DBSIZE");
+    move_end(&move, 2);
+}
+END_TEST
+
+/* The slot migrates to the node that has the stray keys, or to a third node. */
+START_TEST(an_atomic_migration_saves_the_keys_of_an_abandoned_one) {
+    for (int owner = 1; owner <= 2; owner++) {
+        struct move move = move_begin(_i, 3);
+        EXPECT(move.source, "+OK", "MSET {t}c 3 {t}d 4");
+        open_slot(&move);
+        migrate(&move, "{t}a", "+OK");
+        migrate(&move, "{t}b", "+OK");
+        migrate(&move, "{t}c", "+OK");
+        set_slot(move.source, "STABLE", NULL);
+        set_slot(move.target, "STABLE", NULL);
+        redisContext *client = server_connect(&move.nodes[owner]);
+        eventually_int(client_ask(client, "CLUSTER MIGRATION IMPORT " SLOT " " SLOT).bytes[0], !=,
+                       '-');
+        expect_soon(client, "[nil 4]", "MGET {t}a {t}d");
+        server_expect_log(&move.nodes[1], "3 keys that had not been migrated were saved");
+        say_file(&move.nodes[1], &move.nodes[owner]);
+        EXPECT(client, "[1 2 3 4]", "MGET {t}a {t}b {t}c {t}d");
+        ck_assert_int_eq(info(move.target, "tarn_divergences"), 1);
+        ck_assert_int_eq(info(move.source, "tarn_divergences"), 0);
+        redisFree(client);
+        move_end(&move, 3);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         clients_find_each_key_while_its_slot_moves,
@@ -409,6 +524,11 @@ int main(void) {
         keys_of_a_slot_that_was_nobodys_in_between_are_kept_in_a_file,
         a_slot_is_not_deleted_at_a_node_that_does_not_own_it,
         keys_of_a_slot_that_was_taken_over_are_kept_in_a_file,
+        keys_of_a_lost_slot_are_saved_after_a_restart,
+        keys_of_a_lost_slot_are_saved_after_a_failover,
+        keys_of_a_slot_that_was_unassigned_during_a_failover_are_saved,
+        the_cleanup_of_a_lost_slot_spares_keys_that_are_imported_later,
+        an_atomic_migration_saves_the_keys_of_an_abandoned_one,
     };
     return unit_run(server_suite("moving", tests, UNIT_COUNT(tests)));
 }

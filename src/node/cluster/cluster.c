@@ -284,53 +284,86 @@ static void compare_slots(const struct cluster_seat *seat, const struct slot_set
     slot_set_remove_all(lost, ours);
 }
 
-/* Adds the slots of other shards that this node does not import. */
-static void add_foreign_slots(const struct cluster *face, struct slot_set *slots) {
+/* Makes a new primary treat each slot with keys as formerly owned, because a restart or a failover
+ * may have interrupted the cleanup. `handled` has the slots whose cleanup has just begun. */
+static void find_stray_slots(struct cluster_seat *seat, const struct slot_set *handled) {
+    const struct map *map = seat->face.map;
+    const struct map_shard *shard = &map->shards[map->nodes[seat->face.myself].shard];
+    /* The role can take effect before its topology, and the older one may lack imported slots. */
+    if (seat->has_sought_strays || shard->epoch != cluster_role_epoch(seat)) {
+        return;
+    }
+    seat->has_sought_strays = true;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        const struct map_slot *place = &face->map->slots[slot];
-        if (place->owner != MAP_NOBODY && !is_our_slot(face, slot) &&
-            place->importer != face->myself) {
-            slot_set_add(slots, slot);
+        /* A node without slots may still claim the unassigned ones, or drop its data. */
+        const bool is_undecided = shard->slots == 0 && map->slots[slot].owner == MAP_NOBODY;
+        if (!is_undecided && !slot_set_has(handled, slot) &&
+            cluster_slot_keys(seat->server, slot) > 0) {
+            slot_set_add(&seat->owned, slot);
         }
     }
 }
 
-/* Hides the keys that moves have left here. If such a slot is assigned or imported by hand before
- * its keys are gone, they must not come back. They are deleted at once where this node is to serve
- * the slot, and else go to a file as leftovers. A new primary may have missed such a change, so it
- * looks at all slots of other shards. */
-static void follow_moves(struct cluster_seat *seat, bool may_write) {
+/* Counts the slot's keys as a divergence, which raises the operator's alert. */
+static void count_leftovers(const struct cluster_seat *seat, uint16_t slot) {
+    struct node_counters *counters = &seat->server->node.counters;
+    atomic_fetch_add(&counters->leftover_files, 1);
+    atomic_fetch_add(&counters->leftover_keys, cluster_slot_keys(seat->server, slot));
+}
+
+/* Tracks key-by-key imports. The keys of an abandoned one exist nowhere else, so they are saved
+ * before an atomic migration of their slot hides and deletes them. */
+static void follow_imports(struct cluster_seat *seat, bool may_write) {
+    const struct cluster *face = &seat->face;
+    struct worker *executor = seat->server->node.stop.executor;
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (face->map->slots[slot].importer == face->myself) {
+            slot_set_add(&seat->imported, slot);
+        } else if (slot_set_has(&seat->imported, slot) &&
+                   (is_our_slot(face, slot) || slot_set_has(&face->map->moved, slot))) {
+            slot_set_remove(&seat->imported, slot);
+            if (may_write && !is_our_slot(face, slot) &&
+                cluster_slot_keys(seat->server, slot) > 0) {
+                ASSERT(executor != NULL);
+                count_leftovers(seat, slot);
+                migrate_keep_leftovers(seat->server->migrate, slot, executor);
+            }
+        }
+    }
+}
+
+/* Hides the keys that atomic migrations have left here. If such a slot is assigned or imported
+ * manually before its keys are gone, they must not come back. They are deleted if this node is to
+ * serve the slot, and otherwise saved to a file. Adds every such slot to `strays`. */
+static void follow_moves(struct cluster_seat *seat, bool may_write, struct slot_set *strays) {
     struct node *node = &seat->server->node;
     const struct cluster *face = &seat->face;
-    struct slot_set strays = {.bits = {0}};
-    moved_slots_follow(&seat->face, node, &strays);
-    if (may_write && slot_set_has(&strays, SLOT_ANCHOR)) {
+    moved_slots_follow(&seat->face, node, strays);
+    if (may_write && slot_set_has(strays, SLOT_ANCHOR)) {
         moved_slots_empty_whole(node);
     }
-    if (may_write && !seat->has_sought_strays && face->map->moves_count > 0) {
-        add_foreign_slots(face, &strays);
-    }
-    seat->has_sought_strays = may_write;
-    for (uint32_t i = 0; may_write && (i = slot_set_next(&strays, i)) < SLOTS; i++) {
+    for (uint32_t i = 0; may_write && (i = slot_set_next(strays, i)) < SLOTS; i++) {
         uint16_t slot = (uint16_t)i;
         if (is_our_slot(face, slot) || face->map->slots[slot].importer == face->myself) {
             moved_slots_empty(node, slot);
         } else if (cluster_slot_keys(seat->server, slot) > 0) {
             slot_set_remove(&seat->owned, slot);
-            migrate_keep_leftovers(seat->server->migrate, slot);
+            migrate_keep_leftovers(seat->server->migrate, slot, NULL);
         }
     }
 }
 
-/* Whether the node has its data, and follows no other node. */
+/* Whether the node has its data, and follows no other node. At startup, the WAL opens before the
+ * node begins to wait for its role, but loading ends after that. */
 static bool leads_itself(const struct cluster_seat *seat) {
-    return !node_is_led(&seat->server->node) && atomic_load(&seat->server->saving) != NULL;
+    const struct node *node = &seat->server->node;
+    return !node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
+           atomic_load(&seat->server->saving) != NULL;
 }
 
 /* Whether the node is a primary that may append to its log. */
 static bool is_writer(const struct cluster_seat *seat) {
-    return leads_itself(seat) && seat->face.is_primary &&
-           !node_has_flag(&seat->server->node, NODE_IS_LOADING);
+    return leads_itself(seat) && seat->face.is_primary;
 }
 
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before) {
@@ -350,10 +383,8 @@ static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     slot_set_remove(&seat->owned, slot);
     slot_set_remove(&seat->grace.slots, slot);
     if (has_leftovers) {
-        struct node_counters *counters = &seat->server->node.counters;
-        atomic_fetch_add(&counters->leftover_files, 1);
-        atomic_fetch_add(&counters->leftover_keys, cluster_slot_keys(seat->server, slot));
-        migrate_keep_leftovers(seat->server->migrate, slot);
+        count_leftovers(seat, slot);
+        migrate_keep_leftovers(seat->server->migrate, slot, NULL);
     }
 }
 
@@ -362,23 +393,27 @@ void cluster_keep_leftovers(struct cluster_seat *seat) {
     ASSERT(node_is_stopped(&seat->server->node));
     const struct map *map = seat->face.map;
     uint16_t myself = seat->face.myself;
-    bool is_open = !leads_itself(seat);
-    follow_moves(seat, !is_open && seat->face.is_primary);
+    const bool may_write = is_writer(seat);
+    seat->has_sought_strays &= may_write;
+    follow_imports(seat, may_write);
+    struct slot_set strays = {.bits = {0}};
+    follow_moves(seat, may_write, &strays);
     if (map_primary_of(map, myself) != myself) {
         slot_set_clear(&seat->owned);
         seat->has_copy = true;
         cluster_claims_end(seat);
         return;
     }
-    if (!is_open) {
+    if (may_write) {
         cluster_claims_look(seat);
+        find_stray_slots(seat, &strays);
     }
     seat->has_copy &= map->shards[map->nodes[myself].shard].slots == 0;
     struct slot_set ours;
     struct slot_set lost;
     compare_slots(seat, &seat->owned, &ours, &lost);
     slot_set_add_all(&seat->owned, &ours);
-    for (uint32_t i = 0; !is_open && (i = slot_set_next(&lost, i)) < SLOTS; i++) {
+    for (uint32_t i = 0; may_write && (i = slot_set_next(&lost, i)) < SLOTS; i++) {
         uint16_t slot = (uint16_t)i;
         if (map->slots[slot].owner == MAP_NOBODY) {
             slot_set_add(&seat->grace.slots, slot);

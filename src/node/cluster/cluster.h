@@ -196,10 +196,11 @@ struct cluster_seat {
     struct cluster_profile profile;
     struct cluster_overrides overrides;
     struct cluster_publications *publications;
-    struct slot_set counted; /* slots of this shard, in which the load is counted */
-    struct slot_set owned;   /* when it was looked at last: cluster_keep_leftovers() */
+    struct slot_set counted;  /* slots of this shard, in which the load is counted */
+    struct slot_set owned;    /* own slots, and others whose keys still await their cleanup */
+    struct slot_set imported; /* slots whose key-by-key import is running or was abandoned */
     bool has_copy; /* the data is what was copied as a replica, and no slot of it has come since */
-    bool has_sought_strays; /* since it became a primary: follow_moves() */
+    bool has_sought_strays; /* since it became a primary: find_stray_slots() */
     bool drops_copy;        /* it goes once the node is alone: RESET */
     bool drops_records;     /* so do the records of transactions over shards; also in a new node */
     struct cluster_claims claims;
@@ -266,8 +267,8 @@ void cluster_format_sharded(struct cluster_seat *seat, struct buffer *text);
 
 /* Keys that this node holds in the slot: on the slot's worker, or under a stop. */
 uint64_t cluster_slot_keys(const struct server *server, uint16_t slot);
-/* Keys of slots that were this node's and are another shard's now go to a file: migrate.h. While
- * the data is loaded or the role is open, that is left for later. Under a stop. */
+/* Moves the keys of lost slots to a file (migrate.h). A new primary does that for all slots of
+ * other shards. This is deferred while the node loads or waits for its role. Under a stop. */
 void cluster_keep_leftovers(struct cluster_seat *seat);
 /* Writes a slots note if the map or the role has made one due (node/worker/notes.h). `before` has
  * the whole slots of the former map. Under a stop. */

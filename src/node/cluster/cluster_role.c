@@ -262,6 +262,14 @@ void cluster_role_loaded(struct cluster_seat *seat) {
 
 /* ---- reading ---- */
 
+uint64_t cluster_role_epoch(const struct cluster_seat *seat) {
+    struct cluster_role *role = seat->role;
+    mutex_lock(&role->mutex);
+    const uint64_t epoch = role->step.wanted.epoch;
+    mutex_unlock(&role->mutex);
+    return epoch;
+}
+
 static enum member_disk disk_of(const struct node *node) {
     int error = atomic_load_explicit(&node->counters.disk_error, memory_order_relaxed);
     return error == 0 ? MEMBER_DISK_WRITES : error == ENOSPC ? MEMBER_DISK_FULL : MEMBER_DISK_FAILS;

@@ -37,6 +37,8 @@ void cluster_role_lease(struct cluster_seat *seat, uint64_t until_ms);
 void cluster_role_read(struct cluster_seat *seat, const struct map *map, const struct raft_id *self,
                        struct member_replication *state);
 
+/* Returns the shard's epoch in the role that was last assigned. Any thread. */
+uint64_t cluster_role_epoch(const struct cluster_seat *seat);
 /* Returns the free space in `dir` as of about a second ago, or -1 before that. Any thread. */
 int64_t cluster_role_free_disk_bytes(const struct cluster_seat *seat);
 /* Returns the node's write check (base/io/write_check.h). Any thread. */

@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/store/spread_keys.h"
+#include "node/worker/gate.h"
 #include "node/worker/slots/pin_waits.h"
 
 #include <string.h>
@@ -375,14 +376,22 @@ void migrate_submit(struct migrate_job *job, struct worker *home) {
     }
 }
 
-/* Queues the job that writes the slot's keys of one database to a file. */
-static void keep_leftovers_of(struct migrate *migrate, uint32_t database, uint16_t slot) {
-    struct migrate_job *job =
-        migrate_job_new(migrate, &(struct migrate_plan){.database = database});
+/* Does the work of migrate_keep_leftovers() for one database. */
+static void keep_leftovers_of(struct migrate *migrate, uint32_t database, uint16_t slot,
+                              struct worker *worker) {
+    struct migrate_job *job = migrate_job_new(
+        migrate, &(struct migrate_plan){.database = database, .copies = worker != NULL});
     job->is_leftover = true;
     job->sends_moments = true;
     job->slot = slot;
     job->owners = UINT64_C(1) << migrate->node->keyspace->owners[slot];
+    if (worker != NULL) {
+        gate_begin_group(worker); /* Reading the keys deletes those that have expired. */
+        migrate_run_here(job, worker);
+        gate_append(worker);
+        migrate_job_return(job);
+        return;
+    }
     mutex_lock(&migrate->mutex);
     bool is_queued = queue_job(migrate, job);
     mutex_unlock(&migrate->mutex);
@@ -391,13 +400,13 @@ static void keep_leftovers_of(struct migrate *migrate, uint32_t database, uint16
     }
 }
 
-void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
+void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot, struct worker *worker) {
     const struct store *store = keyspace_store(migrate->node->keyspace, slot);
     for (uint32_t database = 0; store_seek_database(store, DATABASES_SHARDED, &database);
          database++) {
         const struct table *table = store_table(store, database, slot);
         if (table != NULL && table->element_count > 0) {
-            keep_leftovers_of(migrate, database, slot);
+            keep_leftovers_of(migrate, database, slot, worker);
         }
     }
 }

@@ -193,9 +193,10 @@ void migrate_submit(struct migrate_job *job, struct worker *home);
 /* All of it on this worker, for which the stores of the keys are usable. */
 void migrate_run_here(struct migrate_job *job, struct worker *worker);
 
-/* The slot goes to another node while this one holds keys of it: they go to a file. Under a
- * stop. */
-void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot);
+/* Saves this node's keys of another shard's slot to a file. If `worker` is NULL, that happens in
+ * the background, and the keys are deleted. Otherwise the worker writes the file before this
+ * function returns, and the keys stay. Under a stop. */
+void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot, struct worker *worker);
 
 /* ---- steps ---- */
 
@@ -236,6 +237,7 @@ void migrate_cold_drop(struct migrate_key *key);
 
 /* ---- leftovers (migrate_leftovers.c) ---- */
 
+/* Runs a job of migrate_keep_leftovers(), and logs the result. */
 void migrate_leftovers(struct migrate_job *job);
 
 /* Ended by a row without name. */

@@ -75,7 +75,9 @@ static enum migrate_result hold_all(struct migrate_job *job) {
 
 /* Holds and watches the keys that exist, and notes what the target must be asked for them. */
 static enum migrate_result start(struct migrate_job *job, struct worker *worker) {
-    enum migrate_result result = hold_all(job);
+    /* Leftovers that are saved within one stop need no holds, and cannot wait for other jobs. */
+    const bool needs_holds = !job->is_leftover || job->worker == NULL;
+    enum migrate_result result = needs_holds ? hold_all(job) : MIGRATE_DONE;
     admission_refresh(worker); /* Writes to the keys wait from this tick on. */
     struct call call = call_of(job, worker);
     call.command = &migrate_commands[0]; /* So the lookups warm no value. */
@@ -121,13 +123,20 @@ static void collect_one(void *element, void *context) {
     collection->keys[collection->count++] = entry_key(element);
 }
 
-/* The next keys of the slot that has gone become the job's. */
+/* Whether this node owns or imports the slot of the leftovers again, so its keys may be live. */
+static bool is_ours_again(const struct migrate_job *job) {
+    const struct cluster *cluster = job->migrate->node->cluster;
+    return job->is_leftover && (map_slot_owner(cluster->map, job->slot) == cluster->myself ||
+                                cluster->map->slots[job->slot].importer == cluster->myself);
+}
+
+/* Gives the job the next keys of the lost slot, unless the slot is returning to this node. */
 static enum migrate_result collect(struct migrate_job *job, struct worker *worker) {
     const struct store *store = keyspace_store(job->migrate->node->keyspace, job->slot);
-    /* A move may have begun to bring the slot back. */
-    const struct table *table = store_hides(store, job->plan.database, job->slot)
-                                    ? NULL
-                                    : store_table(store, job->plan.database, job->slot);
+    const struct table *table =
+        is_ours_again(job) || store_hides(store, job->plan.database, job->slot)
+            ? NULL
+            : store_table(store, job->plan.database, job->slot);
     job->is_collected |= table == NULL;
     struct collection collection = {.keys = NULL};
     uint64_t from = job->collected;
@@ -420,12 +429,6 @@ static void delete_taken(struct migrate_job *job, struct worker *worker) {
                   &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_DEL_ID});
     }
     worker->executor.changes += call.changes;
-}
-
-/* The slot has come back meanwhile. */
-static bool is_ours_again(const struct migrate_job *job) {
-    const struct cluster *cluster = job->migrate->node->cluster;
-    return job->is_leftover && map_slot_owner(cluster->map, job->slot) == cluster->myself;
 }
 
 static enum migrate_result finish(struct migrate_job *job, struct worker *worker) {

@@ -6,6 +6,7 @@
 #include "node/config/data_folder.h"
 #include "node/moves/migrate/migrate.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/uio.h>
@@ -110,7 +111,7 @@ static bool write_round(struct leftovers *leftovers) {
     return true;
 }
 
-/* False: there are no more, or it cannot go on. */
+/* Saves the next keys. Returns false after the last ones, or if the job cannot continue. */
 static bool run_round(struct leftovers *leftovers) {
     struct migrate_job *job = leftovers->job;
     if (atomic_load(&job->migrate->is_stopping)) {
@@ -118,6 +119,7 @@ static bool run_round(struct leftovers *leftovers) {
     }
     enum migrate_result result = migrate_begin(job, MIGRATE_COLLECT);
     if (result != MIGRATE_DONE) {
+        leftovers->error = result == MIGRATE_NO_MEMORY ? -ENOMEM : 0;
         return result == MIGRATE_NO_KEYS && !job->is_collected;
     }
     bool is_written = write_round(leftovers);
@@ -138,8 +140,9 @@ void migrate_leftovers(struct migrate_job *job) {
                     job->slot, (unsigned long long)leftovers.keys, leftovers.name);
     }
     if (leftovers.error != 0) {
-        log_warning("Slot %u was reassigned to another node. Its remaining keys stay in memory "
+        log_warning("Slot %u was reassigned to another node. Its remaining keys %s "
                     "because they cannot be saved to a divergence file: %s",
-                    job->slot, strerror(-leftovers.error));
+                    job->slot, job->plan.copies ? "are lost" : "stay in memory",
+                    strerror(-leftovers.error));
     }
 }
