@@ -19,6 +19,7 @@
 #include "core/transactions/participation.h"
 #include "node/cluster/cluster_answers.h"
 #include "node/cluster/cluster_databases.h"
+#include "node/cluster/cluster_leftovers.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
@@ -28,7 +29,6 @@
 #include "node/cluster/transfer_notes.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
-#include "node/moves/migrate/migrate.h"
 #include "node/moves/moves.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
@@ -36,7 +36,6 @@
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/slots/moved_slots.h"
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/tracking/tracking.h"
 #include "node/worker/worker.h"
@@ -48,7 +47,6 @@
 
 /* How often the part gets a step, whatever happens. */
 #define STEP_PERIOD_MS 1000
-#define GRACE_US INT64_C(2000000) /* struct cluster_grace */
 #define LINK_SILENCE_MS_MIN 1000
 /* An empty file in CLUSTER_FOLDER. Without it the log may be of a version that wrote no slots
  * notes, and the shard may have got any slot in the middle of that log. */
@@ -274,85 +272,6 @@ static void listeners_follow(const struct cluster_seat *seat) {
     }
 }
 
-/* Reads the slots of this node's shard, and those of `before` that it no longer has. */
-static void compare_slots(const struct cluster_seat *seat, const struct slot_set *before,
-                          struct slot_set *ours, struct slot_set *lost) {
-    const struct map *map = seat->face.map;
-    slot_set_clear(ours);
-    map_add_slots(map, map->nodes[seat->face.myself].shard, ours);
-    *lost = *before;
-    slot_set_remove_all(lost, ours);
-}
-
-/* Makes a new primary treat each slot with keys as formerly owned, because a restart or a failover
- * may have interrupted the cleanup. `handled` has the slots whose cleanup has just begun. */
-static void find_stray_slots(struct cluster_seat *seat, const struct slot_set *handled) {
-    const struct map *map = seat->face.map;
-    const struct map_shard *shard = &map->shards[map->nodes[seat->face.myself].shard];
-    /* The role can take effect before its topology, and the older one may lack imported slots. */
-    if (seat->has_sought_strays || shard->epoch != cluster_role_epoch(seat)) {
-        return;
-    }
-    seat->has_sought_strays = true;
-    for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        /* A node without slots may still claim the unassigned ones, or drop its data. */
-        const bool is_undecided = shard->slots == 0 && map->slots[slot].owner == MAP_NOBODY;
-        if (!is_undecided && !slot_set_has(handled, slot) &&
-            cluster_slot_keys(seat->server, slot) > 0) {
-            slot_set_add(&seat->owned, slot);
-        }
-    }
-}
-
-/* Counts the slot's keys as a divergence, which raises the operator's alert. */
-static void count_leftovers(const struct cluster_seat *seat, uint16_t slot) {
-    struct node_counters *counters = &seat->server->node.counters;
-    atomic_fetch_add(&counters->leftover_files, 1);
-    atomic_fetch_add(&counters->leftover_keys, cluster_slot_keys(seat->server, slot));
-}
-
-/* Tracks key-by-key imports. The keys of an abandoned one exist nowhere else, so they are saved
- * before an atomic migration of their slot hides and deletes them. */
-static void follow_imports(struct cluster_seat *seat, bool may_write) {
-    const struct cluster *face = &seat->face;
-    struct worker *executor = seat->server->node.stop.executor;
-    for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        if (face->map->slots[slot].importer == face->myself) {
-            slot_set_add(&seat->imported, slot);
-        } else if (slot_set_has(&seat->imported, slot) &&
-                   (is_our_slot(face, slot) || slot_set_has(&face->map->moved, slot))) {
-            slot_set_remove(&seat->imported, slot);
-            if (may_write && !is_our_slot(face, slot) &&
-                cluster_slot_keys(seat->server, slot) > 0) {
-                ASSERT(executor != NULL);
-                count_leftovers(seat, slot);
-                migrate_keep_leftovers(seat->server->migrate, slot, executor);
-            }
-        }
-    }
-}
-
-/* Hides the keys that atomic migrations have left here. If such a slot is assigned or imported
- * manually before its keys are gone, they must not come back. They are deleted if this node is to
- * serve the slot, and otherwise saved to a file. Adds every such slot to `strays`. */
-static void follow_moves(struct cluster_seat *seat, bool may_write, struct slot_set *strays) {
-    struct node *node = &seat->server->node;
-    const struct cluster *face = &seat->face;
-    moved_slots_follow(&seat->face, node, strays);
-    if (may_write && slot_set_has(strays, SLOT_ANCHOR)) {
-        moved_slots_empty_whole(node);
-    }
-    for (uint32_t i = 0; may_write && (i = slot_set_next(strays, i)) < SLOTS; i++) {
-        uint16_t slot = (uint16_t)i;
-        if (is_our_slot(face, slot) || face->map->slots[slot].importer == face->myself) {
-            moved_slots_empty(node, slot);
-        } else if (cluster_slot_keys(seat->server, slot) > 0) {
-            slot_set_remove(&seat->owned, slot);
-            migrate_keep_leftovers(seat->server->migrate, slot, NULL);
-        }
-    }
-}
-
 /* Whether the node has its data, and follows no other node. At startup, the WAL opens before the
  * node begins to wait for its role, but loading ends after that. */
 static bool leads_itself(const struct cluster_seat *seat) {
@@ -361,93 +280,22 @@ static bool leads_itself(const struct cluster_seat *seat) {
            atomic_load(&seat->server->saving) != NULL;
 }
 
-/* Whether the node is a primary that may append to its log. */
-static bool is_writer(const struct cluster_seat *seat) {
+bool cluster_is_writer(const struct cluster_seat *seat) {
     return leads_itself(seat) && seat->face.is_primary;
 }
 
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before) {
     ASSERT(node_is_stopped(&seat->server->node));
-    notes_follow_map(&seat->server->node, &seat->face, before, is_writer(seat));
+    notes_follow_map(&seat->server->node, &seat->face, before, cluster_is_writer(seat));
 }
 
-/* Another shard has got the slot. Its keys go to a file, unless this node is its importer or may
- * become that in a moment: `redis-cli --cluster fix` then moves the keys with MIGRATE. */
-static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
-    const bool has_leftovers = seat->face.map->slots[slot].importer != seat->face.myself &&
-                               cluster_slot_keys(seat->server, slot) > 0;
-    if (has_leftovers && slot_set_has(&seat->grace.slots, slot)) {
-        atomic_store(&seat->grace.until_us, clock_monotonic_us() + GRACE_US);
-        return;
-    }
-    slot_set_remove(&seat->owned, slot);
-    slot_set_remove(&seat->grace.slots, slot);
-    if (has_leftovers) {
-        count_leftovers(seat, slot);
-        migrate_keep_leftovers(seat->server->migrate, slot, NULL);
-    }
-}
-
-/* A slot without an owner keeps its keys here, since this node may get the slot again. */
-void cluster_keep_leftovers(struct cluster_seat *seat) {
-    ASSERT(node_is_stopped(&seat->server->node));
-    const struct map *map = seat->face.map;
-    uint16_t myself = seat->face.myself;
-    const bool may_write = is_writer(seat);
-    seat->has_sought_strays &= may_write;
-    follow_imports(seat, may_write);
-    struct slot_set strays = {.bits = {0}};
-    follow_moves(seat, may_write, &strays);
-    if (map_primary_of(map, myself) != myself) {
-        slot_set_clear(&seat->owned);
-        seat->has_copy = true;
-        cluster_claims_end(seat);
-        return;
-    }
-    if (may_write) {
-        cluster_claims_look(seat);
-        find_stray_slots(seat, &strays);
-    }
-    seat->has_copy &= map->shards[map->nodes[myself].shard].slots == 0;
-    struct slot_set ours;
-    struct slot_set lost;
-    compare_slots(seat, &seat->owned, &ours, &lost);
-    slot_set_add_all(&seat->owned, &ours);
-    for (uint32_t i = 0; may_write && (i = slot_set_next(&lost, i)) < SLOTS; i++) {
-        uint16_t slot = (uint16_t)i;
-        if (map->slots[slot].owner == MAP_NOBODY) {
-            slot_set_add(&seat->grace.slots, slot);
-        } else {
-            settle_lost_slot(seat, slot);
-        }
-    }
-}
-
-/* Under a stop. */
-static void grace_end(void *context) {
-    struct cluster_seat *seat = context;
-    slot_set_clear(&seat->grace.slots);
-    cluster_keep_leftovers(seat);
-    atomic_store(&seat->grace.is_ending, false);
-}
-
-/* Ends the grace period if it is over. On the cluster's thread. */
-static void grace_step(struct cluster_seat *seat) {
-    struct cluster_grace *grace = &seat->grace;
-    const int64_t until_us = atomic_load(&grace->until_us);
-    if (until_us != 0 && until_us <= clock_monotonic_us() &&
-        !atomic_exchange(&grace->is_ending, true)) {
-        atomic_store(&grace->until_us, 0);
-        grace->visit = (struct visit){.run = grace_end, .context = seat};
-        stop_post(&seat->server->node, &grace->visit);
-    }
-}
-
-/* The load figures of a slot begin anew when another shard gets the slot. */
+/* Resets the load statistics of the slots that this shard has lost. */
 static void forget_loads(struct cluster_seat *seat) {
-    struct slot_set ours;
-    struct slot_set lost;
-    compare_slots(seat, &seat->counted, &ours, &lost);
+    const struct map *map = seat->face.map;
+    struct slot_set ours = {.bits = {0}};
+    map_add_slots(map, map->nodes[seat->face.myself].shard, &ours);
+    struct slot_set lost = seat->counted;
+    slot_set_remove_all(&lost, &ours);
     for (uint32_t i = 0; (i = slot_set_next(&lost, i)) < SLOTS; i++) {
         slot_load_forget(&seat->server->node, (uint16_t)i);
     }
@@ -557,7 +405,7 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     const bool has_left_place = seat->face.is_primary ? !map_is_primary(map, myself)
                                                       : changes_shard(&seat->face, map, myself);
     ASSERT(node_is_stopped(&seat->server->node));
-    if (!is_first && !has_left_place && is_writer(seat)) {
+    if (!is_first && !has_left_place && cluster_is_writer(seat)) {
         transfer_notes_write(&seat->server->node, map, myself);
     }
     cluster_set_map(&seat->face, map, myself);
@@ -569,7 +417,7 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     }
     caches_follow(seat, &whole, &foreign, has_left_place);
     forget_loads(seat);
-    cluster_keep_leftovers(seat);
+    cluster_leftovers_follow(seat);
     cluster_drop_copy(seat);
     state_settle(seat);
     listeners_follow(seat);
@@ -704,7 +552,7 @@ void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, 
 
 /* The step comes behind each iteration. */
 static void timer_is_due(void *context) {
-    grace_step(context);
+    cluster_leftovers_step(context);
 }
 
 /* Whether the cluster's folder has the file, or the file could be made. A new file is not

@@ -267,9 +267,8 @@ void cluster_format_sharded(struct cluster_seat *seat, struct buffer *text);
 
 /* Keys that this node holds in the slot: on the slot's worker, or under a stop. */
 uint64_t cluster_slot_keys(const struct server *server, uint16_t slot);
-/* Moves the keys of lost slots to a file (migrate.h). A new primary does that for all slots of
- * other shards. This is deferred while the node loads or waits for its role. Under a stop. */
-void cluster_keep_leftovers(struct cluster_seat *seat);
+/* Whether the node is a primary that may append to its WAL. Under a stop. */
+bool cluster_is_writer(const struct cluster_seat *seat);
 /* Writes a slots note if the map or the role has made one due (node/worker/notes.h). `before` has
  * the whole slots of the former map. Under a stop. */
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before);

@@ -3,6 +3,7 @@
 #include "base/numbers.h"
 #include "core/cluster/map/map_moves.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/cluster_leftovers.h"
 #include "node/config/parts.h"
 #include "node/replication/following/replica.h"
 #include "node/worker/session/session.h"
@@ -77,7 +78,7 @@ void cluster_follow_run(struct session *session, struct cluster_seat *seat) {
     if (session->args_count == FIRST_OPTION && span_is(session->args[2], "no") &&
         span_is(session->args[3], "one")) {
         replica_import_end(seat->server->replica);
-        cluster_keep_leftovers(seat); /* Changes of the map have waited for the end. */
+        cluster_leftovers_follow(seat); /* Changes of the map have waited for the end. */
         reply_ok(session->reply);
         return;
     }

@@ -9,6 +9,7 @@
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/safety/weakness.h"
+#include "node/cluster/cluster_leftovers.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/role_step.h"
 #include "node/config/parts.h"
@@ -202,7 +203,7 @@ static void visit_run(void *context) {
     set_quorum(role, visit.quorum);
     if (outcome.is_done) {
         cluster_note_slots(role->seat, &role->seat->face.whole);
-        cluster_keep_leftovers(role->seat);
+        cluster_leftovers_follow(role->seat);
         cluster_drop_copy(role->seat);
     }
     outcome.has_replies = has_replies(&role->server->node);
