@@ -510,6 +510,17 @@ START_TEST(an_atomic_migration_saves_the_keys_of_an_abandoned_one) {
 }
 END_TEST
 
+START_TEST(an_atomic_migration_saves_the_keys_of_a_failed_cleanup) {
+    struct move move = move_begin(_i, 2);
+    strand_keys(&move);
+    ck_assert_int_ne(client_ask(move.source, "CLUSTER MIGRATION IMPORT " SLOT " " SLOT).bytes[0],
+                     '-');
+    server_expect_log(&move.nodes[0], "2 keys that had not been migrated were saved");
+    expect_soon(move.source, "nil", "GET {t}a");
+    move_end(&move, 2);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         clients_find_each_key_while_its_slot_moves,
@@ -529,6 +540,7 @@ int main(void) {
         keys_of_a_slot_that_was_unassigned_during_a_failover_are_saved,
         the_cleanup_of_a_lost_slot_spares_keys_that_are_imported_later,
         an_atomic_migration_saves_the_keys_of_an_abandoned_one,
+        an_atomic_migration_saves_the_keys_of_a_failed_cleanup,
     };
     return unit_run(server_suite("moving", tests, UNIT_COUNT(tests)));
 }

@@ -196,9 +196,9 @@ struct cluster_seat {
     struct cluster_profile profile;
     struct cluster_overrides overrides;
     struct cluster_publications *publications;
-    struct slot_set counted;  /* slots of this shard, in which the load is counted */
-    struct slot_set owned;    /* own slots, and others whose keys still await their cleanup */
-    struct slot_set imported; /* slots whose key-by-key import is running or was abandoned */
+    struct slot_set counted; /* slots of this shard, in which the load is counted */
+    struct slot_set owned;   /* own slots, and others whose keys still await their cleanup */
+    struct slot_set unsaved; /* other shards' slots that may have keys only on this node */
     bool has_copy; /* the data is what was copied as a replica, and no slot of it has come since */
     bool has_sought_strays; /* since it became a primary: find_stray_slots() */
     bool drops_copy;        /* it goes once the node is alone: RESET */

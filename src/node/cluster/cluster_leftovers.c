@@ -1,13 +1,16 @@
 #include "node/cluster/cluster_leftovers.h"
 
 #include "base/io/clock.h"
+#include "base/logger.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_role.h"
-#include "node/moves/migrate/migrate.h"
 #include "node/config/parts.h"
+#include "node/moves/migrate/migrate.h"
 #include "node/worker/slots/moved_slots.h"
 
 #define GRACE_US INT64_C(2000000) /* struct cluster_grace */
+/* After this time, a rescue begins no further slot, because a long stall would cause a failover. */
+#define RESCUE_US INT64_C(1000000)
 
 /* Makes a new primary treat each slot with keys as formerly owned, because a restart or a failover
  * may have interrupted the cleanup. `handled` has the slots whose cleanup has just begun. */
@@ -29,31 +32,51 @@ static void find_stray_slots(struct cluster_seat *seat, const struct slot_set *h
     }
 }
 
-/* Counts the slot's keys as a divergence, which raises the operator's alert. */
-static void count_leftovers(const struct cluster_seat *seat, uint16_t slot) {
+/* Calls migrate_keep_leftovers(), and counts a divergence, which raises the operator's alert. */
+static void save_and_report(const struct cluster_seat *seat, uint16_t slot, struct worker *worker) {
     struct node_counters *counters = &seat->server->node.counters;
     atomic_fetch_add(&counters->leftover_files, 1);
     atomic_fetch_add(&counters->leftover_keys, cluster_slot_keys(seat->server, slot));
+    migrate_keep_leftovers(seat->server->migrate, slot, worker);
 }
 
-/* Tracks key-by-key imports. The keys of an abandoned one exist nowhere else, so they are saved
- * before an atomic migration of their slot hides and deletes them. */
-static void follow_imports(struct cluster_seat *seat, const struct slot_set *ours, bool may_write) {
-    const struct cluster *face = &seat->face;
+/* Saves the keys of these slots while all workers wait, or logs their loss. */
+static void rescue_slots(const struct cluster_seat *seat, const struct slot_set *slots) {
     struct worker *executor = seat->server->node.stop.executor;
-    for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        if (face->map->slots[slot].importer == face->myself) {
-            slot_set_add(&seat->imported, slot);
-        } else if (slot_set_has(&seat->imported, slot) &&
-                   (slot_set_has(ours, slot) || slot_set_has(&face->map->moved, slot))) {
-            slot_set_remove(&seat->imported, slot);
-            if (may_write && !slot_set_has(ours, slot) &&
-                cluster_slot_keys(seat->server, slot) > 0) {
-                ASSERT(executor != NULL);
-                count_leftovers(seat, slot);
-                migrate_keep_leftovers(seat->server->migrate, slot, executor);
-            }
+    const int64_t deadline_us = clock_monotonic_us() + RESCUE_US;
+    uint64_t lost_keys = 0;
+    for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
+        const uint64_t keys = cluster_slot_keys(seat->server, (uint16_t)slot);
+        if (keys > 0 && clock_monotonic_us() < deadline_us) {
+            ASSERT(executor != NULL);
+            save_and_report(seat, (uint16_t)slot, executor);
+        } else {
+            lost_keys += keys;
         }
+    }
+    if (lost_keys > 0) {
+        log_warning("An atomic slot migration deletes %llu stray keys that could not be saved in "
+                    "time.",
+                    (unsigned long long)lost_keys);
+    }
+}
+
+/* The keys of an abandoned import or an unfinished cleanup exist nowhere else. Saves them before an
+ * atomic migration of their slot hides and deletes them. */
+static void follow_unsaved(struct cluster_seat *seat, const struct slot_set *ours, bool may_write) {
+    const struct map *map = seat->face.map;
+    struct slot_set endangered = {.bits = {0}};
+    slot_set_remove_all(&seat->unsaved, ours);
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (map->slots[slot].importer == seat->face.myself) {
+            slot_set_add(&seat->unsaved, slot);
+        } else if (slot_set_has(&seat->unsaved, slot) && slot_set_has(&map->moved, slot)) {
+            slot_set_remove(&seat->unsaved, slot);
+            slot_set_add(&endangered, slot);
+        }
+    }
+    if (may_write) {
+        rescue_slots(seat, &endangered);
     }
 }
 
@@ -84,6 +107,9 @@ static void follow_moves(struct cluster_seat *seat, const struct slot_set *ours,
 static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     const bool has_leftovers = seat->face.map->slots[slot].importer != seat->face.myself &&
                                cluster_slot_keys(seat->server, slot) > 0;
+    if (has_leftovers) {
+        slot_set_add(&seat->unsaved, slot);
+    }
     if (has_leftovers && slot_set_has(&seat->grace.slots, slot)) {
         atomic_store(&seat->grace.until_us, clock_monotonic_us() + GRACE_US);
         return;
@@ -91,8 +117,7 @@ static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     slot_set_remove(&seat->owned, slot);
     slot_set_remove(&seat->grace.slots, slot);
     if (has_leftovers) {
-        count_leftovers(seat, slot);
-        migrate_keep_leftovers(seat->server->migrate, slot, NULL);
+        save_and_report(seat, slot, NULL);
     }
 }
 
@@ -105,7 +130,7 @@ void cluster_leftovers_follow(struct cluster_seat *seat) {
     map_add_slots(map, map->nodes[myself].shard, &ours);
     const bool may_write = cluster_is_writer(seat);
     seat->has_sought_strays &= may_write;
-    follow_imports(seat, &ours, may_write);
+    follow_unsaved(seat, &ours, may_write);
     struct slot_set strays = {.bits = {0}};
     follow_moves(seat, &ours, may_write, &strays);
     if (map_primary_of(map, myself) != myself) {

@@ -99,7 +99,9 @@ static bool write_round(struct leftovers *leftovers) {
     struct migrate_job *job = leftovers->job;
     uint64_t from = leftovers->size;
     struct migrate_sink sink = {.take = file_take, .context = leftovers};
-    if (!write_select(leftovers) || !migrate_send_all(job, &sink) || !sync_file(leftovers)) {
+    const bool needs_sync = !job->plan.copies; /* The keys are deleted after this round. */
+    if (!write_select(leftovers) || !migrate_send_all(job, &sink) ||
+        (needs_sync && !sync_file(leftovers))) {
         leftovers->disk.truncate(leftovers->file, from);
         leftovers->size = from;
         return false;
@@ -131,6 +133,9 @@ void migrate_leftovers(struct migrate_job *job) {
     struct leftovers leftovers = {.job = job};
     if (open_file(&leftovers)) {
         while (run_round(&leftovers)) {
+        }
+        if (job->plan.copies && leftovers.error == 0) {
+            sync_file(&leftovers);
         }
         close_file(&leftovers);
     }
