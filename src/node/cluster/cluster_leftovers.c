@@ -47,23 +47,22 @@ static void rescue_slots(const struct cluster_seat *seat, const struct slot_set 
     uint64_t lost_keys = 0;
     for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
         const uint64_t keys = cluster_slot_keys(seat->server, (uint16_t)slot);
-        if (keys > 0 && clock_monotonic_us() < deadline_us) {
-            ASSERT(executor != NULL);
+        if (keys > 0 && cluster_is_writer(seat) && clock_monotonic_us() < deadline_us) {
+            ASSERT(executor != NULL); /* A new topology always arrives in a visit. */
             save_and_report(seat, (uint16_t)slot, executor);
         } else {
             lost_keys += keys;
         }
     }
     if (lost_keys > 0) {
-        log_warning("An atomic slot migration deletes %llu stray keys that could not be saved in "
-                    "time.",
+        log_warning("An atomic slot migration deletes up to %llu unsaved stray keys.",
                     (unsigned long long)lost_keys);
     }
 }
 
 /* The keys of an abandoned import or an unfinished cleanup exist nowhere else. Saves them before an
  * atomic migration of their slot hides and deletes them. */
-static void follow_unsaved(struct cluster_seat *seat, const struct slot_set *ours, bool may_write) {
+static void follow_unsaved(struct cluster_seat *seat, const struct slot_set *ours) {
     const struct map *map = seat->face.map;
     struct slot_set endangered = {.bits = {0}};
     slot_set_remove_all(&seat->unsaved, ours);
@@ -75,7 +74,7 @@ static void follow_unsaved(struct cluster_seat *seat, const struct slot_set *our
             slot_set_add(&endangered, slot);
         }
     }
-    if (may_write) {
+    if (seat->face.is_primary && !node_has_flag(&seat->server->node, NODE_IS_LOADING)) {
         rescue_slots(seat, &endangered);
     }
 }
@@ -97,6 +96,7 @@ static void follow_moves(struct cluster_seat *seat, const struct slot_set *ours,
             moved_slots_empty(node, slot);
         } else if (cluster_slot_keys(seat->server, slot) > 0) {
             slot_set_remove(&seat->owned, slot);
+            /* These keys are copies, so they raise no alert. */
             migrate_keep_leftovers(seat->server->migrate, slot, NULL);
         }
     }
@@ -130,7 +130,7 @@ void cluster_leftovers_follow(struct cluster_seat *seat) {
     map_add_slots(map, map->nodes[myself].shard, &ours);
     const bool may_write = cluster_is_writer(seat);
     seat->has_sought_strays &= may_write;
-    follow_unsaved(seat, &ours, may_write);
+    follow_unsaved(seat, &ours);
     struct slot_set strays = {.bits = {0}};
     follow_moves(seat, &ours, may_write, &strays);
     if (map_primary_of(map, myself) != myself) {

@@ -134,8 +134,9 @@ void migrate_leftovers(struct migrate_job *job) {
     if (open_file(&leftovers)) {
         while (run_round(&leftovers)) {
         }
-        if (job->plan.copies && leftovers.error == 0) {
-            sync_file(&leftovers);
+        const int write_error = leftovers.error;
+        if (job->plan.copies && sync_file(&leftovers)) {
+            leftovers.error = write_error;
         }
         close_file(&leftovers);
     }
