@@ -271,6 +271,43 @@ START_TEST(a_cluster_that_has_lost_most_of_its_voters_is_founded_anew) {
 }
 END_TEST
 
+/* The node proposes its new host name without a deadline, and other changes queue behind it. */
+START_TEST(changes_without_a_majority_do_not_block_a_recovery) {
+    struct server nodes[3];
+    nodes_start(nodes, 3);
+    nodes_meet(nodes, 3);
+    nodes_expect_voters(nodes, 3);
+    kill_both(&nodes[1], &nodes[2]);
+    node_expect_soon(&nodes[0], "+OK", "CONFIG SET cluster-announce-hostname localhost");
+    node_expect_soon(&nodes[0], "tarn_cluster_weakness:No majority", "INFO cluster");
+    redisContext *clients[4];
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        clients[i] = server_connect(&nodes[0]);
+        client_send(clients[i], "CLUSTER ADDSLOTS 77");
+    }
+    node_expect_soon(&nodes[0], "cmd=cluster|addslots", "CLIENT LIST");
+    for (int i = 0; i < 100; i++) { /* If each waited for its timeout, they would take minutes. */
+        redisContext *impatient = server_connect(&nodes[0]);
+        client_send(impatient, "CLUSTER RESET");
+        redisFree(impatient);
+    }
+
+    size_t skipped = 0;
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        const struct reply_text reply = client_read(clients[i]);
+        ck_assert_ptr_nonnull(strstr(reply.bytes, "-CLUSTERDOWN"));
+        skipped += strstr(reply.bytes, "was not made") != NULL;
+        redisFree(clients[i]);
+    }
+    ck_assert_uint_gt(skipped, 0);
+    ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER OVERRIDE").bytes, "+OK");
+    ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER ADDSLOTS 78").bytes, "+OK");
+    server_stop(&nodes[0]);
+    server_remove_folder(nodes[1].folder);
+    server_remove_folder(nodes[2].folder);
+}
+END_TEST
+
 /* ---- PUBLISH ---- */
 
 START_TEST(what_is_published_reaches_all_nodes_and_shard_channels_the_shard) {
@@ -533,6 +570,7 @@ int main(void) {
     tcase_add_test(tcase, a_node_that_is_met_and_absent_holds_no_other_change_up);
     tcase_add_test(tcase, a_cluster_whose_slots_nobody_serves_is_not_ok);
     tcase_add_test(tcase, a_cluster_that_has_lost_most_of_its_voters_is_founded_anew);
+    tcase_add_test(tcase, changes_without_a_majority_do_not_block_a_recovery);
     tcase_add_test(tcase, what_is_published_reaches_all_nodes_and_shard_channels_the_shard);
     tcase_add_test(tcase, what_is_published_keeps_its_order_whatever_its_size);
     tcase_add_test(tcase, strangers_are_refused_with_few_words);

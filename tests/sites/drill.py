@@ -174,7 +174,8 @@ class Drill:
         self.home = self.standby
         time.sleep(0.5)     # Packets that were in flight arrive.
         began = time.monotonic()
-        self.home.tool("site", "promote", "--node", random.choice(self.home.nodes).address, "--yes", status=status)
+        said = self.home.tool("site", "promote", "--node", random.choice(self.home.nodes).address, "--yes", status=status)
+        assert "All shards accept writes" in said or "already the home site, unless" in said, said
         writers.await_progress(self.home)
         return began
 

@@ -77,7 +77,8 @@ class PromotionRun(Run):
         return plan
 
     def _send(self, plan: Promotion) -> None:
-        deadline = time.monotonic() + RETRY_SECONDS
+        """Sends the promotion. Retries for RETRY_SECONDS after the first transient refusal, which may itself be late."""
+        deadline = 0.0
         while True:
             try:
                 with closing(Link(plan.promoter.address, self.access, PATIENCE_SECONDS)) as link:
@@ -86,6 +87,7 @@ class PromotionRun(Run):
             except RefusedError as error:
                 if "already in the home site" in str(error) or "The site was promoted" in str(error):
                     return      # _finish() verifies the result.
+                deadline = deadline or time.monotonic() + RETRY_SECONDS
                 if time.monotonic() > deadline or not any(text in str(error) for text in TRANSIENT_ERRORS):
                     raise NodeError(str(error).replace(" FORCE", " --force")) from None
             time.sleep(POLL_SECONDS)

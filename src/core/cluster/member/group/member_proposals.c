@@ -4,9 +4,6 @@
 #include "core/cluster/member/group/member_group.h"
 
 #define STANDS_STILL_WAIT_MS 50
-#define UNKNOWN_OUTCOME                                                                            \
-    "CLUSTERDOWN Timed out waiting for a majority of voters. The topology change may or may not "  \
-    "take effect. Run tarn-cluster check"
 
 static uint64_t deadline(const struct member *member, uint64_t timeout_ms) {
     return timeout_ms == UINT64_MAX ? UINT64_MAX : member->now_ms + timeout_ms;
@@ -151,15 +148,41 @@ static void send_first(struct member *member) {
     first->sent_ms = is_sent ? member->now_ms : member->now_ms > early ? member->now_ms - early : 0;
 }
 
-static void end_first(struct member *member, const char *error) {
-    struct member_proposal *first = member->queue->proposals;
-    member->queue->proposals = first->next;
+/* Removes a proposal from the queue, and frees it. */
+static void take_out(struct member *member, struct member_proposal **place) {
+    struct member_proposal *proposal = *place;
+    *place = proposal->next;
     member->queue->proposal_count--;
-    if (first->done != NULL) {
-        first->done(member, first->ticket, error);
+    buffer_free(&proposal->bytes);
+    memory_free(proposal);
+}
+
+/* Removes a proposal from the queue, and reports its result. The callback may change the queue. */
+static void end_proposal(struct member *member, struct member_proposal **place, const char *error) {
+    const member_done done = (*place)->done;
+    const uint64_t ticket = (*place)->ticket;
+    take_out(member, place);
+    if (done != NULL) {
+        done(member, ticket, error);
     }
-    buffer_free(&first->bytes);
-    memory_free(first);
+}
+
+/* Ends the proposal that is being sent. */
+static void end_first(struct member *member, const char *error) {
+    end_proposal(member, &member->queue->proposals, error);
+}
+
+/* Ends one proposal that has timed out behind the first, which may have no deadline. Returns false
+ * if there is none. */
+static bool expire_waiting(struct member *member) {
+    for (struct member_proposal *before = member->queue->proposals; before->next != NULL;
+         before = before->next) {
+        if (before->next->deadline_ms <= member->now_ms) {
+            end_proposal(member, &before->next, MEMBER_UNKNOWN_OUTCOME);
+            return true;
+        }
+    }
+    return false;
 }
 
 /* NULL: it is not applied yet. */
@@ -191,7 +214,7 @@ static bool settle_first(struct member *member) {
     if (first->deadline_ms <= member->now_ms) {
         end_first(member, first->deadline_ms == 0
                               ? "ERR Too many cluster topology changes in one request"
-                              : UNKNOWN_OUTCOME);
+                              : MEMBER_UNKNOWN_OUTCOME);
         return true;
     }
     return false;
@@ -214,7 +237,7 @@ bool member_proposals_settle(struct member *member) {
     if (member->queue->proposals != NULL) {
         renew_session(member);
     }
-    while (member->queue->proposals != NULL && settle_first(member)) {
+    while (member->queue->proposals != NULL && (settle_first(member) || expire_waiting(member))) {
         has_ended = true;
     }
     if (member->queue->proposals != NULL && member->state.map != NULL &&
@@ -224,14 +247,6 @@ bool member_proposals_settle(struct member *member) {
         has_ended |= answer_of(member) != NULL;
     }
     return has_ended;
-}
-
-static void take_out(struct member *member, struct member_proposal **place) {
-    struct member_proposal *proposal = *place;
-    *place = proposal->next;
-    member->queue->proposal_count--;
-    buffer_free(&proposal->bytes);
-    memory_free(proposal);
 }
 
 void member_proposals_withdraw(struct member *member, member_done done) {
@@ -247,7 +262,7 @@ void member_proposals_withdraw(struct member *member, member_done done) {
 
 void member_proposals_end(struct member *member) {
     while (member->queue->proposals != NULL) {
-        end_first(member, UNKNOWN_OUTCOME);
+        end_first(member, MEMBER_UNKNOWN_OUTCOME);
     }
 }
 
@@ -261,12 +276,7 @@ void member_proposals_restart(struct member *member) {
             place = &proposal->next;
             continue;
         }
-        member_done done = proposal->done;
-        uint64_t ticket = proposal->ticket;
-        take_out(member, place);
-        if (done != NULL) {
-            done(member, ticket, MEMBER_STANDS_STILL);
-        }
+        end_proposal(member, place, MEMBER_STANDS_STILL);
     }
 }
 
