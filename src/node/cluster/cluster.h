@@ -214,7 +214,7 @@ struct cluster_seat {
     uint64_t tickets;
     /* The last ticket that was issued before the latest topology refresh began. */
     uint64_t refreshed_ticket;
-    /* The last ticket that was issued before a topology change failed for lack of a majority. */
+    /* The last ticket that was issued before a topology change timed out. */
     atomic_uint_least64_t timed_out_ticket;
     struct map_peer *peers; /* of the published map's nodes */
     const struct map *peers_map;

@@ -12,11 +12,11 @@
 
 /* How often a change of overrides is planned again after losing to a concurrent one. */
 #define CONFLICTS_MAX 100
-/* After this time in the queue, a failover or a reset is dropped if its client has disconnected. */
-#define ABANDONED_MS 2000
-#define NOT_PROPOSED                                                                               \
-    "CLUSTERDOWN The topology change was not made, because an earlier one timed out waiting for "  \
-    "a majority of voters. Run tarn-cluster check"
+/* A change that fails this late has timed out. The member's timeouts are at least five seconds. */
+#define TIMED_OUT_MS 4500
+#define NOT_ATTEMPTED                                                                              \
+    "CLUSTERDOWN The topology change was not made, because an earlier one timed out. Run "         \
+    "tarn-cluster check"
 
 /* One command of a question. */
 struct step {
@@ -40,11 +40,11 @@ struct cluster_question {
     atomic_uint holders;
     struct list link; /* in seat.questions, until it is answered */
     uint64_t ticket;
-    int64_t asked_ms;      /* boot clock */
     struct worker *worker; /* to be woken by the answer */
     struct visit visit;    /* under which it is planned */
     enum refresh_state refresh;
     uint64_t planned_index; /* of the topology that the plan is based on */
+    int64_t planned_ms;     /* boot clock */
     bool is_begun;
     bool has_outcome;   /* the steps have it ... */
     uint64_t published; /* ... and it is told once the workers see this map */
@@ -194,20 +194,14 @@ static bool claim_refresh(struct cluster_seat *seat, const struct cluster_questi
     return !is_covered;
 }
 
-/* Whether the planned question proposes a change of the topology. */
-static bool changes_topology(const struct cluster_question *question) {
-    return question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length > 0 &&
-           !question->changes_overrides;
-}
-
-/* Whether the planned question is an old failover or reset whose client has given up. Each could
- * occupy the queue until its timeout, and a client that retries adds them faster than that. */
-static bool is_abandoned(const struct cluster_question *question) {
+/* Whether the planned question changes the topology, and needs a majority of voters for that. */
+static bool needs_majority(const struct cluster_question *question) {
     const enum cluster_wish_kind kind = question->wish.kind;
-    return (kind == CLUSTER_WISH_FAILOVER || kind == CLUSTER_WISH_STEP_DOWN ||
-            kind == CLUSTER_WISH_RESET) &&
-           atomic_load(&question->holders) == 1 &&
-           clock_boot_ms() - question->asked_ms > ABANDONED_MS;
+    if (kind == CLUSTER_WISH_NOTHING) {
+        return question->entry.length > 0 && !question->changes_overrides;
+    }
+    return kind == CLUSTER_WISH_FAILOVER || kind == CLUSTER_WISH_STEP_DOWN ||
+           kind == CLUSTER_WISH_RESET;
 }
 
 /* Plans the current question, and answers it or passes it to the cluster's thread. Runs under a
@@ -221,16 +215,16 @@ static void planning_run(void *context) {
         question->planned_index != seat->face.map->index || question->entry.length > 0) {
         question_plan(seat, question);
     }
+    question->planned_ms = clock_boot_ms();
+    /* If each change had its own timeout, retrying clients could block a recovery forever. */
+    if (needs_majority(question) && question->ticket <= atomic_load(&seat->timed_out_ticket)) {
+        cluster_answer(seat, question->ticket, NOT_ATTEMPTED);
+        return;
+    }
     if (needs_refresh(question) && claim_refresh(seat, question)) {
         question->refresh = REFRESH_RUNNING;
-    } else if (is_abandoned(question) ||
-               (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0)) {
+    } else if (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0) {
         cluster_answer(seat, question->ticket, NULL);
-        return;
-    } else if (changes_topology(question) &&
-               question->ticket <= atomic_load(&seat->timed_out_ticket)) {
-        /* If each one waited in turn, retrying clients could block a recovery indefinitely. */
-        cluster_answer(seat, question->ticket, NOT_PROPOSED);
         return;
     }
     inbox_send(&seat->inbox, planned, NULL, 0);
@@ -362,7 +356,6 @@ static struct cluster_question *question_new(struct worker *worker, uint32_t ste
     struct cluster_question *question = memory_alloc_zeroed(size);
     question->blocked.kind = &question_kind;
     question->worker = worker;
-    question->asked_ms = clock_boot_ms();
     atomic_init(&question->holders, 2);
     list_init(&question->link);
     return question;
@@ -499,7 +492,8 @@ void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *erro
         if (question->ticket == ticket && !question->has_outcome) {
             question->published = seat->publication.number;
             outcome_set(question, error);
-            if (error != NULL && strcmp(error, MEMBER_UNKNOWN_OUTCOME) == 0) {
+            if (error != NULL && needs_majority(question) &&
+                clock_boot_ms() - question->planned_ms >= TIMED_OUT_MS) {
                 atomic_store(&seat->timed_out_ticket, seat->tickets);
             }
         }

@@ -42,11 +42,6 @@
 #include "core/replication/rescue.h"
 #include "core/replication/standby_progress.h"
 
-/* The error of a proposal that was not applied in time. */
-#define MEMBER_UNKNOWN_OUTCOME                                                                     \
-    "CLUSTERDOWN Timed out waiting for a majority of voters. The topology change may or may not "  \
-    "take effect. Run tarn-cluster check"
-
 struct member;
 struct profile;
 
