@@ -23,7 +23,7 @@ static void find_stray_slots(struct cluster_seat *seat, const struct slot_set *h
     }
     seat->has_sought_strays = true;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        /* A node without slots may still claim the unassigned ones, or drop its data. */
+        /* A node without slots may yet claim an unassigned slot, so those keys are not stray. */
         const bool is_undecided = shard->slots == 0 && map->slots[slot].owner == MAP_NOBODY;
         if (!is_undecided && !slot_set_has(handled, slot) &&
             cluster_slot_keys(seat->server, slot) > 0) {
@@ -102,8 +102,8 @@ static void follow_moves(struct cluster_seat *seat, const struct slot_set *ours,
     }
 }
 
-/* Another shard has got the slot. Its keys go to a file, unless this node is its importer or may
- * become that in a moment: `redis-cli --cluster fix` then moves the keys with MIGRATE. */
+/* Starts to move the keys of a slot that another shard now owns to a file. The keys stay while this
+ * node imports the slot, and during the grace period, so `redis-cli --cluster fix` can get them. */
 static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     const bool has_leftovers = seat->face.map->slots[slot].importer != seat->face.myself &&
                                cluster_slot_keys(seat->server, slot) > 0;

@@ -376,7 +376,7 @@ void migrate_submit(struct migrate_job *job, struct worker *home) {
     }
 }
 
-/* Does the work of migrate_keep_leftovers() for one database. */
+/* Saves the slot's keys of one database: now on `worker`, or in the background if it is NULL. */
 static void keep_leftovers_of(struct migrate *migrate, uint32_t database, uint16_t slot,
                               struct worker *worker) {
     struct migrate_job *job = migrate_job_new(

@@ -129,14 +129,23 @@ static bool run_round(struct leftovers *leftovers) {
     return is_written && !job->is_led && !job->is_collected;
 }
 
+/* Syncs a file whose rounds were not synced. If that fails, no key counts as saved. */
+static void sync_copies(struct leftovers *leftovers) {
+    const int write_error = leftovers->error;
+    if (sync_file(leftovers)) {
+        leftovers->error = write_error;
+    } else {
+        leftovers->keys = 0;
+    }
+}
+
 void migrate_leftovers(struct migrate_job *job) {
     struct leftovers leftovers = {.job = job};
     if (open_file(&leftovers)) {
         while (run_round(&leftovers)) {
         }
-        const int write_error = leftovers.error;
-        if (job->plan.copies && sync_file(&leftovers)) {
-            leftovers.error = write_error;
+        if (job->plan.copies) {
+            sync_copies(&leftovers);
         }
         close_file(&leftovers);
     }
