@@ -381,6 +381,21 @@ START_TEST(force_and_takeover_do_not_ask_a_primary_that_is_silent) {
 }
 END_TEST
 
+START_TEST(a_forced_failover_runs_after_a_planned_one_times_out) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 2, "--cluster-replica-no-failover yes");
+    redisContext *planned = server_connect(&nodes[1]);
+    server_pause(&nodes[0]);
+    client_send(planned, "CLUSTER FAILOVER");
+    node_expect_soon(&nodes[1], "cmd=cluster|failover", "CLIENT LIST");
+    ck_assert_str_eq(node_ask(&nodes[1], "CLUSTER FAILOVER FORCE").bytes, "+OK");
+    ck_assert_int_eq(client_read(planned).bytes[0], '-');
+    redisFree(planned);
+    server_resume(&nodes[0]);
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
 /* Whether both nodes report the node with this index as the Raft leader. */
 static bool is_agreed_leader(const struct server nodes[2], size_t index) {
     char line[96];
@@ -464,6 +479,56 @@ START_TEST(a_node_that_knows_the_secret_needs_no_password_to_replicate) {
 }
 END_TEST
 
+/* Removes the replica from the cluster, and waits until it is a primary on its own. */
+static void forget_replica(const struct server *primary, const struct server *replica) {
+    char command[96];
+    snprintf(command, sizeof(command), "CLUSTER FORGET %.40s", node_id(replica).bytes);
+    ck_assert_str_eq(node_ask(primary, command).bytes, "+OK");
+    node_expect_soon(replica, "cluster_known_nodes:1\r\n", "CLUSTER INFO");
+    node_expect_soon(replica, "role:master", "INFO replication");
+}
+
+/* Sends a CLUSTER RESET that is refused, because its transaction has another topology change. */
+static void expect_refused_reset(const struct server *node) {
+    redisContext *client = server_connect(node);
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "CLUSTER RESET");
+    EXPECT(client, "+QUEUED", "CLUSTER RESET");
+    ck_assert_ptr_nonnull(strstr(client_ask(client, "EXEC").bytes, "cannot be combined"));
+    redisFree(client);
+}
+
+START_TEST(a_refused_reset_keeps_the_data) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 2, NULL);
+    ck_assert_str_eq(node_ask(&nodes[0], "SET key value").bytes, "+OK");
+    node_expect_soon(&nodes[1], ":1", "DBSIZE");
+    expect_refused_reset(&nodes[1]);
+    forget_replica(&nodes[0], &nodes[1]);
+    expect_refused_reset(&nodes[1]);
+    ck_assert_str_eq(node_ask(&nodes[1], "DBSIZE").bytes, ":1");
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
+START_TEST(a_reset_that_timed_out_keeps_the_data) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 2, "--cluster-replica-no-failover yes");
+    ck_assert_str_eq(node_ask(&nodes[0], "SET key value").bytes, "+OK");
+    node_expect_soon(&nodes[1], ":1", "DBSIZE");
+    server_pause(&nodes[0]);
+    server_pause(&nodes[2]);
+    node_expect_soon(&nodes[1], "No majority", "INFO cluster");
+    ck_assert_ptr_nonnull(strstr(node_ask(&nodes[1], "CLUSTER RESET").bytes, "-CLUSTERDOWN"));
+    server_resume(&nodes[0]);
+    server_resume(&nodes[2]);
+    barrier_cluster(nodes, SHARD_NODES);
+    forget_replica(&nodes[0], &nodes[1]);
+    ck_assert_str_eq(node_ask(&nodes[1], "DBSIZE").bytes, ":1");
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
 /* As redis-cli --cluster del-node does; and without CLUSTER FORGET before. */
 START_TEST(a_replica_that_is_reset_drops_what_it_copied) {
     struct server nodes[SHARD_NODES];
@@ -472,10 +537,7 @@ START_TEST(a_replica_that_is_reset_drops_what_it_copied) {
     for (int i = 1; i < SHARD_NODES; i++) {
         node_expect_soon(&nodes[i], ":1", "DBSIZE");
     }
-    char command[96];
-    snprintf(command, sizeof(command), "CLUSTER FORGET %.40s", node_id(&nodes[1]).bytes);
-    ck_assert_str_eq(node_ask(&nodes[0], command).bytes, "+OK");
-    node_expect_soon(&nodes[1], "cluster_known_nodes:1\r\n", "CLUSTER INFO");
+    forget_replica(&nodes[0], &nodes[1]);
     for (int i = 1; i < SHARD_NODES; i++) {
         ck_assert_str_eq(node_ask(&nodes[i], "CLUSTER RESET").bytes, "+OK");
         node_expect_soon(&nodes[i], ":0", "DBSIZE");
@@ -569,6 +631,9 @@ int main(void) {
     tcase_add_test(tcase, force_and_takeover_do_not_ask_a_primary_that_is_silent);
     tcase_add_test(tcase, a_replica_serves_reads_to_those_who_want_them);
     tcase_add_test(tcase, a_node_that_knows_the_secret_needs_no_password_to_replicate);
+    tcase_add_test(tcase, a_forced_failover_runs_after_a_planned_one_times_out);
+    tcase_add_test(tcase, a_refused_reset_keeps_the_data);
+    tcase_add_test(tcase, a_reset_that_timed_out_keeps_the_data);
     tcase_add_test(tcase, a_replica_that_is_reset_drops_what_it_copied);
     tcase_add_test(tcase, a_command_that_outlasts_the_lease_is_answered);
     suite_add_tcase(suite, tcase);

@@ -272,8 +272,8 @@ static void listeners_follow(const struct cluster_seat *seat) {
     }
 }
 
-/* Whether the node has its data, and follows no other node. At startup, the WAL opens before the
- * node begins to wait for its role, but loading ends after that. */
+/* Whether the node has loaded its data, has opened its WAL, and follows no other node. The loading
+ * flag covers the moment at startup when the WAL is open, but node_is_led() is not yet true. */
 static bool leads_itself(const struct cluster_seat *seat) {
     const struct node *node = &seat->server->node;
     return !node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&

@@ -201,8 +201,8 @@ struct cluster_seat {
     struct slot_set unsaved; /* other shards' slots that may have keys only on this node */
     bool has_copy; /* the data is what was copied as a replica, and no slot of it has come since */
     bool has_sought_strays; /* since it became a primary: find_stray_slots() */
-    bool drops_copy;        /* it goes once the node is alone: RESET */
-    bool drops_records;     /* so do the records of transactions over shards; also in a new node */
+    bool drops_copy;        /* after a RESET, the copy is still to be deleted */
+    bool drops_records;     /* a new or reset node has yet to delete its transaction records */
     struct cluster_claims claims;
     struct cluster_grace grace;
     struct sentinel_told sentinel_told;
@@ -214,8 +214,8 @@ struct cluster_seat {
     uint64_t tickets;
     /* The last ticket that was issued before the latest topology refresh began. */
     uint64_t refreshed_ticket;
-    /* The last ticket that was issued before a topology change timed out. */
-    atomic_uint_least64_t timed_out_ticket;
+    /* The last ticket that was issued before a topology change failed without a majority. */
+    atomic_uint_least64_t skipped_ticket;
     struct map_peer *peers; /* of the published map's nodes */
     const struct map *peers_map;
     struct cluster_figures figures;
@@ -274,9 +274,9 @@ bool cluster_is_writer(const struct cluster_seat *seat);
 /* Writes a slots note if the map or the role has made one due (node/worker/notes.h). `before` has
  * the whole slots of the former map. Under a stop. */
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before);
-/* What a replica holds is its primary's, so RESET drops it, as in redis-server: once the node, or
- * its map, has changed so that it is a primary alone. A new node drops the records of transactions
- * that came with its data. Under a stop. */
+/* Deletes a replica's data once CLUSTER RESET has made it a lone primary, as Redis does.
+ * A new or reset node also deletes its transaction records. Called under a stop, after a successful
+ * RESET and after each change of the topology or the role. */
 void cluster_drop_copy(struct cluster_seat *seat);
 /* The id is one of the last that went out of the map while this node runs. Under a stop. */
 bool cluster_was_forgotten(const struct cluster_seat *seat, struct span id);

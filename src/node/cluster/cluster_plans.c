@@ -185,21 +185,18 @@ void plan_failover(struct cluster_plan *plan, const struct span *args, uint32_t 
     *plan->wish = (struct cluster_wish){.kind = CLUSTER_WISH_FAILOVER, .failover = kind};
 }
 
+/* A primary with keys is refused, unless it only has the copy from its time as a replica. */
 void plan_reset(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
     bool is_hard = args_count > 2 && span_is(args[2], "hard");
     if (args_count > 3 || (args_count > 2 && !is_hard && !span_is(args[2], "soft"))) {
         refuse_syntax(plan);
         return;
     }
-    struct cluster_seat *seat = plan->server->seat;
-    if (is_primary(plan) && plan_keys(plan) > 0 && !seat->has_copy) {
+    if (is_primary(plan) && plan_keys(plan) > 0 && !plan->server->seat->has_copy) {
         plan->is_refused_for_keys = true;
         plan_refuse(plan, "CLUSTER RESET can't be called with master nodes containing keys");
         return;
     }
-    seat->drops_copy = true;
-    seat->drops_records = true;
-    cluster_drop_copy(seat); /* at once where it was forgotten already */
     *plan->wish = (struct cluster_wish){.kind = CLUSTER_WISH_RESET, .is_hard = is_hard};
 }
 

@@ -1,7 +1,6 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_member.h"
 
-#include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_peers.h"
@@ -12,11 +11,9 @@
 
 /* How often a change of overrides is planned again after losing to a concurrent one. */
 #define CONFLICTS_MAX 100
-/* A change that fails this late has timed out. The member's timeouts are at least five seconds. */
-#define TIMED_OUT_MS 4500
 #define NOT_ATTEMPTED                                                                              \
-    "CLUSTERDOWN The topology change was not made, because an earlier one timed out. Run "         \
-    "tarn-cluster check"
+    "CLUSTERDOWN The topology change was not made, because an earlier one reached no majority "    \
+    "of voters. Run tarn-cluster check"
 
 /* One command of a question. */
 struct step {
@@ -44,7 +41,6 @@ struct cluster_question {
     struct visit visit;    /* under which it is planned */
     enum refresh_state refresh;
     uint64_t planned_index; /* of the topology that the plan is based on */
-    int64_t planned_ms;     /* boot clock */
     bool is_begun;
     bool has_outcome;   /* the steps have it ... */
     uint64_t published; /* ... and it is told once the workers see this map */
@@ -204,6 +200,11 @@ static bool needs_majority(const struct cluster_question *question) {
            kind == CLUSTER_WISH_RESET;
 }
 
+/* Whether the planned question needs a majority, and was queued when a change reached none. */
+static bool is_skipped(const struct cluster_seat *seat, const struct cluster_question *question) {
+    return needs_majority(question) && question->ticket <= atomic_load(&seat->skipped_ticket);
+}
+
 /* Plans the current question, and answers it or passes it to the cluster's thread. Runs under a
  * stop, and a second time after a refresh. */
 static void planning_run(void *context) {
@@ -215,9 +216,8 @@ static void planning_run(void *context) {
         question->planned_index != seat->face.map->index || question->entry.length > 0) {
         question_plan(seat, question);
     }
-    question->planned_ms = clock_boot_ms();
     /* If each change had its own timeout, retrying clients could block a recovery forever. */
-    if (needs_majority(question) && question->ticket <= atomic_load(&seat->timed_out_ticket)) {
+    if (is_skipped(seat, question)) {
         cluster_answer(seat, question->ticket, NOT_ATTEMPTED);
         return;
     }
@@ -443,6 +443,18 @@ static void question_requeue(struct cluster_seat *seat, struct cluster_question 
     seat->current = NULL;
 }
 
+/* Deletes the data that a successful CLUSTER RESET discards, and replies. Under a stop. */
+static void reset_finish(void *context) {
+    struct cluster_seat *seat = context;
+    seat->drops_copy = true;
+    seat->drops_records = true;
+    cluster_drop_copy(seat);
+    mutex_lock(&seat->mutex);
+    question_end(seat, seat->current);
+    mutex_unlock(&seat->mutex);
+    cluster_published(seat);
+}
+
 void cluster_published(struct cluster_seat *seat) {
     mutex_lock(&seat->mutex);
     for (struct list *link = seat->questions.next; link != &seat->questions;) {
@@ -453,6 +465,12 @@ void cluster_published(struct cluster_seat *seat) {
         }
         if (question->refresh == REFRESH_RUNNING) {
             question_requeue(seat, question);
+        } else if (question->wish.kind == CLUSTER_WISH_RESET &&
+                   question->steps[0].error.length == 0) {
+            ASSERT(question == seat->current);
+            question->has_outcome = false; /* So the visit is posted only once. */
+            question->visit = (struct visit){.run = reset_finish, .context = seat};
+            stop_post(&seat->server->node, &question->visit);
         } else {
             question_end(seat, question);
         }
@@ -479,6 +497,12 @@ static void outcome_set(struct cluster_question *question, const char *error) {
     }
 }
 
+/* Whether the member's answer shows that a change has reached no majority of voters. */
+static bool shows_no_majority(const struct cluster_seat *seat, const char *error) {
+    return error != NULL &&
+           (strcmp(error, MEMBER_UNKNOWN_OUTCOME) == 0 || atomic_load(&seat->lacks_leader));
+}
+
 void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *error) {
     if (ticket == CLUSTER_LEAVE_TICKET) {
         log_notice("Transfer of this node's cluster roles before shutdown: %s",
@@ -492,9 +516,9 @@ void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *erro
         if (question->ticket == ticket && !question->has_outcome) {
             question->published = seat->publication.number;
             outcome_set(question, error);
-            if (error != NULL && needs_majority(question) &&
-                clock_boot_ms() - question->planned_ms >= TIMED_OUT_MS) {
-                atomic_store(&seat->timed_out_ticket, seat->tickets);
+            if (needs_majority(question) && !is_skipped(seat, question) &&
+                shows_no_majority(seat, error)) {
+                atomic_store(&seat->skipped_ticket, seat->tickets);
             }
         }
     }

@@ -370,6 +370,11 @@ const char *member_listed_host(const struct member *member, const struct map_nod
 
 /* ---- wishes: each is answered by its ticket, perhaps before the call returns ---- */
 
+/* The answer to a change that the voters have not confirmed in time. */
+#define MEMBER_UNKNOWN_OUTCOME                                                                     \
+    "CLUSTERDOWN Timed out waiting for a majority of voters. The topology change may or may not "  \
+    "take effect. Run tarn-cluster check"
+
 /* Changes of the map: bytes of map_change.h; all of them or none. Answered once they are applied
  * here. */
 void member_propose(struct member *member, uint64_t ticket, struct span changes, uint64_t now_ms);

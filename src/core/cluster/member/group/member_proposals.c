@@ -4,9 +4,6 @@
 #include "core/cluster/member/group/member_group.h"
 
 #define STANDS_STILL_WAIT_MS 50
-#define UNKNOWN_OUTCOME                                                                            \
-    "CLUSTERDOWN Timed out waiting for a majority of voters. The topology change may or may not "  \
-    "take effect. Run tarn-cluster check"
 
 static uint64_t deadline(const struct member *member, uint64_t timeout_ms) {
     return timeout_ms == UINT64_MAX ? UINT64_MAX : member->now_ms + timeout_ms;
@@ -181,7 +178,7 @@ static bool expire_waiting(struct member *member) {
     for (struct member_proposal *before = member->queue->proposals; before->next != NULL;
          before = before->next) {
         if (before->next->deadline_ms <= member->now_ms) {
-            end_proposal(member, &before->next, UNKNOWN_OUTCOME);
+            end_proposal(member, &before->next, MEMBER_UNKNOWN_OUTCOME);
             return true;
         }
     }
@@ -217,7 +214,7 @@ static bool settle_first(struct member *member) {
     if (first->deadline_ms <= member->now_ms) {
         end_first(member, first->deadline_ms == 0
                               ? "ERR Too many cluster topology changes in one request"
-                              : UNKNOWN_OUTCOME);
+                              : MEMBER_UNKNOWN_OUTCOME);
         return true;
     }
     return false;
@@ -265,7 +262,7 @@ void member_proposals_withdraw(struct member *member, member_done done) {
 
 void member_proposals_end(struct member *member) {
     while (member->queue->proposals != NULL) {
-        end_first(member, UNKNOWN_OUTCOME);
+        end_first(member, MEMBER_UNKNOWN_OUTCOME);
     }
 }
 
