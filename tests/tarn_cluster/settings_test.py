@@ -164,7 +164,8 @@ class Settings(undo_test.Tools):
         self.assertNotIn("NOQUORUM", self.say("add", primary, "--dry-run"))
         for words in (("add", primary, "--copy-config"), ("remove", second), ("config", "set", "write-quorum", 3),
                       ("add", primary, "--with-replica", second)):
-            self.assertIn("NOQUORUM errors until it has 1 more replica.", self.say(*words, "--dry-run"))
+            self.assertIn("NOQUORUM errors until it has 1 more replica. Until then, its data has fewer copies",
+                          self.say(*words, "--dry-run"))
         self.assertIn("the same node", self.say("add", primary, "--with-replica", primary, status=69))
         self.assertIn("has slots", self.say("add", primary, "--with-replica", first, status=69))
 

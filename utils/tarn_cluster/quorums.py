@@ -113,7 +113,8 @@ def _warnings(primary: Node, count: int, quorum: int, minimum: int) -> List[str]
     lines = []
     if count < quorum:
         lines.append(f"{subject} {count_text(count, 'node')}, but write-quorum is {quorum}. Its clients will get NOQUORUM "
-                     f"errors until it has {count_text(quorum - count, 'more replica')}.")
+                     f"errors until it has {count_text(quorum - count, 'more replica')}. Until then, its data has "
+                     "fewer copies than the quorum.")
     if 0 < count <= minimum:
         lines.append(f"{subject} {count_text(count - 1, 'replica')}, but min-replicas-to-write is {minimum}. Its writes will "
                      "fail with NOREPLICAS errors.")
