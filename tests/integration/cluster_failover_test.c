@@ -511,6 +511,20 @@ START_TEST(a_refused_reset_keeps_the_data) {
 }
 END_TEST
 
+START_TEST(a_reset_needs_no_write_quorum_and_survives_a_crash) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 2, "--write-quorum 2 --appendonly yes");
+    node_expect_soon(&nodes[0], "+OK", "SET key value");
+    node_expect_soon(&nodes[1], ":1", "DBSIZE");
+    forget_replica(&nodes[0], &nodes[1]);
+    ck_assert_str_eq(node_ask(&nodes[1], "CLUSTER RESET").bytes, "+OK");
+    server_kill(&nodes[1]);
+    node_restart(&nodes[1], "--appendonly yes");
+    node_expect_soon(&nodes[1], ":0", "DBSIZE");
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
 START_TEST(a_reset_that_timed_out_keeps_the_data) {
     struct server nodes[SHARD_NODES];
     shard_start(nodes, 2, "--cluster-replica-no-failover yes");
@@ -633,6 +647,7 @@ int main(void) {
     tcase_add_test(tcase, a_node_that_knows_the_secret_needs_no_password_to_replicate);
     tcase_add_test(tcase, a_forced_failover_runs_after_a_planned_one_times_out);
     tcase_add_test(tcase, a_refused_reset_keeps_the_data);
+    tcase_add_test(tcase, a_reset_needs_no_write_quorum_and_survives_a_crash);
     tcase_add_test(tcase, a_reset_that_timed_out_keeps_the_data);
     tcase_add_test(tcase, a_replica_that_is_reset_drops_what_it_copied);
     tcase_add_test(tcase, a_command_that_outlasts_the_lease_is_answered);

@@ -336,6 +336,7 @@ void cluster_drop_copy(struct cluster_seat *seat) {
     }
     notes_flush_all(worker, &(struct note_change){.command = span_of_string("CLUSTER RESET")});
     gate_append(worker);
+    atomic_store(&seat->face.is_drained, true);
     seat->has_copy = false;
     seat->drops_copy = false;
 }

@@ -274,7 +274,7 @@ bool cluster_is_writer(const struct cluster_seat *seat);
 /* Writes a slots note if the map or the role has made one due (node/worker/notes.h). `before` has
  * the whole slots of the former map. Under a stop. */
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before);
-/* Deletes a replica's data once CLUSTER RESET has made it a lone primary, as Redis does.
+/* Deletes a replica's data once CLUSTER RESET has made the node a lone primary, as Redis does.
  * A new or reset node also deletes its transaction records. Called under a stop, after a successful
  * RESET and after each change of the topology or the role. */
 void cluster_drop_copy(struct cluster_seat *seat);

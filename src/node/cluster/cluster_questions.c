@@ -200,7 +200,8 @@ static bool needs_majority(const struct cluster_question *question) {
            kind == CLUSTER_WISH_RESET;
 }
 
-/* Whether the planned question needs a majority, and was queued when a change reached none. */
+/* Whether the planned question needs a majority, and was already queued when an earlier
+ * change failed without a majority. */
 static bool is_skipped(const struct cluster_seat *seat, const struct cluster_question *question) {
     return needs_majority(question) && question->ticket <= atomic_load(&seat->skipped_ticket);
 }
@@ -330,11 +331,20 @@ static bool is_answered(const struct connection *connection, const struct blocke
     return atomic_load(&question_of(blocked)->holders) == 1; /* The seat has let go of it. */
 }
 
-/* Answers a command outside of EXEC. A refusal for keys waits at the gates, as EXEC always does. */
+/* Whether the member has answered a CLUSTER RESET without an error. A RESET is the only step. */
+static bool is_successful_reset(const struct cluster_question *question) {
+    return question->wish.kind == CLUSTER_WISH_RESET && question->steps[0].error.length == 0;
+}
+
+/* Answers a command outside of EXEC. A refusal for keys waits at the gates, as EXEC always does.
+ * RESET waits until its deletion is in the WAL, but not for a quorum, which a lone node lacks. */
 static void answer(struct connection *connection, const struct blocked *blocked) {
     if (question_of(blocked)->steps[0].is_refused_for_keys) {
         gate_follow(connection->home);
         gate_note_data(connection);
+    } else if (is_successful_reset(question_of(blocked))) {
+        gate_follow(connection->home);
+        connection->flags |= CONNECTION_FOLLOWS;
     }
     reply_next(question_of(blocked), &connection->reply);
 }
@@ -443,7 +453,8 @@ static void question_requeue(struct cluster_seat *seat, struct cluster_question 
     seat->current = NULL;
 }
 
-/* Deletes the data that a successful CLUSTER RESET discards, and replies. Under a stop. */
+/* Ends a successful CLUSTER RESET. Deletes a replica's data now or, if the node is not a primary
+ * yet, when it becomes one. Under a stop. */
 static void reset_finish(void *context) {
     struct cluster_seat *seat = context;
     seat->drops_copy = true;
@@ -465,8 +476,7 @@ void cluster_published(struct cluster_seat *seat) {
         }
         if (question->refresh == REFRESH_RUNNING) {
             question_requeue(seat, question);
-        } else if (question->wish.kind == CLUSTER_WISH_RESET &&
-                   question->steps[0].error.length == 0) {
+        } else if (is_successful_reset(question)) {
             ASSERT(question == seat->current);
             question->has_outcome = false; /* So the visit is posted only once. */
             question->visit = (struct visit){.run = reset_finish, .context = seat};
@@ -497,7 +507,7 @@ static void outcome_set(struct cluster_question *question, const char *error) {
     }
 }
 
-/* Whether the member's answer shows that a change has reached no majority of voters. */
+/* Whether a change has failed because no majority answered, or while there is no leader. */
 static bool shows_no_majority(const struct cluster_seat *seat, const char *error) {
     return error != NULL &&
            (strcmp(error, MEMBER_UNKNOWN_OUTCOME) == 0 || atomic_load(&seat->lacks_leader));
@@ -516,6 +526,7 @@ void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *erro
         if (question->ticket == ticket && !question->has_outcome) {
             question->published = seat->publication.number;
             outcome_set(question, error);
+            /* A skipped question must not cause newer ones to be skipped. */
             if (needs_majority(question) && !is_skipped(seat, question) &&
                 shows_no_majority(seat, error)) {
                 atomic_store(&seat->skipped_ticket, seat->tickets);

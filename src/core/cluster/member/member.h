@@ -370,7 +370,7 @@ const char *member_listed_host(const struct member *member, const struct map_nod
 
 /* ---- wishes: each is answered by its ticket, perhaps before the call returns ---- */
 
-/* The answer to a change that the voters have not confirmed in time. */
+/* The answer to a change that the voters have not acknowledged, but may still commit. */
 #define MEMBER_UNKNOWN_OUTCOME                                                                     \
     "CLUSTERDOWN Timed out waiting for a majority of voters. The topology change may or may not "  \
     "take effect. Run tarn-cluster check"
