@@ -197,6 +197,9 @@ def caches_of_a_cluster(program: str) -> None:
         slots = [int(cluster.first.ask("CLUSTER", "KEYSLOT", f"{{{tag}}}")) for tag in TAGS]
         with checking(Writer([node.port for node in cluster.nodes], evicts=False)) as get_on:
             killed(cluster, slots[0])
+            # slot_move() cannot handle the failovers that a short timeout causes on a busy machine.
+            for node in cluster.nodes:
+                node.server.configure("cluster-node-timeout", 15000)
             get_on()
             cluster.settle()
             for slot in slots:
