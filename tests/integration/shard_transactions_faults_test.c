@@ -115,6 +115,22 @@ static bool ask_for_slot(struct scene *scene, size_t shard, char tag) {
     return true;
 }
 
+/* Repeats a write to all shards until it succeeds. The entry node closes the connection if the
+ * outcome is unknown, as when a primary's lease expires during the commit. */
+static void write_all_tags(const struct server *front) {
+    for (struct patience patience = PATIENCE;;) {
+        redisContext *client = server_connect(front);
+        redisReply *reply = redisCommand(client, WRITE_ALL_TAGS);
+        const struct reply_text text = text_of("%s", reply == NULL ? client->errstr : reply->str);
+        freeReplyObject(reply);
+        redisFree(client);
+        if (strcmp(text.bytes, "OK") == 0) {
+            return;
+        }
+        patience_wait(&patience, "a write to all shards fails: %s", text.bytes);
+    }
+}
+
 /* ---- faults ---- */
 
 /* Kills the primary, and starts it again when its replica has taken over. Prints after how long
@@ -161,7 +177,7 @@ static void freeze_replica(struct scene *scene, size_t shard) {
     const struct server *primary = primary_of(scene, shard);
     const struct server front = standalone_of(primary);
     server_pause(partner_of(scene, primary));
-    node_expect_soon(&front, "+OK", WRITE_ALL_TAGS);
+    write_all_tags(&front);
     server_resume(partner_of(scene, primary));
 }
 
@@ -182,7 +198,7 @@ static void cut_replica(struct scene *scene, size_t shard) {
     const struct server front = standalone_of(primary);
     if (scene->has_network) {
         cut(scene, partner_of(scene, primary), true);
-        node_expect_soon(&front, "+OK", WRITE_ALL_TAGS);
+        write_all_tags(&front);
         cut(scene, partner_of(scene, primary), false);
     }
 }
