@@ -479,12 +479,17 @@ START_TEST(a_node_that_knows_the_secret_needs_no_password_to_replicate) {
 }
 END_TEST
 
-/* Removes the replica from the cluster, and waits until it is a primary on its own. */
-static void forget_replica(const struct server *primary, const struct server *replica) {
+/* Removes the replica from the cluster, and waits until it has learned of the removal. */
+static void forget(const struct server *primary, const struct server *replica) {
     char command[96];
     snprintf(command, sizeof(command), "CLUSTER FORGET %.40s", node_id(replica).bytes);
     ck_assert_str_eq(node_ask(primary, command).bytes, "+OK");
     node_expect_soon(replica, "cluster_known_nodes:1\r\n", "CLUSTER INFO");
+}
+
+/* Removes the replica from the cluster, and waits until it has become a primary. */
+static void forget_until_primary(const struct server *primary, const struct server *replica) {
+    forget(primary, replica);
     node_expect_soon(replica, "role:master", "INFO replication");
 }
 
@@ -504,7 +509,7 @@ START_TEST(a_refused_reset_keeps_the_data) {
     ck_assert_str_eq(node_ask(&nodes[0], "SET key value").bytes, "+OK");
     node_expect_soon(&nodes[1], ":1", "DBSIZE");
     expect_refused_reset(&nodes[1]);
-    forget_replica(&nodes[0], &nodes[1]);
+    forget_until_primary(&nodes[0], &nodes[1]);
     expect_refused_reset(&nodes[1]);
     ck_assert_str_eq(node_ask(&nodes[1], "DBSIZE").bytes, ":1");
     nodes_stop(nodes, SHARD_NODES);
@@ -516,7 +521,7 @@ START_TEST(a_reset_needs_no_write_quorum_and_survives_a_crash) {
     shard_start(nodes, 2, "--write-quorum 2 --appendonly yes");
     node_expect_soon(&nodes[0], "+OK", "SET key value");
     node_expect_soon(&nodes[1], ":1", "DBSIZE");
-    forget_replica(&nodes[0], &nodes[1]);
+    forget_until_primary(&nodes[0], &nodes[1]);
     ck_assert_str_eq(node_ask(&nodes[1], "CLUSTER RESET").bytes, "+OK");
     server_kill(&nodes[1]);
     node_restart(&nodes[1], "--appendonly yes");
@@ -537,7 +542,7 @@ START_TEST(a_reset_that_timed_out_keeps_the_data) {
     server_resume(&nodes[0]);
     server_resume(&nodes[2]);
     barrier_cluster(nodes, SHARD_NODES);
-    forget_replica(&nodes[0], &nodes[1]);
+    forget_until_primary(&nodes[0], &nodes[1]);
     ck_assert_str_eq(node_ask(&nodes[1], "DBSIZE").bytes, ":1");
     nodes_stop(nodes, SHARD_NODES);
 }
@@ -551,7 +556,7 @@ START_TEST(a_replica_that_is_reset_drops_what_it_copied) {
     for (int i = 1; i < SHARD_NODES; i++) {
         node_expect_soon(&nodes[i], ":1", "DBSIZE");
     }
-    forget_replica(&nodes[0], &nodes[1]);
+    forget(&nodes[0], &nodes[1]);
     for (int i = 1; i < SHARD_NODES; i++) {
         ck_assert_str_eq(node_ask(&nodes[i], "CLUSTER RESET").bytes, "+OK");
         node_expect_soon(&nodes[i], ":0", "DBSIZE");

@@ -83,12 +83,6 @@ void nodes_expect_voters(const struct server *nodes, size_t count) {
     }
 }
 
-void node_take_over(const struct server *node) {
-    /* The command is repeated until the node refuses it as a primary. */
-    node_expect_soon(node, "FAILOVER to a replica", "CLUSTER FAILOVER TAKEOVER");
-    node_expect_soon(node, "role:master", "INFO replication");
-}
-
 struct reply_text node_id(const struct server *node) {
     return node_ask(node, "CLUSTER MYID");
 }

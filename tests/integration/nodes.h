@@ -47,9 +47,6 @@ void nodes_meet(const struct server *nodes, size_t count);
  * from then on. */
 void nodes_expect_voters(const struct server *nodes, size_t count);
 
-/* Makes the node a primary with CLUSTER FAILOVER TAKEOVER, unless the cluster elects it first. */
-void node_take_over(const struct server *node);
-
 /* Its id, which is a text without a "+". */
 struct reply_text node_id(const struct server *node);
 

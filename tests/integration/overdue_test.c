@@ -306,7 +306,7 @@ START_TEST(a_blocked_read_follows_a_failover_that_its_owner_has_not_seen) {
     node_expect_soon(&nodes[0], "blocked_clients:1", "INFO clients");
     client_send(owner, ENDLESS_SCRIPT);
     node_expect_soon(&nodes[1], "-BUSY", "PING");
-    node_take_over(&nodes[3]);
+    node_expect_soon(&nodes[3], "+OK", "CLUSTER FAILOVER TAKEOVER");
     node_expect_soon(&nodes[3], "1-1", "XADD a 1-1 f v");
     EXPECT_NEXT(client, "[[a [[1-1 [f v]]]]]");
     node_expect_soon(&nodes[1], "+OK", "SCRIPT KILL");

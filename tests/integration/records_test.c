@@ -128,7 +128,9 @@ START_TEST(a_former_primary_takes_back_changes_of_records_that_its_successor_lac
     server_kill(&nodes[0]);
     node_restart(&nodes[1], OPTIONS);
     node_restart(&nodes[2], OPTIONS);
-    node_take_over(&nodes[1]);
+    /* The cluster may elect the node first, so repeat the command until a primary refuses it. */
+    node_expect_soon(&nodes[1], "FAILOVER to a replica", "CLUSTER FAILOVER TAKEOVER");
+    node_expect_soon(&nodes[1], "role:master", "INFO replication");
     node_restart(&nodes[0], OPTIONS);
     node_expect_soon(&nodes[0], RECORDS, "DEBUG RECORD");
     node_expect_soon(&nodes[0], "tarn_divergences:0\r", "INFO replication");
