@@ -102,8 +102,9 @@ static void follow_moves(struct cluster_seat *seat, const struct slot_set *ours,
     }
 }
 
-/* Starts to move the keys of a slot that another shard now owns to a file. The keys stay while this
- * node imports the slot, and during the grace period, so `redis-cli --cluster fix` can get them. */
+/* Handles a slot that another shard now owns, by starting to move its remaining keys to a file.
+ * The keys stay in memory while this node imports the slot and during the grace period, so that
+ * `redis-cli --cluster fix` can migrate them. */
 static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     const bool has_leftovers = seat->face.map->slots[slot].importer != seat->face.myself &&
                                cluster_slot_keys(seat->server, slot) > 0;

@@ -331,13 +331,14 @@ static bool is_answered(const struct connection *connection, const struct blocke
     return atomic_load(&question_of(blocked)->holders) == 1; /* The seat has let go of it. */
 }
 
-/* Whether the member has answered a CLUSTER RESET without an error. A RESET is the only step. */
+/* Whether the question is a CLUSTER RESET that succeeded. Such a question has exactly one step. */
 static bool is_successful_reset(const struct cluster_question *question) {
     return question->wish.kind == CLUSTER_WISH_RESET && question->steps[0].error.length == 0;
 }
 
-/* Answers a command outside of EXEC. A refusal for keys waits at the gates, as EXEC always does.
- * RESET waits until its deletion is in the WAL, but not for a quorum, which a lone node lacks. */
+/* Replies to a command outside of EXEC. A refusal because of existing keys is delayed like a read.
+ * The reply to RESET waits until the deletion is in the WAL, unless the node is promoted later.
+ * It does not wait for a write quorum, which a node without a cluster cannot reach. */
 static void answer(struct connection *connection, const struct blocked *blocked) {
     if (question_of(blocked)->steps[0].is_refused_for_keys) {
         gate_follow(connection->home);

@@ -75,7 +75,7 @@ static enum migrate_result hold_all(struct migrate_job *job) {
 
 /* Holds and watches the keys that exist, and notes what the target must be asked for them. */
 static enum migrate_result start(struct migrate_job *job, struct worker *worker) {
-    /* Under a stop, the leftovers cannot change, and waiting for a hold would deadlock. */
+    /* While all workers are stopped, no key can change, and waiting for a hold would deadlock. */
     const bool needs_holds = !job->is_leftover || job->worker == NULL;
     enum migrate_result result = needs_holds ? hold_all(job) : MIGRATE_DONE;
     admission_refresh(worker); /* Writes to the keys wait from this tick on. */
