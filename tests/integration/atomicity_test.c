@@ -1,5 +1,6 @@
 /* Scripts and cross-shard transactions never run halfway. CLIENT PAUSE stops a transaction between
  * two steps, so the cases do not depend on timing. */
+#include "core/store/slot.h"
 #include "tests/integration/barrier.h"
 #include "tests/integration/tunnels.h"
 
@@ -288,6 +289,45 @@ static void check_migrate(struct scene *scene) {
     server_stop(&target);
 }
 
+/* While SETSLOT MIGRATING waits for the voters, no transaction locks its slot. */
+static void check_pending_mark(struct scene *scene) {
+    const int slot = slot_of_key(span_of(scene->keys, 1));
+    const struct reply_text target = node_id(scene->preparer);
+    redisContext *admin = server_connect(scene->decider);
+    redisContext *client = standalone_connect(scene->decider);
+    const struct reply_text id = client_ask(admin, "CLIENT ID");
+    ask(scene, client, "DEL $D $P", ":2");
+    node_expect_soon(scene->decider, "tarn_forward_has_pins:0", "INFO forwarding");
+    server_pause(scene->preparer);
+    server_pause(&scene->nodes[2]);
+    client_send(admin, text_of("CLUSTER SETSLOT %d MIGRATING %s", slot, target.bytes).bytes);
+    node_expect_soon(scene->decider, "cmd=cluster|setslot",
+                     text_of("CLIENT LIST ID %s", id.bytes + 1).bytes);
+    expect_held(admin);
+    send_exec(scene, client, "EVAL " INCREMENT " 1 $D\nINCR $P\n");
+    expect_held(client);
+    ck_assert_ptr_nonnull(
+        strstr(node_ask(scene->decider, "INFO forwarding").bytes, "tarn_forward_has_pins:0"));
+    server_resume(scene->preparer);
+    server_resume(&scene->nodes[2]);
+    EXPECT_NEXT(admin, "+OK");
+    node_do(scene->decider, text_of("CLUSTER SETSLOT %d STABLE", slot).bytes);
+    EXPECT_NEXT(client, "[:1 :1]");
+    redisFree(admin);
+    redisFree(client);
+}
+
+/* A script writes to an unsharded database, although the import of its slot began after PIN. */
+static void check_late_import(struct scene *scene) {
+    const struct reply_text source = node_id(&scene->nodes[1]);
+    prepare(scene, scene->client, "INCR b\nSELECT 1\nEVAL " INCREMENT " 1 k\nDEL k\nSELECT 0\n");
+    node_do(&scene->nodes[0], text_of("CLUSTER SETSLOT 16383 IMPORTING %s", source.bytes).bytes);
+    barrier_cluster(scene->nodes, UNIT_COUNT(scene->nodes));
+    commit(scene, "[:1 +OK :1 :1 +OK]");
+    node_do(&scene->nodes[0], "CLUSTER SETSLOT 16383 STABLE");
+    barrier_cluster(scene->nodes, UNIT_COUNT(scene->nodes));
+}
+
 /* ---- endless scripts ---- */
 
 /* Kills the node's script through the entry node, once the script is busy. */
@@ -330,18 +370,11 @@ static void check_restart(struct scene *scene) {
 
 START_TEST(nothing_runs_halfway) {
     static void (*const checks[])(struct scene * scene) = {
-        check_refusals,
-        check_late_changes,
-        check_flush_while_copying,
-        check_filling,
-        check_first_use,
-        check_undeclared_keys,
-        check_reservation,
-        check_indirect_access,
-        check_contention,
-        check_migrate,
-        check_kill,
-        check_restart,
+        check_refusals,    check_late_changes, check_flush_while_copying,
+        check_filling,     check_first_use,    check_undeclared_keys,
+        check_reservation, check_late_import,  check_indirect_access,
+        check_contention,  check_migrate,      check_pending_mark,
+        check_kill,        check_restart,
     };
     struct scene scene = {.options = text_of("%s --appendonly yes --busy-reply-threshold 20",
                                              patient_options(server_worker_options[_i]).bytes)};

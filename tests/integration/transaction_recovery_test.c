@@ -8,6 +8,7 @@
 #define OPTIONS "--enable-debug-command yes --appendonly yes"
 /* The epoch of a long-lived cluster. The test's own changes never reach it. */
 #define OLD_EPOCH 100000
+#define SCRIPT "return redis.call('incr', KEYS[1])"
 
 enum { WRITER, DECIDER, VOTER, NODES };
 
@@ -31,7 +32,7 @@ static void put_record(const struct server *node, int slot, struct span name,
     buffer_free(value);
 }
 
-/* Prepares a part that increments the key. */
+/* Prepares a part that increments the key twice: with a script, and then with a command. */
 static void put_part(const struct server *node, const struct promise_id *id, const char *key) {
     const uint16_t slot = slot_of_key(span_of_string(key));
     char slots[sizeof(slot)];
@@ -39,6 +40,8 @@ static void put_part(const struct server *node, const struct promise_id *id, con
     struct buffer value = BUFFER_EMPTY;
     bytes_store_u16(slots, slot);
     promise_part_write(&(struct promise_part){.slots = span_of(slots, sizeof(slots))}, &value);
+    buffer_format(&value, "*4\r\n$4\r\neval\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$%zu\r\n%s\r\n",
+                  strlen(SCRIPT), SCRIPT, strlen(key), key);
     buffer_format(&value, "*2\r\n$4\r\nincr\r\n$%zu\r\n%s\r\n", strlen(key), key);
     put_record(node, slot, promise_name(RECORD_PART, id, name), &value);
 }
@@ -61,6 +64,11 @@ START_TEST(parts_from_before_an_override_end_as_they_were_decided) {
     nodes_expect_voters(nodes, NODES);
     const struct server entry = standalone_of(&nodes[WRITER]);
     node_expect_soon(&entry, "+OK", "MSET a 0 b 0 c 0 f 0");
+    /* A SETSLOT that has timed out can mark a locked slot. The script must still create its key. */
+    node_expect_soon(&entry, ":1", "DEL b");
+    const int slot = slot_of_key(span_of_string("b"));
+    node_do(&nodes[WRITER],
+            text_of("CLUSTER SETSLOT %d MIGRATING %s", slot, node_id(&nodes[DECIDER]).bytes).bytes);
     const struct promise_id committed = id_at(&nodes[DECIDER], 1);
     const struct promise_id undecided = id_at(&nodes[DECIDER], 2);
     const struct promise_id of_writer = id_at(&nodes[WRITER], 3);
@@ -79,7 +87,8 @@ START_TEST(parts_from_before_an_override_end_as_they_were_decided) {
     node_restart(&nodes[DECIDER], OPTIONS);
 
     node_expect_soon(&nodes[WRITER], "[]", "DEBUG RECORD");
-    node_expect_soon(&entry, "[0 1 0 0]", "MGET a b c f");
+    node_expect_soon(&nodes[WRITER], "+OK", text_of("CLUSTER SETSLOT %d STABLE", slot).bytes);
+    node_expect_soon(&entry, "[0 2 0 0]", "MGET a b c f");
     node_expect_soon(&nodes[DECIDER], "[]", "DEBUG RECORD");
     node_expect_soon(&entry, "+OK", "MSET a 2 b 2 c 2 f 2");
     node_restart(&nodes[VOTER], OPTIONS);

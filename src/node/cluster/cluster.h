@@ -310,6 +310,8 @@ struct cluster_plan {
     struct cluster_wish *wish;
     /* Slots of other nodes that a DELSLOTS of this transaction has named. */
     struct slot_set *disowned;
+    /* Slots that these CLUSTER commands mark as migrating or give up. */
+    struct slot_set *released;
     struct buffer *entry;  /* changes are appended */
     struct buffer *error;  /* why it cannot be, with its code word; else it stays empty */
     struct buffer *status; /* what the client gets in place of OK, with its zero */

@@ -114,9 +114,11 @@ static void step_apply(struct step *step, struct map **map, struct buffer *entry
 
 /* Plans all steps against the published topology, replacing any earlier plan. Under a stop. */
 static void question_plan(struct cluster_seat *seat, struct cluster_question *question) {
-    const struct cluster *face = &seat->face;
+    struct cluster *face = &seat->face;
     struct map *map = map_borrow(face->map);
     struct slot_set disowned = {.bits = {0}};
+    ASSERT(!atomic_load(&face->has_pending_release));
+    slot_set_clear(&face->released);
     question->planned_index = map->index;
     question->wish = (struct cluster_wish){.kind = CLUSTER_WISH_NOTHING};
     buffer_clear(&question->entry);
@@ -130,6 +132,7 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
             .myself = face->myself,
             .wish = &question->wish,
             .disowned = &disowned,
+            .released = &face->released,
             .entry = &question->entry,
             .error = &step->error,
             .status = &step->status,
@@ -227,6 +230,8 @@ static void planning_run(void *context) {
     } else if (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0) {
         cluster_answer(seat, question->ticket, NULL);
         return;
+    } else {
+        atomic_store(&seat->face.has_pending_release, !slot_set_is_empty(&seat->face.released));
     }
     inbox_send(&seat->inbox, planned, NULL, 0);
 }
@@ -437,6 +442,7 @@ static void question_end(struct cluster_seat *seat, struct cluster_question *que
     const struct worker *worker = question->worker;
     if (question == seat->current) {
         seat->current = NULL;
+        atomic_store(&seat->face.has_pending_release, false);
     }
     list_remove(&question->link);
     question_return(question);

@@ -9,9 +9,9 @@
 
 /* ---- transactions over shards ---- */
 
-/* Whether this node's shard may give these slots up. Returns false, with an error, if a slot is
- * pinned, or if the shard would be left with a decision and no slot. */
-static bool plan_unpinned(struct cluster_plan *plan, const struct slot_set *slots) {
+/* Adds the slots to those that the plan releases. Returns false, with an error, if a slot is
+ * locked, or if the shard would be left with a decision and no slot. */
+static bool plan_release(struct cluster_plan *plan, const struct slot_set *slots) {
     const struct pins *pins = plan->server->node.keyspace->pins;
     const uint32_t pinned = pins_first_needed(pins, slots);
     if (pinned < SLOTS) {
@@ -26,14 +26,15 @@ static bool plan_unpinned(struct cluster_plan *plan, const struct slot_set *slot
                           "transactions have finished. Try again");
         return false;
     }
+    slot_set_add_all(plan->released, slots);
     return true;
 }
 
 /* The same for one slot. */
-static bool plan_slot_unpinned(struct cluster_plan *plan, uint16_t slot) {
+static bool plan_release_slot(struct cluster_plan *plan, uint16_t slot) {
     struct slot_set slots = {{0}};
     slot_set_add(&slots, slot);
-    return plan_unpinned(plan, &slots);
+    return plan_release(plan, &slots);
 }
 
 /* ---- ADDSLOTS, DELSLOTS and their RANGE forms ---- */
@@ -153,7 +154,7 @@ static void propose_selection(struct selection *selection) {
         (selection->is_for_deletion && !map_is_primary(plan->map, plan->myself))) {
         return;
     }
-    if (selection->is_for_deletion && !plan_unpinned(plan, &selection->slots)) {
+    if (selection->is_for_deletion && !plan_release(plan, &selection->slots)) {
         return;
     }
     if (selection->is_for_deletion && slot_set_has(&selection->slots, SLOT_ANCHOR) &&
@@ -281,7 +282,7 @@ static void plan_mark(struct cluster_plan *plan, uint16_t slot, struct span id, 
         return;
     }
     uint16_t node = plan_target(plan, id, "I don't know about node");
-    if (node == MAP_NOBODY || (is_ours && !plan_slot_unpinned(plan, slot)) ||
+    if (node == MAP_NOBODY || (is_ours && !plan_release_slot(plan, slot)) ||
         (slot == SLOT_ANCHOR && !plan_free_anchor(plan))) {
         return;
     }
@@ -318,7 +319,7 @@ static void plan_owner(struct cluster_plan *plan, uint16_t slot, struct span id)
     }
     bool is_given_away = map_slot_owner(plan->map, slot) == plan->myself && node != plan->myself;
     if (is_given_away &&
-        (!plan_slot_unpinned(plan, slot) || (slot == SLOT_ANCHOR && !plan_free_anchor(plan)))) {
+        (!plan_release_slot(plan, slot) || (slot == SLOT_ANCHOR && !plan_free_anchor(plan)))) {
         return;
     }
     if (is_given_away && cluster_slot_keys(plan->server, slot) > 0) {

@@ -9,6 +9,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/hot/read_leases.h"
+#include "node/worker/remote.h"
 #include "node/worker/route.h"
 #include "node/worker/script_evidence.h"
 #include "node/worker/session/transactions.h"
@@ -107,6 +108,7 @@ struct inquiry {
     bool has_leaving_slot;   /* it crosses slots, and a later one is not among those that stay */
     bool is_queued;          /* it joins the queue of MULTI, and does not run now */
     bool is_for_importer;    /* CLUSTERSCAN: a replica cannot answer it */
+    bool is_in_part;         /* it is a call of a script in a cross-shard transaction */
     bool is_counting;
     struct redirect_keys keys;                   /* if is_counting */
     void (*visit)(void *context, uint16_t slot); /* if set, it gets each slot; nothing is noted */
@@ -141,6 +143,13 @@ static bool is_migrating(const struct cluster *cluster, uint16_t slot) {
     return cluster->map->slots[slot].migrating_to != MAP_NOBODY;
 }
 
+/* Whether the request's cross-shard transaction has locked the slot. Any migration mark is then
+ * newer than the lock and can be ignored, because MIGRATE moves no key out of a locked slot. */
+static bool has_locked(const struct inquiry *inquiry, uint16_t slot) {
+    return inquiry->is_in_part &&
+           inquiry->worker->node->remote->step_has_slot(inquiry->connection, slot);
+}
+
 /* Counts the key as here or missing. In a request over several slots only keys of migrating slots
  * matter. A key of a store that is not locked is left out: the request is admitted again when the
  * worker has all of its stores. */
@@ -152,7 +161,8 @@ static void count_key(struct inquiry *inquiry, struct span key) {
         return;
     }
     const struct store *store = keyspace_store(worker->node->keyspace, slot);
-    bool is_here = store_has(store, inquiry->database, key, worker->now_ms);
+    bool is_here =
+        store_has(store, inquiry->database, key, worker->now_ms) || has_locked(inquiry, slot);
     inquiry->keys.here += is_here;
     inquiry->keys.missing += !is_here;
 }
@@ -497,6 +507,7 @@ static enum redirect_kind decide(struct inquiry *inquiry, const struct cluster *
         .crosses_slots = inquiry->crosses_slots,
         .has_migrating_slot = inquiry->has_migrating_slot,
         .may_block = blocks,
+        .is_admitted = inquiry->is_in_part,
     };
     return redirect_decide(&plan, &request, target);
 }
@@ -762,7 +773,7 @@ static const char *refusal_of_call(struct inquiry *inquiry, const struct script_
         buffer_append_byte(text, '\0');
         return text->bytes;
     }
-    if (transfers_while_moving(inquiry, cluster)) {
+    if (transfers_while_moving(inquiry, cluster) && !has_locked(inquiry, inquiry->slot)) {
         return MOVES_DURING_REHASHING;
     }
     uint16_t target = MAP_NOBODY;
@@ -786,7 +797,7 @@ static const char *refusal_of_call(struct inquiry *inquiry, const struct script_
     default:
         return not_local_error(connection);
     }
-    if (fills_closed_database(inquiry)) {
+    if (fills_closed_database(inquiry) && !has_locked(inquiry, SLOT_ANCHOR)) {
         return ANCHOR_IS_MARKED;
     }
     /* The slot of the script's declared keys was admitted under the lease already. In a tunnel
@@ -820,6 +831,7 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     const uint32_t access_count = footprint->count;
     struct inquiry inquiry = inquiry_of(worker, connection, command);
     inquiry.footprint = footprint;
+    inquiry.is_in_part = remote_step_of(connection).runs_part;
     look_at_all(&inquiry);
     script_footprint_note_command(footprint, command);
     const char *refusal = refusal_of_call(&inquiry, script, text);

@@ -82,7 +82,7 @@ enum redirect_kind redirect_decide(const struct redirect_plan *plan,
     if (owner == MAP_NOBODY) {
         return REDIRECT_NOT_SERVED;
     }
-    if (plan->state.is_fenced) {
+    if (plan->state.is_fenced && !request->is_admitted) {
         return REDIRECT_DOWN;
     }
     const bool is_replica = map_primary_of(map, plan->myself) == owner;
@@ -90,7 +90,7 @@ enum redirect_kind redirect_decide(const struct redirect_plan *plan,
         !request->writes) {
         return REDIRECT_NONE;
     }
-    enum redirect_kind refusal = down(plan, request, owner);
+    enum redirect_kind refusal = request->is_admitted ? REDIRECT_NONE : down(plan, request, owner);
     if (refusal != REDIRECT_NONE) {
         return refusal;
     }

@@ -26,6 +26,9 @@ struct redirect_request {
     bool crosses_slots;
     bool has_migrating_slot; /* it crosses slots, and one of them is marked as migrating */
     bool may_block;          /* it crosses slots, and may use its keys long after this decision */
+    /* The request belongs to an admitted cross-shard transaction, so it runs even if the cluster is
+     * down or the site is fenced. */
+    bool is_admitted;
 };
 
 struct redirect_state {
@@ -66,7 +69,7 @@ struct redirect_plan {
     void *context;
 };
 
-/* *target: with MOVED and ASK, the node to go to. */
+/* Decides whether this node serves the request. For MOVED and ASK, sets *target to the node. */
 enum redirect_kind redirect_decide(const struct redirect_plan *plan,
                                    const struct redirect_request *request, uint16_t *target);
 

@@ -85,10 +85,14 @@ struct slot_check {
     struct pin_slots found;
 };
 
+/* Adds the state of one slot to the result of pin_waits_check_slots(). */
 static void check_slot(void *context, uint16_t slot) {
     struct slot_check *check = context;
-    check->found.is_held |= check->cluster->holds.levels[slot] >= SLOT_HOLD_WRITES;
-    check->found.is_marked |= !slot_set_has(&check->cluster->plain, slot);
+    const struct cluster *cluster = check->cluster;
+    check->found.is_held |= cluster->holds.levels[slot] >= SLOT_HOLD_WRITES;
+    check->found.is_marked |=
+        !slot_set_has(&cluster->plain, slot) ||
+        (atomic_load(&cluster->has_pending_release) && slot_set_has(&cluster->released, slot));
     check->found.has_anchor |= slot == SLOT_ANCHOR;
 }
 

@@ -63,7 +63,7 @@ void pin_waits_each_slot(const struct connection *connection,
 /* Each field is true if it applies to any slot that pin_waits_each_slot() visits. */
 struct pin_slots {
     bool is_held;    /* a slot migration holds its writes */
-    bool is_marked;  /* CLUSTER SETSLOT has marked it */
+    bool is_marked;  /* CLUSTER SETSLOT has marked it, or its release is pending */
     bool has_anchor; /* it is SLOT_ANCHOR */
 };
 struct pin_slots pin_waits_check_slots(const struct connection *connection);

@@ -156,6 +156,28 @@ START_TEST(a_standby_node_reads_only_with_a_copy_and_unless_it_is_fenced) {
 }
 END_TEST
 
+START_TEST(an_admitted_transaction_continues_while_the_cluster_is_down) {
+    static const struct redirect_state states[] = {
+        {.is_ok = false},
+        {.is_ok = true, .lacks_primaries = true},
+        {.is_ok = true, .lacks_primary = true},
+        {.is_ok = true, .is_fenced = true},
+    };
+    maps_fill();
+    maps.map->nodes[maps_find('a')].has_failed = true;
+    struct redirect_plan plan = plan_of('a');
+    for (size_t i = 0; i < UNIT_COUNT(states); i++) {
+        struct redirect_request request = {.slot = 3, .writes = true};
+        plan.state = states[i];
+        expect(&plan, request, "CLUSTERDOWN The cluster is down");
+        request.is_admitted = true;
+        expect(&plan, request, "");
+        request.slot = 16000;
+        expect(&plan, request, "MOVED 16000 10.0.0.2:6379");
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_owner_serves_and_others_say_who_does,
@@ -167,6 +189,7 @@ int main(void) {
         a_primary_serves_its_slots_though_most_others_have_failed,
         while_a_shard_is_held_up_no_client_is_sent_on,
         a_standby_node_reads_only_with_a_copy_and_unless_it_is_fenced,
+        an_admitted_transaction_continues_while_the_cluster_is_down,
     };
     return unit_run(maps_suite("redirect", tests, UNIT_COUNT(tests)));
 }
