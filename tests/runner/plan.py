@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 from .manifest import SANITIZERS, Cost
@@ -34,6 +35,8 @@ PACKAGES = {
 PACKAGES_DEFAULT = "servers clients cluster release tls"
 # This estimate only makes builds start before the short checks.
 BUILD_COST = Cost(0, 100, 200)
+# A sanitizer roughly doubles the CPU time of a test.
+SANITIZER_FACTOR = 2
 
 
 def packages(runs: list[Run]) -> list[str]:
@@ -77,6 +80,14 @@ def arguments_of(run: Run) -> list[str]:
         variable = "REDIS_SERVER" if row.program == "redis-compat/run" else "LATER_SERVERS"
         arguments[:0] = [os.path.abspath("tests/with-server"), NEWER_SERVERS[row.stage], variable]
     return arguments
+
+
+def cost_of(run: Run) -> Cost:
+    """The expected cost of a run, which is higher if the manifest's was measured without a sanitizer."""
+    cost = run.row.cost
+    if run.build in SANITIZERS and run.row.build not in SANITIZERS:
+        return replace(cost, cpu_seconds=SANITIZER_FACTOR * cost.cpu_seconds)
+    return cost
 
 
 def has_commit(commit: str) -> bool:
@@ -125,7 +136,7 @@ class Plan:
         variants = [word for word in (run.build, run.stage) if word in (*SANITIZERS, *NEWER_SERVERS, "cold", "cold-all")]
         variants = [run.stage] if run.stage in ("moving", "compressed") else variants
         job = Job(run.stage, " ".join(row.command) + (f" [{variants[0]}]" if variants else ""), arguments_of(run),
-                  row.cost, environment=environment_of(run), compiles=row.stage in COMPILING_STAGES,
+                  cost_of(run), environment=environment_of(run), compiles=row.stage in COMPILING_STAGES,
                   is_one_check=row.stage == "fuzz", row=row if is_listed_form else None,
                   needs=[] if run.build == "-" else [self.server(run.build)])
         if row.is_compiled:

@@ -78,6 +78,13 @@ class Selection(unittest.TestCase):
 
 
 class Schedule(unittest.TestCase):
+    def test_a_sanitized_run_reserves_more_cpu_time(self):
+        row = manifest.Row("soak", "all", "test", "both", Cost(8, 100, 100), ("tests/soak/run",))
+        plain, sanitized = plan.Plan([selection.Run(row, build, "soak") for build in ("test", "thread")], 2).tests
+        small = Job("", "", [], Cost(1, 10, 1))
+        self.assertTrue(schedule.fits(small, [plain], 2))
+        self.assertFalse(schedule.fits(small, [sanitized], 2))
+
     def test_limits_hold_and_every_job_starts(self):
         for seed in range(50):
             draw = random.Random(seed)
