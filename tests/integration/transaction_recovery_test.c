@@ -5,7 +5,7 @@
 #include "core/transactions/promise.h"
 #include "tests/integration/tunnels.h"
 
-#define OPTIONS "--enable-debug-command yes --appendonly yes"
+#define OPTIONS "--enable-debug-command yes --appendonly yes --cluster-require-full-coverage no"
 /* The epoch of a long-lived cluster. The test's own changes never reach it. */
 #define OLD_EPOCH 100000
 #define SCRIPT "return redis.call('incr', KEYS[1])"
@@ -83,6 +83,7 @@ START_TEST(parts_from_before_an_override_end_as_they_were_decided) {
     put_part(&nodes[WRITER], &committed, "b");
     put_part(&nodes[WRITER], &undecided, "c");
     node_expect_soon(&nodes[WRITER], "+OK", "CLUSTER OVERRIDE");
+    node_expect_soon(&nodes[WRITER], "-TRYAGAIN", "INCR b"); /* ASK would create a second key. */
     put_part(&nodes[WRITER], &of_lost_shard, "f");
     node_restart(&nodes[DECIDER], OPTIONS);
 

@@ -143,7 +143,7 @@ static bool is_migrating(const struct cluster *cluster, uint16_t slot) {
     return cluster->map->slots[slot].migrating_to != MAP_NOBODY;
 }
 
-/* Whether the request's cross-shard transaction has locked the slot. Any migration mark is then
+/* Whether the request's cross-shard transaction has locked the slot. A MIGRATING mark is then
  * newer than the lock and can be ignored, because MIGRATE moves no key out of a locked slot. */
 static bool has_locked(const struct inquiry *inquiry, uint16_t slot) {
     return inquiry->is_in_part &&
@@ -152,7 +152,7 @@ static bool has_locked(const struct inquiry *inquiry, uint16_t slot) {
 
 /* Counts the key as here or missing. In a request over several slots only keys of migrating slots
  * matter. A key of a store that is not locked is left out: the request is admitted again when the
- * worker has all of its stores. */
+ * worker has all of its stores. A transaction's own slot lock makes each key count as here. */
 static void count_key(struct inquiry *inquiry, struct span key) {
     const struct worker *worker = inquiry->worker;
     uint16_t slot = inquiry->crosses_slots ? slot_of_key(key) : inquiry->slot;
@@ -654,6 +654,9 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
     if (LIKELY(kind == REDIRECT_NONE)) {
         return CLUSTER_SERVED;
     }
+    if (kind == REDIRECT_ASK && pins_has(worker->node->keyspace->pins, inquiry.slot)) {
+        kind = REDIRECT_TRY_AGAIN; /* The holder of the slot lock may create the key here. */
+    }
     struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
     redirect_format(&view, kind, inquiry.slot, target, error);
     return inquiry.is_counting ? CLUSTER_REFUSED_FOR_KEYS : CLUSTER_REFUSED;
@@ -797,6 +800,7 @@ static const char *refusal_of_call(struct inquiry *inquiry, const struct script_
     default:
         return not_local_error(connection);
     }
+    /* First the slot lock, and then the new key, make this node refuse to migrate the anchor. */
     if (fills_closed_database(inquiry) && !has_locked(inquiry, SLOT_ANCHOR)) {
         return ANCHOR_IS_MARKED;
     }
