@@ -317,6 +317,24 @@ static void check_pending_mark(struct scene *scene) {
     redisFree(client);
 }
 
+/* SETSLOT waits for a slot lock. On a slow machine its time limit can expire, so this repeats. */
+static void check_waiting_mark(struct scene *scene) {
+    const int slot = slot_of_key(span_of(&scene->keys[1], 1));
+    const struct reply_text target = node_id(scene->decider);
+    redisContext *admin = server_connect(scene->preparer);
+    for (bool is_marked = false; !is_marked;) {
+        prepare(scene, scene->client, "MSET $D 1 $P 1\n");
+        client_send(admin, text_of("CLUSTER SETSLOT %d MIGRATING %s", slot, target.bytes).bytes);
+        expect_held(admin);
+        commit(scene, "[+OK]");
+        const struct reply_text reply = client_read(admin);
+        is_marked = strcmp(reply.bytes, "+OK") == 0;
+        ck_assert_msg(is_marked || strstr(reply.bytes, "is locked") != NULL, "%s", reply.bytes);
+    }
+    node_do(scene->preparer, text_of("CLUSTER SETSLOT %d STABLE", slot).bytes);
+    redisFree(admin);
+}
+
 /* A script writes to an unsharded database, although the import of its slot began after PIN. */
 static void check_late_import(struct scene *scene) {
     const struct reply_text source = node_id(&scene->nodes[1]);
@@ -370,11 +388,11 @@ static void check_restart(struct scene *scene) {
 
 START_TEST(nothing_runs_halfway) {
     static void (*const checks[])(struct scene * scene) = {
-        check_refusals,    check_late_changes, check_flush_while_copying,
-        check_filling,     check_first_use,    check_undeclared_keys,
-        check_reservation, check_late_import,  check_indirect_access,
-        check_contention,  check_migrate,      check_pending_mark,
-        check_kill,        check_restart,
+        check_refusals,     check_late_changes, check_flush_while_copying,
+        check_filling,      check_first_use,    check_undeclared_keys,
+        check_reservation,  check_late_import,  check_indirect_access,
+        check_contention,   check_migrate,      check_pending_mark,
+        check_waiting_mark, check_kill,         check_restart,
     };
     struct scene scene = {.options = text_of("%s --appendonly yes --busy-reply-threshold 20",
                                              patient_options(server_worker_options[_i]).bytes)};

@@ -600,6 +600,7 @@ static void thread_main(void *context) {
     }
     cluster_member_end(seat->member);
     loop_timer_stop(seat->loop, &seat->timer);
+    loop_timer_stop(seat->loop, &seat->lock_timer);
 }
 
 /* ---- lifecycle ---- */

@@ -167,6 +167,7 @@ struct cluster_seat {
     struct loop *loop;
     struct thread thread;
     struct loop_timer timer;
+    struct loop_timer lock_timer; /* ends the current question's pause for slot locks */
     uint16_t bus_port;
     struct cluster_sockets sockets; /* the latest ones; under a stop */
     int64_t now_ms;                 /* the boot clock, of this iteration */
@@ -310,15 +311,17 @@ struct cluster_plan {
     struct cluster_wish *wish;
     /* Slots of other nodes that a DELSLOTS of this transaction has named. */
     struct slot_set *disowned;
-    /* Slots that these CLUSTER commands mark as migrating or give up. */
+    /* Slots that these CLUSTER commands want to mark as migrating or give up. */
     struct slot_set *released;
     struct buffer *entry;  /* changes are appended */
     struct buffer *error;  /* why it cannot be, with its code word; else it stays empty */
     struct buffer *status; /* what the client gets in place of OK, with its zero */
     enum cluster_reply_form form;
-    int64_t count;            /* the reply, in that form */
-    bool is_refused_for_keys; /* the error tells that this node has keys: it shows data */
-    bool is_local;            /* the client is on this machine; set only for overrides */
+    int64_t count;             /* the reply, in that form */
+    bool is_refused_for_keys;  /* the error tells that this node has keys: it shows data */
+    bool is_refused_for_locks; /* a cross-shard transaction needs one of the released slots */
+    bool is_repeated; /* an earlier plan was refused for locks, and has logged its messages */
+    bool is_local;    /* the client is on this machine; set only for overrides */
 };
 /* What a command wants. Under a stop of all workers. */
 typedef void (*cluster_planner)(struct cluster_plan *plan, const struct span *args,

@@ -1,6 +1,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_member.h"
 
+#include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_peers.h"
@@ -27,8 +28,9 @@ struct step {
     bool is_refused_for_keys;
 };
 
-/* A question refreshes the topology at most once: see needs_refresh(). */
-enum refresh_state { REFRESH_NOT_STARTED, REFRESH_RUNNING, REFRESH_DONE };
+/* A question refreshes the topology at most once: see needs_refresh(). While it waits for slot
+ * locks, it pauses between plans. */
+enum refresh_state { REFRESH_NOT_STARTED, REFRESH_RUNNING, REFRESH_PAUSED, REFRESH_DONE };
 
 /* A CLUSTER command, or those of one EXEC, waiting for the cluster. The seat has a reference until
  * the answer is there. The connection has one until it has its reply or is closed. */
@@ -46,8 +48,10 @@ struct cluster_question {
     uint64_t published; /* ... and it is told once the workers see this map */
     struct cluster_wish wish;
     struct buffer entry;
-    bool changes_overrides; /* the entry changes them, and not the topology */
-    bool is_local;          /* as in struct cluster_plan */
+    bool changes_overrides;    /* the entry changes them, and not the topology */
+    bool is_local;             /* as in struct cluster_plan */
+    bool is_refused_for_locks; /* likewise, for any step */
+    int64_t asked_us;          /* on the monotonic clock */
     uint32_t conflicts;
     uint32_t told; /* steps whose outcome EXEC has told */
     uint32_t count;
@@ -56,7 +60,14 @@ struct cluster_question {
 
 /* ---- one question after the other ---- */
 
-/* Passes the planned CLUSTER command to the member, on the cluster's thread. */
+/* Ends the current question's pause, so that it is planned again. Until this answer, no thread
+ * changes seat.current, so reading it needs no mutex. */
+static void pause_end(void *context) {
+    struct cluster_seat *seat = context;
+    cluster_answer(seat, seat->current->ticket, NULL);
+}
+
+/* Passes the planned CLUSTER command to the member, or pauses it. On the cluster's thread. */
 static void planned(void *owner, void *argument) {
     struct cluster_seat *seat = owner;
     mutex_lock(&seat->mutex);
@@ -67,6 +78,10 @@ static void planned(void *owner, void *argument) {
     mutex_unlock(&seat->mutex);
     uint64_t ticket = question->ticket;
     (void)argument;
+    if (question->refresh == REFRESH_PAUSED) {
+        loop_timer_start(seat->loop, &seat->lock_timer, PIN_WAITS_LOOK_MS, 0, pause_end, seat);
+        return;
+    }
     if (question->refresh == REFRESH_RUNNING) {
         cluster_member_refresh(seat->member, ticket);
         return;
@@ -117,8 +132,9 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
     struct cluster *face = &seat->face;
     struct map *map = map_borrow(face->map);
     struct slot_set disowned = {.bits = {0}};
-    ASSERT(!atomic_load(&face->has_pending_release));
+    const bool is_repeated = question->is_refused_for_locks;
     slot_set_clear(&face->released);
+    question->is_refused_for_locks = false;
     question->planned_index = map->index;
     question->wish = (struct cluster_wish){.kind = CLUSTER_WISH_NOTHING};
     buffer_clear(&question->entry);
@@ -136,6 +152,7 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
             .entry = &question->entry,
             .error = &step->error,
             .status = &step->status,
+            .is_repeated = is_repeated,
             .is_local = question->is_local,
         };
         size_t from = question->entry.length;
@@ -143,6 +160,7 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
         step->form = plan.form;
         step->count = plan.count;
         step->is_refused_for_keys = plan.is_refused_for_keys;
+        question->is_refused_for_locks |= plan.is_refused_for_locks;
         if (question->count > 1 && question->wish.kind != CLUSTER_WISH_NOTHING) {
             question->wish.kind = CLUSTER_WISH_NOTHING;
             buffer_append_string(&step->error, "ERR This command cannot be combined with other "
@@ -209,15 +227,23 @@ static bool is_skipped(const struct cluster_seat *seat, const struct cluster_que
     return needs_majority(question) && question->ticket <= atomic_load(&seat->skipped_ticket);
 }
 
+/* Whether the question keeps waiting for slot locks, because redis-cli does not retry a refusal.
+ * The time in the queue counts, so that the waits of several questions do not add up. */
+static bool waits_for_locks(const struct cluster_question *question) {
+    return question->is_refused_for_locks &&
+           (clock_monotonic_us() - question->asked_us) / US_PER_MS < PIN_WAITS_STUCK_MS;
+}
+
 /* Plans the current question, and answers it or passes it to the cluster's thread. Runs under a
- * stop, and a second time after a refresh. */
+ * stop, and again after a refresh or a pause. */
 static void planning_run(void *context) {
     struct cluster_seat *seat = context;
     struct cluster_question *question = seat->current;
     /* Planners may write to the server log, so a plan that is still valid is kept. Proposed changes
-     * are always planned again, because they also depend on keys and slot locks. */
+     * and refusals for locks are always planned again, because they depend on keys and locks. */
     if (question->refresh == REFRESH_NOT_STARTED || question->changes_overrides ||
-        question->planned_index != seat->face.map->index || question->entry.length > 0) {
+        question->planned_index != seat->face.map->index || question->entry.length > 0 ||
+        question->is_refused_for_locks) {
         question_plan(seat, question);
     }
     /* If each change had its own timeout, retrying clients could block a recovery forever. */
@@ -225,13 +251,16 @@ static void planning_run(void *context) {
         cluster_answer(seat, question->ticket, NOT_ATTEMPTED);
         return;
     }
+    const bool waits = waits_for_locks(question);
+    atomic_store(&seat->face.has_pending_release,
+                 (waits || question->entry.length > 0) && !slot_set_is_empty(&seat->face.released));
     if (needs_refresh(question) && claim_refresh(seat, question)) {
         question->refresh = REFRESH_RUNNING;
+    } else if (waits) {
+        question->refresh = REFRESH_PAUSED;
     } else if (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0) {
         cluster_answer(seat, question->ticket, NULL);
         return;
-    } else {
-        atomic_store(&seat->face.has_pending_release, !slot_set_is_empty(&seat->face.released));
     }
     inbox_send(&seat->inbox, planned, NULL, 0);
 }
@@ -372,6 +401,7 @@ static struct cluster_question *question_new(struct worker *worker, uint32_t ste
     struct cluster_question *question = memory_alloc_zeroed(size);
     question->blocked.kind = &question_kind;
     question->worker = worker;
+    question->asked_us = clock_monotonic_us();
     atomic_init(&question->holders, 2);
     list_init(&question->link);
     return question;
@@ -449,8 +479,8 @@ static void question_end(struct cluster_seat *seat, struct cluster_question *que
     loop_wake(worker->loop);
 }
 
-/* Queues the current question for planning again after its refresh. The question keeps its place,
- * so it runs next. The caller holds the mutex. */
+/* Queues the current question for planning again after its refresh or pause. The question keeps its
+ * place, so it runs next. The caller holds the mutex. */
 static void question_requeue(struct cluster_seat *seat, struct cluster_question *question) {
     ASSERT_HELD(&seat->mutex);
     ASSERT(question == seat->current);
@@ -481,7 +511,7 @@ void cluster_published(struct cluster_seat *seat) {
         if (!question->has_outcome || question->published > seat->publication.shown) {
             continue;
         }
-        if (question->refresh == REFRESH_RUNNING) {
+        if (question->refresh == REFRESH_RUNNING || question->refresh == REFRESH_PAUSED) {
             question_requeue(seat, question);
         } else if (is_successful_reset(question)) {
             ASSERT(question == seat->current);

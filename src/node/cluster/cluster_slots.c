@@ -14,7 +14,9 @@
 static bool plan_release(struct cluster_plan *plan, const struct slot_set *slots) {
     const struct pins *pins = plan->server->node.keyspace->pins;
     const uint32_t pinned = pins_first_needed(pins, slots);
+    slot_set_add_all(plan->released, slots);
     if (pinned < SLOTS) {
+        plan->is_refused_for_locks = true;
         plan_refuse(plan, "Slot %u is locked by a cross-shard transaction. Try again", pinned);
         return false;
     }
@@ -26,7 +28,6 @@ static bool plan_release(struct cluster_plan *plan, const struct slot_set *slots
                           "transactions have finished. Try again");
         return false;
     }
-    slot_set_add_all(plan->released, slots);
     return true;
 }
 
@@ -88,7 +89,7 @@ static bool select_range(struct selection *selection, uint16_t first, uint16_t l
  * operator where the command has an effect. */
 static void leave_foreign_slots(struct selection *selection) {
     struct cluster_plan *plan = selection->plan;
-    bool has_logged = false;
+    bool has_logged = plan->is_repeated;
     for (uint32_t i = 0; (i = slot_set_next(&selection->slots, i)) < SLOTS; i++) {
         const uint16_t slot = (uint16_t)i;
         if (may_delete(plan, slot)) {

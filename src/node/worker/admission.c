@@ -357,6 +357,7 @@ int64_t admission_heard_from_ms(const struct node *node) {
     return clock_monotonic_us() / US_PER_MS - node->options->min_replicas_max_lag * MS_PER_SECOND;
 }
 
+#define SLOT_IS_MIGRATING "TRYAGAIN A slot is being migrated"
 #define READ_ONLY "READONLY You can't write against a read only replica."
 #define STALE_IN_SCRIPT "ERR Can not execute the command on a stale replica"
 
@@ -710,7 +711,8 @@ static bool ignores_state(const struct worker *worker, const struct connection *
 
 /* Makes a request wait while a transaction over shards has pinned one of its slots. A replica
  * without a lease promises no order, so it holds nothing. PIN also waits for a hand-over, and for a
- * move that holds writes, and takes no slot that CLUSTER SETSLOT has marked. */
+ * move that holds writes, and takes no slot that CLUSTER SETSLOT has marked. While a release of
+ * slots is pending, PIN neither takes these slots nor reserves the shard. */
 static enum admission for_pins(struct worker *worker, struct connection *connection,
                                const struct request *request) {
     const struct cluster *cluster = worker->node->cluster;
@@ -724,7 +726,7 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
         return held_for(worker, WAIT_FOR_MOVE);
     }
     if (slots.is_marked) {
-        admission_reject(worker, connection, request->command, "TRYAGAIN A slot is being migrated");
+        admission_reject(worker, connection, request->command, SLOT_IS_MIGRATING);
         return ADMISSION_REFUSED;
     }
     if (request_is_queued(connection, request) ||
@@ -735,6 +737,11 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
     const enum pin_wait wait = pin_waits_admit(worker, connection, request, will_pin);
     if (wait == PIN_WAIT_IS_TOO_LONG) {
         admission_reject(worker, connection, request->command, PIN_WAITS_TOO_LONG);
+        return ADMISSION_REFUSED;
+    }
+    /* Otherwise, a series of reservations could keep CLUSTER SETSLOT waiting until it fails. */
+    if (will_pin && request->needs_shard && atomic_load(&cluster->has_pending_release)) {
+        admission_reject(worker, connection, request->command, SLOT_IS_MIGRATING);
         return ADMISSION_REFUSED;
     }
     if (will_pin && request->needs_shard && cluster->holds.strongest >= SLOT_HOLD_WRITES) {

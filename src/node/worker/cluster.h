@@ -46,7 +46,7 @@ struct cluster {
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
     bool keeps_all_slots;    /* all slots of the shard are staying */
     struct read_leases *read_leases; /* hot/read_leases.h */
-    /* The slots that the latest CLUSTER command marks as migrating or gives up. They cannot be
+    /* The slots that the latest CLUSTER command wants to mark or give up. They cannot be
      * locked while has_pending_release is set. The set changes only while workers are stopped. */
     struct slot_set released;
     atomic_bool has_pending_release;
