@@ -79,15 +79,6 @@ class Reading(unittest.TestCase):
         self.assertIn("10.0.0.3:7002 runs, but the other nodes do not hear from it",
                       [finding.text for finding in findings(found)])
 
-    def test_a_missing_successor_is_blamed_on_the_option_only_if_it_is_set(self):
-        shard = [b"primary", B.encode(), b"successor", 0, b"spare-copy", 1, b"weak-zone", b"", b"weak-host", b"",
-                 b"syncing", b""]
-        for flags in "slave", "slave,nofailover":
-            with mock.patch.object(Cluster, "placement", {"shards": [shard], "moves": []}):
-                found = findings(cluster(NODES.replace("slave", flags)))
-            text, = (finding.text for finding in found if finding.kind == Trouble.NO_SUCCESSOR)
-            self.assertEqual("cluster-replica-no-failover" in text, "nofailover" in flags)
-
     def test_zones_come_from_the_shards(self):
         shards = [[b"slots", [0, 5], b"nodes", [[b"id", b"a", b"availability-zone", b"rack-1"],
                                                 [b"id", b"b", b"port", 7000]]]]

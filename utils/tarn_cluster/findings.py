@@ -371,16 +371,6 @@ def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
                               cluster.suggest("config", "set", "cold-size-max", "SIZE"))
 
 
-def _no_successor(cluster: Cluster, primary: Node, replicas: List[Node]) -> Finding:
-    """Explains why no replica would replace the primary: they are configured not to, or are unavailable."""
-    if not all("nofailover" in replica.flags for replica in replicas):
-        return Finding(Trouble.NO_SUCCESSOR, f"no replica of {primary.address} is available to take over",
-                       "if this persists for a minute: check the server logs of its replicas")
-    return Finding(Trouble.NO_SUCCESSOR,
-                   f"all replicas of {primary.address} have cluster-replica-no-failover, so none would take over automatically",
-                   suggest(replicas[0].address, cluster.access, "redis-cli", "CONFIG", "SET", "cluster-replica-no-failover", "no"))
-
-
 def _of_copies(cluster: Cluster) -> Iterator[Finding]:
     """Shards that would stop with one node, host or zone."""
     moves = [move for move in reassignments(cluster) if not move.node.is_standby]
@@ -399,7 +389,9 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
             yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} has fewer nodes than cluster-copies, "
                           "and would reject writes with one more down", cluster.suggest("heal"))
         if not safety.has_successor and primary.id not in incomplete:
-            yield _no_successor(cluster, primary, copies)
+            yield Finding(Trouble.NO_SUCCESSOR, f"all replicas of {primary.address} are unavailable or have "
+                          "cluster-replica-no-failover, so none would take over automatically", suggest(
+                              copies[0].address, cluster.access, "redis-cli", "CONFIG", "SET", "cluster-replica-no-failover", "no"))
         if where := _only_place(cluster, primary, safety):
             yield Finding(Trouble.COPIES_TOGETHER,
                           f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
