@@ -402,6 +402,8 @@ static void carry_out(struct saving *saving, const struct saving_action *action,
     if (!outcome->is_done && action->job != SAVING_JOBS) {
         log_warning("Background saving error: %.*s", (int)report.length, report.bytes);
         outcome->lacked_room |= file_system_free(".") < SNAPSHOT_BYTES_LEAST;
+        outcome->was_interrupted =
+            !outcome->lacked_room && !saving->links.is_whole(saving->links.context);
     } else if (report.length > 0) {
         log_warning("No log for replicas could be opened, so they cannot sync: %.*s",
                     (int)report.length, report.bytes);

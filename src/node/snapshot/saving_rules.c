@@ -2,10 +2,15 @@
 
 #include "node/config/config.h"
 
-bool saving_rules_refuse_writes(const struct saving_step *step,
-                                const struct server_options *options) {
+/* Whether a failed snapshot must be repeated, even if no save rule is due. */
+static bool is_owed(const struct saving_step *step, const struct server_options *options) {
     return step->is_missing && options_have_save_rules(options) &&
            options->stop_writes_on_bgsave_error;
+}
+
+bool saving_rules_refuse_writes(const struct saving_step *step,
+                                const struct server_options *options) {
+    return is_owed(step, options) && !step->is_excused;
 }
 
 static bool is_resting(const struct saving_step *step, const struct saving_figures *figures) {
@@ -33,8 +38,7 @@ static bool save_asks(const struct saving_step *step, const struct server_option
         is_resting(step, figures)) {
         return false;
     }
-    return saving_rules_refuse_writes(step, options) ||
-           due_rule_seconds(step, &options->save, figures) >= 0;
+    return is_owed(step, options) || due_rule_seconds(step, &options->save, figures) >= 0;
 }
 
 bool saving_rules_are_wasteful(const struct saving_step *step, const struct server_options *options,

@@ -71,6 +71,7 @@ static bool is_idle_switch(enum saving_job job, enum saving_log_kind log) {
                                 : job == SAVING_LOG_OFF && log != SAVING_LOG_KEPT;
 }
 
+/* Starts the first job of the queue. */
 static void job_begin(struct saving_step *step, const struct saving_facts *facts) {
     step->running = step->queue[0];
     step->queued--;
@@ -82,6 +83,7 @@ static void job_begin(struct saving_step *step, const struct saving_facts *facts
     step->is_failing = false;
     step->is_for_start = false;
     step->lacked_room = false;
+    step->was_interrupted = false;
     step->tried_ms = facts->now_ms;
     step->started_bytes = facts->store_bytes;
     struct saving_tally *tally = tally_of(step);
@@ -111,6 +113,9 @@ static void saves_end(struct saving_step *step, bool is_done, int64_t now_ms) {
 static void snapshot_end(struct saving_step *step, bool is_done, int64_t now_ms) {
     step->has_failed = !is_done;
     step->failed_bytes = step->lacked_room ? step->started_bytes : 0;
+    if (step->running == SAVING_SNAPSHOT) {
+        step->is_excused = step->was_interrupted && (step->is_excused || !step->is_missing);
+    }
     step->is_missing = !is_done && (step->is_missing || step->running == SAVING_SNAPSHOT);
     if (is_done && step->is_for_start) { /* A copy lets nothing of the log go. */
         uint64_t covered = step->new_end > step->last_end ? step->new_end - step->last_end : 0;
@@ -290,6 +295,7 @@ void saving_step_done(struct saving_step *step, const struct saving_action *acti
     step->stage++;
     step->is_failing = step->is_failing || !outcome->is_done;
     step->lacked_room = step->lacked_room || outcome->lacked_room;
+    step->was_interrupted = step->was_interrupted || outcome->was_interrupted;
     if (action->kind == SAVING_END_LOG) {
         step->has_stale_log = step->has_stale_log || step->running == SAVING_LOG_OFF;
     }

@@ -86,6 +86,7 @@ struct saving_facts {
 struct saving_outcome {
     bool is_done;
     bool lacked_room;
+    bool was_interrupted; /* a sync from the primary prevented it, so the disk is not at fault */
     bool leaves_log; /* it failed, and a log that is not on stands where a start looks for one */
     /* Of SAVING_TAKE_SNAPSHOT and SAVING_KEEP_LOG. */
     bool is_for_start; /* a start finds this snapshot */
@@ -127,6 +128,7 @@ struct saving_step {
     bool is_failing;         /* likewise */
     bool is_for_start;       /* likewise: its snapshot */
     bool lacked_room;        /* likewise */
+    bool was_interrupted;    /* likewise */
     uint64_t new_end;        /* likewise */
     uint64_t new_raw_bytes;  /* likewise */
     uint64_t new_file_bytes; /* likewise */
@@ -134,6 +136,7 @@ struct saving_step {
     bool has_stale_log; /* it was switched off, and is still to be put away */
     bool has_failed;    /* the last snapshot */
     bool is_missing;    /* one asked for as such failed, and none of either kind was good since */
+    bool is_excused;    /* is_missing is set only because snapshots were interrupted */
     int64_t tried_ms;
     int64_t rules_from_ms;    /* when the seconds of save rules begin */
     uint64_t started_bytes;   /* of the stores' memory when the last one began ... */

@@ -210,6 +210,20 @@ START_TEST(a_replica_begins_no_snapshot_until_its_copy_is_whole) {
 }
 END_TEST
 
+START_TEST(an_interrupted_snapshot_is_repeated_but_refuses_no_writes) {
+    struct bench bench;
+    bench_init(&bench, MIB);
+    bench.options.save = (struct save_points){.count = 1};
+    bench.options.save.points[0].seconds = 3600;
+    bench.options.stop_writes_on_bgsave_error = true;
+    ck_assert_int_eq(asked(&bench, 1), SAVING_JOBS);
+    bench.step.is_missing = true;
+    bench.step.is_excused = true;
+    ck_assert_int_eq(asked(&bench, 1), SAVING_SNAPSHOT);
+    ck_assert(!saving_rules_refuse_writes(&bench.step, &bench.options));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_replica_begins_no_snapshot_until_its_copy_is_whole,
@@ -220,6 +234,7 @@ int main(void) {
         changes_of_a_tenth_of_the_cold_values_ask_for_a_snapshot,
         the_snapshots_of_a_bulk_load_write_less_than_twice_its_data,
         suspended_save_rules_neither_save_nor_refuse_writes,
+        an_interrupted_snapshot_is_repeated_but_refuses_no_writes,
     };
     return unit_run(unit_suite("saving_rules", tests, UNIT_COUNT(tests)));
 }

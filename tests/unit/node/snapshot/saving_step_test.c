@@ -26,6 +26,7 @@ static void carry_out(struct bench *bench, const struct saving_action *action) {
     struct saving_outcome outcome = {.is_done = action->kind != bench->fails};
     if (action->kind == SAVING_TAKE_SNAPSHOT) {
         if (bench->is_copied_anew) {
+            outcome.was_interrupted = true;
             saving_step_give_up(&bench->step);
         }
         outcome.is_done = outcome.is_done && !saving_step_gives_up(&bench->step);
@@ -262,6 +263,23 @@ START_TEST(after_a_full_disk_less_data_is_tried_sooner) {
 }
 END_TEST
 
+START_TEST(a_sync_excuses_only_the_snapshots_that_it_interrupts) {
+    static const struct {
+        bool is_interrupted;
+        bool is_excused;
+    } attempts[] = {{true, true}, {true, true}, {false, false}, {true, false}};
+    struct bench bench = bench_new(SAVING_LOG_KEPT);
+    bench.fails = SAVING_TAKE_SNAPSHOT;
+    for (size_t i = 0; i < UNIT_COUNT(attempts); i++) {
+        bench.is_copied_anew = attempts[i].is_interrupted;
+        const uint64_t number = saving_step_ask(&bench.step, SAVING_SNAPSHOT);
+        run(&bench);
+        ck_assert(has_failed(&bench, number) && bench.step.is_missing);
+        ck_assert_int_eq(bench.step.is_excused, attempts[i].is_excused);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_snapshot_without_a_log_has_one_of_its_own,
@@ -275,6 +293,7 @@ int main(void) {
         a_save_is_done_when_its_rdb_file_is,
         a_job_has_its_turn_though_the_log_is_to_be_trimmed_all_the_time,
         jobs_end_when_the_server_does,
+        a_sync_excuses_only_the_snapshots_that_it_interrupts,
         after_a_full_disk_less_data_is_tried_sooner,
     };
     return unit_run(unit_suite("saving_step", tests, UNIT_COUNT(tests)));
