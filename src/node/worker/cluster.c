@@ -424,11 +424,13 @@ static void look_at_all(struct inquiry *inquiry) {
     }
 }
 
+/* Tells redirect_decide() how many of the request's keys are here, and if their slot is locked. */
 static void count_keys(void *context, struct redirect_keys *keys) {
     struct inquiry *inquiry = context;
     inquiry->is_counting = true;
     look_at_all(inquiry);
     *keys = inquiry->keys;
+    keys->is_locked = pins_has(inquiry->worker->node->keyspace->pins, inquiry->slot);
 }
 
 /* ---- the decision ---- */
@@ -654,9 +656,6 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
     if (LIKELY(kind == REDIRECT_NONE)) {
         return CLUSTER_SERVED;
     }
-    if (kind == REDIRECT_ASK && pins_has(worker->node->keyspace->pins, inquiry.slot)) {
-        kind = REDIRECT_TRY_AGAIN; /* The holder of the slot lock may create the key here. */
-    }
     struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
     redirect_format(&view, kind, inquiry.slot, target, error);
     return inquiry.is_counting ? CLUSTER_REFUSED_FOR_KEYS : CLUSTER_REFUSED;
@@ -800,7 +799,8 @@ static const char *refusal_of_call(struct inquiry *inquiry, const struct script_
     default:
         return not_local_error(connection);
     }
-    /* First the slot lock, and then the new key, make this node refuse to migrate the anchor. */
+    /* The holder of the anchor's slot lock may create the key. This node refuses to give up the
+     * anchor while the lock is held, and afterward because the key exists. */
     if (fills_closed_database(inquiry) && !has_locked(inquiry, SLOT_ANCHOR)) {
         return ANCHOR_IS_MARKED;
     }

@@ -25,7 +25,8 @@ static enum redirect_kind down(const struct redirect_plan *plan,
     return request->writes ? REDIRECT_DOWN_FOR_WRITES : REDIRECT_NONE;
 }
 
-/* The slot is ours, and on its way to another node. */
+/* Decides for a slot that is migrating from this node. Missing keys belong to the target, unless
+ * the slot is locked: the lock's holder may still create them here. */
 static enum redirect_kind while_migrating(const struct redirect_plan *plan,
                                           const struct map_slot *slot, uint16_t *target) {
     struct redirect_keys keys = {.here = 0};
@@ -34,7 +35,7 @@ static enum redirect_kind while_migrating(const struct redirect_plan *plan,
         return REDIRECT_NONE;
     }
     *target = slot->migrating_to;
-    return keys.here > 0 ? REDIRECT_TRY_AGAIN : REDIRECT_ASK;
+    return keys.here > 0 || keys.is_locked ? REDIRECT_TRY_AGAIN : REDIRECT_ASK;
 }
 
 /* The slot is on its way to us, and the client was sent here. */

@@ -58,6 +58,7 @@ enum redirect_kind {
 struct redirect_keys {
     uint32_t here;
     uint32_t missing;
+    bool is_locked; /* a cross-shard transaction has locked the request's slot */
 };
 typedef void (*redirect_count)(void *context, struct redirect_keys *keys);
 

@@ -68,6 +68,18 @@ START_TEST(a_migrating_slot_sends_on_who_asks_for_what_has_left) {
 }
 END_TEST
 
+START_TEST(a_locked_slot_sends_no_client_to_its_importer) {
+    maps_fill();
+    ck_assert(maps_apply(maps_pair(MAP_MIGRATING, 'a', 'b', 3)));
+    const struct redirect_plan plan = plan_of('a');
+    keys = (struct redirect_keys){.missing = 1, .is_locked = true};
+    expect(&plan, (struct redirect_request){.slot = 3},
+           "TRYAGAIN Multiple keys request during rehashing of slot");
+    keys = (struct redirect_keys){.here = 1, .is_locked = true};
+    expect(&plan, (struct redirect_request){.slot = 3}, "");
+}
+END_TEST
+
 START_TEST(an_importing_slot_serves_who_was_sent) {
     maps_fill();
     ck_assert(maps_apply(maps_pair(MAP_IMPORTING, 'b', 'a', 3)));
@@ -183,6 +195,7 @@ int main(void) {
         the_owner_serves_and_others_say_who_does,
         a_replica_serves_reads_to_who_asks_for_them,
         a_migrating_slot_sends_on_who_asks_for_what_has_left,
+        a_locked_slot_sends_no_client_to_its_importer,
         an_importing_slot_serves_who_was_sent,
         a_cluster_that_is_down_says_so,
         a_replica_of_a_cluster_that_nobody_leads_sends_clients_only_to_a_primary_that_it_hears,
