@@ -60,8 +60,8 @@ struct cluster_question {
 
 /* ---- one question after the other ---- */
 
-/* Ends the current question's pause, so that it is planned again. Until this answer, no thread
- * changes seat.current, so reading it needs no mutex. */
+/* Timer callback: plans the current question again, to see whether its slots are still locked.
+ * seat.current cannot change during the pause, so it is read without the mutex. */
 static void pause_end(void *context) {
     struct cluster_seat *seat = context;
     cluster_answer(seat, seat->current->ticket, NULL);

@@ -739,7 +739,8 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
         admission_reject(worker, connection, request->command, PIN_WAITS_TOO_LONG);
         return ADMISSION_REFUSED;
     }
-    /* Otherwise, a series of reservations could keep CLUSTER SETSLOT waiting until it fails. */
+    /* A reservation blocks CLUSTER SETSLOT. New ones are refused while that command waits, so that
+     * they cannot starve it. */
     if (will_pin && request->needs_shard && atomic_load(&cluster->has_pending_release)) {
         admission_reject(worker, connection, request->command, SLOT_IS_MIGRATING);
         return ADMISSION_REFUSED;

@@ -7,8 +7,8 @@
  *
  *  1. The anchor's primary refuses CLUSTER SETSLOT and DELSLOTS while it has such keys. Other nodes
  *     go by the map, which learns of the keys a moment after the first write.
- *  2. While CLUSTER SETSLOT has marked the anchor, whole databases take no new keys, except from a
- *     cross-shard transaction that has locked the anchor.
+ *  2. While CLUSTER SETSLOT has marked the anchor, unsharded databases take no new keys, except
+ *     from a cross-shard transaction that has locked the anchor.
  *
  * Thread: a worker's.
  */
