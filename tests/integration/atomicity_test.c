@@ -322,14 +322,17 @@ static void check_waiting_mark(struct scene *scene) {
     const int slot = slot_of_key(span_of(&scene->keys[1], 1));
     const struct reply_text target = node_id(scene->decider);
     redisContext *admin = server_connect(scene->preparer);
-    for (bool is_marked = false; !is_marked;) {
+    for (struct patience patience = PATIENCE;;) {
         prepare(scene, scene->client, "MSET $D 1 $P 1\n");
         client_send(admin, text_of("CLUSTER SETSLOT %d MIGRATING %s", slot, target.bytes).bytes);
         expect_held(admin);
         commit(scene, "[+OK]");
         const struct reply_text reply = client_read(admin);
-        is_marked = strcmp(reply.bytes, "+OK") == 0;
-        ck_assert_msg(is_marked || strstr(reply.bytes, "is locked") != NULL, "%s", reply.bytes);
+        if (strcmp(reply.bytes, "+OK") == 0) {
+            break;
+        }
+        ck_assert_msg(strstr(reply.bytes, "is locked") != NULL, "%s", reply.bytes);
+        patience_wait(&patience, "SETSLOT does not wait for the lock: %s", reply.bytes);
     }
     node_do(scene->preparer, text_of("CLUSTER SETSLOT %d STABLE", slot).bytes);
     redisFree(admin);

@@ -5,7 +5,7 @@
 #include "core/transactions/promise.h"
 #include "tests/integration/tunnels.h"
 
-#define OPTIONS "--enable-debug-command yes --appendonly yes --cluster-require-full-coverage no"
+#define OPTIONS "--enable-debug-command yes --appendonly yes --cluster-require-full-coverage %s"
 /* The epoch of a long-lived cluster. The test's own changes never reach it. */
 #define OLD_EPOCH 100000
 #define SCRIPT "return redis.call('incr', KEYS[1])"
@@ -55,9 +55,11 @@ static void put_decision(const struct server *node, const struct promise_id *id,
     put_record(node, id->slot, promise_name(RECORD_DECISION, id, name), &value);
 }
 
-START_TEST(parts_from_before_an_override_end_as_they_were_decided) {
+/* Prepares three parts, overrides the cluster, and checks that only the committed one runs. */
+static void check_override(bool needs_coverage) {
+    const struct reply_text options = text_of(OPTIONS, needs_coverage ? "yes" : "no");
     struct server nodes[NODES];
-    faces_start(nodes, NODES, OPTIONS);
+    faces_start(nodes, NODES, options.bytes);
     nodes_meet(nodes, NODES);
     node_expect_soon(&nodes[WRITER], "+OK", "CLUSTER ADDSLOTSRANGE 0 8191");
     node_expect_soon(&nodes[DECIDER], "+OK", "CLUSTER ADDSLOTSRANGE 8192 16383");
@@ -83,21 +85,34 @@ START_TEST(parts_from_before_an_override_end_as_they_were_decided) {
     put_part(&nodes[WRITER], &committed, "b");
     put_part(&nodes[WRITER], &undecided, "c");
     node_expect_soon(&nodes[WRITER], "+OK", "CLUSTER OVERRIDE");
-    node_expect_soon(&nodes[WRITER], "-TRYAGAIN", "INCR b"); /* ASK would create a second key. */
+    /* ASK would create a second key. */
+    node_expect_soon(&nodes[WRITER], needs_coverage ? "-CLUSTERDOWN" : "-TRYAGAIN", "INCR b");
     put_part(&nodes[WRITER], &of_lost_shard, "f");
-    node_restart(&nodes[DECIDER], OPTIONS);
+    node_restart(&nodes[DECIDER], options.bytes);
 
     node_expect_soon(&nodes[WRITER], "[]", "DEBUG RECORD");
     node_expect_soon(&nodes[WRITER], "+OK", text_of("CLUSTER SETSLOT %d STABLE", slot).bytes);
     node_expect_soon(&entry, "[0 2 0 0]", "MGET a b c f");
     node_expect_soon(&nodes[DECIDER], "[]", "DEBUG RECORD");
     node_expect_soon(&entry, "+OK", "MSET a 2 b 2 c 2 f 2");
-    node_restart(&nodes[VOTER], OPTIONS);
+    node_restart(&nodes[VOTER], options.bytes);
     nodes_stop(nodes, NODES);
+}
+
+START_TEST(parts_from_before_an_override_end_as_they_were_decided) {
+    check_override(true);
+}
+END_TEST
+
+START_TEST(parts_also_end_as_decided_without_full_coverage) {
+    check_override(false);
 }
 END_TEST
 
 int main(void) {
-    const TTest *tests[] = {parts_from_before_an_override_end_as_they_were_decided};
+    const TTest *tests[] = {
+        parts_from_before_an_override_end_as_they_were_decided,
+        parts_also_end_as_decided_without_full_coverage,
+    };
     return unit_run(unit_suite("transaction_recovery", tests, UNIT_COUNT(tests)));
 }
