@@ -183,7 +183,8 @@ static bool ends_with_cause(const struct buffer *report, int error) {
 }
 
 /* Prepares a job: checks the files and the data, and opens the directory of its snapshot. */
-static bool look(struct saving *saving, enum saving_job job, struct buffer *report) {
+static bool look(struct saving *saving, enum saving_job job, struct saving_outcome *outcome,
+                 struct buffer *report) {
     saving->job = job;
     saving_files_check(saving);
     saving_reserve_lend(saving);
@@ -193,6 +194,7 @@ static bool look(struct saving *saving, enum saving_job job, struct buffer *repo
     if (!saving->links.is_whole(saving->links.context)) {
         buffer_append_string(
             report, "the data set is incomplete because a sync from the primary is in progress");
+        outcome->was_interrupted = true;
         return false;
     }
     if (job == SAVING_REWRITE && saving->files.error != 0 &&
@@ -251,6 +253,7 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
         saving_files_accept_new(saving);
     }
     outcome->lacked_room = file_lacks_room(-error);
+    outcome->was_interrupted = error == -EAGAIN && !saving->is_elsewhere;
     if (error != 0 && !ends_with_cause(report, error)) {
         buffer_format(report, "%s%s", report->length == 0 ? "" : ": ", strerror(-error));
     }
@@ -341,7 +344,7 @@ static bool run(struct saving *saving, const struct saving_action *action,
         change_log(saving, outcome);
         return outcome->is_done;
     case SAVING_LOOK:
-        return look(saving, action->job, report);
+        return look(saving, action->job, outcome, report);
     case SAVING_BEGIN_LOG:
         return saving_log_begin(saving, action->log, NULL, report);
     case SAVING_TAKE_SNAPSHOT:
@@ -402,8 +405,6 @@ static void carry_out(struct saving *saving, const struct saving_action *action,
     if (!outcome->is_done && action->job != SAVING_JOBS) {
         log_warning("Background saving error: %.*s", (int)report.length, report.bytes);
         outcome->lacked_room |= file_system_free(".") < SNAPSHOT_BYTES_LEAST;
-        outcome->was_interrupted =
-            !outcome->lacked_room && !saving->links.is_whole(saving->links.context);
     } else if (report.length > 0) {
         log_warning("No log for replicas could be opened, so they cannot sync: %.*s",
                     (int)report.length, report.bytes);
@@ -608,7 +609,7 @@ static struct saving_figures figures_read(const struct saving *saving, uint64_t 
         .spare_bytes = saving_disk_spare(saving),
         .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),
         .is_replica = state->is_replica,
-        .is_incomplete = state->is_replica && node_has_flag(node, NODE_IS_INCOMPLETE),
+        .is_incomplete = node_has_flag(node, NODE_IS_INCOMPLETE),
         .has_log = state->log != NULL,
         .has_log_on = state->log != NULL && state->log_gates,
     };

@@ -149,13 +149,13 @@ static void bounds_set(struct saving *saving, struct oplog *log) {
     }
 }
 
-/* With the mutex. The log cannot be written for want of room. What a snapshot under way takes goes
- * first, then the reserve. */
+/* Returns whether the WAL has run out of disk space. If so, cancels a running snapshot, whose space
+ * is freed before the reserve. The caller holds the mutex. */
 static bool is_stuck(struct saving *saving, const struct oplog *log) {
     ASSERT_HELD(&saving->mutex);
     bool is_stuck = log != NULL && file_lacks_room(oplog_error(log));
     if (is_stuck && saving->step.running != SAVING_JOBS) {
-        saving_step_give_up(&saving->step);
+        saving_step_give_up_for_space(&saving->step);
     }
     return is_stuck;
 }

@@ -10,7 +10,7 @@ static bool is_owed(const struct saving_step *step, const struct server_options 
 
 bool saving_rules_refuse_writes(const struct saving_step *step,
                                 const struct server_options *options) {
-    return is_owed(step, options) && !step->is_excused;
+    return is_owed(step, options) && step->has_disk_failed;
 }
 
 static bool is_resting(const struct saving_step *step, const struct saving_figures *figures) {

@@ -60,8 +60,8 @@ enum saving_job saving_rules_ask(const struct saving_step *step,
  * than the log has since the last save. Never without a log: then only saves keep the data. */
 bool saving_rules_are_wasteful(const struct saving_step *step, const struct server_options *options,
                                const struct saving_figures *figures);
-/* Whether writes must fail with MISCONF because a snapshot has failed. As in Redis, a failed
- * rewrite does not count, nor does a snapshot that a sync has interrupted. */
+/* Whether writes must fail with MISCONF because a snapshot has failed. A failed rewrite does not
+ * count. An interrupted save counts only if it also lacked disk space. */
 bool saving_rules_refuse_writes(const struct saving_step *step,
                                 const struct server_options *options);
 

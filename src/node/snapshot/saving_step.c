@@ -34,10 +34,15 @@ uint64_t saving_step_ask(struct saving_step *step, enum saving_job job) {
 void saving_step_change(struct saving_step *step) {
     ASSERT(!step->has_change);
     step->has_change = true;
-    step->gives_up = true;
+    saving_step_give_up(step);
 }
 
 void saving_step_give_up(struct saving_step *step) {
+    step->gives_up = true;
+    step->was_interrupted = true;
+}
+
+void saving_step_give_up_for_space(struct saving_step *step) {
     step->gives_up = true;
 }
 
@@ -113,14 +118,13 @@ static void saves_end(struct saving_step *step, bool is_done, int64_t now_ms) {
 static void snapshot_end(struct saving_step *step, bool is_done, int64_t now_ms) {
     step->has_failed = !is_done;
     step->failed_bytes = step->lacked_room ? step->started_bytes : 0;
-    if (step->running == SAVING_SNAPSHOT) {
-        step->is_excused = step->was_interrupted && (step->is_excused || !step->is_missing);
-    }
-    step->is_missing = !is_done && (step->is_missing || step->running == SAVING_SNAPSHOT);
+    const bool is_save = step->running == SAVING_SNAPSHOT;
+    const bool blames_disk = is_save && (step->lacked_room || !step->was_interrupted);
+    step->is_missing = !is_done && (step->is_missing || is_save);
+    step->has_disk_failed = !is_done && (step->has_disk_failed || blames_disk);
     if (is_done && step->is_for_start) { /* A copy lets nothing of the log go. */
         uint64_t covered = step->new_end > step->last_end ? step->new_end - step->last_end : 0;
-        step->rewritten_bytes =
-            step->running == SAVING_SNAPSHOT ? 0 : step->rewritten_bytes + covered;
+        step->rewritten_bytes = is_save ? 0 : step->rewritten_bytes + covered;
         step->raw_bytes = step->new_raw_bytes;
         step->file_bytes = step->new_file_bytes;
         step->last_ended_ms = now_ms;

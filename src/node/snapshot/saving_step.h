@@ -86,7 +86,7 @@ struct saving_facts {
 struct saving_outcome {
     bool is_done;
     bool lacked_room;
-    bool was_interrupted; /* a sync from the primary prevented it, so the disk is not at fault */
+    bool was_interrupted; /* it failed because of a sync or a new replication ID */
     bool leaves_log; /* it failed, and a log that is not on stands where a start looks for one */
     /* Of SAVING_TAKE_SNAPSHOT and SAVING_KEEP_LOG. */
     bool is_for_start; /* a start finds this snapshot */
@@ -136,7 +136,8 @@ struct saving_step {
     bool has_stale_log; /* it was switched off, and is still to be put away */
     bool has_failed;    /* the last snapshot */
     bool is_missing;    /* one asked for as such failed, and none of either kind was good since */
-    bool is_excused;    /* is_missing is set only because snapshots were interrupted */
+    /* A save lacked space, or failed without being interrupted. No later snapshot has succeeded. */
+    bool has_disk_failed;
     int64_t tried_ms;
     int64_t rules_from_ms;    /* when the seconds of save rules begin */
     uint64_t started_bytes;   /* of the stores' memory when the last one began ... */
@@ -158,10 +159,13 @@ void saving_step_init(struct saving_step *step, int64_t now_ms);
 
 /* Asks for a job, behind those that were asked for before. Answers its number. */
 uint64_t saving_step_ask(struct saving_step *step, enum saving_job job);
-/* A replica's log is to be changed. */
+/* Requests a change of a replica's WAL, and interrupts the running snapshot. */
 void saving_step_change(struct saving_step *step);
-/* The snapshot under way is of no use any more. */
+/* Interrupts the running snapshot, which is no longer useful. The disk is not blamed. */
 void saving_step_give_up(struct saving_step *step);
+/* Cancels the running snapshot because the WAL needs its disk space. This does not count as an
+ * interruption, so the disk is blamed. */
+void saving_step_give_up_for_space(struct saving_step *step);
 /* No job begins any more, and the running one ends soon. */
 void saving_step_stop(struct saving_step *step);
 /* The RDB file of all snapshots that wait for one is in place, or has failed. */

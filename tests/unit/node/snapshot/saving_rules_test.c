@@ -186,6 +186,7 @@ START_TEST(suspended_save_rules_neither_save_nor_refuse_writes) {
     bench.options.save = (struct save_points){.count = 1};
     bench.options.stop_writes_on_bgsave_error = true;
     bench.step.is_missing = true;
+    bench.step.has_disk_failed = true;
     ck_assert_int_eq(asked(&bench, 1), SAVING_SNAPSHOT);
     ck_assert(saving_rules_refuse_writes(&bench.step, &bench.options));
     bench.options.save_is_suspended = true;
@@ -218,7 +219,6 @@ START_TEST(an_interrupted_snapshot_is_repeated_but_refuses_no_writes) {
     bench.options.stop_writes_on_bgsave_error = true;
     ck_assert_int_eq(asked(&bench, 1), SAVING_JOBS);
     bench.step.is_missing = true;
-    bench.step.is_excused = true;
     ck_assert_int_eq(asked(&bench, 1), SAVING_SNAPSHOT);
     ck_assert(!saving_rules_refuse_writes(&bench.step, &bench.options));
 }

@@ -26,7 +26,6 @@ static void carry_out(struct bench *bench, const struct saving_action *action) {
     struct saving_outcome outcome = {.is_done = action->kind != bench->fails};
     if (action->kind == SAVING_TAKE_SNAPSHOT) {
         if (bench->is_copied_anew) {
-            outcome.was_interrupted = true;
             saving_step_give_up(&bench->step);
         }
         outcome.is_done = outcome.is_done && !saving_step_gives_up(&bench->step);
@@ -266,8 +265,8 @@ END_TEST
 START_TEST(a_sync_excuses_only_the_snapshots_that_it_interrupts) {
     static const struct {
         bool is_interrupted;
-        bool is_excused;
-    } attempts[] = {{true, true}, {true, true}, {false, false}, {true, false}};
+        bool has_disk_failed;
+    } attempts[] = {{true, false}, {true, false}, {false, true}, {true, true}};
     struct bench bench = bench_new(SAVING_LOG_KEPT);
     bench.fails = SAVING_TAKE_SNAPSHOT;
     for (size_t i = 0; i < UNIT_COUNT(attempts); i++) {
@@ -275,7 +274,39 @@ START_TEST(a_sync_excuses_only_the_snapshots_that_it_interrupts) {
         const uint64_t number = saving_step_ask(&bench.step, SAVING_SNAPSHOT);
         run(&bench);
         ck_assert(has_failed(&bench, number) && bench.step.is_missing);
-        ck_assert_int_eq(bench.step.is_excused, attempts[i].is_excused);
+        ck_assert_int_eq(bench.step.has_disk_failed, attempts[i].has_disk_failed);
+    }
+    bench.fails = SAVING_REST;
+    bench.is_copied_anew = false;
+    saving_step_ask(&bench.step, SAVING_REWRITE);
+    run(&bench);
+    ck_assert(!bench.step.is_missing && !bench.step.has_disk_failed);
+}
+END_TEST
+
+START_TEST(only_a_lack_of_space_turns_a_canceled_snapshot_into_a_disk_failure) {
+    static const struct {
+        void (*event)(struct saving_step *step);
+        struct saving_outcome outcome;
+        bool has_disk_failed;
+    } rows[] = {
+        {saving_step_give_up, {.is_done = false}, false},
+        {saving_step_change, {.is_done = false}, false},
+        {NULL, {.was_interrupted = true}, false},
+        {saving_step_give_up, {.lacked_room = true}, true},
+        {saving_step_give_up_for_space, {.is_done = false}, true},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
+        struct bench bench = bench_new(SAVING_LOG_KEPT);
+        const uint64_t number = saving_step_ask(&bench.step, SAVING_SNAPSHOT);
+        const struct saving_action first = saving_step_next(&bench.step, &bench.facts);
+        if (rows[i].event != NULL) {
+            rows[i].event(&bench.step);
+        }
+        saving_step_done(&bench.step, &first, &rows[i].outcome);
+        run(&bench);
+        ck_assert(has_failed(&bench, number) && bench.step.is_missing);
+        ck_assert_int_eq(bench.step.has_disk_failed, rows[i].has_disk_failed);
     }
 }
 END_TEST
@@ -294,6 +325,7 @@ int main(void) {
         a_job_has_its_turn_though_the_log_is_to_be_trimmed_all_the_time,
         jobs_end_when_the_server_does,
         a_sync_excuses_only_the_snapshots_that_it_interrupts,
+        only_a_lack_of_space_turns_a_canceled_snapshot_into_a_disk_failure,
         after_a_full_disk_less_data_is_tried_sooner,
     };
     return unit_run(unit_suite("saving_step", tests, UNIT_COUNT(tests)));
