@@ -1,5 +1,6 @@
 /* Links with a real redis-server, both ways, and the tools that read what a primary sends. */
 #include "tests/integration/collections.h"
+#include "tests/integration/injection.h"
 #include "tests/integration/proxy.h"
 #include "tests/integration/redis.h"
 
@@ -196,6 +197,18 @@ START_TEST(what_a_redis_server_sent_is_in_the_log) {
 }
 END_TEST
 
+/* Points a replica with incomplete data at a primary that has the key of-file. The replica must
+ * neither serve nor save its data while it waits for the RDB file. */
+static void expect_loading_until_synced(redisContext *client, struct redis *primary, int port) {
+    redis_expect(primary, "OK", "CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 1000");
+    say(client, "REPLICAOF 127.0.0.1 %d", port);
+    expect_info_soon(primary->client, "replication", "state=wait_bgsave");
+    EXPECT_PART(client, "-LOADING", "GET of-file");
+    EXPECT_PART(client, "-", "SAVE");
+    redis_expect(primary, "OK", "CONFIG SET repl-diskless-sync-delay 0");
+    expect_soon(client, "1", "GET of-file");
+}
+
 /* Its log began anew with the copy, and no snapshot holds what is before it: the write behind it
  * waits for one. */
 START_TEST(what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_disk) {
@@ -209,8 +222,7 @@ START_TEST(what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_
     EXPECT(writer, "+OK", "DEBUG POPULATE 10000 key 300");
     sync_in_part(client, &other);
     EXPECT_PART(client, "-LOADING", "GET of-file");
-    say(client, "REPLICAOF 127.0.0.1 %d", port);
-    expect_soon(client, "1", "GET of-file");
+    expect_loading_until_synced(client, &primary, port);
     EXPECT(client, "+OK", "REPLICAOF NO ONE");
     EXPECT(client, "+OK", "SET promoted 1");
     redisFree(client);
@@ -223,6 +235,38 @@ START_TEST(what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_
     redisFree(client);
     redisFree(writer);
     server_stop(&other);
+    server_stop(&server);
+    peer_end(&primary);
+}
+END_TEST
+
+/* The snapshot could end in the middle of the load, and would then hold incomplete data. */
+START_TEST(a_full_sync_cancels_a_running_snapshot_which_is_then_repeated) {
+    struct redis primary;
+    int port = peer_start(&primary);
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], "--appendonly no", NULL);
+    redisContext *client = server_connect(&server);
+    freeReplyObject(redisCommand(client, "CONFIG SET save %s", "3600 1"));
+    redis_expect(&primary, "OK", "SET key old");
+    say(client, "REPLICAOF 127.0.0.1 %d", port);
+    expect_soon(client, "old", "GET key");
+
+    struct injection *faults = injection_of(&server);
+    snprintf(faults->path_part, sizeof(faults->path_part), ".snapshot");
+    faults->calls[INJECTION_DIRECTORY].stall = true;
+    EXPECT(client, "+Background saving started", "BGSAVE");
+    eventually_int(faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);
+    redis_expect(&primary, "OK", "DEBUG CHANGE-REPL-ID");
+    redis_expect_number(&primary, 1, "CLIENT KILL TYPE replica");
+    redis_expect(&primary, "OK", "SET key new");
+    expect_soon(client, "new", "GET key");
+    injection_heal_disk(&server);
+    expect_info_soon(client, "persistence", "rdb_bgsave_in_progress:0");
+    server_expect_log(&server, "Background saving error: Operation canceled");
+
+    expect_info_soon(client, "persistence", "rdb_last_bgsave_status:ok");
+    redisFree(client);
     server_stop(&server);
     peer_end(&primary);
 }
@@ -1092,6 +1136,7 @@ int main(void) {
         redis_server_is_followed_under_load_and_left_without_a_lost_write,
         what_a_redis_server_sent_is_in_the_log,
         what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_disk,
+        a_full_sync_cancels_a_running_snapshot_which_is_then_repeated,
         redis_server_with_what_is_not_known_here_is_refused_and_nothing_is_lost,
         commands_before_one_that_is_not_known_here_take_effect_once,
         keys_of_a_writable_replica_still_expire_after_a_snapshot,

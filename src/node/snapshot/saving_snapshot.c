@@ -113,10 +113,6 @@ static int write_images(struct saving *saving, struct snapshot_writer *writer,
     }
     cutting_turn_give(&saving->server->node.cutting_turn);
     buffer_free(&room);
-    /* Asked for each chunk above, but slots without keys have none. */
-    if (error == 0 && saving_gives_up(saving)) {
-        error = -ECANCELED;
-    }
     for (uint32_t slot = 0; error == 0 && slot < SLOTS; slot++) {
         const struct cutting_slot *done = &saving->cutting->slots[slot];
         snapshot_writer_slot(writer, (uint16_t)slot, done->position, done->keys);
@@ -175,6 +171,10 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
     oplog_share_disk(saving->log, false);
     saving_spool_stop(saving);
     uint64_t end = oplog_end_position(saving->log);
+    /* This check comes after `end` is read, because a full sync from Redis logs its flush. */
+    if (error == 0 && saving_gives_up(saving)) {
+        error = -ECANCELED;
+    }
     if (error == 0 && has_turned(saving)) {
         buffer_append_string(report,
                              "the replication ID changed while the snapshot was being saved");

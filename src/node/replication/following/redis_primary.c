@@ -136,7 +136,8 @@ static void set_follows_redis(struct redis_primary *redis, bool follows_redis) {
     }
 }
 
-/* The log goes on, in a history of its own. */
+/* Starts to follow a Redis primary. The WAL continues under a new replication ID. The data of an
+ * unfinished sync stays incomplete until the full sync from Redis has replaced it. */
 static void enter(void *context) {
     struct redis_primary *redis = context;
     struct server *server = redis->replicator->server;
@@ -148,7 +149,8 @@ static void enter(void *context) {
         replication_lineage_turn(server->replication, &origin.history, origin.begin);
     }
     slot_set_clear(&redis->replica->slots->missing);
-    replica_copy_begin(&redis->replica->copy, true);
+    redis->replica->redis_stand.id[0] = '\0';
+    replica_copy_begin(&redis->replica->copy, !node_has_flag(redis->node, NODE_IS_INCOMPLETE));
     set_follows_redis(redis, true);
 }
 
@@ -237,8 +239,9 @@ static void empty_module_record_seen(void *context) {
     ((struct redis_primary *)context)->importer.result.left_out |= LEFT_OUT_MODULE_RECORDS;
 }
 
-/* Begins to load the RDB file. During an import the keys are ordinary writes of a primary: replicas
- * and snapshots go on. */
+/* Begins to load the RDB file, and cancels a running snapshot, which could replace the last good
+ * one with incomplete data. During an import the keys are ordinary writes of a primary, so replicas
+ * and snapshots continue. */
 static bool target_file_end(void *context, struct buffer *report) {
     struct redis_primary *redis = context;
     const struct rdb_observer observer = {
@@ -254,7 +257,11 @@ static bool target_file_end(void *context, struct buffer *report) {
     redis->has_flushed = false;
     redis->dialect = DIALECT_OLDER_REDIS;
     if (!redis->replica->is_import) {
+        struct saving *saving = atomic_load(&redis->replicator->server->saving);
         redis->replica->copy.is_complete = false;
+        if (saving != NULL) {
+            saving_give_up(saving);
+        }
         node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);
     }
     log_notice("MASTER <-> REPLICA sync: Loading DB in memory");

@@ -182,7 +182,8 @@ static void prepare_link(struct replica *replica) {
     }
 }
 
-/* A primary's data becomes a replica's: what its log holds is its history. */
+/* Turns a primary, or a replica of Redis, into a replica whose history is its own WAL. The data of
+ * an unfinished sync from Redis stays incomplete. */
 static void begin(struct replica *replica) {
     struct server *server = replica->server;
     struct node *node = &server->node;
@@ -197,7 +198,8 @@ static void begin(struct replica *replica) {
     applying_forget_images(state->applying);
     applying_begin(state->applying, state->log == NULL ? 0 : oplog_end_position(state->log));
     memset(replica->slots, 0, sizeof(*replica->slots));
-    replica_copy_begin(&replica->copy, state->log != NULL);
+    replica_copy_begin(&replica->copy,
+                       state->log != NULL && !node_has_flag(node, NODE_IS_INCOMPLETE));
     configure_workers(node);
 }
 
