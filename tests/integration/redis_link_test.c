@@ -4,6 +4,7 @@
 #include "tests/integration/proxy.h"
 #include "tests/integration/redis.h"
 
+#include <fcntl.h>
 #include <sys/mman.h>
 
 #define DEBUG_ON "--enable-debug-command yes"
@@ -197,17 +198,37 @@ START_TEST(what_a_redis_server_sent_is_in_the_log) {
 }
 END_TEST
 
-/* Points a replica with incomplete data at a primary that has the key of-file. The replica must
- * neither serve nor save its data while it waits for the RDB file. */
-static void expect_loading_until_synced(redisContext *client, struct redis *primary, int port) {
+/* Points a replica with incomplete data at a primary that delays its RDB file. The replica must
+ * neither serve nor save its data meanwhile. */
+static void expect_loading_during_delay(redisContext *client, struct redis *primary, int port) {
     redis_expect(primary, "OK", "CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 1000");
     say(client, "REPLICAOF 127.0.0.1 %d", port);
     expect_info_soon(primary->client, "replication", "state=wait_bgsave");
     EXPECT_PART(client, "-LOADING", "GET of-file");
     EXPECT_PART(client, "-", "SAVE");
-    redis_expect(primary, "OK", "CONFIG SET repl-diskless-sync-delay 0");
-    expect_soon(client, "1", "GET of-file");
 }
+
+START_TEST(an_unfinished_sync_is_completed_after_a_detour_to_redis) {
+    struct redis peer;
+    int port = peer_start(&peer);
+    struct server primary = server_start(DEBUG_ON, "--save", NULL);
+    struct server server = server_start(server_worker_options[_i], DEBUG_ON, "--save", NULL);
+    redisContext *writer = server_connect(&primary);
+    redisContext *client = server_connect(&server);
+    EXPECT(writer, "+OK", "DEBUG POPULATE 10000 key 300");
+    sync_in_part(client, &primary);
+    expect_loading_during_delay(client, &peer, port);
+    say(client, "REPLICAOF 127.0.0.1 %d", primary.port);
+    expect_info_soon(client, "replication", "master_link_status:up");
+    expect_soon(client, ":10000", "DBSIZE");
+    expect_same_data(writer, client);
+    redisFree(client);
+    redisFree(writer);
+    server_stop(&server);
+    server_stop(&primary);
+    peer_end(&peer);
+}
+END_TEST
 
 /* Its log began anew with the copy, and no snapshot holds what is before it: the write behind it
  * waits for one. */
@@ -222,7 +243,9 @@ START_TEST(what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_
     EXPECT(writer, "+OK", "DEBUG POPULATE 10000 key 300");
     sync_in_part(client, &other);
     EXPECT_PART(client, "-LOADING", "GET of-file");
-    expect_loading_until_synced(client, &primary, port);
+    expect_loading_during_delay(client, &primary, port);
+    redis_expect(&primary, "OK", "CONFIG SET repl-diskless-sync-delay 0");
+    expect_soon(client, "1", "GET of-file");
     EXPECT(client, "+OK", "REPLICAOF NO ONE");
     EXPECT(client, "+OK", "SET promoted 1");
     redisFree(client);
@@ -235,6 +258,63 @@ START_TEST(what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_
     redisFree(client);
     redisFree(writer);
     server_stop(&other);
+    server_stop(&server);
+    peer_end(&primary);
+}
+END_TEST
+
+/* Unlike server_restart(), this does not wait for the end of LOADING. */
+static void restart_without_waiting(struct server *server, const char *option, ...) {
+    va_list more;
+    va_start(more, option);
+    server_spawn(server, option, more);
+    va_end(more);
+}
+
+START_TEST(a_primary_warns_once_about_an_unfinished_sync) {
+    struct server server = server_start(server_worker_options[_i], "--save", NULL);
+    server_kill(&server);
+    char path[128];
+    snprintf(path, sizeof(path), "%s/sync-in-progress", server.folder);
+    ck_assert_int_eq(close(creat(path, 0600)), 0);
+    server_restart(&server, server_worker_options[_i], "--save", NULL);
+    server_expect_log(&server, "its data may be incomplete");
+    eventually(!server_has(&server, "sync-in-progress"));
+    server_stop(&server);
+}
+END_TEST
+
+/* The snapshot that follows the load hangs, so the node stops with the marker still in place. */
+START_TEST(a_replica_that_stopped_during_a_full_sync_serves_nothing_until_the_next_one) {
+    struct redis primary;
+    int port = peer_start(&primary);
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], "--save", NULL);
+    redisContext *client = server_connect(&server);
+    redis_expect(&primary, "OK", "SET key value");
+    expect_info_soon(client, "persistence", "aof_rewrite_in_progress:0");
+    struct injection *faults = injection_of(&server);
+    snprintf(faults->path_part, sizeof(faults->path_part), ".snapshot");
+    faults->calls[INJECTION_DIRECTORY].stall = true;
+    say(client, "REPLICAOF 127.0.0.1 %d", port);
+    expect_soon(client, "value", "GET key");
+    ck_assert(server_has(&server, "sync-in-progress"));
+    redisFree(client);
+    server_kill(&server);
+    injection_heal_disk(&server);
+
+    redis_expect(&primary, "OK", "CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 1000");
+    char option[64];
+    snprintf(option, sizeof(option), "--replicaof 127.0.0.1 %d", port);
+    restart_without_waiting(&server, server_worker_options[_i], option, NULL);
+    expect_info_soon(primary.client, "replication", "state=wait_bgsave");
+    client = server_connect(&server);
+    EXPECT_PART(client, "-LOADING", "GET key");
+    EXPECT_PART(client, "slave_repl_offset:0", "INFO replication");
+    redis_expect(&primary, "OK", "CONFIG SET repl-diskless-sync-delay 0");
+    expect_soon(client, "value", "GET key");
+    eventually(!server_has(&server, "sync-in-progress"));
+    redisFree(client);
     server_stop(&server);
     peer_end(&primary);
 }
@@ -1136,6 +1216,9 @@ int main(void) {
         redis_server_is_followed_under_load_and_left_without_a_lost_write,
         what_a_redis_server_sent_is_in_the_log,
         what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_disk,
+        a_primary_warns_once_about_an_unfinished_sync,
+        a_replica_that_stopped_during_a_full_sync_serves_nothing_until_the_next_one,
+        an_unfinished_sync_is_completed_after_a_detour_to_redis,
         a_full_sync_cancels_a_running_snapshot_which_is_then_repeated,
         redis_server_with_what_is_not_known_here_is_refused_and_nothing_is_lost,
         commands_before_one_that_is_not_known_here_take_effect_once,

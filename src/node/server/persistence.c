@@ -622,19 +622,28 @@ static void attach_log(void *context) {
     }
 }
 
-/* Gives the node its first role. Under a stop. */
+/* Gives the node its first role. After an interrupted sync, a replica stays incomplete. A primary
+ * has no other source for its data, so it only warns. Under a stop. */
 static void begin_role(void *context) {
     struct server *server = context;
     const struct option_list *replicaof = &server->options->server.replicaof;
     const struct start_found found = found_of(server);
     enum start_role role = start_role(&found);
+    const bool has_marker = !file_is_absent(SYNC_MARKER_NAME);
     int64_t port = 0;
+    if (has_marker && !found.is_clustered) {
+        saving_note_sync_marker(atomic_load(&server->saving));
+    }
     if (role == START_AS_PRIMARY) {
+        if (has_marker) {
+            log_warning("This node stopped during or just after a full sync, so its data may be "
+                        "incomplete. To sync again, use REPLICAOF.");
+        }
         return;
     }
     if (role != START_AS_REPLICA) {
         replica_wait(server->replica);
-        if (!file_is_absent(SYNC_MARKER_NAME)) {
+        if (has_marker) {
             log_warning("A sync from the primary was interrupted. This node cannot be promoted "
                         "until it has synced again.");
             replica_resume_sync(server->replica);
@@ -642,6 +651,11 @@ static void begin_role(void *context) {
             replica_lacks(server->replica);
         }
         return;
+    }
+    if (has_marker) {
+        log_warning("A sync from the primary was interrupted. This node serves no data until it "
+                    "has synced again or is promoted.");
+        node_set_flag(&server->node, NODE_IS_INCOMPLETE, true);
     }
     number_parse(span_of_string(replicaof->items[1]), &port);
     replica_follow(server->replica, replicaof->items[0], (uint16_t)port);

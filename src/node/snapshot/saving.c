@@ -13,6 +13,7 @@
 #include "node/config/config.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving_rules.h"
+#include "node/snapshot/sync_marker.h"
 #include "node/worker/cold/cold_status.h"
 
 #include <errno.h>
@@ -492,6 +493,19 @@ void saving_give_up(struct saving *saving) {
     mutex_unlock(&saving->mutex);
 }
 
+int saving_prepare_load(struct saving *saving) {
+    saving_give_up(saving);
+    if (!node_state(&saving->server->node)->log_gates) {
+        return 0;
+    }
+    saving_note_sync_marker(saving);
+    return sync_marker_create(&saving->home);
+}
+
+void saving_note_sync_marker(struct saving *saving) {
+    atomic_store(&saving->has_sync_marker, true);
+}
+
 bool saving_gives_up(struct saving *saving) {
     mutex_lock(&saving->mutex);
     bool gives_up = saving_step_gives_up(&saving->step);
@@ -608,6 +622,7 @@ static struct saving_figures figures_read(const struct saving *saving, uint64_t 
         .grown_bytes = grown_bytes,
         .spare_bytes = saving_disk_spare(saving),
         .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),
+        .has_sync_marker = atomic_load(&saving->has_sync_marker),
         .is_replica = state->is_replica,
         .is_incomplete = node_has_flag(node, NODE_IS_INCOMPLETE),
         .has_log = state->log != NULL,

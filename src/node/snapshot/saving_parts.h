@@ -154,6 +154,8 @@ struct saving {
     struct saving_clock clock;
     struct saving_change *change; /* of the log, to be carried out; or NULL */
 
+    atomic_bool has_sync_marker; /* see saving_note_sync_marker() */
+
     /* The thread's. */
     struct disk home;  /* start_dir, wherever it is now: of the log that is kept, and beside it */
     struct disk place; /* of the snapshot under way, and of its log */

@@ -85,13 +85,15 @@ static bool cold_asks(const struct saving_step *step, const struct server_option
     return figures->grown_bytes > 0 && figures->cold_changes >= thresholds * threshold;
 }
 
-/* Whether a snapshot is due to allow trimming the WAL, or to replace deleted files. */
+/* Whether a snapshot is due to allow trimming the WAL, to replace deleted files, or to remove a
+ * sync marker. */
 static bool growth_asks(const struct saving_step *step, const struct server_options *options,
                         const struct saving_figures *figures) {
     if (is_resting(step, figures)) {
         return false;
     }
-    if (figures->disk_asks || figures->lacks_files) {
+    if (figures->disk_asks || figures->lacks_files ||
+        (figures->has_sync_marker && figures->has_log_on)) {
         return true;
     }
     if (options->auto_aof_rewrite_percentage == 0) {

@@ -45,6 +45,7 @@ struct saving_figures {
     uint64_t spare_bytes;  /* by which the log can grow before room is short */
     bool disk_asks;        /* the log comes near its maximum, and a snapshot would help */
     bool lacks_files;      /* the snapshot or a part of the WAL was deleted */
+    bool has_sync_marker;  /* a snapshot must remove it: sync_marker.h */
     bool is_replica;
     bool is_incomplete; /* a replica in the middle of its full copy */
     bool has_log;       /* of any kind */

@@ -162,6 +162,23 @@ static bool has_turned(const struct saving *saving) {
     return !history_equal(&history, &saving->begin_history);
 }
 
+/* Removes the sync marker after a snapshot has been published. Outside a cluster, the replicator
+ * can begin another load at any moment, so the marker is restored if the job was interrupted. */
+static int remove_sync_marker(struct saving *saving) {
+    if (saving->server->node.cluster != NULL) {
+        return sync_marker_remove(&saving->place);
+    }
+    if (!atomic_exchange(&saving->has_sync_marker, false)) {
+        return 0;
+    }
+    const int error = sync_marker_remove(&saving->place);
+    if (error == 0 && !saving_gives_up(saving)) {
+        return 0;
+    }
+    saving_note_sync_marker(saving);
+    return error != 0 ? error : sync_marker_create(&saving->place);
+}
+
 /* Writes the slot snapshots and the WAL that was appended meanwhile, then publishes the file. The
  * WAL shares the disk during the first part, because every delay there adds WAL to copy. */
 static int write_file(struct saving *saving, struct snapshot_writer *writer,
@@ -208,8 +225,7 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
         saving_undo_keep(saving);
     }
     error = snapshot_writer_finish(writer, &finish);
-    const bool ends_sync = saving->new_is_for_start && saving->server->node.cluster != NULL;
-    return error == 0 && ends_sync ? sync_marker_remove(&saving->place) : error;
+    return error == 0 && saving->new_is_for_start ? remove_sync_marker(saving) : error;
 }
 
 /* Nobody wants the chunks. */

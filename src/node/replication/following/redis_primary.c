@@ -10,6 +10,7 @@
 #include "node/scripts/imported_scripts.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/snapshot/sync_marker.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/replay_fetch.h"
 #include "node/worker/gate.h"
@@ -137,7 +138,7 @@ static void set_follows_redis(struct redis_primary *redis, bool follows_redis) {
 }
 
 /* Starts to follow a Redis primary. The WAL continues under a new replication ID. The data of an
- * unfinished sync stays incomplete until the full sync from Redis has replaced it. */
+ * unfinished sync stays incomplete until another sync has replaced it. */
 static void enter(void *context) {
     struct redis_primary *redis = context;
     struct server *server = redis->replicator->server;
@@ -154,6 +155,7 @@ static void enter(void *context) {
     set_follows_redis(redis, true);
 }
 
+/* Stops following Redis, because a Tarn primary now answers at the same address. */
 static void leave(void *context) {
     struct redis_primary *redis = context;
     const struct node *node = redis->node;
@@ -162,6 +164,7 @@ static void leave(void *context) {
         return;
     }
     set_follows_redis(redis, false);
+    replica_note_missing(redis->replica);
     applying_begin(state->applying, state->log == NULL ? 0 : oplog_end_position(state->log));
 }
 
@@ -239,11 +242,27 @@ static void empty_module_record_seen(void *context) {
     ((struct redis_primary *)context)->importer.result.left_out |= LEFT_OUT_MODULE_RECORDS;
 }
 
-/* Begins to load the RDB file, and cancels a running snapshot, which could replace the last good
- * one with incomplete data. During an import the keys are ordinary writes of a primary, so replicas
- * and snapshots continue. */
+/* Declares the data incomplete before a load replaces it. Returns false, and leaves the data in
+ * service, if the sync marker cannot be created. */
+static bool mark_incomplete(struct redis_primary *redis, struct buffer *report) {
+    struct saving *saving = atomic_load(&redis->replicator->server->saving);
+    const int error = saving == NULL ? 0 : saving_prepare_load(saving);
+    if (error != 0) {
+        buffer_format(report, "cannot create the file %s: %s", SYNC_MARKER_NAME, strerror(-error));
+        return false;
+    }
+    redis->replica->copy.is_complete = false;
+    node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);
+    return true;
+}
+
+/* Begins to load the RDB file. During an import the keys are ordinary writes of a primary, so
+ * replicas and snapshots continue. */
 static bool target_file_end(void *context, struct buffer *report) {
     struct redis_primary *redis = context;
+    if (!redis->replica->is_import && !mark_incomplete(redis, report)) {
+        return false;
+    }
     const struct rdb_observer observer = {
         .context = redis,
         .field = field_seen,
@@ -256,14 +275,6 @@ static bool target_file_end(void *context, struct buffer *report) {
     redis->loaded_bytes = 0;
     redis->has_flushed = false;
     redis->dialect = DIALECT_OLDER_REDIS;
-    if (!redis->replica->is_import) {
-        struct saving *saving = atomic_load(&redis->replicator->server->saving);
-        redis->replica->copy.is_complete = false;
-        if (saving != NULL) {
-            saving_give_up(saving);
-        }
-        node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);
-    }
     log_notice("MASTER <-> REPLICA sync: Loading DB in memory");
     return true;
 }

@@ -182,6 +182,12 @@ static void prepare_link(struct replica *replica) {
     }
 }
 
+void replica_note_missing(struct replica *replica) {
+    if (node_has_flag(&replica->server->node, NODE_IS_INCOMPLETE)) {
+        slot_set_fill(&replica->slots->missing);
+    }
+}
+
 /* Turns a primary, or a replica of Redis, into a replica whose history is its own WAL. The data of
  * an unfinished sync from Redis stays incomplete. */
 static void begin(struct replica *replica) {
@@ -198,6 +204,7 @@ static void begin(struct replica *replica) {
     applying_forget_images(state->applying);
     applying_begin(state->applying, state->log == NULL ? 0 : oplog_end_position(state->log));
     memset(replica->slots, 0, sizeof(*replica->slots));
+    replica_note_missing(replica);
     replica_copy_begin(&replica->copy,
                        state->log != NULL && !node_has_flag(node, NODE_IS_INCOMPLETE));
     configure_workers(node);

@@ -222,6 +222,9 @@ extern const struct follower_target replica_target; /* its context is the replic
 enum oplog_received replica_append(struct replica *replica,
                                    const struct oplog_received_frame *frame,
                                    struct oplog_batch *batch);
+/* Marks all slots as missing if the data is incomplete. Called when the node stops following Redis,
+ * whose syncs do not track slots. A Tarn primary could otherwise resume from the partial data. */
+void replica_note_missing(struct replica *replica);
 /* A step has ended: gives the signs. */
 void replica_give_signs(struct replica *replica);
 /* What is known to be missing has come: tells clients. */
