@@ -498,8 +498,9 @@ int saving_prepare_load(struct saving *saving) {
     if (!node_state(&saving->server->node)->log_gates) {
         return 0;
     }
-    saving_note_sync_marker(saving);
-    return sync_marker_create(&saving->home);
+    const int error = sync_marker_create(&saving->home);
+    saving_note_sync_marker(saving); /* Last, so that no snapshot is requested during the fsync. */
+    return error;
 }
 
 void saving_note_sync_marker(struct saving *saving) {

@@ -156,7 +156,7 @@ struct saving {
 
     atomic_bool has_sync_marker; /* see saving_note_sync_marker() */
 
-    /* The thread's. */
+    /* The thread's. saving_prepare_load() also reads `home`, which is fixed while the WAL is on. */
     struct disk home;  /* start_dir, wherever it is now: of the log that is kept, and beside it */
     struct disk place; /* of the snapshot under way, and of its log */
     bool has_place;

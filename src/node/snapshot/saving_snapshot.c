@@ -165,10 +165,11 @@ static bool has_turned(const struct saving *saving) {
 /* Removes the sync marker after a snapshot has been published. Outside a cluster, the replicator
  * can begin another load at any moment, so the marker is restored if the job was interrupted. */
 static int remove_sync_marker(struct saving *saving) {
+    const bool has_marker = atomic_exchange(&saving->has_sync_marker, false);
     if (saving->server->node.cluster != NULL) {
         return sync_marker_remove(&saving->place);
     }
-    if (!atomic_exchange(&saving->has_sync_marker, false)) {
+    if (!has_marker) {
         return 0;
     }
     const int error = sync_marker_remove(&saving->place);
