@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import random
 import re
+import time
 from dataclasses import dataclass, replace
 from typing import Any, Iterator
 
@@ -20,6 +21,7 @@ FAR_MS = 4_102_444_800_123
 LOW, HIGH = "{b}", "{a}"
 MANY = range(1200)      # exceeds the limits of the compact encodings
 DIFFERENCES_SHOWN = 12
+INFO_ATTEMPTS, INFO_PAUSE_SECONDS = 40, 0.25
 
 Contents = dict[tuple[object, bytes], Any]      # by database and key, or by "library" and name
 
@@ -111,7 +113,7 @@ def read(wire: Wire, prefix: str = "") -> Contents:
     """Returns the keys of all databases and the libraries whose names begin with the prefix."""
     contents: Contents = {}
     has_field_ttls = DataSet().limited_to(wire).has_field_ttls
-    for database in map(int, re.findall(rb"db(\d+):", wire.ask("INFO", "keyspace"))):
+    for database in _used_databases(wire):
         for key in wire.ask_all([("SELECT", database), ("KEYS", f"{prefix}*")])[1]:
             kind, expiry_ms = wire.ask_all([("TYPE", key), ("PEXPIRETIME", key)])
             contents[database, key] = kind, expiry_ms, _read_value(wire, key, kind, has_field_ttls)
@@ -122,6 +124,16 @@ def read(wire: Wire, prefix: str = "") -> Contents:
         results = wire.ask_each([("FCALL_RO", name, 1, tag) for tag in (LOW, HIGH)])
         contents["library", name] = {str(result) for result in results if "MOVED" not in str(result)}, library[b"library_code"]
     return contents
+
+
+def _used_databases(wire: Wire) -> list[int]:
+    """Returns the databases that have keys. At a standalone port, INFO omits a slow shard, and says so."""
+    for _ in range(INFO_ATTEMPTS):
+        text = wire.ask("INFO", "keyspace")
+        if b"shards are missing" not in text:
+            return [int(number) for number in re.findall(rb"db(\d+):", text)]
+        time.sleep(INFO_PAUSE_SECONDS)
+    raise AssertionError(f"INFO keyspace stays incomplete: {text!r}")
 
 
 def _pairs(reply: list[Any]) -> dict[Any, Any]:
