@@ -246,14 +246,29 @@ bool server_has(const struct server *server, const char *name) {
 }
 
 void server_remove_folder(const char *folder) {
-    static const char *const patterns[] = {"log/*",           "log",        "log.old/*",
-                                           "log.old",         "server.log", "socket",
-                                           "dump.snapshot",   "dump.rdb",   "dump.rdb.id",
-                                           "divergence/*",    "divergence", "cluster/*",
-                                           "cluster",         "temp-*",     "undo/former-*/*/*",
-                                           "undo/former-*/*", "undo/*",     "undo",
-                                           "cold/*",          "cold",       "clock-status",
-                                           "compression-used"};
+    static const char *const patterns[] = {"log/*",
+                                           "log",
+                                           "log.old/*",
+                                           "log.old",
+                                           "server.log",
+                                           "socket",
+                                           "dump.snapshot",
+                                           "dump.rdb",
+                                           "dump.rdb.id",
+                                           "divergence/*",
+                                           "divergence",
+                                           "cluster/*",
+                                           "cluster",
+                                           "temp-*",
+                                           "undo/former-*/*/*",
+                                           "undo/former-*/*",
+                                           "undo/*",
+                                           "undo",
+                                           "cold/*",
+                                           "cold",
+                                           "clock-status",
+                                           "compression-used",
+                                           "sync-in-progress"};
     char path[128];
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
         snprintf(path, sizeof(path), "%s/%s", folder, patterns[i]);
