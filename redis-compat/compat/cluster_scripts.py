@@ -84,7 +84,7 @@ def answers(program, workers):
         def ask(node, words):
             text = connections[node].command(*map(str, words)).raw.decode()
             for number, other in enumerate(shards.nodes):
-                text = text.replace(str(other.port), "node %d" % number)
+                text = text.replace(":%d" % other.port, ":node %d" % number)
             found.append(((node, words), text))
 
         for step in plain_steps():
