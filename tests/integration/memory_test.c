@@ -280,14 +280,6 @@ START_TEST(library_variables_are_freed_without_further_calls) {
 }
 END_TEST
 
-/* Starts the server again, and returns while it is still loading. */
-static void spawn(struct server *server, const char *option, ...) {
-    va_list more;
-    va_start(more, option);
-    server_spawn(server, option, more);
-    va_end(more);
-}
-
 START_TEST(commands_during_loading_evict_nothing) {
     struct server server = server_start(server_worker_options[_i], DEBUG, NULL);
     redisContext *client = server_connect(&server);
@@ -296,8 +288,8 @@ START_TEST(commands_during_loading_evict_nothing) {
     server_kill(&server);
     char follows[64];
     snprintf(follows, sizeof(follows), "--replicaof 127.0.0.1 %d", server_free_port());
-    spawn(&server, server_worker_options[_i], follows, "--maxmemory 4mb",
-          "--maxmemory-policy allkeys-lru", NULL);
+    server_launch_in_place(&server, server_worker_options[_i], follows, "--maxmemory 4mb",
+                           "--maxmemory-policy allkeys-lru", NULL);
     client = server_connect_soon(&server);
     expect_info_with(PATIENCE_BUSY, client, "loading", 0);
     ck_assert_int_eq(info(client, "evicted_keys"), 0);
@@ -321,8 +313,9 @@ START_TEST(a_restarted_cluster_primary_logs_all_its_evictions) {
     barrier_replicas(nodes, 2);
     redisFree(primary);
     server_kill(&nodes[0]);
-    spawn(&nodes[0], server_worker_options[_i], "--cluster-enabled yes", NODE_TIMEOUT,
-          "--maxmemory 12mb --maxmemory-policy allkeys-lru --replica-ignore-maxmemory no", NULL);
+    server_launch_in_place(
+        &nodes[0], server_worker_options[_i], "--cluster-enabled yes", NODE_TIMEOUT,
+        "--maxmemory 12mb --maxmemory-policy allkeys-lru --replica-ignore-maxmemory no", NULL);
     primary = server_connect_soon(&nodes[0]);
     node_expect_soon_with(PATIENCE_BUSY, &nodes[0], "+OK", "SET new 1");
     ck_assert_int_gt(info(primary, "evicted_keys"), 0);

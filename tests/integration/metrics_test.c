@@ -298,13 +298,6 @@ START_TEST(a_script_that_begins_during_a_survey_holds_up_no_later_survey) {
 }
 END_TEST
 
-static void spawn(struct server *server, const char *option, ...) {
-    va_list more;
-    va_start(more, option);
-    server_spawn(server, option, more);
-    va_end(more);
-}
-
 /* Keys "0000" and so on, with empty strings. A checksum of 0 is not checked. */
 static void write_rdb(const char *folder, int keys) {
     FILE *file = fopen(tls_format("%s/dump.rdb", folder).text, "w");
@@ -323,8 +316,8 @@ START_TEST(a_node_that_loads_is_scraped_and_ends_in_order) {
     unit_folder_make(server.folder);
     write_rdb(server.folder, 9000);
     file_write(server.folder, "server.log", "");
-    spawn(&server, server_worker_options[_i], "--key-load-delay 50000",
-          tls_format("--metrics-port %d", port).text, NULL);
+    server_launch_in_place(&server, server_worker_options[_i], "--key-load-delay 50000",
+                           tls_format("--metrics-port %d", port).text, NULL);
     server_expect_log(&server, "Serving HTTP");
     expect_sample(port, "redis_loading_dump_file 1");
     ck_assert_int_eq(ask(port, HEALTH("alive")), 200);

@@ -263,14 +263,6 @@ START_TEST(what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_
 }
 END_TEST
 
-/* Unlike server_restart(), this does not wait for the end of LOADING. */
-static void restart_without_waiting(struct server *server, const char *option, ...) {
-    va_list more;
-    va_start(more, option);
-    server_spawn(server, option, more);
-    va_end(more);
-}
-
 START_TEST(a_primary_warns_once_about_an_unfinished_sync) {
     struct server server = server_start(server_worker_options[_i], "--save", NULL);
     server_kill(&server);
@@ -306,7 +298,7 @@ START_TEST(a_replica_that_stopped_during_a_full_sync_serves_nothing_until_the_ne
     redis_expect(&primary, "OK", "CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 1000");
     char option[64];
     snprintf(option, sizeof(option), "--replicaof 127.0.0.1 %d", port);
-    restart_without_waiting(&server, server_worker_options[_i], option, NULL);
+    server_launch_in_place(&server, server_worker_options[_i], option, NULL);
     expect_info_soon(primary.client, "replication", "state=wait_bgsave");
     client = server_connect(&server);
     EXPECT_PART(client, "-LOADING", "GET key");

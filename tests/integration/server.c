@@ -212,6 +212,13 @@ void server_launch(struct server *server, const char *option, ...) {
     va_end(more);
 }
 
+void server_launch_in_place(struct server *server, const char *option, ...) {
+    va_list more;
+    va_start(more, option);
+    server_spawn(server, option, more);
+    va_end(more);
+}
+
 void server_restart(struct server *server, const char *option, ...) {
     char path[128];
     snprintf(path, sizeof(path), "%s/server.log", server->folder);

@@ -117,6 +117,10 @@ struct server server_start(const char *option, ...) HARNESS_SYMBOL(server_start)
  * server_wait_ready() before using the server. The caller may have set the optional ports. */
 void server_launch(struct server *server, const char *option, ...);
 
+/* Like server_launch(), but uses the port and the directory that the server already has. An
+ * existing server log is kept. */
+void server_launch_in_place(struct server *server, const char *option, ...);
+
 /* In the folder of one that has ended; the log of its words begins anew. */
 void server_restart(struct server *server, const char *option, ...);
 

@@ -365,14 +365,6 @@ START_TEST(sigterm_does_not_wait_for_a_script_if_there_is_no_final_snapshot) {
 }
 END_TEST
 
-/* Starts a server again, without waiting for it. */
-static void respawn(struct server *server, const char *option, ...) {
-    va_list more;
-    va_start(more, option);
-    server_spawn(server, option, more);
-    va_end(more);
-}
-
 START_TEST(sigterm_ends_a_server_whose_disk_hangs_while_it_loads) {
     injection_begin();
     struct server server = server_start(server_worker_options[_i], NULL);
@@ -383,7 +375,7 @@ START_TEST(sigterm_ends_a_server_whose_disk_hangs_while_it_loads) {
     struct injection *faults = injection_of(&server);
     snprintf(faults->path_part, sizeof(faults->path_part), "/log/");
     faults->calls[INJECTION_READ].stall = true;
-    respawn(&server, server_worker_options[_i], "--shutdown-timeout 0", NULL);
+    server_launch_in_place(&server, server_worker_options[_i], "--shutdown-timeout 0", NULL);
     eventually_int(faults->calls[INJECTION_READ].waiting, >=, 1);
     kill(server.pid, SIGTERM);
     expect_key_survives(&server, 1, NULL);

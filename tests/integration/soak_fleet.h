@@ -93,17 +93,10 @@ static inline bool soak_is_running(const struct soak_fleet *fleet, int node) {
 
 /* ---- nodes ---- */
 
-static inline void soak_spawn_with(struct server *server, const char *option, ...) {
-    va_list more;
-    va_start(more, option);
-    server_spawn(server, option, more);
-    va_end(more);
-}
-
 /* The members of a shard have different numbers of workers. The log of an earlier start stays. */
 static inline void soak_spawn(struct soak_fleet *fleet, int node) {
     static const int workers[SOAK_NODES] = {3, 2, 3, 1, 3, 2};
-    soak_spawn_with(
+    server_launch_in_place(
         &fleet->nodes[node], "--cluster-enabled yes --cluster-secret soak", NODE_TIMEOUT,
         soak_format("--bind 127.0.0.1 127.0.0.1%d --bind-source-addr 127.0.0.1%d", node, node).text,
         soak_format("--cluster-port %d --workers %d", SOAK_BUS_PORT + node, workers[node]).text,

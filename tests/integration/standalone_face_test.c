@@ -108,20 +108,12 @@ START_TEST(the_ports_stay_open_when_the_main_port_or_the_addresses_change) {
 }
 END_TEST
 
-/* Starts a server whose options end with NULL, and does not wait for it. */
-static void spawn(struct server *server, const char *option, ...) {
-    va_list more;
-    va_start(more, option);
-    server_spawn(server, option, more);
-    va_end(more);
-}
-
 /* A start with these options ends with the exit code for a wrong configuration. */
 static void expect_refused(const char *options, const char *reason) {
     struct server server = {.port = server_free_port()};
     int status = 0;
     unit_folder_make(server.folder);
-    spawn(&server, options, NULL);
+    server_launch_in_place(&server, options, NULL);
     ck_assert_int_eq(waitpid(server.pid, &status, 0), server.pid);
     ck_assert_msg(WIFEXITED(status) && WEXITSTATUS(status) == EX_CONFIG, "%s: %x", options,
                   (unsigned)status);
@@ -154,8 +146,8 @@ START_TEST(a_node_that_loads_answers_ping_at_the_standalone_port) {
                             tls_format("%s/dump.rdb", node.folder).text),
                      0);
     server_stop(&source);
-    spawn(&node, server_worker_options[_i], "--cluster-enabled yes --key-load-delay 2000000000",
-          NULL);
+    server_launch_in_place(&node, server_worker_options[_i],
+                           "--cluster-enabled yes --key-load-delay 2000000000", NULL);
     const struct server face = standalone_of(&node);
     redisFree(server_connect_soon(&face));
     ck_assert_str_eq(node_ask(&face, "PING").bytes, "+PONG");

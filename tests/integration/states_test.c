@@ -500,15 +500,6 @@ START_TEST(a_transaction_can_kill_a_busy_script) {
 }
 END_TEST
 
-/* Starts the server, and returns once it listens. */
-static void spawn(struct server *server, const char *option, ...) {
-    va_list more;
-    va_start(more, option);
-    server_spawn(server, option, more);
-    va_end(more);
-    redisFree(server_connect_soon(server));
-}
-
 /* With key-load-delay, the import of an RDB file lasts longer than the test. */
 START_TEST(a_server_that_loads) {
     struct server source = server_start("--workers 1 --save", NULL);
@@ -523,7 +514,9 @@ START_TEST(a_server_that_loads) {
     snprintf(to, sizeof(to), "%s/dump.rdb", server.folder);
     ck_assert_int_eq(rename(from, to), 0);
     end_server(&source);
-    spawn(&server, server_worker_options[_i], COMMON " --key-load-delay 2000000000", NULL);
+    server_launch_in_place(&server, server_worker_options[_i],
+                           COMMON " --key-load-delay 2000000000", NULL);
+    redisFree(server_connect_soon(&server));
     prove(&server, table, (struct state){.probe = "GET k", .reply = "-LOADING"});
     freeReplyObject(table);
     end_server(&server);
