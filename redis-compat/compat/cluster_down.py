@@ -95,7 +95,7 @@ class Shards:
         text = connection.command(*command.split()).raw.decode()
         connection.close()
         for number, other in enumerate(self.nodes):
-            text = text.replace(str(other.port), "node %d" % number)
+            text = text.replace(":%d" % other.port, ":node %d" % number)
         return text
 
 

@@ -62,7 +62,7 @@ def answers(program, workers):
             words = [word.replace("#", " ") for word in command.split()]
             text = connections[number].command(*words).raw.decode()
             for node in (source, target):
-                text = text.replace(str(node.port), "node %d" % shards.nodes.index(node))
+                text = text.replace(":%d" % node.port, ":node %d" % shards.nodes.index(node))
             found.append(((number, command), text))
         for connection in connections:
             connection.close()
