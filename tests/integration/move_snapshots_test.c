@@ -128,20 +128,22 @@ START_TEST(a_replica_that_missed_the_migration_saves_when_it_reconnects) {
 }
 END_TEST
 
-/* The target's stalled sync delays the cutover. */
-START_TEST(a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_digest) {
+/* The pause ensures that the batch is copied before the replica gets its save rule. The target's
+ * stalled sync then delays the cutover. */
+START_TEST(a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_copy) {
     start_mixed(NO_SAVES, "--appendonly yes --appendfsync no --log-direct no");
     struct injection *faults = injection_of(&nodes[TARGET]);
     struct cold_disk_calls *syncs = &faults->calls[INJECTION_SYNC];
     (void)snprintf(faults->path_part, sizeof(faults->path_part), "/log/");
     syncs->stall = true;
+    ask(SOURCE, "+OK", "DEBUG PAUSE-MOVES catching-up");
     const struct reply_text id = move_begin(&nodes[TARGET], ONE_SLOT);
+    server_expect_log(&nodes[SOURCE], "has stopped migration");
+    ask(SOURCE, "+OK", "DEBUG PAUSE-MOVES off");
     eventually_int(syncs->waiting, >=, 1);
     redisContext *client = server_connect(&nodes[REPLICA]);
     freeReplyObject(redisCommand(client, "CONFIG SET save %s", "3600 1"));
-    /* If an earlier sync stalled, the option precedes the digest, and no retry is needed. */
-    eventually(server_log_count(&nodes[SOURCE], "now needs a snapshot") > 0 ||
-               server_log_count(&nodes[REPLICA], SAVE_LINE) > 0);
+    server_expect_log(&nodes[SOURCE], "now needs a snapshot");
     syncs->stall = false;
     move_expect_end(&nodes[TARGET], &id, "completed");
     server_expect_log(&nodes[REPLICA], SAVE_LINE);
@@ -377,7 +379,7 @@ int main(void) {
     tcase_set_timeout(mixed, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(mixed, migrated_slots_survive_if_only_the_replica_saves);
     tcase_add_test(mixed, a_replica_that_missed_the_migration_saves_when_it_reconnects);
-    tcase_add_test(mixed, a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_digest);
+    tcase_add_test(mixed, a_batch_is_retried_if_a_replica_needs_a_snapshot_after_the_copy);
     suite_add_tcase(suite, mixed);
     TCase *workers = tcase_create("workers");
     tcase_set_timeout(workers, UNIT_TIMEOUT_SECONDS);
