@@ -205,7 +205,7 @@ static void expect_loading_during_delay(redisContext *client, struct redis *prim
     say(client, "REPLICAOF 127.0.0.1 %d", port);
     expect_info_soon(primary->client, "replication", "state=wait_bgsave");
     EXPECT_PART(client, "-LOADING", "GET of-file");
-    EXPECT_PART(client, "-", "SAVE");
+    EXPECT_PART(client, "-LOADING", "SAVE");
 }
 
 START_TEST(an_unfinished_sync_is_completed_after_a_detour_to_redis) {
@@ -276,6 +276,27 @@ START_TEST(a_primary_warns_once_about_an_unfinished_sync) {
 }
 END_TEST
 
+/* Kills and restarts a replica whose sync from Redis is unfinished. It must serve nothing until the
+ * next sync, after which DBSIZE must give this reply. */
+static void expect_sync_after_crash(struct server *server, const char *workers,
+                                    struct redis *primary, int port, const char *size) {
+    ck_assert(server_has(server, "sync-in-progress"));
+    server_kill(server);
+    injection_heal_disk(server);
+    redis_expect(primary, "OK", "CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 1000");
+    char option[64];
+    snprintf(option, sizeof(option), "--replicaof 127.0.0.1 %d", port);
+    server_launch_in_place(server, workers, option, NULL);
+    expect_info_soon(primary->client, "replication", "state=wait_bgsave");
+    redisContext *client = server_connect(server);
+    EXPECT_PART(client, "-LOADING", "GET key");
+    EXPECT_PART(client, "slave_repl_offset:0", "INFO replication");
+    redis_expect(primary, "OK", "CONFIG SET repl-diskless-sync-delay 0");
+    expect_soon(client, size, "DBSIZE");
+    eventually(!server_has(server, "sync-in-progress"));
+    redisFree(client);
+}
+
 /* The snapshot that follows the load hangs, so the node stops with the marker still in place. */
 START_TEST(a_replica_that_stopped_during_a_full_sync_serves_nothing_until_the_next_one) {
     struct redis primary;
@@ -290,25 +311,63 @@ START_TEST(a_replica_that_stopped_during_a_full_sync_serves_nothing_until_the_ne
     faults->calls[INJECTION_DIRECTORY].stall = true;
     say(client, "REPLICAOF 127.0.0.1 %d", port);
     expect_soon(client, "value", "GET key");
-    ck_assert(server_has(&server, "sync-in-progress"));
     redisFree(client);
-    server_kill(&server);
-    injection_heal_disk(&server);
-
-    redis_expect(&primary, "OK", "CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 1000");
-    char option[64];
-    snprintf(option, sizeof(option), "--replicaof 127.0.0.1 %d", port);
-    server_launch_in_place(&server, server_worker_options[_i], option, NULL);
-    expect_info_soon(primary.client, "replication", "state=wait_bgsave");
-    client = server_connect(&server);
-    EXPECT_PART(client, "-LOADING", "GET key");
-    EXPECT_PART(client, "slave_repl_offset:0", "INFO replication");
-    redis_expect(&primary, "OK", "CONFIG SET repl-diskless-sync-delay 0");
-    expect_soon(client, "value", "GET key");
-    eventually(!server_has(&server, "sync-in-progress"));
-    redisFree(client);
+    expect_sync_after_crash(&server, server_worker_options[_i], &primary, port, ":1");
     server_stop(&server);
     peer_end(&primary);
+}
+END_TEST
+
+/* Starts a sync of 20,000 keys from Redis, and returns once a few of them are loaded. Until the
+ * server's disk is healed, the rest takes about half a minute. */
+static void load_in_part(const struct server *server, struct redis *primary, int port) {
+    redis_expect(primary, "OK", "CONFIG SET rdbcompression no");
+    redis_expect(primary, "OK", "DEBUG POPULATE 20000 redis 1000");
+    struct injection *faults = injection_of(server);
+    snprintf(faults->path_part, sizeof(faults->path_part), "-primary.rdb");
+    faults->calls[INJECTION_READ].delay_us = 200000;
+    redisContext *client = server_connect(server);
+    say(client, "REPLICAOF 127.0.0.1 %d", port);
+    eventually_int(faults->calls[INJECTION_READ].count, >=, 3);
+    EXPECT_PART(client, "-LOADING", "DBSIZE");
+    redisFree(client);
+}
+
+START_TEST(a_replica_that_crashed_in_the_middle_of_a_load_serves_no_partial_data) {
+    struct redis primary;
+    int port = peer_start(&primary);
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], "--save", NULL);
+    load_in_part(&server, &primary, port);
+    expect_sync_after_crash(&server, server_worker_options[_i], &primary, port, ":20000");
+    server_stop(&server);
+    peer_end(&primary);
+}
+END_TEST
+
+START_TEST(a_replica_that_changes_primaries_in_the_middle_of_a_load_keeps_no_partial_data) {
+    struct redis first;
+    struct redis second;
+    int first_port = peer_start(&first);
+    int second_port = peer_start(&second);
+    struct server primary = server_start(DEBUG_ON, "--save", NULL);
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], DEBUG_ON, "--save", NULL);
+    redisContext *writer = server_connect(&primary);
+    redisContext *client = server_connect(&server);
+    EXPECT(writer, "+OK", "DEBUG POPULATE 100");
+    load_in_part(&server, &first, first_port);
+    expect_loading_during_delay(client, &second, second_port);
+    say(client, "REPLICAOF 127.0.0.1 %d", primary.port);
+    expect_soon(client, ":100", "DBSIZE");
+    expect_same_data(writer, client);
+    eventually(!server_has(&server, "sync-in-progress"));
+    redisFree(client);
+    redisFree(writer);
+    server_stop(&server);
+    server_stop(&primary);
+    peer_end(&second);
+    peer_end(&first);
 }
 END_TEST
 
@@ -1210,6 +1269,8 @@ int main(void) {
         what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_disk,
         a_primary_warns_once_about_an_unfinished_sync,
         a_replica_that_stopped_during_a_full_sync_serves_nothing_until_the_next_one,
+        a_replica_that_crashed_in_the_middle_of_a_load_serves_no_partial_data,
+        a_replica_that_changes_primaries_in_the_middle_of_a_load_keeps_no_partial_data,
         an_unfinished_sync_is_completed_after_a_detour_to_redis,
         a_full_sync_cancels_a_running_snapshot_which_is_then_repeated,
         redis_server_with_what_is_not_known_here_is_refused_and_nothing_is_lost,

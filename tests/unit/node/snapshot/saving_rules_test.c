@@ -224,6 +224,21 @@ START_TEST(an_interrupted_snapshot_is_repeated_but_refuses_no_writes) {
 }
 END_TEST
 
+START_TEST(a_sync_marker_asks_for_a_snapshot_of_complete_data_if_the_wal_is_on) {
+    struct bench bench;
+    bench_init(&bench, MIB);
+    bench.options.auto_aof_rewrite_percentage = 0;
+    bench.figures.has_sync_marker = true;
+    bench.figures.is_incomplete = true;
+    ck_assert_int_eq(asked(&bench, 0), SAVING_JOBS);
+    bench.figures.is_incomplete = false;
+    ck_assert_int_eq(asked(&bench, 0), SAVING_REWRITE);
+    bench.options.appendonly = false;
+    bench.figures.has_log_on = false;
+    ck_assert_int_eq(asked(&bench, 0), SAVING_JOBS);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_replica_begins_no_snapshot_until_its_copy_is_whole,
@@ -235,6 +250,7 @@ int main(void) {
         the_snapshots_of_a_bulk_load_write_less_than_twice_its_data,
         suspended_save_rules_neither_save_nor_refuse_writes,
         an_interrupted_snapshot_is_repeated_but_refuses_no_writes,
+        a_sync_marker_asks_for_a_snapshot_of_complete_data_if_the_wal_is_on,
     };
     return unit_run(unit_suite("saving_rules", tests, UNIT_COUNT(tests)));
 }
