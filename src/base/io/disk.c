@@ -217,6 +217,16 @@ static bool file_identify(struct disk_file *file, struct disk_identity *identity
     return true;
 }
 
+/* Sets the modification time, and leaves the access time unchanged. */
+static int file_set_time(struct disk_file *file, int64_t written_ms) {
+    const struct timespec times[] = {
+        {.tv_nsec = UTIME_OMIT},
+        {.tv_sec = written_ms / 1000, .tv_nsec = written_ms % 1000 * 1000000},
+    };
+    disk_watch_begin(0);
+    return finish(futimens(file->fd, times));
+}
+
 /* Other file systems ignore O_DIRECT, or copy on write, so that room cannot be set aside. */
 static int file_set_direct(struct disk_file *file, bool is_direct) {
     struct statfs system;
@@ -424,6 +434,7 @@ static void open_folder(struct disk *disk, int fd) {
         .truncate = file_truncate,
         .size = file_size,
         .identify = file_identify,
+        .set_time = file_set_time,
         .rename = folder_rename,
         .remove = folder_remove,
         .uncache = folder_uncache,

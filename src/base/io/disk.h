@@ -48,6 +48,8 @@ struct disk {
     int64_t (*size)(struct disk_file *file);
     /* False: the file system does not say. NULL: this disk never does. */
     bool (*identify)(struct disk_file *file, struct disk_identity *identity);
+    /* Sets the modification time that identify() reports. NULL if identify is NULL. */
+    int (*set_time)(struct disk_file *file, int64_t written_ms);
     int (*rename)(void *context, const char *from, const char *to);
     int (*remove)(void *context, const char *name);
     /* Asks the system to drop the file from its cache. NULL: this disk has no cache. */

@@ -10,7 +10,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/uio.h>
 
@@ -19,8 +18,6 @@
 /* So many of the first bytes and of the last ones. */
 #define PRINT_BYTES ((size_t)4096)
 #define PRINT_TEXT_BYTES 17 /* with its zero */
-/* How long writing the file of prints may take, and clocks of file servers may differ. */
-#define ID_WRITTEN_MS 60000
 
 struct print {
     char text[PRINT_TEXT_BYTES];
@@ -91,10 +88,17 @@ static void id_read(const struct disk *folder, const char *name, struct buffer *
     folder->close(file);
 }
 
-/* Two prints, a line each, behind one that says what they are, and before one with times: when the
- * RDB file was written, and which file this is, and since when. They are written over those before,
- * which have the same places, so a crash in between leaves the print that has not changed. While
- * there are two prints, the times are 0; one print is given twice. */
+/* Returns a modification time that a copy has only if it preserves times exactly. It is a
+ * second in the past, because a plain copy gets the current time, and it is an odd number of
+ * milliseconds, because archive formats round. */
+static int64_t id_time_ms(void) {
+    return (clock_wall_ms() - 1000) | 1;
+}
+
+/* Writes the ID file: a comment, two prints, and a line with the RDB file's modification time and
+ * the ID file's own inode number and modification time. Each field is overwritten in place, so a
+ * crash preserves the print that has not changed. A single print is written twice. With two
+ * different prints, the last line contains zeros. */
 static int id_write(const struct disk *folder, const char *name, const struct print *first,
                     const struct print *second) {
     char id[DISK_NAME_BYTES_MAX];
@@ -116,13 +120,18 @@ static int id_write(const struct disk *folder, const char *name, const struct pr
     if (first == second && folder->identify != NULL) {
         folder->identify(file, &own);
     }
+    int64_t own_ms = own.inode == 0 ? 0 : id_time_ms();
     buffer_format(&content, ID_MAGIC " this tarn-server knows whether %s was replaced.\n%s\n%s\n",
                   name, first->text, second->text);
     buffer_format(&content, "%020lld %020llu %020lld\n",
                   (long long)(own.inode == 0 ? 0 : second->written_ms),
-                  (unsigned long long)own.inode, (long long)(own.inode == 0 ? 0 : clock_wall_ms()));
+                  (unsigned long long)own.inode, (long long)own_ms);
     struct iovec part = {.iov_base = content.bytes, .iov_len = content.length};
     error = folder->write(file, &part, 1, 0);
+    if (error == 0 && own.inode != 0) {
+        /* If the file system cannot store this time, the next start compares only the prints. */
+        folder->set_time(file, own_ms);
+    }
     error = error != 0 ? error : folder->sync(file);
     folder->close(file);
     buffer_free(&content);
@@ -135,8 +144,8 @@ static int id_remove(const struct disk *folder, const char *name) {
     return error == -ENOENT ? 0 : error != 0 ? error : folder->sync_names(folder->context);
 }
 
-/* The RDB file equals the one that was written, but was written at another time, though nobody has
- * copied the folder. */
+/* Whether only the RDB file was restored: its modification time has changed, and the ID file is
+ * untouched. The inode number alone does not prove that, because a restored file can reuse it. */
 static bool is_put_back(const char *prints, const struct disk_identity *id, int64_t written_ms) {
     long long known_ms = 0;
     unsigned long long inode = 0;
@@ -144,8 +153,7 @@ static bool is_put_back(const char *prints, const struct disk_identity *id, int6
     const char *times = prints + 1 + 2 * PRINT_TEXT_BYTES;
     return strlen(prints) > 1 + 2 * PRINT_TEXT_BYTES &&
            sscanf(times, "%lld %llu %lld", &known_ms, &inode, &since_ms) == 3 && inode != 0 &&
-           inode == id->inode && llabs(id->written_ms - since_ms) <= ID_WRITTEN_MS &&
-           known_ms != written_ms;
+           inode == id->inode && id->written_ms == since_ms && known_ms != written_ms;
 }
 
 /* ---- what others ask ---- */

@@ -4,8 +4,8 @@
  * Beside dump.rdb stands dump.rdb.id with prints of it. A print is a hash of the file's size and of
  * its first and last bytes, where an RDB file says when it was made, and ends with the checksum of
  * all that is in it. A backup may equal the file that it replaces, so dump.rdb.id also says when
- * that was written. This counts only while dump.rdb.id is still the file that it says it is: a copy
- * of the whole folder has other files and times, and starts.
+ * that was written. This counts only while dump.rdb.id has the inode number and modification time
+ * that it records, so that a copied or restored directory is accepted.
  *
  *   prints of the old file and the new one -> the new one is renamed into place -> its print alone,
  *   and its time

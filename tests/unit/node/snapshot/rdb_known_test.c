@@ -106,6 +106,33 @@ START_TEST(backup_that_equals_the_file_is_a_replacement_and_a_copied_folder_is_n
 }
 END_TEST
 
+/* Each command overwrites the files, so they keep their inode numbers, as new files often do. */
+static const char *const restores[] = {
+    "tar -cf copy dump.* && tar --overwrite -xf copy",
+    "tar --format=posix -cf copy dump.* && tar --overwrite -xf copy",
+    "mkdir copy && cp dump.* copy && cp copy/* .",
+    "mkdir copy && cp -p dump.* copy && cp -p copy/* .",
+};
+
+START_TEST(directory_that_is_restored_in_place_is_no_replacement) {
+    char folder[UNIT_FOLDER_BYTES];
+    char command[UNIT_FOLDER_BYTES + 128];
+    struct fixture fixture = {.simulated = NULL};
+    unit_folder_make(folder);
+    ck_assert_int_eq(disk_open(&fixture.disk, folder), 0);
+    make_file(&fixture, NAME, span_of_string("REDIS0011"));
+    snprintf(command, sizeof(command), "touch -d @1000000000.5 %s/" NAME, folder);
+    ck_assert_int_eq(system(command), 0);
+    ck_assert_int_eq(rdb_known_accept(&fixture.disk, NAME), 0);
+    snprintf(command, sizeof(command), "cd %s && %s", folder, restores[_i]);
+    ck_assert_int_eq(system(command), 0);
+    ck_assert_int_eq(look(&fixture), RDB_KNOWN_YES);
+    disk_close(&fixture.disk);
+    snprintf(command, sizeof(command), "rm -r %s", folder);
+    ck_assert_int_eq(system(command), 0);
+}
+END_TEST
+
 START_TEST(file_that_nobody_spoke_of_is_neither_known_nor_replaced) {
     char bytes[FILE_BYTES_MAX];
     struct fixture fixture;
@@ -201,5 +228,11 @@ int main(void) {
         accepting_that_there_is_no_file_forgets_the_one_before,
         no_crash_makes_a_file_look_replaced,
     };
-    return unit_run(unit_suite("rdb_known", tests, UNIT_COUNT(tests)));
+    Suite *suite = unit_suite("rdb_known", tests, UNIT_COUNT(tests));
+    TCase *cases = tcase_create("restores");
+    tcase_set_timeout(cases, UNIT_TIMEOUT_SECONDS);
+    tcase_add_loop_test(cases, directory_that_is_restored_in_place_is_no_replacement, 0,
+                        (int)UNIT_COUNT(restores));
+    suite_add_tcase(suite, cases);
+    return unit_run(suite);
 }
