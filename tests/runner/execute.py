@@ -24,6 +24,8 @@ from .schedule import Job, next_job
 LOGS = Path("build/logs")
 SAMPLE_SECONDS = 0.25
 LOW_PRIORITY = 10
+# The CPU time that Linux gives to that priority, relative to the default priority.
+LOW_PRIORITY_SHARE = 0.1
 
 
 def sessions() -> dict[int, list[int]]:
@@ -52,19 +54,21 @@ class Process:
         shutil.rmtree(self.logs, ignore_errors=True)
         self.logs.mkdir(parents=True)
         self.started = time.monotonic()
+        self.charged_seconds = 0.0
+        self.watched = self.started
         self.servers = 0
         self.is_late = False
         reports = sanitizers.environment(self.logs)
-        priority = 0 if job.compiles or job.cost.servers > 0 else LOW_PRIORITY
+        self.priority = 0 if job.compiles or job.cost.servers > 0 else LOW_PRIORITY
         with open(self.logs / "output", "wb") as output:
             self.child = subprocess.Popen(  # pylint: disable=consider-using-with
-                ["nice", "-n", str(priority), *job.arguments], cwd=job.directory, start_new_session=True,
+                ["nice", "-n", str(self.priority), *job.arguments], cwd=job.directory, start_new_session=True,
                 env={**os.environ, **reports, **job.environment}, stdin=subprocess.DEVNULL, stdout=output,
                 stderr=subprocess.STDOUT)
-        if priority:
+        if self.priority:
             # If Linux groups processes by session, a nice value only has an effect inside the session.
             with contextlib.suppress(OSError):
-                Path(f"/proc/{self.child.pid}/autogroup").write_text(str(priority), encoding="ascii")
+                Path(f"/proc/{self.child.pid}/autogroup").write_text(str(self.priority), encoding="ascii")
 
     def kill(self) -> None:
         """Ends every process of the job."""
@@ -72,10 +76,17 @@ class Process:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGKILL)
 
-    def watch(self, members: list[int], timeout_seconds: float) -> None:
-        """Counts the servers among the job's processes, and ends a test that takes too long."""
+    def watch(self, members: list[int], timeout_seconds: float, running: list[Process]) -> None:
+        """Counts the servers among the job's processes, and ends a test that takes too long.
+
+        While jobs with a higher priority run, only the job's share of the time counts toward the limit.
+        """
         self.servers = max(self.servers, sum(map(is_server, members)))
-        if self.job.has_timeout and time.monotonic() - self.started > timeout_seconds:
+        now = time.monotonic()
+        share = LOW_PRIORITY_SHARE if any(other.priority < self.priority for other in running) else 1
+        self.charged_seconds += (now - self.watched) * share
+        self.watched = now
+        if self.job.has_timeout and self.charged_seconds > timeout_seconds:
             self.is_late = True
             self.kill()
 
@@ -117,7 +128,7 @@ def run(jobs: list[Job], cores: int, timeout_seconds: float, report: Callable[[R
             wait_for_exit(running)
             members = sessions()
             for process in list(running):
-                process.watch(members.get(process.child.pid, []), timeout_seconds)
+                process.watch(members.get(process.child.pid, []), timeout_seconds, running)
                 if result := process.result():
                     running.remove(process)
                     if result.failed:

@@ -144,6 +144,16 @@ class Execution(unittest.TestCase):
     def test_a_hung_test_fails(self):
         self.assertEqual(self.counts(shell("sleep 100; echo '1 passed, 0 failed'"), timeout=0), [(0, 1, 0)])
 
+    def test_time_spent_behind_tests_with_servers_counts_less(self):
+        with mock.patch.object(execute, "LOGS", self.directory), mock.patch.object(execute, "time") as clock:
+            clock.monotonic.return_value = 0
+            process = execute.Process(shell("sleep 100"))
+            self.addCleanup(process.stop)
+            for now, others, is_late in (500, [mock.Mock(priority=0)], False), (540, [], False), (560, [], True):
+                clock.monotonic.return_value = now
+                process.watch([], 100, [process, *others])
+                self.assertEqual(process.is_late, is_late, now)
+
     def test_processes_that_a_test_leaves_behind_are_ended(self):
         os.mkfifo(self.directory / "held")
         held = os.open(self.directory / "held", os.O_RDONLY | os.O_NONBLOCK)
