@@ -231,12 +231,11 @@ START_TEST(no_write_is_lost_or_runs_twice_and_only_an_unknown_one_closes_a_clien
     load_await(&load, 0);
     load_end(&load, lasting);
 
-    for (size_t i = 0; i < UNIT_COUNT(nodes); i++) {
-        node_do(&nodes[i], "CONFIG SET cluster-node-timeout 2000");
-    }
+    /* A shorter node timeout would speed up these failovers, but a brief stall could then end the
+     * lease of the second shard, which also closes clients. */
     server_kill(&nodes[0]);
     load_await(&load, LINKS_MAX);
-    node_restart(&nodes[0], text_of("%s " NODE_TIMEOUT, options.bytes).bytes);
+    node_restart(&nodes[0], options.bytes);
     expect_whole_shard(nodes);
     load_await(&load, 0);
     const struct server *stopped = primary_of_b(nodes);
