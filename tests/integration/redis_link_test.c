@@ -403,6 +403,73 @@ START_TEST(a_full_sync_cancels_a_running_snapshot_which_is_then_repeated) {
 }
 END_TEST
 
+/* A load that overtook the removal would lose its marker, and a crash would then go unnoticed. */
+START_TEST(a_new_load_waits_for_the_removal_of_the_previous_marker) {
+    struct redis primary;
+    int port = peer_start(&primary);
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], "--save", NULL);
+    redisContext *client = server_connect(&server);
+    redis_expect(&primary, "OK", "CONFIG SET repl-diskless-sync no");
+    redis_expect(&primary, "OK", "SET key old");
+    expect_info_soon(client, "persistence", "aof_rewrite_in_progress:0");
+    struct injection *faults = injection_of(&server);
+    snprintf(faults->path_part, sizeof(faults->path_part), "sync-in-progress");
+    faults->calls[INJECTION_LOOKUP].stall = true; /* Only the removal opens the existing file. */
+    say(client, "REPLICAOF 127.0.0.1 %d", port);
+    eventually_int(faults->calls[INJECTION_LOOKUP].waiting, >=, 1);
+
+    redis_expect(&primary, "OK", "DEBUG CHANGE-REPL-ID");
+    redis_expect_number(&primary, 1, "CLIENT KILL TYPE replica");
+    redis_expect(&primary, "OK", "SET key new");
+    expect_info_soon(primary.client, "stats", "sync_full:2");
+    expect_info_soon(primary.client, "replication", "state=online,offset=0,lag=1");
+    EXPECT(client, "old", "GET key");
+    injection_heal_disk(&server);
+    expect_soon(client, "new", "GET key");
+    eventually(!server_has(&server, "sync-in-progress"));
+    redisFree(client);
+    server_stop(&server);
+    peer_end(&primary);
+}
+END_TEST
+
+/* The disk hangs in each kind of operation with which a full sync begins. */
+START_TEST(a_replica_whose_disk_hangs_in_a_full_sync_can_be_inspected_and_promoted) {
+    static const struct {
+        enum injection_kind kind;
+        const char *path_part;
+    } hangs[] = {{INJECTION_DIRECTORY, "-primary.rdb"},
+                 {INJECTION_WRITE, "-primary.rdb"},
+                 {INJECTION_DIRECTORY, "sync-in-progress"},
+                 {INJECTION_READ, "-primary.rdb"}};
+    struct redis primary;
+    int port = peer_start(&primary);
+    injection_begin();
+    struct server server = server_start(server_worker_options[_i], "--save", NULL);
+    redisContext *client = server_connect(&server);
+    struct injection *faults = injection_of(&server);
+    redis_expect(&primary, "OK", "SET key of-primary");
+    EXPECT(client, "+OK", "SET key own");
+    for (size_t i = 0; i < UNIT_COUNT(hangs); i++) {
+        struct cold_disk_calls *calls = &faults->calls[hangs[i].kind];
+        snprintf(faults->path_part, sizeof(faults->path_part), "%s", hangs[i].path_part);
+        calls->stall = true;
+        say(client, "REPLICAOF 127.0.0.1 %d", port);
+        eventually_int(calls->waiting, >=, 1);
+        EXPECT_PART(client, "master_link_status:down", "INFO replication");
+        EXPECT(client, "+OK", "REPLICAOF NO ONE");
+        injection_heal_disk(&server);
+        expect_info_soon(primary.client, "replication", "connected_slaves:0");
+        EXPECT(client, "own", "GET key");
+        eventually(!server_has(&server, "sync-in-progress"));
+    }
+    redisFree(client);
+    server_stop(&server);
+    peer_end(&primary);
+}
+END_TEST
+
 /* A primary that takes one link and sends this, and no more. */
 static int answer_as_redis(int listener, const char *text) {
     int fd = accept(listener, NULL, NULL);
@@ -1273,6 +1340,8 @@ int main(void) {
         a_replica_that_changes_primaries_in_the_middle_of_a_load_keeps_no_partial_data,
         an_unfinished_sync_is_completed_after_a_detour_to_redis,
         a_full_sync_cancels_a_running_snapshot_which_is_then_repeated,
+        a_new_load_waits_for_the_removal_of_the_previous_marker,
+        a_replica_whose_disk_hangs_in_a_full_sync_can_be_inspected_and_promoted,
         redis_server_with_what_is_not_known_here_is_refused_and_nothing_is_lost,
         commands_before_one_that_is_not_known_here_take_effect_once,
         keys_of_a_writable_replica_still_expire_after_a_snapshot,

@@ -20,6 +20,7 @@
     ROW(CLUSTER_ROLE,    "the role and the lease that the cluster has given to the node")          \
     ROW(REPLICA,         "the state of a replica, its link to the primary, and its log's appends") \
     ROW(HANDING_OVER,    "the order in which a replica's frames enter the workers' queues")        \
+    ROW(SYNC_MARKER,     "the creation and the removal of the sync marker outside a cluster")      \
     ROW(SAVING,          "the saving thread's jobs, spool, disk budget and undo window")           \
     ROW(REPLICATION,     "the role, histories and links that INFO replication shows")              \
     ROW(STOP,            "the queues of the stop, and which workers stand still")                  \

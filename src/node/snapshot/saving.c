@@ -493,13 +493,11 @@ void saving_give_up(struct saving *saving) {
     mutex_unlock(&saving->mutex);
 }
 
-int saving_prepare_load(struct saving *saving) {
-    saving_give_up(saving);
-    if (!node_state(&saving->server->node)->log_gates) {
-        return 0;
-    }
+int saving_create_sync_marker(struct saving *saving) {
+    mutex_lock(&saving->marker_mutex);
+    atomic_store(&saving->has_sync_marker, false);
     const int error = sync_marker_create(&saving->home);
-    saving_note_sync_marker(saving); /* Last, so that no snapshot is requested during the fsync. */
+    mutex_unlock(&saving->marker_mutex);
     return error;
 }
 
@@ -736,6 +734,7 @@ struct saving *saving_new(const struct saving_plan *plan) {
     atomic_init(&saving->spool.needed_from, RETENTION_NOBODY);
     store_options_init(&saving->rdb.terms.options);
     mutex_init(&saving->mutex, MUTEX_SAVING);
+    mutex_init(&saving->marker_mutex, MUTEX_SYNC_MARKER);
     clock_condition_init(&saving->changed);
     atomic_init(&saving->files.has_save_rules, options_have_save_rules(saving_options(saving)));
     saving_files_follow(saving);
@@ -769,6 +768,7 @@ int saving_free(struct saving *saving) {
     int error = saving->log == NULL ? 0 : saving_log_close(saving);
     disk_close(&saving->home);
     mutex_destroy(&saving->mutex);
+    mutex_destroy(&saving->marker_mutex);
     pthread_cond_destroy(&saving->changed);
     store_options_clear(&saving->rdb.terms.options);
     buffer_free(&saving->sizes);

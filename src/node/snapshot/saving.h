@@ -118,11 +118,10 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log);
 void saving_spool_pace(struct saving *saving, struct oplog *log);
 /* The snapshot under way is of no use any more: it fails. Any thread, does not wait. */
 void saving_give_up(struct saving *saving);
-/* Prepares a full sync from Redis. Interrupts a running snapshot, which could replace the last good
- * one with incomplete data. The WAL records the load as ordinary writes, so this also creates the
- * sync marker if the WAL is on. The caller holds the replica's mutex until it has declared the data
- * incomplete, so that no new snapshot starts. Blocks; returns 0 or a negative errno. */
-int saving_prepare_load(struct saving *saving);
+/* Creates the sync marker for a load from Redis, which the WAL records as ordinary writes. No
+ * snapshot removes the marker until saving_note_sync_marker() is called. Call saving_give_up()
+ * before that, so that an earlier snapshot does not. Blocks; returns 0 or a negative errno. */
+int saving_create_sync_marker(struct saving *saving);
 /* Records that a node outside a cluster has a sync marker. A snapshot removes it as soon as the
  * data is complete. Any thread, does not wait. */
 void saving_note_sync_marker(struct saving *saving);

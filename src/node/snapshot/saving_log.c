@@ -335,6 +335,7 @@ static void let_log_gate(void *context) {
     }
 }
 
+/* Makes the temporary WAL permanent, and its directory the one that startup uses. */
 bool saving_log_keep(struct saving *saving, bool *leaves, struct buffer *report) {
     struct disk home;
     int error = disk_open_inside(&home, &saving->place, ".");
@@ -350,8 +351,10 @@ bool saving_log_keep(struct saving *saving, bool *leaves, struct buffer *report)
         disk_close(&home);
         return false;
     }
+    mutex_lock(&saving->marker_mutex); /* The replicator may still be creating a sync marker. */
     disk_close(&saving->home);
     saving->home = home;
+    mutex_unlock(&saving->marker_mutex);
     saving->log_kind = SAVING_LOG_KEPT;
     saving->absent_is_recorded = false;
     /* The log is where its base is: a start looks for both there. */

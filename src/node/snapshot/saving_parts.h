@@ -155,8 +155,10 @@ struct saving {
     struct saving_change *change; /* of the log, to be carried out; or NULL */
 
     atomic_bool has_sync_marker; /* see saving_note_sync_marker() */
+    struct mutex marker_mutex;   /* orders the marker's removal and its creation for a new load */
 
-    /* The thread's. saving_prepare_load() also reads `home`, which is fixed while the WAL is on. */
+    /* Only the saving thread uses the following fields, except that saving_create_sync_marker()
+     * reads `home` with marker_mutex held. */
     struct disk home;  /* start_dir, wherever it is now: of the log that is kept, and beside it */
     struct disk place; /* of the snapshot under way, and of its log */
     bool has_place;

@@ -163,21 +163,19 @@ static bool has_turned(const struct saving *saving) {
 }
 
 /* Removes the sync marker after a snapshot has been published. Outside a cluster, the replicator
- * can begin another load at any moment, so the marker is restored if the job was interrupted. */
+ * can begin another load at any moment. The marker then belongs to that load, and stays. */
 static int remove_sync_marker(struct saving *saving) {
-    const bool has_marker = atomic_exchange(&saving->has_sync_marker, false);
     if (saving->server->node.cluster != NULL) {
         return sync_marker_remove(&saving->place);
     }
-    if (!has_marker) {
-        return 0;
+    int error = 0;
+    mutex_lock(&saving->marker_mutex);
+    if (atomic_load(&saving->has_sync_marker) && !saving_gives_up(saving)) {
+        error = sync_marker_remove(&saving->place);
+        atomic_store(&saving->has_sync_marker, error != 0);
     }
-    const int error = sync_marker_remove(&saving->place);
-    if (error == 0 && !saving_gives_up(saving)) {
-        return 0;
-    }
-    saving_note_sync_marker(saving);
-    return error != 0 ? error : sync_marker_create(&saving->place);
+    mutex_unlock(&saving->marker_mutex);
+    return error;
 }
 
 /* Writes the slot snapshots and the WAL that was appended meanwhile, then publishes the file. The

@@ -175,6 +175,23 @@ bool redis_primary_leave(struct redis_primary *redis) {
 
 /* ---- the file ---- */
 
+/* Releases the replica's mutex before a disk operation, so that a hung disk does not block INFO and
+ * REPLICAOF. */
+static void disk_wait_begin(const struct redis_primary *redis) {
+    mutex_unlock(&redis->replica->mutex);
+}
+
+/* Takes the mutex again. Returns false, with a report, if the node has meanwhile been promoted or
+ * given another primary. */
+static bool disk_wait_end(const struct redis_primary *redis, struct buffer *report) {
+    mutex_lock(&redis->replica->mutex);
+    const bool is_followed = redis->replica->generation == redis->generation;
+    if (!is_followed) {
+        buffer_append_string(report, "switching to a different primary");
+    }
+    return is_followed;
+}
+
 static void file_close(struct redis_primary *redis) {
     if (redis->reader != NULL) {
         rdb_reader_free(redis->reader);
@@ -187,11 +204,13 @@ static void file_close(struct redis_primary *redis) {
     buffer_free(&redis->piece);
 }
 
+/* Creates an unnamed temporary file for the primary's RDB data. */
 static bool target_file_begin(void *context, struct buffer *report) {
     struct redis_primary *redis = context;
     char name[DISK_NAME_BYTES_MAX];
     /* Until it is open: then it has none. */
     saving_temporary_name(redis->replicator->server, SAVING_TEMPORARY_PRIMARY, name);
+    disk_wait_begin(redis);
     file_close(redis);
     redis->file_bytes = 0;
     int error = disk_open(&redis->disk, ".");
@@ -201,6 +220,9 @@ static bool target_file_begin(void *context, struct buffer *report) {
         redis->disk.remove(redis->disk.context, name);
         disk_close(&redis->disk);
     }
+    if (!disk_wait_end(redis, report)) {
+        return false;
+    }
     if (redis->file == NULL) {
         buffer_format(report, "cannot create a file for the primary's data: %s", strerror(-error));
         return false;
@@ -209,10 +231,15 @@ static bool target_file_begin(void *context, struct buffer *report) {
     return true;
 }
 
+/* Appends received bytes to the temporary file. */
 static bool target_file_bytes(void *context, struct span bytes, struct buffer *report) {
     struct redis_primary *redis = context;
     const struct iovec part = {.iov_base = (void *)(uintptr_t)bytes.bytes, .iov_len = bytes.length};
+    disk_wait_begin(redis);
     int error = redis->disk.write(redis->file, &part, 1, redis->file_bytes);
+    if (!disk_wait_end(redis, report)) {
+        return false;
+    }
     if (error != 0) {
         buffer_format(report, "cannot write the primary's data to a file: %s", strerror(-error));
     }
@@ -242,13 +269,34 @@ static void empty_module_record_seen(void *context) {
     ((struct redis_primary *)context)->importer.result.left_out |= LEFT_OUT_MODULE_RECORDS;
 }
 
-/* Declares the data incomplete before a load replaces it. Returns false, and leaves the data in
- * service, if the sync marker cannot be created. */
-static bool mark_incomplete(struct redis_primary *redis, struct buffer *report) {
-    struct saving *saving = atomic_load(&redis->replicator->server->saving);
-    const int error = saving == NULL ? 0 : saving_prepare_load(saving);
+/* Creates the sync marker. Returns false if the load must not begin. */
+static bool create_marker(struct redis_primary *redis, struct saving *saving,
+                          struct buffer *report) {
+    disk_wait_begin(redis);
+    const int error = saving_create_sync_marker(saving);
+    if (!disk_wait_end(redis, report)) {
+        return false;
+    }
     if (error != 0) {
         buffer_format(report, "cannot create the file %s: %s", SYNC_MARKER_NAME, strerror(-error));
+    }
+    return error == 0;
+}
+
+/* Declares the data incomplete before a load replaces it. A running snapshot is interrupted, since
+ * it could replace the last good one, and the replica's mutex keeps a new one from starting.
+ * Returns false, and leaves the data in service, if the load must not begin. */
+static bool mark_incomplete(struct redis_primary *redis, struct buffer *report) {
+    struct saving *saving = atomic_load(&redis->replicator->server->saving);
+    const bool needs_marker = saving != NULL && node_state(redis->node)->log_gates;
+    const bool may_load = !needs_marker || create_marker(redis, saving, report);
+    if (may_load && saving != NULL) {
+        saving_give_up(saving);
+    }
+    if (needs_marker) {
+        saving_note_sync_marker(saving); /* The file may exist even if the load does not begin. */
+    }
+    if (!may_load) {
         return false;
     }
     redis->replica->copy.is_complete = false;
@@ -326,11 +374,17 @@ static bool loaded(struct redis_primary *redis) {
     return redis_follower_loaded(redis->follower, redis->replicator->now_ms);
 }
 
+/* Reads the next piece of the RDB file and loads it. Returns false if the link must end. */
 static bool load_step(struct redis_primary *redis) {
     buffer_clear(&redis->piece);
+    disk_wait_begin(redis);
     int64_t count =
         redis->disk.read(redis->file, buffer_reserve(&redis->piece, REDIS_PRIMARY_LOAD_BYTES),
                          REDIS_PRIMARY_LOAD_BYTES, redis->loaded_bytes);
+    if (!disk_wait_end(redis, &redis->reason)) {
+        buffer_append_byte(&redis->reason, '\0');
+        return false;
+    }
     if (count <= 0) {
         return fail_reading(redis, count);
     }
