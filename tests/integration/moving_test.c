@@ -288,13 +288,25 @@ START_TEST(a_primary_that_gives_its_last_slot_away_replicates_the_new_owner) {
 }
 END_TEST
 
-/* What the file holds is said to the node. */
-static void say_file(const struct server *from, const struct server *to) {
+/* Finds the node's only divergence file of the slot. The caller frees the result. */
+static glob_t find_slot_file(const struct server *node) {
     char pattern[128];
     glob_t found;
-    snprintf(pattern, sizeof(pattern), "%s/divergence/slot-" SLOT "-*.aof", from->folder);
+    snprintf(pattern, sizeof(pattern), "%s/divergence/slot-" SLOT "-*.aof", node->folder);
     ck_assert_int_eq(glob(pattern, 0, NULL, &found), 0);
     ck_assert_uint_eq(found.gl_pathc, 1);
+    return found;
+}
+
+static void remove_slot_file(const struct server *node) {
+    glob_t found = find_slot_file(node);
+    ck_assert_int_eq(unlink(found.gl_pathv[0]), 0);
+    globfree(&found);
+}
+
+/* What the file holds is said to the node. */
+static void say_file(const struct server *from, const struct server *to) {
+    glob_t found = find_slot_file(from);
     FILE *file = fopen(found.gl_pathv[0], "r");
     ck_assert_ptr_nonnull(file);
     static char bytes[256 * 1024];
@@ -366,24 +378,29 @@ START_TEST(a_slot_is_not_deleted_at_a_node_that_does_not_own_it) {
 }
 END_TEST
 
-START_TEST(keys_of_a_slot_that_was_taken_over_are_kept_in_a_file) {
-    struct move move = move_begin(_i, 3);
-    char command[COMMAND_BYTES];
+/* Kills the source, and assigns its slot to the target. */
+static void take_over_from_dead_source(struct move *move) {
     char part[COMMAND_BYTES];
     snprintf(part, sizeof(part), "%.*s 127.0.0.1:%d@%d master,fail", ID_DIGITS,
-             move.source_id.bytes, move.nodes[0].port, move.nodes[0].port + 10000);
-    nodes_expect_voters(move.nodes, 3);
-    server_kill(&move.nodes[0]);
-    node_expect_soon(&move.nodes[1], part, "CLUSTER NODES");
+             move->source_id.bytes, move->nodes[0].port, move->nodes[0].port + 10000);
+    nodes_expect_voters(move->nodes, 3);
+    server_kill(&move->nodes[0]);
+    node_expect_soon(&move->nodes[1], part, "CLUSTER NODES");
     /* What CLUSTER NODES tells may be ahead of the map. */
     for (struct patience patience = PATIENCE;;) {
-        client_ask(move.target, "CLUSTER DELSLOTS " SLOT);
-        const struct reply_text reply = client_ask(move.target, "CLUSTER ADDSLOTS " SLOT);
+        client_ask(move->target, "CLUSTER DELSLOTS " SLOT);
+        const struct reply_text reply = client_ask(move->target, "CLUSTER ADDSLOTS " SLOT);
         if (strcmp(reply.bytes, "+OK") == 0) {
             break;
         }
         patience_wait(&patience, "CLUSTER ADDSLOTS: %s", reply.bytes);
     }
+}
+
+START_TEST(keys_of_a_slot_that_was_taken_over_are_kept_in_a_file) {
+    struct move move = move_begin(_i, 3);
+    char command[COMMAND_BYTES];
+    take_over_from_dead_source(&move);
     node_restart(&move.nodes[0], server_worker_options[_i]);
     redisFree(move.source);
     move.source = server_connect(&move.nodes[0]);
@@ -396,13 +413,18 @@ START_TEST(keys_of_a_slot_that_was_taken_over_are_kept_in_a_file) {
 }
 END_TEST
 
-/* Gives the slot to the target while a file blocks the source's divergence directory. */
-static void strand_keys(struct move *move) {
-    char path[COMMAND_BYTES];
-    snprintf(path, sizeof(path), "%s/divergence", move->nodes[0].folder);
+/* Puts a file in the place of the node's divergence directory, and returns its path. */
+static void block_divergence(const struct server *node, char path[COMMAND_BYTES]) {
+    snprintf(path, COMMAND_BYTES, "%s/divergence", node->folder);
     FILE *obstacle = fopen(path, "w");
     ck_assert_ptr_nonnull(obstacle);
     fclose(obstacle);
+}
+
+/* Gives the slot to the target while a file blocks the source's divergence directory. */
+static void strand_keys(struct move *move) {
+    char path[COMMAND_BYTES];
+    block_divergence(&move->nodes[0], path);
     EXPECT(move->source, "+OK", "SET elsewhere 1");
     open_slot(move);
     set_slot(move->target, "NODE", &move->target_id);
@@ -484,29 +506,140 @@ START_TEST(the_cleanup_of_a_lost_slot_spares_keys_that_are_imported_later) {
 }
 END_TEST
 
+/* Abandons a migration that has left three of the slot's four keys on the target. */
+static void abandon_import(struct move *move) {
+    EXPECT(move->source, "+OK", "MSET {t}c 3 {t}d 4");
+    open_slot(move);
+    migrate(move, "{t}a", "+OK");
+    migrate(move, "{t}b", "+OK");
+    migrate(move, "{t}c", "+OK");
+    set_slot(move->source, "STABLE", NULL);
+    set_slot(move->target, "STABLE", NULL);
+}
+
+/* Starts an atomic migration of the slot to this node. */
+static void import_slot(const struct server *node) {
+    redisContext *client = server_connect(node);
+    eventually_int(client_ask(client, "CLUSTER MIGRATION IMPORT " SLOT " " SLOT).bytes[0], !=, '-');
+    redisFree(client);
+}
+
+/* Checks that the migration ends, and that the holder's file restores the three stray keys. */
+static void expect_rescue(const struct server *holder, const struct server *owner) {
+    node_expect_soon(owner, "[nil 4]", "MGET {t}a {t}d");
+    server_expect_log(holder, "3 keys that had not been migrated were saved");
+    node_expect_soon(holder, "tarn_divergences:1\r\n", "INFO replication");
+    say_file(holder, owner);
+    node_expect_soon(owner, "[1 2 3 4]", "MGET {t}a {t}b {t}c {t}d");
+    eventually(!server_has(holder, "cluster/stray-keys"));
+}
+
+/* Makes the node's rescue hang while it writes its file. */
+static struct cold_disk_calls *hang_rescue(const struct server *node) {
+    struct injection *faults = injection_of(node);
+    snprintf(faults->path_part, sizeof(faults->path_part), "/divergence/slot-");
+    faults->calls[INJECTION_WRITE].stall = true;
+    return &faults->calls[INJECTION_WRITE];
+}
+
 /* The slot migrates to the node that has the stray keys, or to a third node. */
 START_TEST(an_atomic_migration_saves_the_keys_of_an_abandoned_one) {
     for (int owner = 1; owner <= 2; owner++) {
         struct move move = move_begin(_i, 3);
-        EXPECT(move.source, "+OK", "MSET {t}c 3 {t}d 4");
-        open_slot(&move);
-        migrate(&move, "{t}a", "+OK");
-        migrate(&move, "{t}b", "+OK");
-        migrate(&move, "{t}c", "+OK");
-        set_slot(move.source, "STABLE", NULL);
-        set_slot(move.target, "STABLE", NULL);
-        redisContext *client = server_connect(&move.nodes[owner]);
-        eventually_int(client_ask(client, "CLUSTER MIGRATION IMPORT " SLOT " " SLOT).bytes[0], !=,
-                       '-');
-        expect_soon(client, "[nil 4]", "MGET {t}a {t}d");
-        server_expect_log(&move.nodes[1], "3 keys that had not been migrated were saved");
-        say_file(&move.nodes[1], &move.nodes[owner]);
-        EXPECT(client, "[1 2 3 4]", "MGET {t}a {t}b {t}c {t}d");
-        ck_assert_int_eq(info(move.target, "tarn_divergences"), 1);
+        abandon_import(&move);
+        import_slot(&move.nodes[owner]);
+        expect_rescue(&move.nodes[1], &move.nodes[owner]);
         ck_assert_int_eq(info(move.source, "tarn_divergences"), 0);
-        redisFree(client);
         move_end(&move, 3);
     }
+}
+END_TEST
+
+/* The target's migration fails, but that of a third node does not depend on the stray keys. */
+START_TEST(stray_keys_stay_until_they_can_be_saved) {
+    struct move move = move_begin(_i, 3);
+    char path[COMMAND_BYTES];
+    block_divergence(&move.nodes[1], path);
+    abandon_import(&move);
+    import_slot(&move.nodes[1]);
+    node_expect_soon(&move.nodes[1], "cannot save its stray keys", "CLUSTER MIGRATION STATUS ALL");
+    client_ask(move.source, "CLUSTER MIGRATION CANCEL ALL");
+    import_slot(&move.nodes[2]);
+    node_expect_soon(&move.nodes[2], "[nil 4]", "MGET {t}a {t}d");
+    node_expect_soon(&move.nodes[0], ":0", "DBSIZE");
+    ck_assert_int_eq(unlink(path), 0);
+    expect_rescue(&move.nodes[1], &move.nodes[2]);
+    move_end(&move, 3);
+}
+END_TEST
+
+/* After the restart, the topology cannot tell the stray keys from a partial import. */
+START_TEST(a_target_serves_during_a_rescue_and_repeats_it_after_a_crash) {
+    injection_begin();
+    struct move move = move_begin(_i, 2);
+    struct cold_disk_calls *writes = hang_rescue(&move.nodes[1]);
+    abandon_import(&move);
+    eventually(server_has(&move.nodes[1], "cluster/stray-keys"));
+    import_slot(&move.nodes[1]);
+    eventually_int(writes->waiting, >=, 1);
+    EXPECT(move.target, "+PONG", "PING");
+    EXPECT(move.source, "4", "GET {t}d");
+    server_kill(&move.nodes[1]);
+    injection_heal_disk(&move.nodes[1]);
+    remove_slot_file(&move.nodes[1]);
+    node_restart(&move.nodes[1], server_worker_options[_i]);
+    expect_rescue(&move.nodes[1], &move.nodes[1]);
+    move_end(&move, 2);
+}
+END_TEST
+
+/* The replica joins after the import, so it knows the stray keys only from its full sync. */
+START_TEST(a_replica_that_replaces_the_target_repeats_its_rescue) {
+    injection_begin();
+    struct move move = move_begin(_i, 3);
+    abandon_import(&move);
+    char command[COMMAND_BYTES];
+    snprintf(command, sizeof(command), "CLUSTER REPLICATE %.*s", ID_DIGITS, move.target_id.bytes);
+    node_expect_soon(&move.nodes[2], "+OK", command);
+    eventually(server_has(&move.nodes[2], "cluster/stray-keys"));
+    struct cold_disk_calls *writes = hang_rescue(&move.nodes[1]);
+    import_slot(&move.nodes[1]);
+    eventually_int(writes->waiting, >=, 1);
+    node_expect_soon(&move.nodes[2], "+OK", "CLUSTER FAILOVER");
+    expect_rescue(&move.nodes[2], &move.nodes[2]);
+    injection_heal_disk(&move.nodes[1]);
+    move_end(&move, 3);
+}
+END_TEST
+
+/* The node has no marker file, and gets both changes of the topology after its restart. */
+START_TEST(a_node_saves_its_keys_of_a_slot_that_was_taken_over_and_migrated_while_it_was_down) {
+    struct move move = move_begin(_i, 3);
+    take_over_from_dead_source(&move);
+    import_slot(&move.nodes[2]);
+    node_expect_soon(&move.nodes[2], "completed", "CLUSTER MIGRATION STATUS ALL");
+    node_restart(&move.nodes[0], server_worker_options[_i]);
+    server_expect_log(&move.nodes[0], "2 keys that had not been migrated were saved");
+    move_end(&move, 3);
+}
+END_TEST
+
+/* The target crashes with a partial import, and the source before it has deleted its copy. */
+START_TEST(the_copies_of_an_atomic_migration_are_not_saved_after_a_crash) {
+    struct move move = move_begin(_i, 2);
+    EXPECT(move.source, "+OK", "DEBUG POPULATE 20000 {t}old");
+    import_slot(&move.nodes[1]);
+    eventually_int(info(move.target, "rdb_changes_since_last_save"), >, 0);
+    server_kill(&move.nodes[1]);
+    node_restart(&move.nodes[1], server_worker_options[_i]);
+    node_expect_soon(&move.nodes[1], ":20002", "DBSIZE");
+    server_kill(&move.nodes[0]);
+    node_restart(&move.nodes[0], server_worker_options[_i]);
+    node_expect_soon(&move.nodes[0], "cluster_state:ok", "CLUSTER INFO");
+    node_expect_soon(&move.nodes[0], "+OK", "SET elsewhere 1");
+    ck_assert(!server_has(&move.nodes[0], "divergence"));
+    ck_assert(!server_has(&move.nodes[1], "divergence"));
+    move_end(&move, 2);
 }
 END_TEST
 
@@ -540,6 +673,11 @@ int main(void) {
         keys_of_a_slot_that_was_unassigned_during_a_failover_are_saved,
         the_cleanup_of_a_lost_slot_spares_keys_that_are_imported_later,
         an_atomic_migration_saves_the_keys_of_an_abandoned_one,
+        stray_keys_stay_until_they_can_be_saved,
+        a_target_serves_during_a_rescue_and_repeats_it_after_a_crash,
+        a_replica_that_replaces_the_target_repeats_its_rescue,
+        a_node_saves_its_keys_of_a_slot_that_was_taken_over_and_migrated_while_it_was_down,
+        the_copies_of_an_atomic_migration_are_not_saved_after_a_crash,
         an_atomic_migration_saves_the_keys_of_a_failed_cleanup,
     };
     return unit_run(server_suite("moving", tests, UNIT_COUNT(tests)));

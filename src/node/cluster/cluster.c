@@ -53,6 +53,8 @@
 #define NOTES_MARK "slots-noted"
 /* An empty file in CLUSTER_FOLDER that tells a removed node from a new one after a restart. */
 #define REMOVAL_MARK "removed"
+/* An empty file in CLUSTER_FOLDER that exists while the node has stray keys (cluster_strays.h). */
+#define STRAYS_MARK "stray-keys"
 
 /* ---- what the options say ---- */
 
@@ -272,12 +274,16 @@ static void listeners_follow(const struct cluster_seat *seat) {
     }
 }
 
-/* Whether the node has loaded its data, has opened its WAL, and follows no other node. The loading
- * flag covers the moment at startup when the WAL is open, but node_is_led() is not yet true. */
-static bool leads_itself(const struct cluster_seat *seat) {
-    const struct node *node = &seat->server->node;
-    return !node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
+/* The loading flag covers the moment at startup when the WAL is open, but node_is_led() is not yet
+ * true. */
+bool cluster_has_loaded(const struct cluster_seat *seat) {
+    return !node_has_flag(&seat->server->node, NODE_IS_LOADING) &&
            atomic_load(&seat->server->saving) != NULL;
+}
+
+/* Whether the node has loaded its data, and follows no other node. */
+static bool leads_itself(const struct cluster_seat *seat) {
+    return cluster_has_loaded(seat) && !node_is_led(&seat->server->node);
 }
 
 bool cluster_is_writer(const struct cluster_seat *seat) {
@@ -551,9 +557,10 @@ void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, 
 
 /* ---- the thread ---- */
 
-/* The step comes behind each iteration. */
+/* Runs the periodic work on other shards' keys. The member's step follows each iteration. */
 static void timer_is_due(void *context) {
     cluster_leftovers_step(context);
+    cluster_strays_step(context);
 }
 
 /* Whether the cluster's folder has the file, or the file could be made. A new file is not
@@ -567,19 +574,27 @@ static bool has_file(const struct cluster_seat *seat, const char *name, bool mak
     return file != NULL || error == -EEXIST;
 }
 
-/* Creates or deletes REMOVAL_MARK when the node leaves or joins a cluster. Failures are harmless:
- * without the file, the node only counts as new after a restart, and a stale file is ignored. */
-static void record_removal(struct cluster_seat *seat) {
-    const bool is_removed = connectivity_state(seat->face.connectivity) == ENTRY_REMOVED;
-    if (is_removed == seat->has_removal_mark) {
+/* Creates or deletes a marker file if that is needed. A failure is not retried. */
+static void set_mark(const struct cluster_seat *seat, const char *name, bool *exists,
+                     bool is_wanted) {
+    if (is_wanted == *exists) {
         return;
     }
-    seat->has_removal_mark = is_removed;
-    if (!is_removed) {
-        (void)seat->disk.remove(seat->disk.context, REMOVAL_MARK);
-    } else if (has_file(seat, REMOVAL_MARK, true)) {
+    *exists = is_wanted;
+    if (!is_wanted) {
+        (void)seat->disk.remove(seat->disk.context, name);
+    } else if (has_file(seat, name, true)) {
         (void)seat->disk.sync_names(seat->disk.context);
     }
+}
+
+/* Updates the marker files. Without REMOVAL_MARK, a removed node only counts as new after a
+ * restart. Without STRAYS_MARK, a restarted node relies on the topology to find stray keys. Stale
+ * markers are harmless. */
+static void record_marks(struct cluster_seat *seat) {
+    set_mark(seat, REMOVAL_MARK, &seat->has_removal_mark,
+             connectivity_state(seat->face.connectivity) == ENTRY_REMOVED);
+    set_mark(seat, STRAYS_MARK, &seat->has_strays_mark, atomic_load(&seat->strays.needs_mark));
 }
 
 /* Runs the cluster thread until cluster_end(). */
@@ -595,7 +610,7 @@ static void thread_main(void *context) {
         }
         cluster_member_step(seat->member);
         link_trials_step(seat->trials);
-        record_removal(seat);
+        record_marks(seat);
         cluster_published(seat);
     }
     cluster_member_end(seat->member);
@@ -658,6 +673,10 @@ int cluster_open(struct server *server) {
     seat->has_removal_mark = has_file(seat, REMOVAL_MARK, false);
     if (seat->has_removal_mark) {
         connectivity_restore_removal(seat->face.connectivity);
+    }
+    seat->has_strays_mark = has_file(seat, STRAYS_MARK, false);
+    if (seat->has_strays_mark) {
+        cluster_strays_restore(seat);
     }
     const bool is_restart = has_file(seat, MEMBER_FILE_NAME, false);
     /* The data of a new node may come from another cluster, whose deciders it will never meet. */

@@ -34,6 +34,7 @@
 #include "node/cluster/cluster_links.h"
 #include "node/cluster/cluster_overrides.h"
 #include "node/cluster/cluster_profile.h"
+#include "node/cluster/cluster_strays.h"
 #include "node/cluster/restarts.h"
 #include "node/config/cluster_options.h"
 #include "node/config/data_folder.h"
@@ -176,6 +177,7 @@ struct cluster_seat {
     struct disk disk;               /* of CLUSTER_FOLDER */
     bool has_notes_mark;            /* in that folder; the thread's, once it runs */
     bool has_removal_mark;          /* likewise */
+    bool has_strays_mark;           /* likewise */
     unsigned char id[MAP_ID_BYTES]; /* changes under a stop of all workers: RESET HARD */
     struct cluster face;            /* node->cluster: what the workers see */
     atomic_bool lacks_leader;       /* as struct redirect_state has it, from the next ... */
@@ -199,13 +201,13 @@ struct cluster_seat {
     struct cluster_publications *publications;
     struct slot_set counted; /* slots of this shard, in which the load is counted */
     struct slot_set owned;   /* own slots, and others whose keys still await their cleanup */
-    struct slot_set unsaved; /* other shards' slots that may have keys only on this node */
     bool has_copy; /* the data is what was copied as a replica, and no slot of it has come since */
     bool has_sought_strays; /* since it became a primary: find_stray_slots() */
     bool drops_copy;        /* after a RESET, the copy is still to be deleted */
     bool drops_records;     /* a new or reset node has yet to delete its transaction records */
     struct cluster_claims claims;
     struct cluster_grace grace;
+    struct cluster_strays strays;
     struct sentinel_told sentinel_told;
     unsigned char forgotten[CLUSTER_FORGOTTEN_KEPT][MAP_ID_BYTES]; /* changed under a stop */
     uint64_t forgotten_count; /* so far: the last ones are kept */
@@ -270,6 +272,8 @@ void cluster_format_sharded(struct cluster_seat *seat, struct buffer *text);
 
 /* Keys that this node holds in the slot: on the slot's worker, or under a stop. */
 uint64_t cluster_slot_keys(const struct server *server, uint16_t slot);
+/* Whether the node has loaded its data and opened its WAL. Under a stop. */
+bool cluster_has_loaded(const struct cluster_seat *seat);
 /* Whether the node is a primary that may append to its WAL. Under a stop. */
 bool cluster_is_writer(const struct cluster_seat *seat);
 /* Writes a slots note if the map or the role has made one due (node/worker/notes.h). `before` has

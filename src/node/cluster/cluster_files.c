@@ -113,6 +113,7 @@ static bool repair(struct cluster_files *files, struct member *member, uint64_t 
     /* The cluster thread then creates its marker files again. */
     files->seat->has_notes_mark = false;
     files->seat->has_removal_mark = false;
+    files->seat->has_strays_mark = false;
     return true;
 }
 

@@ -1,7 +1,6 @@
 #include "node/cluster/cluster_leftovers.h"
 
 #include "base/io/clock.h"
-#include "base/logger.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_role.h"
 #include "node/config/parts.h"
@@ -9,8 +8,6 @@
 #include "node/worker/slots/moved_slots.h"
 
 #define GRACE_US INT64_C(2000000) /* struct cluster_grace */
-/* After this time, a rescue begins no further slot, because a long stall would cause a failover. */
-#define RESCUE_US INT64_C(1000000)
 
 /* Makes a new primary treat each slot with keys as formerly owned, because a restart or a failover
  * may have interrupted the cleanup. `handled` has the slots whose cleanup has just begun. */
@@ -32,64 +29,24 @@ static void find_stray_slots(struct cluster_seat *seat, const struct slot_set *h
     }
 }
 
-/* Calls migrate_keep_leftovers(), and counts a divergence, which raises the operator's alert. */
-static void save_and_report(const struct cluster_seat *seat, uint16_t slot, struct worker *worker) {
-    struct node_counters *counters = &seat->server->node.counters;
-    atomic_fetch_add(&counters->leftover_files, 1);
-    atomic_fetch_add(&counters->leftover_keys, cluster_slot_keys(seat->server, slot));
-    migrate_keep_leftovers(seat->server->migrate, slot, worker);
-}
-
-/* Saves the keys of these slots while all workers wait, or logs their loss. */
-static void rescue_slots(const struct cluster_seat *seat, const struct slot_set *slots) {
-    struct worker *executor = seat->server->node.stop.executor;
-    const int64_t deadline_us = clock_monotonic_us() + RESCUE_US;
-    uint64_t lost_keys = 0;
-    for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
-        const uint64_t keys = cluster_slot_keys(seat->server, (uint16_t)slot);
-        if (keys > 0 && cluster_is_writer(seat) && clock_monotonic_us() < deadline_us) {
-            ASSERT(executor != NULL); /* A new topology always arrives in a visit. */
-            save_and_report(seat, (uint16_t)slot, executor);
-        } else {
-            lost_keys += keys;
-        }
-    }
-    if (lost_keys > 0) {
-        log_warning("An atomic slot migration deletes up to %llu unsaved stray keys.",
-                    (unsigned long long)lost_keys);
-    }
-}
-
-/* The keys of an abandoned import or an unfinished cleanup exist nowhere else. Saves them before an
- * atomic migration of their slot hides and deletes them. */
-static void follow_unsaved(struct cluster_seat *seat, const struct slot_set *ours) {
-    const struct map *map = seat->face.map;
-    struct slot_set endangered = {.bits = {0}};
-    slot_set_remove_all(&seat->unsaved, ours);
-    for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        if (map->slots[slot].importer == seat->face.myself) {
-            slot_set_add(&seat->unsaved, slot);
-        } else if (slot_set_has(&seat->unsaved, slot) && slot_set_has(&map->moved, slot)) {
-            slot_set_remove(&seat->unsaved, slot);
-            slot_set_add(&endangered, slot);
-        }
-    }
-    if (seat->face.is_primary && !node_has_flag(&seat->server->node, NODE_IS_LOADING)) {
-        rescue_slots(seat, &endangered);
-    }
-}
-
 /* Hides the keys that atomic migrations have left here. If such a slot is assigned or imported
  * manually before its keys are gone, they must not come back. They are deleted if this node is to
- * serve the slot, and otherwise saved to a file. Adds every such slot to `strays`. */
+ * serve the slot, and otherwise saved to a file. Adds every such slot to `strays`. Keys that still
+ * await their rescue are no copies, so they are treated like those of a lost slot instead. */
 static void follow_moves(struct cluster_seat *seat, const struct slot_set *ours, bool may_write,
                          struct slot_set *strays) {
     struct node *node = &seat->server->node;
     const struct cluster *face = &seat->face;
+    struct slot_set unrescued = face->unsaved;
+    slot_set_keep(&unrescued, &face->hidden);
+    cluster_strays_follow(seat, ours);
     moved_slots_follow(&seat->face, node, strays);
     if (may_write && slot_set_has(strays, SLOT_ANCHOR)) {
         moved_slots_empty_whole(node);
     }
+    slot_set_keep(&unrescued, strays);
+    slot_set_remove_all(strays, &unrescued);
+    slot_set_add_all(&seat->owned, &unrescued);
     for (uint32_t i = 0; may_write && (i = slot_set_next(strays, i)) < SLOTS; i++) {
         uint16_t slot = (uint16_t)i;
         if (slot_set_has(ours, slot) || face->map->slots[slot].importer == face->myself) {
@@ -97,7 +54,7 @@ static void follow_moves(struct cluster_seat *seat, const struct slot_set *ours,
         } else if (cluster_slot_keys(seat->server, slot) > 0) {
             slot_set_remove(&seat->owned, slot);
             /* These keys are copies, so they raise no alert. */
-            migrate_keep_leftovers(seat->server->migrate, slot, NULL);
+            migrate_keep_leftovers(seat->server->migrate, slot);
         }
     }
 }
@@ -109,7 +66,7 @@ static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     const bool has_leftovers = seat->face.map->slots[slot].importer != seat->face.myself &&
                                cluster_slot_keys(seat->server, slot) > 0;
     if (has_leftovers) {
-        slot_set_add(&seat->unsaved, slot);
+        slot_set_add(&seat->face.unsaved, slot);
     }
     if (has_leftovers && slot_set_has(&seat->grace.slots, slot)) {
         atomic_store(&seat->grace.until_us, clock_monotonic_us() + GRACE_US);
@@ -118,7 +75,8 @@ static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     slot_set_remove(&seat->owned, slot);
     slot_set_remove(&seat->grace.slots, slot);
     if (has_leftovers) {
-        save_and_report(seat, slot, NULL);
+        cluster_strays_report(seat, slot);
+        migrate_keep_leftovers(seat->server->migrate, slot);
     }
 }
 
@@ -131,7 +89,6 @@ void cluster_leftovers_follow(struct cluster_seat *seat) {
     map_add_slots(map, map->nodes[myself].shard, &ours);
     const bool may_write = cluster_is_writer(seat);
     seat->has_sought_strays &= may_write;
-    follow_unsaved(seat, &ours);
     struct slot_set strays = {.bits = {0}};
     follow_moves(seat, &ours, may_write, &strays);
     if (map_primary_of(map, myself) != myself) {

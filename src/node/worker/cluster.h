@@ -38,6 +38,10 @@ struct cluster {
     struct slot_set stale;  /* ... and those of them that no move is bringing: moved_slots.h */
     uint32_t stale_seconds[SLOTS]; /* on `clock`: from then on a stale slot's keys are deleted */
     uint64_t stale_index;          /* of the map that last added a stale slot */
+    /* Other shards' slots that may have keys only in this shard. No move may delete these keys
+     * until they are saved to a file (node/cluster/cluster_strays.h). */
+    struct slot_set unsaved;
+    bool cannot_save_strays; /* the last attempt failed, and the next one has not begun */
     struct slot_holds holds;
     struct pin_waits pin_waits;
     int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */

@@ -84,6 +84,11 @@ uint32_t map_moves_running(const struct map *map);
 /* Adds the slots that running moves still have to bring to the shard, or take from it. */
 void map_add_arriving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 void map_add_leaving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
+/* Adds the slots of which the listed moves may have left a copy on the shard: those that it has
+ * committed as a source, and those that it has not yet received as a target. */
+void map_add_copied_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
+/* Adds only the first of these two kinds. */
+void map_add_sent_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 
 /* ---- changing a map that is not published yet ---- */
 

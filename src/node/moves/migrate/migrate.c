@@ -249,8 +249,34 @@ void migrate_finish(struct migrate_job *job) {
     }
 }
 
-/* Does all of a job, and answers its client. */
+/* Records the end of one job of a rescue. */
+static void end_rescue_job(const struct migrate_job *job, bool is_saved) {
+    struct migrate *migrate = job->migrate;
+    mutex_lock(&migrate->mutex);
+    ASSERT(migrate->rescue_jobs > 0);
+    migrate->rescue_jobs--;
+    if (!is_saved) {
+        slot_set_add(&migrate->rescue_failed, job->slot);
+    }
+    mutex_unlock(&migrate->mutex);
+}
+
+/* Runs one job of a rescue, unless another has failed. A broken disk then causes a few warnings,
+ * and not one for each slot. */
+static void run_rescue_job(struct migrate_job *job) {
+    struct migrate *migrate = job->migrate;
+    mutex_lock(&migrate->mutex);
+    const bool is_skipped = !slot_set_is_empty(&migrate->rescue_failed);
+    mutex_unlock(&migrate->mutex);
+    end_rescue_job(job, !is_skipped && migrate_leftovers(job));
+}
+
+/* Does all of a job, and answers its client if it has one. */
 static void run(struct migrate_job *job) {
+    if (job->is_leftover && job->plan.copies) {
+        run_rescue_job(job);
+        return;
+    }
     if (job->is_leftover) {
         migrate_leftovers(job);
         return;
@@ -376,39 +402,60 @@ void migrate_submit(struct migrate_job *job, struct worker *home) {
     }
 }
 
-/* Saves the slot's keys of one database: now on `worker`, or in the background if it is NULL. */
-static void keep_leftovers_of(struct migrate *migrate, uint32_t database, uint16_t slot,
-                              struct worker *worker) {
-    struct migrate_job *job = migrate_job_new(
-        migrate, &(struct migrate_plan){.database = database, .copies = worker != NULL});
+/* Queues a job that saves the slot's keys of one database. A rescue does not delete them. */
+static void queue_leftovers_of(struct migrate *migrate, uint32_t database, uint16_t slot,
+                               bool is_rescue) {
+    struct migrate_job *job =
+        migrate_job_new(migrate, &(struct migrate_plan){.database = database, .copies = is_rescue});
     job->is_leftover = true;
     job->sends_moments = true;
     job->slot = slot;
     job->owners = UINT64_C(1) << migrate->node->keyspace->owners[slot];
-    if (worker != NULL) {
-        gate_begin_group(worker); /* Reading the keys deletes those that have expired. */
-        migrate_run_here(job, worker);
-        gate_append(worker);
-        migrate_job_return(job);
+    mutex_lock(&migrate->mutex);
+    migrate->rescue_jobs += is_rescue;
+    const bool is_queued = queue_job(migrate, job);
+    mutex_unlock(&migrate->mutex);
+    if (is_queued) {
         return;
     }
-    mutex_lock(&migrate->mutex);
-    bool is_queued = queue_job(migrate, job);
-    mutex_unlock(&migrate->mutex);
-    if (!is_queued) {
-        migrate_job_return(job);
+    if (is_rescue) {
+        end_rescue_job(job, false);
     }
+    migrate_job_return(job);
 }
 
-void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot, struct worker *worker) {
+/* Queues a job for each sharded database that has keys in the slot. */
+static void queue_leftovers(struct migrate *migrate, uint16_t slot, bool is_rescue) {
     const struct store *store = keyspace_store(migrate->node->keyspace, slot);
     for (uint32_t database = 0; store_seek_database(store, DATABASES_SHARDED, &database);
          database++) {
         const struct table *table = store_table(store, database, slot);
         if (table != NULL && table->element_count > 0) {
-            keep_leftovers_of(migrate, database, slot, worker);
+            queue_leftovers_of(migrate, database, slot, is_rescue);
         }
     }
+}
+
+void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
+    queue_leftovers(migrate, slot, false);
+}
+
+void migrate_rescue_begin(struct migrate *migrate, const struct slot_set *slots) {
+    mutex_lock(&migrate->mutex);
+    ASSERT(migrate->rescue_jobs == 0);
+    slot_set_clear(&migrate->rescue_failed);
+    mutex_unlock(&migrate->mutex);
+    for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
+        queue_leftovers(migrate, (uint16_t)slot, true);
+    }
+}
+
+bool migrate_rescue_is_done(struct migrate *migrate, struct slot_set *failed) {
+    mutex_lock(&migrate->mutex);
+    const bool is_done = migrate->rescue_jobs == 0;
+    *failed = migrate->rescue_failed;
+    mutex_unlock(&migrate->mutex);
+    return is_done;
 }
 
 /* ---- lifecycle ---- */

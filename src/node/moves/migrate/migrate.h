@@ -171,7 +171,9 @@ struct migrate {
     struct thread threads[MIGRATE_THREADS_MAX];
     uint32_t threads_count;
     uint32_t idle_count;
-    uint64_t releases; /* of held keys, so far */
+    uint64_t releases;             /* of held keys, so far */
+    uint32_t rescue_jobs;          /* that have not ended */
+    struct slot_set rescue_failed; /* slots that the latest rescue has not saved */
     atomic_bool is_stopping;
     struct migrate_targets targets;
 };
@@ -193,10 +195,15 @@ void migrate_submit(struct migrate_job *job, struct worker *home);
 /* All of it on this worker, for which the stores of the keys are usable. */
 void migrate_run_here(struct migrate_job *job, struct worker *worker);
 
-/* Saves this node's keys of another shard's slot to a file. If `worker` is NULL, that happens in
- * the background, and the keys are deleted. Otherwise the worker writes the file before this
- * function returns, and the keys stay. Under a stop. */
-void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot, struct worker *worker);
+/* Saves this node's keys of another shard's slot to a file, and deletes them, in the background.
+ * Under a stop. */
+void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot);
+/* Starts a rescue, which saves the keys of these hidden slots in the same way, but does not delete
+ * them. After the first failure, it skips the remaining slots. One at a time; under a stop. */
+void migrate_rescue_begin(struct migrate *migrate, const struct slot_set *slots);
+/* Returns false while a rescue runs. Otherwise gives the slots that the last one did not save, and
+ * returns true. Any thread. */
+bool migrate_rescue_is_done(struct migrate *migrate, struct slot_set *failed);
 
 /* ---- steps ---- */
 
@@ -237,8 +244,9 @@ void migrate_cold_drop(struct migrate_key *key);
 
 /* ---- leftovers (migrate_leftovers.c) ---- */
 
-/* Runs a job of migrate_keep_leftovers(), and logs the result. */
-void migrate_leftovers(struct migrate_job *job);
+/* Runs a job that saves keys to a file, and logs the result. Returns true if no key remains to be
+ * saved. */
+bool migrate_leftovers(struct migrate_job *job);
 
 /* Ended by a row without name. */
 extern const struct command migrate_commands[]; /* MIGRATE */

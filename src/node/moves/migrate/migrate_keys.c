@@ -75,9 +75,7 @@ static enum migrate_result hold_all(struct migrate_job *job) {
 
 /* Holds and watches the keys that exist, and notes what the target must be asked for them. */
 static enum migrate_result start(struct migrate_job *job, struct worker *worker) {
-    /* While all workers are stopped, no key can change, and waiting for a hold would deadlock. */
-    const bool needs_holds = !job->is_leftover || job->worker == NULL;
-    enum migrate_result result = needs_holds ? hold_all(job) : MIGRATE_DONE;
+    enum migrate_result result = hold_all(job);
     admission_refresh(worker); /* Writes to the keys wait from this tick on. */
     struct call call = call_of(job, worker);
     call.command = &migrate_commands[0]; /* So the lookups warm no value. */
@@ -130,13 +128,15 @@ static bool is_ours_again(const struct migrate_job *job) {
                                 cluster->map->slots[job->slot].importer == cluster->myself);
 }
 
-/* Gives the job the next keys of the lost slot, unless the slot is returning to this node. */
+/* Gives the job the next keys of the lost slot, unless the slot is returning to this node. Only a
+ * rescue takes hidden keys. */
 static enum migrate_result collect(struct migrate_job *job, struct worker *worker) {
     const struct store *store = keyspace_store(job->migrate->node->keyspace, job->slot);
+    const bool is_excluded =
+        is_ours_again(job) ||
+        (!job->plan.copies && store_hides(store, job->plan.database, job->slot));
     const struct table *table =
-        is_ours_again(job) || store_hides(store, job->plan.database, job->slot)
-            ? NULL
-            : store_table(store, job->plan.database, job->slot);
+        is_excluded ? NULL : store_table(store, job->plan.database, job->slot);
     job->is_collected |= table == NULL;
     struct collection collection = {.keys = NULL};
     uint64_t from = job->collected;

@@ -113,7 +113,7 @@ static bool write_round(struct leftovers *leftovers) {
     return true;
 }
 
-/* Saves the next keys. Returns false after the last ones, or if the job cannot continue. */
+/* Saves the next keys. Returns false if the job cannot continue. */
 static bool run_round(struct leftovers *leftovers) {
     struct migrate_job *job = leftovers->job;
     if (atomic_load(&job->migrate->is_stopping)) {
@@ -122,31 +122,34 @@ static bool run_round(struct leftovers *leftovers) {
     enum migrate_result result = migrate_begin(job, MIGRATE_COLLECT);
     if (result != MIGRATE_DONE) {
         leftovers->error = result == MIGRATE_NO_MEMORY ? -ENOMEM : 0;
-        return result == MIGRATE_NO_KEYS && !job->is_collected;
+        return result == MIGRATE_NO_KEYS;
     }
     bool is_written = write_round(leftovers);
     migrate_finish(job);
-    return is_written && !job->is_led && !job->is_collected;
+    return is_written && !job->is_led;
 }
 
-/* Syncs a file whose rounds were not synced. If that fails, no key counts as saved. */
-static void sync_copies(struct leftovers *leftovers) {
-    const int write_error = leftovers->error;
-    if (sync_file(leftovers)) {
-        leftovers->error = write_error;
-    } else {
-        leftovers->keys = 0;
+/* Fills the open file. Returns true if it has all keys and is synced. A rescue that fails leaves no
+ * file, because its keys stay in memory and the next attempt saves all of them. */
+static bool write_file(struct leftovers *leftovers) {
+    const struct migrate_job *job = leftovers->job;
+    bool is_saved = true;
+    while (is_saved && !job->is_collected) {
+        is_saved = run_round(leftovers);
     }
+    if (job->plan.copies && !(is_saved && sync_file(leftovers))) {
+        leftovers->size = 0;
+        leftovers->keys = 0;
+        return false;
+    }
+    return is_saved;
 }
 
-void migrate_leftovers(struct migrate_job *job) {
+bool migrate_leftovers(struct migrate_job *job) {
     struct leftovers leftovers = {.job = job};
+    bool is_saved = false;
     if (open_file(&leftovers)) {
-        while (run_round(&leftovers)) {
-        }
-        if (job->plan.copies) {
-            sync_copies(&leftovers);
-        }
+        is_saved = write_file(&leftovers);
         close_file(&leftovers);
     }
     if (leftovers.keys > 0) {
@@ -155,9 +158,9 @@ void migrate_leftovers(struct migrate_job *job) {
                     job->slot, (unsigned long long)leftovers.keys, leftovers.name);
     }
     if (leftovers.error != 0) {
-        log_warning("Slot %u was reassigned to another node. Its remaining keys %s "
+        log_warning("Slot %u was reassigned to another node. Its remaining keys stay in memory "
                     "because they cannot be saved to a divergence file: %s",
-                    job->slot, job->plan.copies ? "are lost" : "stay in memory",
-                    strerror(-leftovers.error));
+                    job->slot, strerror(-leftovers.error));
     }
+    return is_saved;
 }

@@ -342,7 +342,15 @@ static enum removal_room make_room(const struct lane *lane) {
     return worker_make_room(worker);
 }
 
-/* Takes the part's data in, if the node may write now and has memory for it. */
+/* Whether emptying the batch's slots would delete stray keys that are not saved yet. */
+static bool has_unsaved_keys(const struct move_work *work) {
+    struct slot_set unsaved = work->plan.node->cluster->unsaved;
+    slot_set_keep(&unsaved, &work->slots);
+    return !slot_set_is_empty(&unsaved);
+}
+
+/* Takes the part's data in, if the node may write now and has memory for it. The slots are emptied
+ * only after their stray keys have been saved. */
 static enum outcome change_slots(struct lane *lane, const struct part *part) {
     struct worker *worker = lane->task.worker;
     const enum move_payload_kind kind = part->kind;
@@ -351,6 +359,12 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
         return PART_RESTS;
     }
     if (kind == MOVE_PAYLOAD_EMPTY || kind == MOVE_PAYLOAD_ANCHOR) {
+        if (has_unsaved_keys(lane->work)) {
+            return worker->node->cluster->cannot_save_strays
+                       ? fail(lane->work, false,
+                              "cannot save its stray keys of these slots; see its server log", "")
+                       : PART_RESTS;
+        }
         /* Otherwise the target would evict all of its own keys in vain. */
         return is_too_small(worker->node, part->number)
                    ? fail(lane->work, true, "cannot fit the slots within its maxmemory", "")

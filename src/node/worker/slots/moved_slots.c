@@ -27,6 +27,8 @@ static void set_stale(struct cluster *cluster, const struct slot_set *stale) {
     cluster->stale = *stale;
 }
 
+/* Hides the moved slots of other shards, and schedules the deletion of their keys. Arriving slots
+ * and unsaved stray keys are hidden but not deleted. */
 void moved_slots_follow(struct cluster *cluster, const struct node *node, struct slot_set *strays) {
     ASSERT(node_is_stopped(node));
     const struct map *map = cluster->map;
@@ -46,6 +48,7 @@ void moved_slots_follow(struct cluster *cluster, const struct node *node, struct
     cluster->hidden = hidden;
     struct slot_set stale = hidden;
     slot_set_remove_all(&stale, &arriving);
+    slot_set_remove_all(&stale, &cluster->unsaved);
     set_stale(cluster, &stale);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];

@@ -7,6 +7,7 @@
  *     with the work.
  *  4. Deletion waits until the shard's complete standby nodes have that map. A promotion from an
  *     earlier one would give this shard the slot without its keys.
+ *  5. Deletion also waits until stray keys, which are no copies, have been saved (cluster.unsaved).
  *
  * The keys of whole databases count as keys of SLOT_ANCHOR.
  *

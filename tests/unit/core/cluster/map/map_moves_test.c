@@ -50,6 +50,44 @@ START_TEST(commits_give_slots_to_the_target_until_the_move_is_complete) {
 }
 END_TEST
 
+/* Returns the slots that the function adds for the node's shard. */
+static struct slot_set slots_by(void (*add)(const struct map *, uint16_t, struct slot_set *),
+                                char node) {
+    struct slot_set slots = {.bits = {0}};
+    add(maps.map, maps.map->nodes[maps_find(node)].shard, &slots);
+    return slots;
+}
+
+START_TEST(a_move_leaves_copies_of_committed_slots_at_its_source_and_of_others_at_its_target) {
+    begin_first_move();
+    ck_assert(maps_apply(commit_of(1, 0, 3)));
+    ck_assert(maps_apply(change_of(MAP_MOVE_CANCEL, 1, 0, 0)));
+    const struct slot_set at_source = slots_by(map_add_copied_slots, 'a');
+    const struct slot_set at_target = slots_by(map_add_copied_slots, 'b');
+    const struct slot_set sent_by_target = slots_by(map_add_sent_slots, 'b');
+    ck_assert_uint_eq(slot_set_count(&at_source), 4);
+    ck_assert_uint_eq(slot_set_next(&at_source, 0), 0);
+    ck_assert_uint_eq(slot_set_count(&at_target), 6);
+    ck_assert_uint_eq(slot_set_next(&at_target, 0), 4);
+    ck_assert(slot_set_is_empty(&sent_by_target));
+}
+END_TEST
+
+START_TEST(a_shard_that_was_drained_of_the_anchor_may_have_copies_in_all_slots) {
+    maps_fill();
+    ck_assert(maps_apply(maps_slots(MAP_SLOTS_DELETE, 'b', SLOT_ANCHOR, SLOT_ANCHOR)));
+    ck_assert(maps_apply(maps_slots(MAP_SLOTS_ADD, 'a', SLOT_ANCHOR, SLOT_ANCHOR)));
+    ck_assert(maps_apply(begin_of(1, SLOT_ANCHOR, SLOT_ANCHOR)));
+    ck_assert(maps_apply(commit_of(1, SLOT_ANCHOR, SLOT_ANCHOR)));
+    struct slot_set sent = slots_by(map_add_sent_slots, 'a');
+    ck_assert_uint_eq(slot_set_count(&sent), 1);
+    ck_assert(maps_apply(begin_of(2, 0, SLOTS / 2 - 1)));
+    ck_assert(maps_apply(commit_of(2, 0, SLOTS / 2 - 1)));
+    sent = slots_by(map_add_sent_slots, 'a');
+    ck_assert_uint_eq(slot_set_count(&sent), SLOTS);
+}
+END_TEST
+
 START_TEST(a_retry_an_end_and_a_new_primary_each_fence_a_commit) {
     begin_first_move();
     struct map_change late = commit_of(1, 0, 9);
@@ -177,6 +215,8 @@ END_TEST
 int main(void) {
     const TTest *const tests[] = {
         commits_give_slots_to_the_target_until_the_move_is_complete,
+        a_move_leaves_copies_of_committed_slots_at_its_source_and_of_others_at_its_target,
+        a_shard_that_was_drained_of_the_anchor_may_have_copies_in_all_slots,
         a_retry_an_end_and_a_new_primary_each_fence_a_commit,
         a_slot_moves_in_one_way_at_a_time,
         a_move_fails_when_its_slots_are_taken_away,
