@@ -423,7 +423,9 @@ START_TEST(a_new_load_waits_for_the_removal_of_the_previous_marker) {
     redis_expect_number(&primary, 1, "CLIENT KILL TYPE replica");
     redis_expect(&primary, "OK", "SET key new");
     expect_info_soon(primary.client, "stats", "sync_full:2");
-    expect_info_soon(primary.client, "replication", "state=online,offset=0,lag=1");
+    expect_info_soon(primary.client, "replication", "state=online");
+    /* The file has been sent, and the replica has been silent for up to a second since. */
+    eventually(strstr(client_ask(primary.client, "INFO replication").bytes, "lag=0") == NULL);
     EXPECT(client, "old", "GET key");
     injection_heal_disk(&server);
     expect_soon(client, "new", "GET key");

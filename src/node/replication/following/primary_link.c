@@ -248,7 +248,7 @@ static void connect_if_ready(struct primary_link *link) {
     }
 }
 
-/* With the mutex. */
+/* Advances the link to the primary, and ends it if it has become unusable. With the mutex. */
 static void step(struct primary_link *link) {
     ASSERT_HELD(&link->replica->mutex);
     struct replica *replica = link->replica;
@@ -287,8 +287,11 @@ static void step(struct primary_link *link) {
         replica_stream_step(link, applied);
         break;
     }
-    check_silence(link);
-    check_transport(link);
+    /* The step may have released the mutex. Failing an outdated link would undo a promotion. */
+    if (replica->generation == replica->link_generation) {
+        check_silence(link);
+        check_transport(link);
+    }
     replica_settle(replica, applying_reap(applying), link->replicator->now_ms);
 }
 

@@ -287,8 +287,11 @@ static bool create_marker(struct redis_primary *redis, struct saving *saving,
  * it could replace the last good one, and the replica's mutex keeps a new one from starting.
  * Returns false, and leaves the data in service, if the load must not begin. */
 static bool mark_incomplete(struct redis_primary *redis, struct buffer *report) {
-    struct saving *saving = atomic_load(&redis->replicator->server->saving);
-    const bool needs_marker = saving != NULL && node_state(redis->node)->log_gates;
+    const struct server *server = redis->replicator->server;
+    struct saving *saving = atomic_load(&server->saving);
+    /* A WAL that is just being turned on can also record a part of the load. */
+    const bool needs_marker = saving != NULL && (node_state(redis->node)->log_gates ||
+                                                 server->options->server.appendonly);
     const bool may_load = !needs_marker || create_marker(redis, saving, report);
     if (may_load && saving != NULL) {
         saving_give_up(saving);
@@ -363,7 +366,12 @@ static bool fail_reading(struct redis_primary *redis, int64_t error) {
 /* Ends a full sync, and applies the commands that arrived with it. The link is reported as up
  * first, because clients can read the data while those commands are applied. */
 static bool loaded(struct redis_primary *redis) {
+    disk_wait_begin(redis);
     file_close(redis);
+    if (!disk_wait_end(redis, &redis->reason)) {
+        buffer_append_byte(&redis->reason, '\0');
+        return false;
+    }
     redis->replica->copy.is_complete = true;
     redis->replica->copy.was_changed = true;
     replica_mark_connected(redis->replica, redis->replicator->now_ms);
