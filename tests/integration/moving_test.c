@@ -378,8 +378,12 @@ START_TEST(a_slot_is_not_deleted_at_a_node_that_does_not_own_it) {
 }
 END_TEST
 
-/* Kills the source, and assigns its slot to the target. */
-static void take_over_from_dead_source(struct move *move) {
+/* Kills the source, and assigns one of its slots to the target. */
+static void take_over_from_dead_source(struct move *move, const char *slot) {
+    char deletion[COMMAND_BYTES];
+    char addition[COMMAND_BYTES];
+    snprintf(deletion, sizeof(deletion), "CLUSTER DELSLOTS %s", slot);
+    snprintf(addition, sizeof(addition), "CLUSTER ADDSLOTS %s", slot);
     char part[COMMAND_BYTES];
     snprintf(part, sizeof(part), "%.*s 127.0.0.1:%d@%d master,fail", ID_DIGITS,
              move->source_id.bytes, move->nodes[0].port, move->nodes[0].port + 10000);
@@ -388,8 +392,8 @@ static void take_over_from_dead_source(struct move *move) {
     node_expect_soon(&move->nodes[1], part, "CLUSTER NODES");
     /* What CLUSTER NODES tells may be ahead of the map. */
     for (struct patience patience = PATIENCE;;) {
-        client_ask(move->target, "CLUSTER DELSLOTS " SLOT);
-        const struct reply_text reply = client_ask(move->target, "CLUSTER ADDSLOTS " SLOT);
+        client_ask(move->target, deletion);
+        const struct reply_text reply = client_ask(move->target, addition);
         if (strcmp(reply.bytes, "+OK") == 0) {
             break;
         }
@@ -400,7 +404,7 @@ static void take_over_from_dead_source(struct move *move) {
 START_TEST(keys_of_a_slot_that_was_taken_over_are_kept_in_a_file) {
     struct move move = move_begin(_i, 3);
     char command[COMMAND_BYTES];
-    take_over_from_dead_source(&move);
+    take_over_from_dead_source(&move, SLOT);
     node_restart(&move.nodes[0], server_worker_options[_i]);
     redisFree(move.source);
     move.source = server_connect(&move.nodes[0]);
@@ -555,20 +559,42 @@ START_TEST(an_atomic_migration_saves_the_keys_of_an_abandoned_one) {
 }
 END_TEST
 
+/* Starts a migration to a target that cannot save its stray keys, and makes sure that it ends. */
+static void fail_to_import(const struct move *move) {
+    import_slot(&move->nodes[1]);
+    node_expect_soon(&move->nodes[1], "cannot save its stray keys", "CLUSTER MIGRATION STATUS ALL");
+    client_ask(move->target, "CLUSTER MIGRATION CANCEL ALL");
+}
+
 /* The target's migration fails, but that of a third node does not depend on the stray keys. */
 START_TEST(stray_keys_stay_until_they_can_be_saved) {
     struct move move = move_begin(_i, 3);
     char path[COMMAND_BYTES];
     block_divergence(&move.nodes[1], path);
     abandon_import(&move);
-    import_slot(&move.nodes[1]);
-    node_expect_soon(&move.nodes[1], "cannot save its stray keys", "CLUSTER MIGRATION STATUS ALL");
-    client_ask(move.source, "CLUSTER MIGRATION CANCEL ALL");
+    fail_to_import(&move);
     import_slot(&move.nodes[2]);
     node_expect_soon(&move.nodes[2], "[nil 4]", "MGET {t}a {t}d");
-    node_expect_soon(&move.nodes[0], ":0", "DBSIZE");
+    /* The source deletes its copy only after the deletion of the stray keys would have been due. */
+    expect_soon(move.source, "+0000000000000000000000000000000000000000", "DEBUG DIGEST");
     ck_assert_int_eq(unlink(path), 0);
     expect_rescue(&move.nodes[1], &move.nodes[2]);
+    move_end(&move, 3);
+}
+END_TEST
+
+/* The slot is already hidden when the replica receives its keys. */
+START_TEST(a_new_replica_saves_the_stray_keys_that_its_primary_could_not_save) {
+    struct move move = move_begin(_i, 3);
+    char command[COMMAND_BYTES];
+    block_divergence(&move.nodes[1], command);
+    abandon_import(&move);
+    fail_to_import(&move);
+    snprintf(command, sizeof(command), "CLUSTER REPLICATE %.*s", ID_DIGITS, move.target_id.bytes);
+    node_expect_soon(&move.nodes[2], "+OK", command);
+    eventually(server_has(&move.nodes[2], "cluster/stray-keys"));
+    node_expect_soon(&move.nodes[2], "+OK", "CLUSTER FAILOVER");
+    expect_rescue(&move.nodes[2], &move.nodes[0]);
     move_end(&move, 3);
 }
 END_TEST
@@ -612,32 +638,59 @@ START_TEST(a_replica_that_replaces_the_target_repeats_its_rescue) {
 }
 END_TEST
 
-/* The node has no marker file, and gets both changes of the topology after its restart. */
+/* The node has no marker file, and gets both changes of the topology after its restart. The slot's
+ * earlier migration away from it is still listed, but does not account for its keys. */
 START_TEST(a_node_saves_its_keys_of_a_slot_that_was_taken_over_and_migrated_while_it_was_down) {
     struct move move = move_begin(_i, 3);
-    take_over_from_dead_source(&move);
+    /* Without another slot, the target would become a replica after the second migration. */
+    eventually_int(client_ask(move.target, "CLUSTER MIGRATION IMPORT 0 0").bytes[0], !=, '-');
+    expect_soon(move.target, "nil", "GET {06S}");
+    for (int node = 1; node >= 0; node--) {
+        import_slot(&move.nodes[node]);
+        node_expect_soon(&move.nodes[node], "[1 2]", "MGET {t}a {t}b");
+    }
+    barrier_cluster(move.nodes, 3);
+    take_over_from_dead_source(&move, SLOT);
     import_slot(&move.nodes[2]);
-    node_expect_soon(&move.nodes[2], "completed", "CLUSTER MIGRATION STATUS ALL");
+    node_expect_soon(&move.nodes[2], "connected " SLOT "\n", "CLUSTER NODES");
     node_restart(&move.nodes[0], server_worker_options[_i]);
     server_expect_log(&move.nodes[0], "2 keys that had not been migrated were saved");
     move_end(&move, 3);
 }
 END_TEST
 
-/* The target crashes with a partial import, and the source before it has deleted its copy. */
-START_TEST(the_copies_of_an_atomic_migration_are_not_saved_after_a_crash) {
-    struct move move = move_begin(_i, 2);
-    EXPECT(move.source, "+OK", "DEBUG POPULATE 20000 {t}old");
-    import_slot(&move.nodes[1]);
-    eventually_int(info(move.target, "rdb_changes_since_last_save"), >, 0);
-    server_kill(&move.nodes[1]);
-    node_restart(&move.nodes[1], server_worker_options[_i]);
-    node_expect_soon(&move.nodes[1], ":20002", "DBSIZE");
-    server_kill(&move.nodes[0]);
+START_TEST(an_unsharded_database_is_saved_if_its_slot_was_taken_over_and_migrated) {
+    struct move move = move_begin(_i, 3);
+    EXPECT(move.source, "+OK", "CLIENT CAPA databases");
+    EXPECT(move.source, "+OK", "SELECT 1");
+    EXPECT(move.source, "+OK", "DEBUG POPULATE 500");
+    take_over_from_dead_source(&move, "16383");
+    redisContext *client = server_connect(&move.nodes[2]);
+    eventually_int(client_ask(client, "CLUSTER MIGRATION IMPORT 16383 16383").bytes[0], !=, '-');
+    node_expect_soon(&move.nodes[2], "completed", "CLUSTER MIGRATION STATUS ALL");
     node_restart(&move.nodes[0], server_worker_options[_i]);
-    node_expect_soon(&move.nodes[0], "cluster_state:ok", "CLUSTER INFO");
-    node_expect_soon(&move.nodes[0], "+OK", "SET elsewhere 1");
-    ck_assert(!server_has(&move.nodes[0], "divergence"));
+    server_expect_log(
+        &move.nodes[0],
+        "500 keys that had not been migrated were saved to divergence/slot-16383-db1");
+    redisFree(client);
+    move_end(&move, 3);
+}
+END_TEST
+
+/* The target crashes with a partial import, which it cannot complete because its syncs hang. */
+START_TEST(a_partial_import_is_not_saved_after_a_crash) {
+    injection_begin();
+    struct move move = move_begin(_i, 2);
+    struct injection *faults = injection_of(&move.nodes[1]);
+    snprintf(faults->path_part, sizeof(faults->path_part), "/log/");
+    faults->calls[INJECTION_SYNC].stall = true;
+    import_slot(&move.nodes[1]);
+    eventually_int(info(move.target, "rdb_changes_since_last_save"), >=, 2);
+    EXPECT(move.source, "1", "GET {t}a");
+    server_kill(&move.nodes[1]);
+    injection_heal_disk(&move.nodes[1]);
+    node_restart(&move.nodes[1], server_worker_options[_i]);
+    node_expect_soon(&move.nodes[1], "[1 2]", "MGET {t}a {t}b");
     ck_assert(!server_has(&move.nodes[1], "divergence"));
     move_end(&move, 2);
 }
@@ -677,7 +730,9 @@ int main(void) {
         a_target_serves_during_a_rescue_and_repeats_it_after_a_crash,
         a_replica_that_replaces_the_target_repeats_its_rescue,
         a_node_saves_its_keys_of_a_slot_that_was_taken_over_and_migrated_while_it_was_down,
-        the_copies_of_an_atomic_migration_are_not_saved_after_a_crash,
+        a_new_replica_saves_the_stray_keys_that_its_primary_could_not_save,
+        an_unsharded_database_is_saved_if_its_slot_was_taken_over_and_migrated,
+        a_partial_import_is_not_saved_after_a_crash,
         an_atomic_migration_saves_the_keys_of_a_failed_cleanup,
     };
     return unit_run(server_suite("moving", tests, UNIT_COUNT(tests)));

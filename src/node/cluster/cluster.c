@@ -574,16 +574,14 @@ static bool has_file(const struct cluster_seat *seat, const char *name, bool mak
     return file != NULL || error == -EEXIST;
 }
 
-/* Creates or deletes a marker file if that is needed. A failure is not retried. */
+/* Creates or deletes a marker file if that is needed. The next call retries a failed creation. */
 static void set_mark(const struct cluster_seat *seat, const char *name, bool *exists,
                      bool is_wanted) {
-    if (is_wanted == *exists) {
-        return;
-    }
-    *exists = is_wanted;
-    if (!is_wanted) {
+    if (*exists && !is_wanted) {
+        *exists = false;
         (void)seat->disk.remove(seat->disk.context, name);
-    } else if (has_file(seat, name, true)) {
+    } else if (!*exists && is_wanted && has_file(seat, name, true)) {
+        *exists = true;
         (void)seat->disk.sync_names(seat->disk.context);
     }
 }

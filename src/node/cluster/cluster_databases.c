@@ -35,7 +35,8 @@ static void follow_lost_anchor(const struct cluster_seat *seat) {
     if (keys > 0 && !is_moved && seat->face.is_primary) {
         log_warning("Slot %u, which holds the unsharded databases, is no longer assigned to this "
                     "shard. Their %llu keys remain on this node and become accessible again if the "
-                    "slot is assigned back. The next atomic migration of the slot deletes them.",
+                    "slot is assigned back. The next atomic migration of the slot moves them to "
+                    "divergence files.",
                     SLOT_ANCHOR, (unsigned long long)keys);
     }
 }

@@ -41,12 +41,12 @@ static void follow_moves(struct cluster_seat *seat, const struct slot_set *ours,
     slot_set_keep(&unrescued, &face->hidden);
     cluster_strays_follow(seat, ours);
     moved_slots_follow(&seat->face, node, strays);
-    if (may_write && slot_set_has(strays, SLOT_ANCHOR)) {
-        moved_slots_empty_whole(node);
-    }
     slot_set_keep(&unrescued, strays);
     slot_set_remove_all(strays, &unrescued);
     slot_set_add_all(&seat->owned, &unrescued);
+    if (may_write && slot_set_has(strays, SLOT_ANCHOR)) {
+        moved_slots_empty_whole(node);
+    }
     for (uint32_t i = 0; may_write && (i = slot_set_next(strays, i)) < SLOTS; i++) {
         uint16_t slot = (uint16_t)i;
         if (slot_set_has(ours, slot) || face->map->slots[slot].importer == face->myself) {
@@ -75,7 +75,7 @@ static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     slot_set_remove(&seat->owned, slot);
     slot_set_remove(&seat->grace.slots, slot);
     if (has_leftovers) {
-        cluster_strays_report(seat, slot);
+        cluster_strays_report(seat, cluster_slot_keys(seat->server, slot));
         migrate_keep_leftovers(seat->server->migrate, slot);
     }
 }

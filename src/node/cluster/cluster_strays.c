@@ -8,64 +8,107 @@
 #include "node/config/parts.h"
 #include "node/moves/migrate/migrate.h"
 
-/* The pause after a failed rescue doubles between these limits. */
+/* The pause after a failed rescue doubles between these limits. It becomes long because each
+ * attempt can fill the disk again, and repeats the files of the slot's other databases. */
 #define PAUSE_US_MIN INT64_C(1000000)
-#define PAUSE_US_MAX INT64_C(32000000)
+#define PAUSE_US_MAX INT64_C(3600000000)
 
-/* Returns the number of keys in the slot, including hidden ones. */
+/* Returns the number of keys that belong to the slot, including hidden ones. */
 static uint64_t stored_keys(const struct cluster_seat *seat, uint16_t slot) {
-    return store_spread_keys(keyspace_store(seat->server->node.keyspace, slot), slot);
+    const struct keyspace *keyspace = seat->server->node.keyspace;
+    return store_spread_keys(keyspace_store(keyspace, slot), slot) +
+           (slot == SLOT_ANCHOR ? keyspace_whole_keys(keyspace) : 0);
 }
 
 /* ---- finding stray keys ---- */
+
+/* Adds to `set` the slots that are in `slots` but not in `except`. */
+static void add_difference(struct slot_set *set, const struct slot_set *slots,
+                           const struct slot_set *except) {
+    struct slot_set difference = *slots;
+    slot_set_remove_all(&difference, except);
+    slot_set_add_all(set, &difference);
+}
 
 void cluster_strays_restore(struct cluster_seat *seat) {
     slot_set_fill(&seat->face.unsaved);
     atomic_store(&seat->strays.needs_mark, true);
 }
 
-/* Adds the slots that the shard has just lost, and those that are about to be hidden, unless an
- * atomic migration accounts for their keys. */
-static void add_unaccounted_slots(struct cluster_seat *seat, uint16_t shard) {
+/* Adds the slots whose state has just changed so that their keys may be the only ones: slots that
+ * the shard has lost or is about to hide, unless a migration accounts for them, and slots that are
+ * no longer hidden. `copies` has the slots that any listed migration accounts for. */
+static void suspect_changed_slots(struct cluster_seat *seat, uint16_t shard,
+                                  const struct slot_set *copies) {
     struct cluster *face = &seat->face;
-    struct slot_set copies = {.bits = {0}};
-    map_add_sent_slots(face->map, shard, &copies);
-    struct slot_set lost = seat->strays.ours;
-    slot_set_remove_all(&lost, &copies);
-    slot_set_add_all(&face->unsaved, &lost);
+    struct slot_set sent = {.bits = {0}};
+    map_add_sent_slots(face->map, shard, seat->strays.index, &sent);
+    add_difference(&face->unsaved, &seat->strays.ours, &sent);
 
-    map_add_copied_slots(face->map, shard, &copies);
-    struct slot_set newly_moved = face->map->moved;
-    slot_set_remove_all(&newly_moved, &face->hidden);
-    slot_set_remove_all(&newly_moved, &copies);
-    slot_set_add_all(&face->unsaved, &newly_moved);
+    struct slot_set known = *copies;
+    slot_set_add_all(&known, &face->hidden);
+    add_difference(&face->unsaved, &face->map->moved, &known);
+    add_difference(&face->unsaved, &face->hidden, &face->map->moved);
 }
 
-/* Adds the slots that the shard imports key by key. Once the data is loaded, also checks which of
- * the suspected slots have keys, and decides whether the marker file is needed. A replica suspects
- * every visible slot of another shard, because a full sync can bring stray keys. */
+/* A replica can receive stray keys at any time, so it adds every slot that no migration accounts
+ * for. After a sync, that includes the remaining slots of ended migrations to this shard, which may
+ * have failed because of stray keys. */
+static void suspect_replicated_slots(struct cluster_seat *seat, uint16_t shard,
+                                     const struct slot_set *copies) {
+    struct cluster *face = &seat->face;
+    struct slot_set accounted = *copies;
+    if (seat->strays.was_out_of_sync) {
+        slot_set_clear(&accounted);
+        map_add_sent_slots(face->map, shard, 0, &accounted);
+        map_add_arriving_slots(face->map, shard, &accounted);
+    }
+    struct slot_set all;
+    slot_set_fill(&all);
+    add_difference(&face->unsaved, &all, &accounted);
+}
+
+/* Adds the slots that the shard imports key by key. Once the data is complete, also removes the
+ * other slots that have no keys, and decides whether the marker file is needed. */
 static void check_slots(struct cluster_seat *seat, uint16_t shard) {
     struct cluster *face = &seat->face;
-    const struct map *map = face->map;
-    const bool is_loaded = cluster_has_loaded(seat);
+    const bool is_complete =
+        cluster_has_loaded(seat) && !node_has_flag(&seat->server->node, NODE_IS_INCOMPLETE);
     bool has_strays = false;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        const struct map_slot *place = &map->slots[slot];
-        const bool is_suspected =
-            slot_set_has(&face->unsaved, slot) ||
-            (!face->is_primary && place->owner != shard && !slot_set_has(&map->moved, slot));
-        if (place->importer != MAP_NOBODY && map->nodes[place->importer].shard == shard) {
+        const uint16_t importer = face->map->slots[slot].importer;
+        if (importer != MAP_NOBODY && face->map->nodes[importer].shard == shard) {
             slot_set_add(&face->unsaved, slot);
-        } else if (is_loaded && is_suspected && stored_keys(seat, slot) > 0) {
-            slot_set_add(&face->unsaved, slot);
-            has_strays = true;
-        } else if (is_loaded) {
+        } else if (!is_complete || !slot_set_has(&face->unsaved, slot)) {
+            continue;
+        } else if (stored_keys(seat, slot) == 0) {
             slot_set_remove(&face->unsaved, slot);
+        } else {
+            has_strays = true;
         }
     }
-    if (is_loaded) {
+    if (is_complete) {
         atomic_store(&seat->strays.needs_mark, has_strays);
     }
+}
+
+/* Updates cluster.unsaved for the current topology, in which the shard has the slots `ours`. */
+static void find_strays(struct cluster_seat *seat, uint16_t shard, const struct slot_set *ours) {
+    struct cluster *face = &seat->face;
+    struct cluster_strays *strays = &seat->strays;
+    struct slot_set copies = {.bits = {0}};
+    map_add_sent_slots(face->map, shard, 0, &copies);
+    map_add_unreceived_slots(face->map, shard, &copies);
+    suspect_changed_slots(seat, shard, &copies);
+    if (strays->was_replica) {
+        suspect_replicated_slots(seat, shard, &copies);
+    }
+    slot_set_remove_all(&face->unsaved, ours);
+    check_slots(seat, shard);
+    strays->ours = *ours;
+    strays->index = face->map->index;
+    strays->was_replica = !face->is_primary;
+    strays->was_out_of_sync = !face->map->nodes[face->myself].is_in_sync;
 }
 
 /* ---- the rescue ---- */
@@ -84,24 +127,38 @@ static void begin_rescue(struct cluster_seat *seat) {
     }
 }
 
+/* Ends the pause after a failure when a new migration to this shard has to wait for the rescue. */
+static void retry_for_import(struct cluster_seat *seat, uint16_t shard) {
+    struct slot_set blocked = {.bits = {0}};
+    map_add_arriving_slots(seat->face.map, shard, &blocked);
+    slot_set_keep(&blocked, &seat->face.unsaved);
+    const bool blocks_import = !slot_set_is_empty(&blocked);
+    if (blocks_import && !seat->strays.blocks_import && seat->face.cannot_save_strays) {
+        seat->face.cannot_save_strays = false;
+        atomic_store(&seat->strays.due_us, clock_monotonic_us());
+    }
+    seat->strays.blocks_import = blocks_import;
+}
+
 void cluster_strays_follow(struct cluster_seat *seat, const struct slot_set *ours) {
     ASSERT(node_is_stopped(&seat->server->node));
     const struct map *map = seat->face.map;
     const uint16_t shard = map->nodes[seat->face.myself].shard;
-    add_unaccounted_slots(seat, shard);
-    slot_set_remove_all(&seat->face.unsaved, ours);
-    seat->strays.ours = *ours;
-    check_slots(seat, shard);
-    /* A slot that is no longer hidden can get keys that the running rescue does not see. */
+    find_strays(seat, shard, ours);
+    /* The running rescue proves nothing about keys that can change again. */
     slot_set_keep(&seat->strays.rescuing, &seat->face.unsaved);
     slot_set_keep(&seat->strays.rescuing, &map->moved);
+    if (!cluster_is_writer(seat)) {
+        slot_set_clear(&seat->strays.rescuing);
+    }
+    retry_for_import(seat, shard);
     begin_rescue(seat);
 }
 
-void cluster_strays_report(const struct cluster_seat *seat, uint16_t slot) {
+void cluster_strays_report(const struct cluster_seat *seat, uint64_t keys) {
     struct node_counters *counters = &seat->server->node.counters;
     atomic_fetch_add(&counters->leftover_files, 1);
-    atomic_fetch_add(&counters->leftover_keys, stored_keys(seat, slot));
+    atomic_fetch_add(&counters->leftover_keys, keys);
 }
 
 /* Releases the saved slots for deletion. Returns whether the rescue has failed for any slot. */
@@ -113,7 +170,7 @@ static bool end_rescue(struct cluster_seat *seat) {
     slot_set_keep(&failed, slots);
     slot_set_remove_all(slots, &failed);
     for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
-        cluster_strays_report(seat, (uint16_t)slot);
+        cluster_strays_report(seat, stored_keys(seat, (uint16_t)slot));
     }
     slot_set_remove_all(&seat->face.unsaved, slots);
     if (!slot_set_is_empty(slots)) {

@@ -12,7 +12,8 @@
  *  3. A node with stray keys keeps a marker file. After a restart with the marker, no keys count as
  *     copies, because a target could not tell its stray keys from a partial import.
  *
- * A copy can be mistaken for stray keys, which only produces an unnecessary file.
+ * In doubt, a copy is treated as stray keys. It is then saved, raises the alert, and is served if
+ * the slot is assigned to this shard manually before the rescue ends.
  *
  * Thread: under a stop, unless a function says otherwise.
  */
@@ -27,7 +28,13 @@
 struct cluster_seat;
 
 struct cluster_strays {
-    struct slot_set ours;     /* the shard's slots in the previous topology */
+    /* As of the previous call of cluster_strays_follow(). */
+    struct slot_set ours; /* the shard's slots */
+    uint64_t index;       /* of the topology */
+    bool was_replica;
+    bool was_out_of_sync;
+    bool blocks_import; /* a migration to this shard waited for the rescue */
+
     struct slot_set rescuing; /* the slots that the running rescue saves */
     int64_t pause_us;         /* before the next attempt after a failure; 0 after a success */
     /* When the running rescue or the pause may end, on the monotonic clock; 0: there is neither. */
@@ -42,8 +49,8 @@ void cluster_strays_restore(struct cluster_seat *seat);
 /* Updates cluster.unsaved after a change of the topology or the role, and starts a rescue if one is
  * needed. `ours` has the shard's slots. Called before moved_slots_follow() hides any slot. */
 void cluster_strays_follow(struct cluster_seat *seat, const struct slot_set *ours);
-/* Counts the slot's keys as a divergence, which raises the operator's alert. */
-void cluster_strays_report(const struct cluster_seat *seat, uint16_t slot);
+/* Counts the saved keys of one slot as a divergence, which raises the operator's alert. */
+void cluster_strays_report(const struct cluster_seat *seat, uint64_t keys);
 /* Completes a rescue that has ended, or retries a failed one. On the cluster thread. */
 void cluster_strays_step(struct cluster_seat *seat);
 

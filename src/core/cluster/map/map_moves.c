@@ -52,24 +52,28 @@ void map_add_leaving_slots(const struct map *map, uint16_t shard, struct slot_se
     }
 }
 
-void map_add_sent_slots(const struct map *map, uint16_t shard, struct slot_set *slots) {
+void map_add_sent_slots(const struct map *map, uint16_t shard, uint64_t after_index,
+                        struct slot_set *slots) {
     for (uint16_t i = 0; i < map->moves_count; i++) {
         const struct map_move *move = &map->moves[i];
-        if (map_move_source(map, move) != shard) {
+        const bool is_recent = move->state == MAP_MOVE_RUNNING || move->ended_index > after_index;
+        if (!is_recent || map_move_source(map, move) != shard) {
             continue;
         }
         struct slot_set sent = move->slots;
         slot_set_remove_all(&sent, &move->left);
-        /* A drained shard's copy of an unsharded database spans all slots once it is sharded. */
-        if (slot_set_has(&sent, SLOT_ANCHOR) && map->shards[shard].slots == 0) {
+        /* After a drain, the sharded databases can change. A copy then spreads from the anchor to
+         * all slots, or comes to belong to the anchor. */
+        if (map->shards[shard].slots == 0 && slot_set_has(&sent, SLOT_ANCHOR)) {
             slot_set_fill(&sent);
+        } else if (map->shards[shard].slots == 0) {
+            slot_set_add(&sent, SLOT_ANCHOR);
         }
         slot_set_add_all(slots, &sent);
     }
 }
 
-void map_add_copied_slots(const struct map *map, uint16_t shard, struct slot_set *slots) {
-    map_add_sent_slots(map, shard, slots);
+void map_add_unreceived_slots(const struct map *map, uint16_t shard, struct slot_set *slots) {
     for (uint16_t i = 0; i < map->moves_count; i++) {
         if (map_move_target(map, &map->moves[i]) == shard) {
             slot_set_add_all(slots, &map->moves[i].left);

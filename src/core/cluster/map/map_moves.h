@@ -84,11 +84,13 @@ uint32_t map_moves_running(const struct map *map);
 /* Adds the slots that running moves still have to bring to the shard, or take from it. */
 void map_add_arriving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 void map_add_leaving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
-/* Adds the slots of which the listed moves may have left a copy on the shard: those that it has
- * committed as a source, and those that it has not yet received as a target. */
-void map_add_copied_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
-/* Adds only the first of these two kinds. */
-void map_add_sent_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
+/* Adds the slots of which the shard may still have a copy, because it has committed them as the
+ * source of a listed move. Ignores moves that ended at or before the entry `after_index`. */
+void map_add_sent_slots(const struct map *map, uint16_t shard, uint64_t after_index,
+                        struct slot_set *slots);
+/* Adds the slots of which the shard may have a partial copy, because a listed move to it has not
+ * committed them. The move may be running, or may have ended. */
+void map_add_unreceived_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 
 /* ---- changing a map that is not published yet ---- */
 

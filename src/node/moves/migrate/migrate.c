@@ -6,7 +6,6 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/store/spread_keys.h"
-#include "node/worker/gate.h"
 #include "node/worker/slots/pin_waits.h"
 
 #include <string.h>
@@ -409,8 +408,8 @@ static void queue_leftovers_of(struct migrate *migrate, uint32_t database, uint1
         migrate_job_new(migrate, &(struct migrate_plan){.database = database, .copies = is_rescue});
     job->is_leftover = true;
     job->sends_moments = true;
+    job->is_unsharded = keyspace_keeps_whole(migrate->node->keyspace, database);
     job->slot = slot;
-    job->owners = UINT64_C(1) << migrate->node->keyspace->owners[slot];
     mutex_lock(&migrate->mutex);
     migrate->rescue_jobs += is_rescue;
     const bool is_queued = queue_job(migrate, job);
@@ -436,6 +435,16 @@ static void queue_leftovers(struct migrate *migrate, uint16_t slot, bool is_resc
     }
 }
 
+/* Queues a rescue job for each unsharded database that has keys. */
+static void queue_unsharded_databases(struct migrate *migrate) {
+    const struct keyspace *keyspace = migrate->node->keyspace;
+    for (uint32_t database = 0; database < keyspace->stores[0]->database_count; database++) {
+        if (keyspace_keeps_whole(keyspace, database) && keyspace_keys(keyspace, database) > 0) {
+            queue_leftovers_of(migrate, database, SLOT_ANCHOR, true);
+        }
+    }
+}
+
 void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
     queue_leftovers(migrate, slot, false);
 }
@@ -447,6 +456,9 @@ void migrate_rescue_begin(struct migrate *migrate, const struct slot_set *slots)
     mutex_unlock(&migrate->mutex);
     for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
         queue_leftovers(migrate, (uint16_t)slot, true);
+    }
+    if (slot_set_has(slots, SLOT_ANCHOR)) {
+        queue_unsharded_databases(migrate);
     }
 }
 

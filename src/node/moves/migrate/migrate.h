@@ -133,11 +133,13 @@ struct migrate_job {
     bool has_expiry;    /* START: one of the keys has */
     bool sends_moments; /* expiries go as ABSTTL */
     bool is_leftover;   /* keys of `slot`, which is another node's now, go to a file */
+    bool is_unsharded;  /* they are a whole unsharded database, and `slot` is SLOT_ANCHOR */
     uint16_t slot;
-    uint64_t collected; /* where COLLECT goes on: table_scan()'s position ... */
-    bool is_collected;  /* ... or is at the end */
-    bool gives_up;      /* FINISH deletes nothing: the server ends */
-    bool is_led;        /* FINISH: the node has become a replica */
+    uint16_t table_slot; /* that COLLECT scans: `slot`, or each slot of an unsharded database */
+    uint64_t collected;  /* where COLLECT goes on: table_scan()'s position ... */
+    bool is_collected;   /* ... or is at the end */
+    bool gives_up;       /* FINISH deletes nothing: the server ends */
+    bool is_led;         /* FINISH: the node has become a replica */
 
     /* The steps. */
     int64_t ticket_us; /* monotonic: the first attempt at START */
@@ -199,7 +201,8 @@ void migrate_run_here(struct migrate_job *job, struct worker *worker);
  * Under a stop. */
 void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot);
 /* Starts a rescue, which saves the keys of these hidden slots in the same way, but does not delete
- * them. After the first failure, it skips the remaining slots. One at a time; under a stop. */
+ * them. SLOT_ANCHOR includes the unsharded databases. After the first failure, the rescue skips
+ * the remaining slots. One at a time; under a stop. */
 void migrate_rescue_begin(struct migrate *migrate, const struct slot_set *slots);
 /* Returns false while a rescue runs. Otherwise gives the slots that the last one did not save, and
  * returns true. Any thread. */

@@ -131,12 +131,12 @@ static bool is_ours_again(const struct migrate_job *job) {
 /* Gives the job the next keys of the lost slot, unless the slot is returning to this node. Only a
  * rescue takes hidden keys. */
 static enum migrate_result collect(struct migrate_job *job, struct worker *worker) {
-    const struct store *store = keyspace_store(job->migrate->node->keyspace, job->slot);
+    const struct store *store = keyspace_store(job->migrate->node->keyspace, job->table_slot);
     const bool is_excluded =
         is_ours_again(job) ||
         (!job->plan.copies && store_hides(store, job->plan.database, job->slot));
     const struct table *table =
-        is_excluded ? NULL : store_table(store, job->plan.database, job->slot);
+        is_excluded ? NULL : store_table(store, job->plan.database, job->table_slot);
     job->is_collected |= table == NULL;
     struct collection collection = {.keys = NULL};
     uint64_t from = job->collected;

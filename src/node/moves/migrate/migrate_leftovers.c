@@ -129,13 +129,28 @@ static bool run_round(struct leftovers *leftovers) {
     return is_written && !job->is_led;
 }
 
-/* Fills the open file. Returns true if it has all keys and is synced. A rescue that fails leaves no
- * file, because its keys stay in memory and the next attempt saves all of them. */
+/* Saves the keys that the job's database stores under one slot. Returns false if it cannot. */
+static bool write_table(struct leftovers *leftovers, uint16_t slot) {
+    struct migrate_job *job = leftovers->job;
+    job->table_slot = slot;
+    job->owners = UINT64_C(1) << job->migrate->node->keyspace->owners[slot];
+    job->collected = 0;
+    job->is_collected = false;
+    while (!job->is_collected) {
+        if (!run_round(leftovers)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Fills the open file. Returns true if it has all keys and is synced. If the job of a rescue fails,
+ * its file is removed, because the keys stay in memory and the next attempt saves all of them. */
 static bool write_file(struct leftovers *leftovers) {
     const struct migrate_job *job = leftovers->job;
     bool is_saved = true;
-    while (is_saved && !job->is_collected) {
-        is_saved = run_round(leftovers);
+    for (uint32_t slot = job->is_unsharded ? 0 : job->slot; is_saved && slot <= job->slot; slot++) {
+        is_saved = write_table(leftovers, (uint16_t)slot);
     }
     if (job->plan.copies && !(is_saved && sync_file(leftovers))) {
         leftovers->size = 0;

@@ -50,11 +50,9 @@ START_TEST(commits_give_slots_to_the_target_until_the_move_is_complete) {
 }
 END_TEST
 
-/* Returns the slots that the function adds for the node's shard. */
-static struct slot_set slots_by(void (*add)(const struct map *, uint16_t, struct slot_set *),
-                                char node) {
+static struct slot_set sent_by(char node, uint64_t after_index) {
     struct slot_set slots = {.bits = {0}};
-    add(maps.map, maps.map->nodes[maps_find(node)].shard, &slots);
+    map_add_sent_slots(maps.map, maps.map->nodes[maps_find(node)].shard, after_index, &slots);
     return slots;
 }
 
@@ -62,14 +60,17 @@ START_TEST(a_move_leaves_copies_of_committed_slots_at_its_source_and_of_others_a
     begin_first_move();
     ck_assert(maps_apply(commit_of(1, 0, 3)));
     ck_assert(maps_apply(change_of(MAP_MOVE_CANCEL, 1, 0, 0)));
-    const struct slot_set at_source = slots_by(map_add_copied_slots, 'a');
-    const struct slot_set at_target = slots_by(map_add_copied_slots, 'b');
-    const struct slot_set sent_by_target = slots_by(map_add_sent_slots, 'b');
-    ck_assert_uint_eq(slot_set_count(&at_source), 4);
-    ck_assert_uint_eq(slot_set_next(&at_source, 0), 0);
-    ck_assert_uint_eq(slot_set_count(&at_target), 6);
-    ck_assert_uint_eq(slot_set_next(&at_target, 0), 4);
-    ck_assert(slot_set_is_empty(&sent_by_target));
+    const uint64_t end = move_of(1)->ended_index;
+    struct slot_set slots = sent_by('a', end - 1);
+    ck_assert_uint_eq(slot_set_count(&slots), 4);
+    ck_assert_uint_eq(slot_set_next(&slots, 0), 0);
+    slots = sent_by('a', end);
+    ck_assert(slot_set_is_empty(&slots));
+    slots = sent_by('b', 0);
+    ck_assert(slot_set_is_empty(&slots));
+    map_add_unreceived_slots(maps.map, maps.map->nodes[maps_find('b')].shard, &slots);
+    ck_assert_uint_eq(slot_set_count(&slots), 6);
+    ck_assert_uint_eq(slot_set_next(&slots, 0), 4);
 }
 END_TEST
 
@@ -79,11 +80,11 @@ START_TEST(a_shard_that_was_drained_of_the_anchor_may_have_copies_in_all_slots) 
     ck_assert(maps_apply(maps_slots(MAP_SLOTS_ADD, 'a', SLOT_ANCHOR, SLOT_ANCHOR)));
     ck_assert(maps_apply(begin_of(1, SLOT_ANCHOR, SLOT_ANCHOR)));
     ck_assert(maps_apply(commit_of(1, SLOT_ANCHOR, SLOT_ANCHOR)));
-    struct slot_set sent = slots_by(map_add_sent_slots, 'a');
+    struct slot_set sent = sent_by('a', 0);
     ck_assert_uint_eq(slot_set_count(&sent), 1);
     ck_assert(maps_apply(begin_of(2, 0, SLOTS / 2 - 1)));
     ck_assert(maps_apply(commit_of(2, 0, SLOTS / 2 - 1)));
-    sent = slots_by(map_add_sent_slots, 'a');
+    sent = sent_by('a', 0);
     ck_assert_uint_eq(slot_set_count(&sent), SLOTS);
 }
 END_TEST
