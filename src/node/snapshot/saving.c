@@ -493,6 +493,13 @@ void saving_give_up(struct saving *saving) {
     mutex_unlock(&saving->mutex);
 }
 
+bool saving_is_turning_log_on(struct saving *saving) {
+    mutex_lock(&saving->mutex);
+    const bool is_turning_on = saving->step.running == SAVING_LOG_ON;
+    mutex_unlock(&saving->mutex);
+    return is_turning_on;
+}
+
 int saving_create_sync_marker(struct saving *saving) {
     mutex_lock(&saving->marker_mutex);
     atomic_store(&saving->has_sync_marker, false);

@@ -118,6 +118,8 @@ void saving_trim_memory_log(struct saving *saving, struct oplog *log);
 void saving_spool_pace(struct saving *saving, struct oplog *log);
 /* The snapshot under way is of no use any more: it fails. Any thread, does not wait. */
 void saving_give_up(struct saving *saving);
+/* Whether the job that turns the WAL on has begun and not yet ended. Any thread, does not wait. */
+bool saving_is_turning_log_on(struct saving *saving);
 /* Creates the sync marker for a load from Redis, which the WAL records as ordinary writes. No
  * snapshot removes the marker until saving_note_sync_marker() is called. Call saving_give_up()
  * before that, so that an earlier snapshot does not. Blocks; returns 0 or a negative errno. */

@@ -287,11 +287,10 @@ static bool create_marker(struct redis_primary *redis, struct saving *saving,
  * it could replace the last good one, and the replica's mutex keeps a new one from starting.
  * Returns false, and leaves the data in service, if the load must not begin. */
 static bool mark_incomplete(struct redis_primary *redis, struct buffer *report) {
-    const struct server *server = redis->replicator->server;
-    struct saving *saving = atomic_load(&server->saving);
+    struct saving *saving = atomic_load(&redis->replicator->server->saving);
     /* A WAL that is just being turned on can also record a part of the load. */
-    const bool needs_marker = saving != NULL && (node_state(redis->node)->log_gates ||
-                                                 server->options->server.appendonly);
+    const bool needs_marker =
+        saving != NULL && (saving_is_turning_log_on(saving) || node_state(redis->node)->log_gates);
     const bool may_load = !needs_marker || create_marker(redis, saving, report);
     if (may_load && saving != NULL) {
         saving_give_up(saving);
