@@ -528,6 +528,12 @@ static void import_slot(const struct server *node) {
     redisFree(client);
 }
 
+/* Migrates the empty slot 0 to the client's node. */
+static void import_slot_0(redisContext *client) {
+    eventually_int(client_ask(client, "CLUSTER MIGRATION IMPORT 0 0").bytes[0], !=, '-');
+    expect_soon(client, "nil", "GET {06S}");
+}
+
 /* Checks that the migration ends, and that the holder's file restores the three stray keys. */
 static void expect_rescue(const struct server *holder, const struct server *owner) {
     node_expect_soon(owner, "[nil 4]", "MGET {t}a {t}d");
@@ -580,6 +586,40 @@ START_TEST(stray_keys_stay_until_they_can_be_saved) {
     ck_assert_int_eq(unlink(path), 0);
     expect_rescue(&move.nodes[1], &move.nodes[2]);
     move_end(&move, 3);
+}
+END_TEST
+
+START_TEST(a_drained_node_keeps_its_role_until_its_stray_keys_are_saved) {
+    struct move move = move_begin(_i, 3);
+    char path[COMMAND_BYTES];
+    char command[COMMAND_BYTES];
+    block_divergence(&move.nodes[1], path);
+    import_slot_0(move.target);
+    abandon_import(&move);
+    import_slot(&move.nodes[2]);
+    node_expect_soon(&move.nodes[2], "[nil 4]", "MGET {t}a {t}d");
+    import_slot_0(move.source);
+    expect_soon(move.target, ":0", "DBSIZE");
+    snprintf(command, sizeof(command), "CLUSTER REPLICATE %.*s", ID_DIGITS, move.source_id.bytes);
+    node_expect_soon(&move.nodes[1], "has stray keys that are not saved", command);
+    EXPECT_PART(move.target, "has stray keys that are not saved", "CLUSTER RESET");
+    ck_assert_int_eq(unlink(path), 0);
+    expect_rescue(&move.nodes[1], &move.nodes[2]);
+    EXPECT(move.target, "+OK", command);
+    move_end(&move, 3);
+}
+END_TEST
+
+START_TEST(a_repeated_migration_succeeds_once_the_target_can_save_its_stray_keys) {
+    struct move move = move_begin(_i, 2);
+    char path[COMMAND_BYTES];
+    block_divergence(&move.nodes[1], path);
+    abandon_import(&move);
+    fail_to_import(&move);
+    ck_assert_int_eq(unlink(path), 0);
+    import_slot(&move.nodes[1]);
+    expect_rescue(&move.nodes[1], &move.nodes[1]);
+    move_end(&move, 2);
 }
 END_TEST
 
@@ -643,8 +683,7 @@ END_TEST
 START_TEST(a_node_saves_its_keys_of_a_slot_that_was_taken_over_and_migrated_while_it_was_down) {
     struct move move = move_begin(_i, 3);
     /* Without another slot, the target would become a replica after the second migration. */
-    eventually_int(client_ask(move.target, "CLUSTER MIGRATION IMPORT 0 0").bytes[0], !=, '-');
-    expect_soon(move.target, "nil", "GET {06S}");
+    import_slot_0(move.target);
     for (int node = 1; node >= 0; node--) {
         import_slot(&move.nodes[node]);
         node_expect_soon(&move.nodes[node], "[1 2]", "MGET {t}a {t}b");
@@ -677,6 +716,25 @@ START_TEST(an_unsharded_database_is_saved_if_its_slot_was_taken_over_and_migrate
 }
 END_TEST
 
+/* After the change, the keys belong to slot 16383 instead of the slot that was being imported. */
+START_TEST(the_stray_keys_of_a_database_that_becomes_unsharded_are_saved) {
+    struct move move = move_begin(_i, 2);
+    EXPECT(move.source, "+OK", "CLUSTER SET-SHARDED-DATABASES 0,1");
+    EXPECT(move.target, "+OK", "CONFIG SET cluster-allow-replica-migration no");
+    import_slot_0(move.target);
+    import_slot_0(move.source);
+    set_slot(move.target, "IMPORTING", &move.source_id);
+    EXPECT(move.target, "+OK", "SELECT 1");
+    EXPECT(move.target, "+OK", "ASKING");
+    EXPECT(move.target, "+OK", "SET {t}stray 1");
+    set_slot(move.target, "STABLE", NULL);
+    expect_soon(move.source, "+OK", "CLUSTER SET-SHARDED-DATABASES 0");
+    server_expect_log(&move.nodes[1],
+                      "1 keys that had not been migrated were saved to divergence/slot-16383-db1");
+    move_end(&move, 2);
+}
+END_TEST
+
 /* The target crashes with a partial import, which it cannot complete because its syncs hang. */
 START_TEST(a_partial_import_is_not_saved_after_a_crash) {
     injection_begin();
@@ -686,6 +744,7 @@ START_TEST(a_partial_import_is_not_saved_after_a_crash) {
     faults->calls[INJECTION_SYNC].stall = true;
     import_slot(&move.nodes[1]);
     eventually_int(info(move.target, "rdb_changes_since_last_save"), >=, 2);
+    eventually_int(faults->calls[INJECTION_SYNC].waiting, >=, 1);
     EXPECT(move.source, "1", "GET {t}a");
     server_kill(&move.nodes[1]);
     injection_heal_disk(&move.nodes[1]);
@@ -733,6 +792,9 @@ int main(void) {
         a_new_replica_saves_the_stray_keys_that_its_primary_could_not_save,
         an_unsharded_database_is_saved_if_its_slot_was_taken_over_and_migrated,
         a_partial_import_is_not_saved_after_a_crash,
+        a_repeated_migration_succeeds_once_the_target_can_save_its_stray_keys,
+        the_stray_keys_of_a_database_that_becomes_unsharded_are_saved,
+        a_drained_node_keeps_its_role_until_its_stray_keys_are_saved,
         an_atomic_migration_saves_the_keys_of_a_failed_cleanup,
     };
     return unit_run(server_suite("moving", tests, UNIT_COUNT(tests)));

@@ -118,14 +118,15 @@ void cluster_claims_at_startup(struct cluster_seat *seat) {
 
 /* ---- a primary that was emptied ---- */
 
-/* Whether any database has keys that are not hidden. */
-static bool has_visible_keys(const struct keyspace *keyspace) {
+/* Whether the node has keys other than the copies that migrations have left. */
+static bool has_own_keys(const struct cluster_seat *seat) {
+    const struct keyspace *keyspace = seat->server->node.keyspace;
     for (uint32_t i = 0; i < keyspace->database_count; i++) {
         if (keyspace_visible_keys(keyspace, i) > 0) {
             return true;
         }
     }
-    return false;
+    return cluster_strays_are_hidden(seat);
 }
 
 /* Makes this node a replica, unless it still has keys or a move is bringing it other slots. A node
@@ -137,8 +138,7 @@ static void follow_new_owner(struct cluster_seat *seat) {
                                          member_options_read(seat->server->options).min_replicas);
     struct slot_set arriving = {.bits = {0}};
     map_add_arriving_slots(map, map->nodes[seat->face.myself].shard, &arriving);
-    if (owner == MAP_NOBODY || !slot_set_is_empty(&arriving) ||
-        has_visible_keys(seat->server->node.keyspace) ||
+    if (owner == MAP_NOBODY || !slot_set_is_empty(&arriving) || has_own_keys(seat) ||
         seat->server->options->cluster.rebalance_weight == 0 ||
         !seat->server->options->cluster.allow_replica_migration) {
         return;
@@ -153,12 +153,13 @@ static void follow_new_owner(struct cluster_seat *seat) {
     memory_free(change);
 }
 
+/* Records whether the node is empty. Claims the slots of loaded keys the first time, and later
+ * follows the new owner once the last slot has left. */
 void cluster_claims_look(struct cluster_seat *seat) {
     ASSERT(node_is_stopped(&seat->server->node));
     const struct map *map = seat->face.map;
     bool has_slots = map->shards[map->nodes[seat->face.myself].shard].slots > 0;
-    atomic_store(&seat->face.is_drained,
-                 !has_slots && !has_visible_keys(seat->server->node.keyspace));
+    atomic_store(&seat->face.is_drained, !has_slots && !has_own_keys(seat));
     if (awaits_permission(seat)) {
         return;
     }

@@ -54,6 +54,7 @@ static void follow_options(struct cluster_options *options, const struct databas
     cluster_options_set_sharded(options, sharded);
 }
 
+/* Applies the topology's set of sharded databases, and handles the loss of the anchor. */
 void cluster_databases_follow(struct cluster_seat *seat, const struct slot_set *before) {
     struct server *server = seat->server;
     ASSERT(node_is_stopped(&server->node));
@@ -62,6 +63,7 @@ void cluster_databases_follow(struct cluster_seat *seat, const struct slot_set *
     if (!keyspace->is_in_cluster || !database_set_equal(&keyspace->sharded, &map->sharded)) {
         keyspace_spread(keyspace, &map->sharded);
         follow_options(&server->options->cluster, &map->sharded);
+        cluster_strays_regroup(seat);
     }
     if (slot_set_has(before, SLOT_ANCHOR) &&
         map->slots[SLOT_ANCHOR].owner != map->nodes[seat->face.myself].shard) {

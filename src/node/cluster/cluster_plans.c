@@ -53,6 +53,17 @@ uint64_t plan_keys(const struct cluster_plan *plan) {
     return keys;
 }
 
+/* Refuses a command that would discard hidden stray keys of a primary. Returns true if it has. */
+static bool refuse_for_strays(struct cluster_plan *plan) {
+    if (!map_is_primary(plan->map, plan->myself) ||
+        !cluster_strays_are_hidden(plan->server->seat)) {
+        return false;
+    }
+    plan_refuse(plan, "This node has stray keys that are not saved to a divergence file yet. Try "
+                      "again later, or see the server log");
+    return true;
+}
+
 static void refuse_unknown(struct cluster_plan *plan, struct span id) {
     plan_refuse(plan, "Unknown node %.*s", (int)id.length, id.bytes);
 }
@@ -131,6 +142,7 @@ void plan_forget(struct cluster_plan *plan, const struct span *args, uint32_t ar
     }
 }
 
+/* Plans CLUSTER REPLICATE. A primary must have neither slots nor keys. */
 void plan_replicate(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
     (void)args_count;
     uint16_t node = map_find_text(plan->map, args[2]);
@@ -150,6 +162,9 @@ void plan_replicate(struct cluster_plan *plan, const struct span *args, uint32_t
     if (is_primary(plan) && (plan->map->shards[shard].slots > 0 || plan_keys(plan) > 0)) {
         plan->is_refused_for_keys = plan->map->shards[shard].slots == 0;
         plan_refuse(plan, "To set a master the node must be empty and without assigned slots.");
+        return;
+    }
+    if (refuse_for_strays(plan)) {
         return;
     }
     struct map_change *change = plan_change_new(plan, MAP_REPLICATE);
@@ -195,6 +210,9 @@ void plan_reset(struct cluster_plan *plan, const struct span *args, uint32_t arg
     if (is_primary(plan) && plan_keys(plan) > 0 && !plan->server->seat->has_copy) {
         plan->is_refused_for_keys = true;
         plan_refuse(plan, "CLUSTER RESET can't be called with master nodes containing keys");
+        return;
+    }
+    if (!plan->server->seat->has_copy && refuse_for_strays(plan)) {
         return;
     }
     *plan->wish = (struct cluster_wish){.kind = CLUSTER_WISH_RESET, .is_hard = is_hard};

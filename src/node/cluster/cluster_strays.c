@@ -11,7 +11,7 @@
 /* The pause after a failed rescue doubles between these limits. It becomes long because each
  * attempt can fill the disk again, and repeats the files of the slot's other databases. */
 #define PAUSE_US_MIN INT64_C(1000000)
-#define PAUSE_US_MAX INT64_C(3600000000)
+#define PAUSE_US_MAX INT64_C(600000000)
 
 /* Returns the number of keys that belong to the slot, including hidden ones. */
 static uint64_t stored_keys(const struct cluster_seat *seat, uint16_t slot) {
@@ -21,6 +21,11 @@ static uint64_t stored_keys(const struct cluster_seat *seat, uint16_t slot) {
 }
 
 /* ---- finding stray keys ---- */
+
+/* Whether neither loading nor a sync is still adding keys. */
+static bool has_complete_data(const struct cluster_seat *seat) {
+    return cluster_has_loaded(seat) && !node_has_flag(&seat->server->node, NODE_IS_INCOMPLETE);
+}
 
 /* Adds to `set` the slots that are in `slots` but not in `except`. */
 static void add_difference(struct slot_set *set, const struct slot_set *slots,
@@ -33,6 +38,13 @@ static void add_difference(struct slot_set *set, const struct slot_set *slots,
 void cluster_strays_restore(struct cluster_seat *seat) {
     slot_set_fill(&seat->face.unsaved);
     atomic_store(&seat->strays.needs_mark, true);
+}
+
+void cluster_strays_regroup(struct cluster_seat *seat) {
+    if (atomic_load(&seat->strays.needs_mark)) {
+        slot_set_fill(&seat->face.unsaved);
+        slot_set_clear(&seat->strays.rescuing);
+    }
 }
 
 /* Adds the slots whose state has just changed so that their keys may be the only ones: slots that
@@ -63,6 +75,7 @@ static void suspect_replicated_slots(struct cluster_seat *seat, uint16_t shard,
         map_add_sent_slots(face->map, shard, 0, &accounted);
         map_add_arriving_slots(face->map, shard, &accounted);
     }
+    slot_set_keep(&accounted, &face->map->moved);
     struct slot_set all;
     slot_set_fill(&all);
     add_difference(&face->unsaved, &all, &accounted);
@@ -72,8 +85,7 @@ static void suspect_replicated_slots(struct cluster_seat *seat, uint16_t shard,
  * other slots that have no keys, and decides whether the marker file is needed. */
 static void check_slots(struct cluster_seat *seat, uint16_t shard) {
     struct cluster *face = &seat->face;
-    const bool is_complete =
-        cluster_has_loaded(seat) && !node_has_flag(&seat->server->node, NODE_IS_INCOMPLETE);
+    const bool is_complete = has_complete_data(seat);
     bool has_strays = false;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         const uint16_t importer = face->map->slots[slot].importer;
@@ -100,7 +112,7 @@ static void find_strays(struct cluster_seat *seat, uint16_t shard, const struct 
     map_add_sent_slots(face->map, shard, 0, &copies);
     map_add_unreceived_slots(face->map, shard, &copies);
     suspect_changed_slots(seat, shard, &copies);
-    if (strays->was_replica) {
+    if (strays->was_replica && has_complete_data(seat)) {
         suspect_replicated_slots(seat, shard, &copies);
     }
     slot_set_remove_all(&face->unsaved, ours);
@@ -153,6 +165,17 @@ void cluster_strays_follow(struct cluster_seat *seat, const struct slot_set *our
     }
     retry_for_import(seat, shard);
     begin_rescue(seat);
+}
+
+bool cluster_strays_are_hidden(const struct cluster_seat *seat) {
+    struct slot_set slots = seat->face.unsaved;
+    slot_set_keep(&slots, &seat->face.hidden);
+    for (uint32_t slot = 0; (slot = slot_set_next(&slots, slot)) < SLOTS; slot++) {
+        if (stored_keys(seat, (uint16_t)slot) > 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void cluster_strays_report(const struct cluster_seat *seat, uint64_t keys) {

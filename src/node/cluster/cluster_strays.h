@@ -49,6 +49,12 @@ void cluster_strays_restore(struct cluster_seat *seat);
 /* Updates cluster.unsaved after a change of the topology or the role, and starts a rescue if one is
  * needed. `ours` has the shard's slots. Called before moved_slots_follow() hides any slot. */
 void cluster_strays_follow(struct cluster_seat *seat, const struct slot_set *ours);
+/* Called when the set of sharded databases has changed. Stray keys may now belong to other slots,
+ * so a node that has any suspects all slots. */
+void cluster_strays_regroup(struct cluster_seat *seat);
+/* Whether hidden keys await their rescue. The node is then not empty, so it must not become a
+ * replica or be reset. */
+bool cluster_strays_are_hidden(const struct cluster_seat *seat);
 /* Counts the saved keys of one slot as a divergence, which raises the operator's alert. */
 void cluster_strays_report(const struct cluster_seat *seat, uint64_t keys);
 /* Completes a rescue that has ended, or retries a failed one. On the cluster thread. */

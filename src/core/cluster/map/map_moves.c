@@ -56,7 +56,8 @@ void map_add_sent_slots(const struct map *map, uint16_t shard, uint64_t after_in
                         struct slot_set *slots) {
     for (uint16_t i = 0; i < map->moves_count; i++) {
         const struct map_move *move = &map->moves[i];
-        const bool is_recent = move->state == MAP_MOVE_RUNNING || move->ended_index > after_index;
+        const bool is_recent =
+            after_index == 0 || move->state == MAP_MOVE_RUNNING || move->ended_index > after_index;
         if (!is_recent || map_move_source(map, move) != shard) {
             continue;
         }

@@ -132,6 +132,12 @@ static bool is_ours_again(const struct migrate_job *job) {
  * rescue takes hidden keys. */
 static enum migrate_result collect(struct migrate_job *job, struct worker *worker) {
     const struct store *store = keyspace_store(job->migrate->node->keyspace, job->table_slot);
+    if (job->is_unsharded && job->collected == 0) {
+        /* Skips the store's empty slots, each of which would cost a step. */
+        const uint32_t next = store_next_slot(store, job->plan.database, job->table_slot);
+        job->table_slot =
+            (uint16_t)(next < SLOTS ? next : store->slot_first + store->slot_count - 1U);
+    }
     const bool is_excluded =
         is_ours_again(job) ||
         (!job->plan.copies && store_hides(store, job->plan.database, job->slot));

@@ -129,7 +129,8 @@ static bool run_round(struct leftovers *leftovers) {
     return is_written && !job->is_led;
 }
 
-/* Saves the keys that the job's database stores under one slot. Returns false if it cannot. */
+/* Saves the keys that the job's database stores under one slot. In an unsharded database, that is
+ * the next slot with keys in the same store. Returns false if they cannot be saved. */
 static bool write_table(struct leftovers *leftovers, uint16_t slot) {
     struct migrate_job *job = leftovers->job;
     job->table_slot = slot;
@@ -148,9 +149,9 @@ static bool write_table(struct leftovers *leftovers, uint16_t slot) {
  * its file is removed, because the keys stay in memory and the next attempt saves all of them. */
 static bool write_file(struct leftovers *leftovers) {
     const struct migrate_job *job = leftovers->job;
-    bool is_saved = true;
-    for (uint32_t slot = job->is_unsharded ? 0 : job->slot; is_saved && slot <= job->slot; slot++) {
-        is_saved = write_table(leftovers, (uint16_t)slot);
+    bool is_saved = write_table(leftovers, job->is_unsharded ? 0 : job->slot);
+    while (is_saved && job->is_unsharded && job->table_slot < SLOTS - 1) {
+        is_saved = write_table(leftovers, (uint16_t)(job->table_slot + 1));
     }
     if (job->plan.copies && !(is_saved && sync_file(leftovers))) {
         leftovers->size = 0;
