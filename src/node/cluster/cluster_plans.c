@@ -200,7 +200,8 @@ void plan_failover(struct cluster_plan *plan, const struct span *args, uint32_t 
     *plan->wish = (struct cluster_wish){.kind = CLUSTER_WISH_FAILOVER, .failover = kind};
 }
 
-/* A primary with keys is refused, unless it only has the copy from its time as a replica. */
+/* A primary with keys is refused, unless it only has the copy from its time as a replica. Even
+ * then, its stray keys must have been saved. */
 void plan_reset(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
     bool is_hard = args_count > 2 && span_is(args[2], "hard");
     if (args_count > 3 || (args_count > 2 && !is_hard && !span_is(args[2], "soft"))) {
@@ -212,7 +213,7 @@ void plan_reset(struct cluster_plan *plan, const struct span *args, uint32_t arg
         plan_refuse(plan, "CLUSTER RESET can't be called with master nodes containing keys");
         return;
     }
-    if (!plan->server->seat->has_copy && refuse_for_strays(plan)) {
+    if (refuse_for_strays(plan)) {
         return;
     }
     *plan->wish = (struct cluster_wish){.kind = CLUSTER_WISH_RESET, .is_hard = is_hard};

@@ -41,7 +41,7 @@ void cluster_strays_restore(struct cluster_seat *seat) {
 }
 
 void cluster_strays_regroup(struct cluster_seat *seat) {
-    if (atomic_load(&seat->strays.needs_mark)) {
+    if (!slot_set_is_empty(&seat->face.unsaved)) {
         slot_set_fill(&seat->face.unsaved);
         slot_set_clear(&seat->strays.rescuing);
     }
@@ -112,15 +112,18 @@ static void find_strays(struct cluster_seat *seat, uint16_t shard, const struct 
     map_add_sent_slots(face->map, shard, 0, &copies);
     map_add_unreceived_slots(face->map, shard, &copies);
     suspect_changed_slots(seat, shard, &copies);
+    /* These flags stay set until the data is complete, also across a promotion. */
     if (strays->was_replica && has_complete_data(seat)) {
         suspect_replicated_slots(seat, shard, &copies);
+        strays->was_replica = false;
+        strays->was_out_of_sync = false;
     }
     slot_set_remove_all(&face->unsaved, ours);
     check_slots(seat, shard);
     strays->ours = *ours;
     strays->index = face->map->index;
-    strays->was_replica = !face->is_primary;
-    strays->was_out_of_sync = !face->map->nodes[face->myself].is_in_sync;
+    strays->was_replica |= !face->is_primary;
+    strays->was_out_of_sync |= !face->is_primary && !face->map->nodes[face->myself].is_in_sync;
 }
 
 /* ---- the rescue ---- */

@@ -71,6 +71,9 @@ START_TEST(a_move_leaves_copies_of_committed_slots_at_its_source_and_of_others_a
     map_add_unreceived_slots(maps.map, maps.map->nodes[maps_find('b')].shard, &slots);
     ck_assert_uint_eq(slot_set_count(&slots), 6);
     ck_assert_uint_eq(slot_set_next(&slots, 0), 4);
+    map_moves_abandon(maps.map, "The site was promoted");
+    slots = sent_by('a', 0);
+    ck_assert_uint_eq(slot_set_count(&slots), 4);
 }
 END_TEST
 
