@@ -735,6 +735,52 @@ START_TEST(the_stray_keys_of_a_database_that_becomes_unsharded_are_saved) {
 }
 END_TEST
 
+/* The node learns of both changes at once, and already hides slot 16383 at that time. */
+START_TEST(a_node_saves_a_database_that_was_taken_over_and_unsharded_while_it_was_down) {
+    struct move move = move_begin(_i, 3);
+    EXPECT(move.source, "+OK", "CLUSTER SET-SHARDED-DATABASES 0,1");
+    EXPECT(move.source, "+OK", "SELECT 1");
+    EXPECT(move.source, "+OK", "SET {t}stray 1");
+    barrier_cluster(move.nodes, 3);
+    eventually_int(client_ask(move.target, "CLUSTER MIGRATION IMPORT 0 15890 15892 16383").bytes[0],
+                   !=, '-');
+    node_expect_soon(&move.nodes[1], "completed", "CLUSTER MIGRATION STATUS ALL");
+    barrier_cluster(move.nodes, 3);
+    take_over_from_dead_source(&move, SLOT);
+    expect_soon(move.target, "+OK", "CLUSTER SET-SHARDED-DATABASES 0");
+    node_restart(&move.nodes[0], server_worker_options[_i]);
+    server_expect_log(&move.nodes[0],
+                      "1 keys that had not been migrated were saved to divergence/slot-16383-db1");
+    move_end(&move, 3);
+}
+END_TEST
+
+/* The shard has lost all its slots, and neither of its nodes can save the keys. */
+START_TEST(a_promoted_replica_with_stray_keys_is_not_reset) {
+    struct move move = move_begin(_i, 3);
+    char command[COMMAND_BYTES];
+    node_expect_soon(&move.nodes[2], "+OK", "CONFIG SET cluster-allow-replica-migration no");
+    snprintf(command, sizeof(command), "CLUSTER REPLICATE %.*s", ID_DIGITS, move.source_id.bytes);
+    node_expect_soon(&move.nodes[2], "+OK", command);
+    node_expect_soon(&move.nodes[2], "db0:keys=2", "INFO keyspace");
+    block_divergence(&move.nodes[0], command);
+    snprintf(command, sizeof(command), "%s/divergence", move.nodes[2].folder);
+    ck_assert_int_eq(rmdir(command), 0);
+    block_divergence(&move.nodes[2], command);
+    EXPECT(move.source, "+OK", "CLUSTER DELSLOTSRANGE 0 16383");
+    expect_soon(move.target, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    barrier_cluster(move.nodes, 3);
+    node_expect_soon(&move.nodes[2], "+OK", "CLUSTER FAILOVER");
+    node_expect_soon(&move.nodes[2], "myself,master", "CLUSTER NODES");
+    redisContext *client = server_connect(&move.nodes[2]);
+    EXPECT_PART(client, "master nodes containing keys", "CLUSTER RESET");
+    expect_soon(client, "+OK", "FLUSHALL");
+    EXPECT(client, "+OK", "CLUSTER RESET");
+    redisFree(client);
+    move_end(&move, 3);
+}
+END_TEST
+
 /* The target crashes with a partial import, which it cannot complete because its syncs hang. */
 START_TEST(a_partial_import_is_not_saved_after_a_crash) {
     injection_begin();
@@ -794,7 +840,9 @@ int main(void) {
         a_partial_import_is_not_saved_after_a_crash,
         a_repeated_migration_succeeds_once_the_target_can_save_its_stray_keys,
         the_stray_keys_of_a_database_that_becomes_unsharded_are_saved,
+        a_node_saves_a_database_that_was_taken_over_and_unsharded_while_it_was_down,
         a_drained_node_keeps_its_role_until_its_stray_keys_are_saved,
+        a_promoted_replica_with_stray_keys_is_not_reset,
         an_atomic_migration_saves_the_keys_of_a_failed_cleanup,
     };
     return unit_run(server_suite("moving", tests, UNIT_COUNT(tests)));

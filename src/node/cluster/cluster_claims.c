@@ -126,7 +126,7 @@ static bool has_own_keys(const struct cluster_seat *seat) {
             return true;
         }
     }
-    return cluster_strays_are_hidden(seat);
+    return cluster_strays_remain(seat);
 }
 
 /* Makes this node a replica, unless it still has keys or a move is bringing it other slots. A node

@@ -53,10 +53,9 @@ uint64_t plan_keys(const struct cluster_plan *plan) {
     return keys;
 }
 
-/* Refuses a command that would discard hidden stray keys of a primary. Returns true if it has. */
+/* Refuses a command that would discard stray keys of a primary. Returns true if it has. */
 static bool refuse_for_strays(struct cluster_plan *plan) {
-    if (!map_is_primary(plan->map, plan->myself) ||
-        !cluster_strays_are_hidden(plan->server->seat)) {
+    if (!map_is_primary(plan->map, plan->myself) || !cluster_strays_remain(plan->server->seat)) {
         return false;
     }
     plan_refuse(plan, "This node has stray keys that are not saved to a divergence file yet. Try "
@@ -208,7 +207,9 @@ void plan_reset(struct cluster_plan *plan, const struct span *args, uint32_t arg
         refuse_syntax(plan);
         return;
     }
-    if (is_primary(plan) && plan_keys(plan) > 0 && !plan->server->seat->has_copy) {
+    const struct cluster_seat *seat = plan->server->seat;
+    if (is_primary(plan) && plan_keys(plan) > 0 &&
+        (!seat->has_copy || cluster_strays_remain(seat))) {
         plan->is_refused_for_keys = true;
         plan_refuse(plan, "CLUSTER RESET can't be called with master nodes containing keys");
         return;

@@ -40,7 +40,18 @@ void cluster_strays_restore(struct cluster_seat *seat) {
     atomic_store(&seat->strays.needs_mark, true);
 }
 
+/* Adds the slots that the shard has lost since the previous topology, other than by a migration. */
+static void suspect_lost_slots(struct cluster_seat *seat) {
+    struct cluster *face = &seat->face;
+    const uint16_t shard = face->map->nodes[face->myself].shard;
+    struct slot_set accounted = {.bits = {0}};
+    map_add_slots(face->map, shard, &accounted);
+    map_add_sent_slots(face->map, shard, seat->strays.index, &accounted);
+    add_difference(&face->unsaved, &seat->strays.ours, &accounted);
+}
+
 void cluster_strays_regroup(struct cluster_seat *seat) {
+    suspect_lost_slots(seat);
     if (!slot_set_is_empty(&seat->face.unsaved)) {
         slot_set_fill(&seat->face.unsaved);
         slot_set_clear(&seat->strays.rescuing);
@@ -50,13 +61,9 @@ void cluster_strays_regroup(struct cluster_seat *seat) {
 /* Adds the slots whose state has just changed so that their keys may be the only ones: slots that
  * the shard has lost or is about to hide, unless a migration accounts for them, and slots that are
  * no longer hidden. `copies` has the slots that any listed migration accounts for. */
-static void suspect_changed_slots(struct cluster_seat *seat, uint16_t shard,
-                                  const struct slot_set *copies) {
+static void suspect_changed_slots(struct cluster_seat *seat, const struct slot_set *copies) {
     struct cluster *face = &seat->face;
-    struct slot_set sent = {.bits = {0}};
-    map_add_sent_slots(face->map, shard, seat->strays.index, &sent);
-    add_difference(&face->unsaved, &seat->strays.ours, &sent);
-
+    suspect_lost_slots(seat);
     struct slot_set known = *copies;
     slot_set_add_all(&known, &face->hidden);
     add_difference(&face->unsaved, &face->map->moved, &known);
@@ -111,8 +118,7 @@ static void find_strays(struct cluster_seat *seat, uint16_t shard, const struct 
     struct slot_set copies = {.bits = {0}};
     map_add_sent_slots(face->map, shard, 0, &copies);
     map_add_unreceived_slots(face->map, shard, &copies);
-    suspect_changed_slots(seat, shard, &copies);
-    /* These flags stay set until the data is complete, also across a promotion. */
+    suspect_changed_slots(seat, &copies);
     if (strays->was_replica && has_complete_data(seat)) {
         suspect_replicated_slots(seat, shard, &copies);
         strays->was_replica = false;
@@ -170,11 +176,12 @@ void cluster_strays_follow(struct cluster_seat *seat, const struct slot_set *our
     begin_rescue(seat);
 }
 
-bool cluster_strays_are_hidden(const struct cluster_seat *seat) {
-    struct slot_set slots = seat->face.unsaved;
-    slot_set_keep(&slots, &seat->face.hidden);
-    for (uint32_t slot = 0; (slot = slot_set_next(&slots, slot)) < SLOTS; slot++) {
-        if (stored_keys(seat, (uint16_t)slot) > 0) {
+bool cluster_strays_remain(const struct cluster_seat *seat) {
+    const struct cluster *face = &seat->face;
+    for (uint32_t slot = 0; (slot = slot_set_next(&face->unsaved, slot)) < SLOTS; slot++) {
+        const bool is_foreign = face->map->slots[slot].owner != MAP_NOBODY ||
+                                slot_set_has(&face->hidden, (uint16_t)slot);
+        if (is_foreign && stored_keys(seat, (uint16_t)slot) > 0) {
             return true;
         }
     }

@@ -31,9 +31,11 @@ struct cluster_strays {
     /* As of the previous call of cluster_strays_follow(). */
     struct slot_set ours; /* the shard's slots */
     uint64_t index;       /* of the topology */
+    bool blocks_import;   /* a migration to this shard waited for the rescue */
+
+    /* These stay set until a call finds the data complete, also across a promotion. */
     bool was_replica;
     bool was_out_of_sync;
-    bool blocks_import; /* a migration to this shard waited for the rescue */
 
     struct slot_set rescuing; /* the slots that the running rescue saves */
     int64_t pause_us;         /* before the next attempt after a failure; 0 after a success */
@@ -50,11 +52,12 @@ void cluster_strays_restore(struct cluster_seat *seat);
  * needed. `ours` has the shard's slots. Called before moved_slots_follow() hides any slot. */
 void cluster_strays_follow(struct cluster_seat *seat, const struct slot_set *ours);
 /* Called when the set of sharded databases has changed. Stray keys may now belong to other slots,
- * so a node that has any suspects all slots. */
+ * so a node that may have any suspects all slots. */
 void cluster_strays_regroup(struct cluster_seat *seat);
-/* Whether hidden keys await their rescue. The node is then not empty, so it must not become a
- * replica or be reset. */
-bool cluster_strays_are_hidden(const struct cluster_seat *seat);
+/* Whether the node has unsaved stray keys, visible or hidden. A primary must then not become a
+ * replica or be reset. Visible keys of unassigned slots are not stray, so a replica can still be
+ * reset after it or its primary has left the cluster. */
+bool cluster_strays_remain(const struct cluster_seat *seat);
 /* Counts the saved keys of one slot as a divergence, which raises the operator's alert. */
 void cluster_strays_report(const struct cluster_seat *seat, uint64_t keys);
 /* Completes a rescue that has ended, or retries a failed one. On the cluster thread. */

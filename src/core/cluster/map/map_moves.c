@@ -65,9 +65,10 @@ void map_add_sent_slots(const struct map *map, uint16_t shard, uint64_t after_in
         slot_set_remove_all(&sent, &move->left);
         /* After a drain, the sharded databases can change. A copy then spreads from the anchor to
          * all slots, or comes to belong to the anchor. */
-        if (map->shards[shard].slots == 0 && slot_set_has(&sent, SLOT_ANCHOR)) {
+        const bool may_spread = after_index == 0 && map->shards[shard].slots == 0;
+        if (may_spread && slot_set_has(&sent, SLOT_ANCHOR)) {
             slot_set_fill(&sent);
-        } else if (map->shards[shard].slots == 0) {
+        } else if (may_spread) {
             slot_set_add(&sent, SLOT_ANCHOR);
         }
         slot_set_add_all(slots, &sent);

@@ -85,8 +85,8 @@ uint32_t map_moves_running(const struct map *map);
 void map_add_arriving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 void map_add_leaving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 /* Adds the slots of which the shard may still have a copy, because it has committed them as the
- * source of a listed move. Ignores moves that ended at or before the entry `after_index`, unless
- * that is 0. */
+ * source of a listed move. If `after_index` is not 0, adds exactly the committed slots of the moves
+ * that had not ended by that entry. */
 void map_add_sent_slots(const struct map *map, uint16_t shard, uint64_t after_index,
                         struct slot_set *slots);
 /* Adds the slots of which the shard may have a partial copy, because a listed move to it has not

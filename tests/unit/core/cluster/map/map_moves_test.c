@@ -89,6 +89,8 @@ START_TEST(a_shard_that_was_drained_of_the_anchor_may_have_copies_in_all_slots) 
     ck_assert(maps_apply(commit_of(2, 0, SLOTS / 2 - 1)));
     sent = sent_by('a', 0);
     ck_assert_uint_eq(slot_set_count(&sent), SLOTS);
+    sent = sent_by('a', move_of(1)->ended_index);
+    ck_assert_uint_eq(slot_set_count(&sent), SLOTS / 2);
 }
 END_TEST
 
