@@ -1254,7 +1254,8 @@ static void catch_up(struct world *world) {
     }
 }
 
-/* Rounds over all slots, and what they lead to. */
+/* Requests digests until every flipped bit is repaired. Also runs the syncer, because a direct WAL
+ * stops writing when its ring is full. */
 static void heal(struct world *world) {
     uint32_t steps = 0;
     while (world->broken == NULL && has_flips(world) &&
@@ -1266,6 +1267,7 @@ static void heal(struct world *world) {
             digest_ask(world, &request);
             oplog_append(world->oplog, &world->batch, world->now_ms);
             oplog_step_write(world->oplog);
+            oplog_step_sync(world->oplog);
         }
         replicas_step(world);
     }
