@@ -49,7 +49,10 @@ struct dictionary_class {
     struct window window;
     uint32_t windows_left;  /* until the next regular test; any other test is early */
     uint64_t watched_bytes; /* since the last test */
-    double usual_share;     /* compressed bytes per original byte in the last test */
+    double usual_share;     /* compressed bytes per original byte in the last test, or else 0 */
+    /* The last test was the first, or did much worse than the previous one. The data may have
+     * changed during it, so that usual_share describes a dictionary that does not suit the data. */
+    bool is_in_doubt;
 };
 
 struct thorough_encoder {
@@ -239,6 +242,11 @@ static double window_share(const struct window *window) {
     return (double)window->current_bytes / (double)window->original_bytes;
 }
 
+/* Whether the window has compressed much worse than that of the last test. True before any test. */
+static bool is_worse_than_usual(const struct dictionary_class *class) {
+    return window_share(&class->window) > WORSE_FACTOR * class->usual_share;
+}
+
 /* Whether the candidate has gained enough to justify its memory. An early test only looks for a
  * change of data, and so requires a larger gain. */
 static bool is_candidate_needed(const struct dictionaries *dictionaries,
@@ -279,10 +287,11 @@ static bool window_is_complete(const struct dictionaries *dictionaries,
                                                 class->window.original_bytes >= WINDOW_BYTES;
 }
 
-/* Counts a watched window, and starts sampling if a regular or an early test is due. */
+/* Counts a watched window, and starts sampling if a regular or an early test is due. A doubtful
+ * test is repeated, unless an early test will follow anyway. */
 static void watch_judge(const struct dictionaries *dictionaries, struct dictionary_class *class) {
-    const bool is_worse = window_share(&class->window) > WORSE_FACTOR * class->usual_share;
-    class->windows_left = is_worse ? 0 : class->windows_left - 1;
+    const bool must_repeat = class->is_in_doubt && dictionaries->watched_bytes_max == 0;
+    class->windows_left = must_repeat || is_worse_than_usual(class) ? 0 : class->windows_left - 1;
     class->watched_bytes += class->window.original_bytes;
     if (class->windows_left == 0 || (dictionaries->watched_bytes_max != 0 &&
                                      class->watched_bytes > dictionaries->watched_bytes_max)) {
@@ -301,6 +310,7 @@ static void window_end(struct dictionaries *dictionaries, struct dictionary_clas
     case STAGE_TESTING:
         test_judge(dictionaries, class);
         test_drop(dictionaries, class);
+        class->is_in_doubt = is_worse_than_usual(class);
         class->usual_share = window_share(window);
         if (class->windows_left == 0) {
             class->windows_left = dictionaries->is_restless ? 1 : WATCHED_WINDOWS;

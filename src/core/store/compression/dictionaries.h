@@ -6,6 +6,9 @@
  *   SAMPLING --(candidate is full)--> TESTING --(one window; the winner is current)--> WATCHING
  *       ^-------------------(the ratio has fallen, or enough values have passed)-----------'
  *
+ * The ratio of incompressible data cannot fall, so compressible data that follows it waits for the
+ * next test.
+ *
  * If the candidate does much better on some value, the test also includes a rival: the existing
  * dictionary that suits this value best. So a kind of data that returns needs no new dictionary.
  *

@@ -6,6 +6,8 @@
 
 /* Several times as many values as it takes to replace a dictionary. */
 #define LEARNING_VALUES (10 * DICTIONARY_BYTES / SAMPLE_VALUE_BYTES_MIN)
+/* More values than it takes to watch one window, sample a candidate and test it. */
+#define CYCLE_VALUES 250
 
 /* Each test leaves the dictionaries empty. */
 static struct dictionaries dictionaries;
@@ -69,6 +71,32 @@ START_TEST(the_dictionary_follows_changed_data) {
         ck_assert_uint_eq(dictionaries.count, 1);
     }
     finish();
+}
+END_TEST
+
+/* Compresses so many values in class 0. */
+static void pass(unsigned kind, unsigned values) {
+    for (unsigned i = 0; i < values; i++) {
+        struct held held = hold(0, kind);
+        release(&held);
+    }
+}
+
+/* Each round changes the data ten values later: around the first test, or around a later one. Early
+ * tests end shortly after the change, as they do when a cache becomes full. */
+START_TEST(a_change_of_data_during_a_test_is_followed_too) {
+    const double usual_ratio = learn(SAMPLE_TEXT);
+    finish();
+    for (unsigned values = 0; values < 2 * CYCLE_VALUES; values += 10) {
+        dictionaries.watched_bytes_max = 1;
+        pass(SAMPLE_TEXT, values);
+        pass(SAMPLE_TEXT + 1, CYCLE_VALUES / 2);
+        dictionaries.watched_bytes_max = 0;
+        const double ratio = learn(SAMPLE_TEXT + 1);
+        ck_assert_msg(ratio > usual_ratio * 2 / 3, "after %u values, the ratio is %.2f, not %.2f",
+                      values, ratio, usual_ratio);
+        finish();
+    }
 }
 END_TEST
 
@@ -162,6 +190,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_dictionary_follows_changed_data,
+        a_change_of_data_during_a_test_is_followed_too,
         a_kind_that_returns_gets_its_former_dictionary,
         steady_data_rarely_gets_another_dictionary,
         incompressible_data_gets_no_dictionary_but_later_text_does,
