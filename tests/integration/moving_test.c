@@ -735,7 +735,8 @@ START_TEST(the_stray_keys_of_a_database_that_becomes_unsharded_are_saved) {
 }
 END_TEST
 
-/* The node learns of both changes at once, and already hides slot 16383 at that time. */
+/* The node learns of both changes at once, and already hides slot 16383 at that time. It must not
+ * take the database's keys for copies that a migration has left. */
 START_TEST(a_node_saves_a_database_that_was_taken_over_and_unsharded_while_it_was_down) {
     struct move move = move_begin(_i, 3);
     EXPECT(move.source, "+OK", "CLUSTER SET-SHARDED-DATABASES 0,1");
@@ -755,7 +756,8 @@ START_TEST(a_node_saves_a_database_that_was_taken_over_and_unsharded_while_it_wa
 }
 END_TEST
 
-/* The shard has lost all its slots, and neither of its nodes can save the keys. */
+/* The shard has lost all its slots, and neither of its nodes can save the keys. A promoted replica
+ * may normally be reset with its keys, but these exist in no other shard. */
 START_TEST(a_promoted_replica_with_stray_keys_is_not_reset) {
     struct move move = move_begin(_i, 3);
     char command[COMMAND_BYTES];

@@ -79,7 +79,7 @@ static void suspect_replicated_slots(struct cluster_seat *seat, uint16_t shard,
     struct slot_set accounted = *copies;
     if (seat->strays.was_out_of_sync) {
         slot_set_clear(&accounted);
-        map_add_sent_slots(face->map, shard, 0, &accounted);
+        map_add_retained_slots(face->map, shard, &accounted);
         map_add_arriving_slots(face->map, shard, &accounted);
     }
     slot_set_keep(&accounted, &face->map->moved);
@@ -116,7 +116,7 @@ static void find_strays(struct cluster_seat *seat, uint16_t shard, const struct 
     struct cluster *face = &seat->face;
     struct cluster_strays *strays = &seat->strays;
     struct slot_set copies = {.bits = {0}};
-    map_add_sent_slots(face->map, shard, 0, &copies);
+    map_add_retained_slots(face->map, shard, &copies);
     map_add_unreceived_slots(face->map, shard, &copies);
     suspect_changed_slots(seat, &copies);
     if (strays->was_replica && has_complete_data(seat)) {

@@ -33,7 +33,8 @@ struct cluster_strays {
     uint64_t index;       /* of the topology */
     bool blocks_import;   /* a migration to this shard waited for the rescue */
 
-    /* These stay set until a call finds the data complete, also across a promotion. */
+    /* These stay set until a call finds the data complete, because the keys that arrive during a
+     * sync must also be checked after a promotion. */
     bool was_replica;
     bool was_out_of_sync;
 

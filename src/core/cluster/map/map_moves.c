@@ -52,27 +52,42 @@ void map_add_leaving_slots(const struct map *map, uint16_t shard, struct slot_se
     }
 }
 
+/* Adds the slots that the move has committed. */
+static void add_committed_slots(const struct map_move *move, struct slot_set *slots) {
+    struct slot_set committed = move->slots;
+    slot_set_remove_all(&committed, &move->left);
+    slot_set_add_all(slots, &committed);
+}
+
 void map_add_sent_slots(const struct map *map, uint16_t shard, uint64_t after_index,
                         struct slot_set *slots) {
     for (uint16_t i = 0; i < map->moves_count; i++) {
         const struct map_move *move = &map->moves[i];
-        const bool is_recent =
-            after_index == 0 || move->state == MAP_MOVE_RUNNING || move->ended_index > after_index;
-        if (!is_recent || map_move_source(map, move) != shard) {
-            continue;
+        if (map_move_source(map, move) == shard &&
+            (move->state == MAP_MOVE_RUNNING || move->ended_index > after_index)) {
+            add_committed_slots(move, slots);
         }
-        struct slot_set sent = move->slots;
-        slot_set_remove_all(&sent, &move->left);
-        /* After a drain, the sharded databases can change. A copy then spreads from the anchor to
-         * all slots, or comes to belong to the anchor. */
-        const bool may_spread = after_index == 0 && map->shards[shard].slots == 0;
-        if (may_spread && slot_set_has(&sent, SLOT_ANCHOR)) {
-            slot_set_fill(&sent);
-        } else if (may_spread) {
-            slot_set_add(&sent, SLOT_ANCHOR);
-        }
-        slot_set_add_all(slots, &sent);
     }
+}
+
+void map_add_retained_slots(const struct map *map, uint16_t shard, struct slot_set *slots) {
+    struct slot_set retained = {.bits = {0}};
+    bool is_source = false;
+    for (uint16_t i = 0; i < map->moves_count; i++) {
+        if (map_move_source(map, &map->moves[i]) == shard) {
+            add_committed_slots(&map->moves[i], &retained);
+            is_source = true;
+        }
+    }
+    /* After a drain, the sharded databases can change. A copy then spreads from the anchor to all
+     * slots, or comes to belong to the anchor. */
+    const bool is_drained = is_source && map->shards[shard].slots == 0;
+    if (is_drained && slot_set_has(&retained, SLOT_ANCHOR)) {
+        slot_set_fill(&retained);
+    } else if (is_drained) {
+        slot_set_add(&retained, SLOT_ANCHOR);
+    }
+    slot_set_add_all(slots, &retained);
 }
 
 void map_add_unreceived_slots(const struct map *map, uint16_t shard, struct slot_set *slots) {

@@ -84,11 +84,13 @@ uint32_t map_moves_running(const struct map *map);
 /* Adds the slots that running moves still have to bring to the shard, or take from it. */
 void map_add_arriving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 void map_add_leaving_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
-/* Adds the slots of which the shard may still have a copy, because it has committed them as the
- * source of a listed move. If `after_index` is not 0, adds exactly the committed slots of the moves
- * that had not ended by that entry. */
+/* Adds the slots that the shard has committed as the source of the listed moves that had not ended
+ * by the entry `after_index`. */
 void map_add_sent_slots(const struct map *map, uint16_t shard, uint64_t after_index,
                         struct slot_set *slots);
+/* Adds the slots of which the shard may still have a copy, because it is the source of a listed
+ * move. */
+void map_add_retained_slots(const struct map *map, uint16_t shard, struct slot_set *slots);
 /* Adds the slots of which the shard may have a partial copy, because a listed move to it has not
  * committed them. The move may be running, or may have ended. */
 void map_add_unreceived_slots(const struct map *map, uint16_t shard, struct slot_set *slots);

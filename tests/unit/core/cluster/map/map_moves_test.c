@@ -56,6 +56,12 @@ static struct slot_set sent_by(char node, uint64_t after_index) {
     return slots;
 }
 
+static struct slot_set copies_of(char node) {
+    struct slot_set slots = {.bits = {0}};
+    map_add_retained_slots(maps.map, maps.map->nodes[maps_find(node)].shard, &slots);
+    return slots;
+}
+
 START_TEST(a_move_leaves_copies_of_committed_slots_at_its_source_and_of_others_at_its_target) {
     begin_first_move();
     ck_assert(maps_apply(commit_of(1, 0, 3)));
@@ -66,13 +72,13 @@ START_TEST(a_move_leaves_copies_of_committed_slots_at_its_source_and_of_others_a
     ck_assert_uint_eq(slot_set_next(&slots, 0), 0);
     slots = sent_by('a', end);
     ck_assert(slot_set_is_empty(&slots));
-    slots = sent_by('b', 0);
+    slots = copies_of('b');
     ck_assert(slot_set_is_empty(&slots));
     map_add_unreceived_slots(maps.map, maps.map->nodes[maps_find('b')].shard, &slots);
     ck_assert_uint_eq(slot_set_count(&slots), 6);
     ck_assert_uint_eq(slot_set_next(&slots, 0), 4);
     map_moves_abandon(maps.map, "The site was promoted");
-    slots = sent_by('a', 0);
+    slots = copies_of('a');
     ck_assert_uint_eq(slot_set_count(&slots), 4);
 }
 END_TEST
@@ -83,14 +89,14 @@ START_TEST(a_shard_that_was_drained_of_the_anchor_may_have_copies_in_all_slots) 
     ck_assert(maps_apply(maps_slots(MAP_SLOTS_ADD, 'a', SLOT_ANCHOR, SLOT_ANCHOR)));
     ck_assert(maps_apply(begin_of(1, SLOT_ANCHOR, SLOT_ANCHOR)));
     ck_assert(maps_apply(commit_of(1, SLOT_ANCHOR, SLOT_ANCHOR)));
-    struct slot_set sent = sent_by('a', 0);
-    ck_assert_uint_eq(slot_set_count(&sent), 1);
+    struct slot_set slots = copies_of('a');
+    ck_assert_uint_eq(slot_set_count(&slots), 1);
     ck_assert(maps_apply(begin_of(2, 0, SLOTS / 2 - 1)));
     ck_assert(maps_apply(commit_of(2, 0, SLOTS / 2 - 1)));
-    sent = sent_by('a', 0);
-    ck_assert_uint_eq(slot_set_count(&sent), SLOTS);
-    sent = sent_by('a', move_of(1)->ended_index);
-    ck_assert_uint_eq(slot_set_count(&sent), SLOTS / 2);
+    slots = copies_of('a');
+    ck_assert_uint_eq(slot_set_count(&slots), SLOTS);
+    slots = sent_by('a', move_of(1)->ended_index);
+    ck_assert_uint_eq(slot_set_count(&slots), SLOTS / 2);
 }
 END_TEST
 
