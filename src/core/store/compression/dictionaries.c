@@ -49,7 +49,7 @@ struct dictionary_class {
     struct window window;
     uint32_t windows_left;  /* until the next regular test; any other test is early */
     uint64_t watched_bytes; /* since the last test */
-    double usual_share;     /* compressed bytes per original byte in the last test, or else 0 */
+    double usual_share;     /* compressed bytes per original byte in the last test; 0 at first */
     /* The last test was the first, or did much worse than the previous one. The data may have
      * changed during it, so that usual_share describes a dictionary that does not suit the data. */
     bool is_in_doubt;
@@ -288,7 +288,7 @@ static bool window_is_complete(const struct dictionaries *dictionaries,
 }
 
 /* Counts a watched window, and starts sampling if a regular or an early test is due. A doubtful
- * test is repeated, unless an early test will follow anyway. */
+ * test is repeated, unless watched_bytes_max limits the wait for the next one. */
 static void watch_judge(const struct dictionaries *dictionaries, struct dictionary_class *class) {
     const bool must_repeat = class->is_in_doubt && dictionaries->watched_bytes_max == 0;
     class->windows_left = must_repeat || is_worse_than_usual(class) ? 0 : class->windows_left - 1;

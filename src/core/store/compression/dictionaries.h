@@ -6,8 +6,9 @@
  *   SAMPLING --(candidate is full)--> TESTING --(one window; the winner is current)--> WATCHING
  *       ^-------------------(the ratio has fallen, or enough values have passed)-----------'
  *
- * The ratio of incompressible data cannot fall, so compressible data that follows it waits for the
- * next test.
+ * The data may change during a test. So if watched_bytes_max is 0, a class repeats its first test,
+ * and any test that ends much worse than the previous one. The ratio of incompressible data cannot
+ * fall, so compressible data that follows it waits for the next test.
  *
  * If the candidate does much better on some value, the test also includes a rival: the existing
  * dictionary that suits this value best. So a kind of data that returns needs no new dictionary.
