@@ -127,6 +127,23 @@ class RealNodes(unittest.TestCase):
         agreed.assert_called_once()
         self.assertIn(source.id, target.nodes())
 
+    def test_a_node_with_stray_keys_is_removed_only_after_it_has_returned_them(self) -> None:
+        owner, other = self.nodes(TARN_SERVER, 2)
+        self.assertEqual(other.ask("CLUSTER", "SETSLOT", OPEN_SLOT, "IMPORTING", owner.id), b"OK")
+        self.assertEqual(owner.ask("MIGRATE", "127.0.0.1", other.port, KEY, 0, 60000), b"OK")
+        self.assertEqual(other.ask("CLUSTER", "SETSLOT", OPEN_SLOT, "STABLE"), b"OK")
+        self.assertIn("has 1 stray key", self.tool(owner, "remove", other.address, "--yes", status=69))
+        self.assertEqual(owner.ask("CLUSTER", "DELSLOTS", 0), b"OK")
+        said = self.tool(owner, "remove", other.address, "--yes", status=69)
+        self.assertIn(other.id, owner.nodes())
+        self.assertEqual(owner.ask("CLUSTER", "ADDSLOTS", 0), b"OK")
+        wait_until("both nodes serve keys", lambda: all(b"cluster_state:ok" in node.ask("CLUSTER", "INFO")
+                                                        for node in (owner, other)))
+        subprocess.run(said.split("`")[1].split(), check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+        self.tool(owner, "remove", other.address, "--yes")
+        self.assertNotIn(other.id, owner.nodes())
+        self.assertEqual(owner.ask("GET", KEY), b"1")
+
     def test_a_job_outlives_the_tool_and_a_later_run_follows_it_through_a_failover(self) -> None:
         nodes = self.nodes(TARN_SERVER, 4, 1)
         source, target, _, heir = nodes

@@ -18,6 +18,7 @@ from .suggestion import suggest
 
 PATIENCE_SECONDS = 60
 MEET_SECONDS = 5
+CLEANUP_SECONDS = 3             # a node saves and deletes the last keys of a lost slot in the background
 VOTE_TRANSFER_SECONDS = 10      # in addition to the server's own delay
 NODE_TIMEOUT_SECONDS_MAX = 60   # the server clamps cluster-node-timeout to this value
 VOTERS_LEAST = 3                # with fewer, nodes of Tarn report a weakness
@@ -332,6 +333,31 @@ def shard_for(cluster: Cluster, place: Place, leaving: Iterable[str] = ()) -> st
     if not shards:
         raise NodeError("cannot assign the replica: no other shard owns slots")
     return neediest_shard(place, shards)
+
+
+def refuse_stray_keys(cluster: Cluster, node: Node) -> None:
+    """Refuses to remove a drained primary of Tarn that still has keys of other nodes' slots. It could not be reset, and
+    outside the cluster it would never save them. For a node with keys of unassigned slots, the server decides."""
+    if not cluster.is_tarn or node.problem or node.primary_id or not node.keys:
+        return
+    unassigned = set(range(SLOTS)).difference(*(other.slots for other in cluster.nodes.values()))
+    deadline = time.monotonic() + CLEANUP_SECONDS
+    with closing(Link(node.address, cluster.access)) as link:
+        if unassigned and any(link.ask_each([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in unassigned])):
+            return
+        while keys := _keys_as_primary(link):
+            if time.monotonic() > deadline:
+                raise NodeError(f"{node.address} stays in the cluster, because it has {count_text(keys, 'stray key')} in "
+                                "slots of other nodes. Return stray keys to their owners with `redis-cli --cluster fix "
+                                f"{node.address} --cluster-search-multiple-owners`, and repeat this command. For "
+                                "alternatives, see docs/moves.md#key-by-key-migration")
+            time.sleep(0.1)
+
+
+def _keys_as_primary(link: Link) -> int:
+    """Counts the node's keys. Returns 0 for a replica, which a drained primary can become at any moment."""
+    info = parse_info(link.text("INFO", "replication", "keyspace"))
+    return sum(database_keys(info).values()) if info.get("role") == "master" else 0
 
 
 def forget(cluster: Cluster, old: Node, resets: bool = True) -> None:

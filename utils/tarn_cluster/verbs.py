@@ -25,8 +25,8 @@ from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
 from .layout import Place, shards_of, with_standby
 from .link import Access, Address, NodeError
-from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, replicate, set_sharded,
-                      settle, shard_for, wait_for_copies, wait_for_standby)
+from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, refuse_stray_keys,
+                      replicate, set_sharded, settle, shard_for, wait_for_copies, wait_for_standby)
 from .move import Mover
 from .node import Node, count_text, named, slot_ranges
 from .quorums import intended_quorum_notes
@@ -345,7 +345,7 @@ class Run:
         node.primary_id = primary.id
 
     def remove(self) -> int:
-        """Drains a node and takes it out of the cluster."""
+        """Drains a node and takes it out of the cluster, unless stray keys remain on it."""
         cluster = self._read_to_move()
         node = cluster.find(self.args.name, prefers_lost=True)
         if node.is_loading:
@@ -366,6 +366,7 @@ class Run:
         elif not agreed(self.args):
             return 0
         cluster = self.read_nodes()
+        refuse_stray_keys(cluster, cluster.nodes[node.id])
         self._place_anew([copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id], node)
         forget(cluster, cluster.nodes[node.id])
         self.say(f"{node.address} is no longer in the cluster.")
