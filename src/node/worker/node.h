@@ -208,6 +208,8 @@ struct node_counters {
     /* The warning that the data exceeds maxmemory is suppressed until this time. Index 1 is for a
      * replica that ignores maxmemory, and index 0 for any other node: memory_warning.h. */
     atomic_int_least64_t memory_quiet_ms[2];
+    atomic_int_least64_t arrival_quiet_ms;     /* likewise for the warning of a slot migration */
+    atomic_bool has_evicted;                   /* a key, since startup */
     atomic_uint_least64_t compression_ceiling; /* cold/compressing.h */
     atomic_uint_least64_t cutting_bytes;       /* of images, until they are stored or sent */
     /* An upper bound on the bytes that forwarded requests and replies occupy: transit.h. */

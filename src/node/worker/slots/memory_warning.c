@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/slots/node_capacity.h"
 
 #define QUIET_MS 60000
 #define MIB (1024.0 * 1024.0)
@@ -47,9 +48,30 @@ void memory_warning_after_load(struct node *node) {
 }
 
 void memory_warning_before_eviction(const struct worker *worker) {
+    atomic_bool *has_evicted = &worker->node->counters.has_evicted;
+    if (!atomic_load_explicit(has_evicted, memory_order_relaxed)) {
+        atomic_store(has_evicted, true);
+    }
     if (node_is_led(worker->node) || is_oversized(worker->node, RUNNING_MARGIN_PART)) {
         warn(worker->node, worker->steady_ms);
     }
+}
+
+void memory_warning_before_arrival(const struct worker *worker, uint64_t bytes) {
+    struct node *node = worker->node;
+    const struct capacity capacity = {node_capacity_options(node->store_options),
+                                      node_capacity_usage(node)};
+    const struct capacity_verdict verdict = capacity_judge(&capacity, bytes);
+    if (verdict.fit == CAPACITY_FITS || capacity.options.policy == CAPACITY_REJECTS ||
+        atomic_exchange(&node->counters.arrival_quiet_ms, worker->steady_ms + QUIET_MS) >
+            worker->steady_ms) {
+        return;
+    }
+    log_warning("A slot migration brings about %.1f MiB more than fits in maxmemory. This node %s "
+                "evict keys according to maxmemory-policy. To prevent that, raise maxmemory or "
+                "cancel the migration.",
+                (double)verdict.excess_bytes / MIB,
+                verdict.fit == CAPACITY_EXCEEDED ? "will" : "may");
 }
 
 void memory_warning_cron(struct node *node) {

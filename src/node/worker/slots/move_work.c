@@ -13,6 +13,7 @@
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
 #include "node/worker/slots/cutting.h"
+#include "node/worker/slots/memory_warning.h"
 #include "node/worker/slots/move_digest.h"
 #include "node/worker/slots/move_payload.h"
 #include "node/worker/slots/moved_slots.h"
@@ -366,9 +367,14 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
                        : PART_RESTS;
         }
         /* Otherwise the target would evict all of its own keys in vain. */
-        return is_too_small(worker->node, part->number)
-                   ? fail(lane->work, true, "cannot fit the slots within its maxmemory", "")
-                   : empty_slots(lane);
+        if (is_too_small(worker->node, part->number)) {
+            return fail(lane->work, true, "cannot fit the slots within its maxmemory", "");
+        }
+        const enum outcome outcome = empty_slots(lane);
+        if (outcome == PART_DONE) {
+            memory_warning_before_arrival(worker, part->number);
+        }
+        return outcome;
     }
     const bool needs_disk = kind == MOVE_PAYLOAD_IMAGE ? intake_goes_to_disk(worker->node)
                                                        : node_is_over_memory(worker->node);
