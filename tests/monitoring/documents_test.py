@@ -83,6 +83,12 @@ COLD = {
     "tarn_cold_read_errors_total": "5+0",
     "tarn_cold_write_errors_total": "5+0",
 }
+# A replica of a session store that is just full, and that once evicted keys.
+SESSIONS = {
+    **{name.replace('"noeviction"', '"volatile-lru",role="slave"'): values for name, values in HEALTHY.items()},
+    "redis_memory_max_bytes": "950+0",
+    "redis_evicted_keys_total": "5+0",
+}
 # A standby node that is cut off has these symptoms, which must not raise alerts of their own.
 CUT_OFF = {**HEALTHY, "redis_cluster_state": "0+0", "redis_master_link_up": "0+0", "tarn_site_lag_seconds": "0+60"}
 # For each alert, the one series that differs.
@@ -101,6 +107,8 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnCommandsWaiting": ('tarn_wait_seconds_count{cause="log"}', "0+2"),
     "TarnHotKey": ("tarn_hot_key_commands_per_second", "50000+0"),
     "TarnMemoryNearLimit": ("redis_memory_max_bytes", "1000+0"),
+    "TarnVolatileEviction": ("redis_evicted_keys_total", "5+1"),
+    "TarnReplicaTooSmall": ("redis_memory_max_bytes", "800+0"),
     "TarnContainerMemory": ("tarn_memory_limit_used_bytes", "1600+0"),
     "TarnColdKeysFillMemory": ('tarn_cold_status{status="memory_full"}', "1+0"),
     "TarnColdNearLimit": ("tarn_cold_bytes", "9500+0"),
@@ -182,8 +190,12 @@ class Documents(unittest.TestCase):
             series += series_of("new", successor)
         for node, due in ("missed a backup", "600+0"), ("backed up", "90000+0"):
             series += series_of(node, {'tarn_backup_due_timestamp_seconds{job="scheduled"}': due})
+        series += series_of("sessions", SESSIONS)
+        series += series_of("evicting cache", {**cache, "redis_evicted_keys_total": "5+1"})
         for alert, (name, values) in TROUBLES.items():
-            series += series_of(alert, {**(COLD if "Cold" in alert else CUT_OFF if "HomeSite" in alert else HEALTHY), name: values})
+            usual = (COLD if "Cold" in alert else CUT_OFF if "HomeSite" in alert
+                     else SESSIONS if alert in ("TarnVolatileEviction", "TarnReplicaTooSmall") else HEALTHY)
+            series += series_of(alert, {**usual, name: values})
         firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",
                   "exp_samples": [{"labels": f'{{alertname="{alert}",instance="{alert}"}}', "value": 1}
                                   for alert in TROUBLES]}

@@ -254,7 +254,14 @@ const struct metric metric_table[] = {
     {COUNTER("redis_expired_keys_total", "Keys that have expired."), .field = "expired_keys",
      PANEL("Expired keys", "ops")},
     {COUNTER("redis_evicted_keys_total", "Keys evicted because of maxmemory."),
-     .field = "evicted_keys", PANEL("Evicted keys", "ops")},
+     .field = "evicted_keys",
+     .alert = {"TarnVolatileEviction",
+               "increase(redis_evicted_keys_total[5m]) > 0 and on (job, instance) "
+               "redis_instance_info{maxmemory_policy=~\"volatile-.*\"}",
+               "0m", WARNING,
+               "Keys with a TTL, such as sessions, are being evicted before they expire. Raise "
+               "maxmemory, or add a shard."},
+     PANEL("Evicted keys", "ops")},
     {GAUGE("tarn_hot_key_commands_per_second",
            "Command rate of each of the ten hottest keys that receive at least 1% of commands. The "
            "key label is empty unless the user may read the key."),
@@ -276,6 +283,13 @@ const struct metric metric_table[] = {
      PANEL("Memory in use", "bytes")},
     {GAUGE("redis_memory_max_bytes", "Configured value of maxmemory. 0 means no limit."),
      .field = "maxmemory",
+     .alert = {"TarnReplicaTooSmall",
+               "(redis_memory_used_bytes - redis_mem_not_counted_for_eviction_bytes) / "
+               "(redis_memory_max_bytes > 0) > 1.05 and on (job, instance) "
+               "redis_instance_info{role=\"slave\"}",
+               "5m", WARNING,
+               "The replica's data exceeds its maxmemory. As a primary, it would evict keys or "
+               "reject writes."},
      .panel = {"Share of maxmemory", "percentunit",
                "(redis_memory_used_bytes{} - redis_mem_not_counted_for_eviction_bytes{}) / "
                "(redis_memory_max_bytes{} > 0)"}},

@@ -75,6 +75,14 @@ groups:
         annotations:
           summary: "Waits for {{ $labels.cause }} take {{ $value | humanizeDuration }} on average."
           description: "On {{ $labels.instance }}. See TarnCommandsWaiting in docs/operations.md."
+      - alert: TarnVolatileEviction
+        expr: "increase(redis_evicted_keys_total[5m]) > 0 and on (job, instance) redis_instance_info{maxmemory_policy=~\"volatile-.*\"}"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Keys with a TTL, such as sessions, are being evicted before they expire. Raise maxmemory, or add a shard."
+          description: "On {{ $labels.instance }}. See TarnVolatileEviction in docs/operations.md."
       - alert: TarnHotKey
         expr: "tarn_hot_key_share > 0.5 and tarn_hot_key_commands_per_second > 20000"
         for: 10m
@@ -91,6 +99,14 @@ groups:
         annotations:
           summary: "More than 90% of maxmemory is used, and eviction is disabled."
           description: "On {{ $labels.instance }}. See TarnMemoryNearLimit in docs/operations.md."
+      - alert: TarnReplicaTooSmall
+        expr: "(redis_memory_used_bytes - redis_mem_not_counted_for_eviction_bytes) / (redis_memory_max_bytes > 0) > 1.05 and on (job, instance) redis_instance_info{role=\"slave\"}"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The replica's data exceeds its maxmemory. As a primary, it would evict keys or reject writes."
+          description: "On {{ $labels.instance }}. See TarnReplicaTooSmall in docs/operations.md."
       - alert: TarnContainerMemory
         expr: "tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.9 or tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.75 unless (redis_memory_max_bytes > 0) <= 0.9 * tarn_memory_limit_bytes"
         for: 1m
