@@ -53,7 +53,8 @@ static void check_figures(struct span bytes) {
         struct balance_figures figures = told;
         balancer_take_figures(balancer, map, 0, &(struct balance_figures){.weight = 100});
         balancer_take_figures(balancer, map, 1, &figures);
-        balancer_look(balancer, map);
+        static const struct capacity unknown[MAP_NODES_MAX];
+        balancer_look(balancer, map, unknown);
     }
     struct buffer out = BUFFER_EMPTY;
     struct balance_report report;

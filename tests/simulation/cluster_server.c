@@ -465,6 +465,7 @@ static void tell(struct node *node) {
     state.workers_ms = server->workers_ms;
     state.disk = node->state_of_disk;
     state.capacity = node->capacity;
+    state.usage = node->memory.usage;
     state.disk_stall.blocking_ms = node->world->now_ms - server->synced_ms;
     state.disk_stall.any_ms = state.disk_stall.blocking_ms;
     state.awaited = server->awaited;

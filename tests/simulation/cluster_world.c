@@ -208,6 +208,7 @@ static struct member_plan plan_of(struct node *node) {
     plan.settings.migrates_replicas = world->migrates_replicas;
     plan.settings.balance = world->balance;
     plan.settings.balance.weight = node->weight;
+    plan.settings.memory = node->memory.options;
     memcpy(plan.settings.site, node->site, MAP_SITE_BYTES);
     if (!world->names_no_zones) {
         snprintf(plan.facts.zone, sizeof(plan.facts.zone), "zone%zu", node->number % 3);

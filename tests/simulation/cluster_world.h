@@ -71,6 +71,7 @@ struct node {
     char warning[512]; /* the last one that it told */
     enum member_disk state_of_disk;
     struct member_capacity capacity;
+    struct capacity memory;   /* world_settings() applies its options */
     uint64_t disk_latency_ms; /* of each write to the WAL or the Raft log; UINT64_MAX: it hangs */
     struct pending_save save;
     struct member_hints hints;

@@ -189,6 +189,7 @@ struct cluster_seat {
     atomic_bool may_claim;      /* see struct member_status */
     atomic_int standing;        /* enum cluster_standing, for threads that no stop holds */
     atomic_int stop_risk;       /* enum stop_risk, likewise */
+    atomic_uint_least64_t stop_shortage_bytes; /* member_stop_shortage_bytes(), likewise */
     struct cluster_member *member;
     struct cluster_role *role;
     struct link_trials *trials;

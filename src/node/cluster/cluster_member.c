@@ -518,6 +518,12 @@ static void judge_connectivity(struct cluster_member *part) {
     part->has_ports |= cluster_connectivity_step(&part->connectivity, part->seat, part->member);
 }
 
+/* Publishes the result for /health/stoppable. */
+static void stop_risk_show(struct cluster_member *part) {
+    atomic_store(&part->seat->stop_shortage_bytes, member_stop_shortage_bytes(part->member));
+    atomic_store(&part->seat->stop_risk, (int)member_stop_risk(part->member));
+}
+
 /* Gives the workers the member's topology, and the state that follows from it. */
 static void publish(struct cluster_member *part) {
     struct member_status status;
@@ -534,7 +540,7 @@ static void publish(struct cluster_member *part) {
     atomic_store(&part->seat->is_fenced, is_fenced(part));
     judge_connectivity(part);
     figures_show(part); /* first, so that INFO is never older than the topology */
-    atomic_store(&part->seat->stop_risk, (int)member_stop_risk(part->member));
+    stop_risk_show(part);
     cluster_publish(part->seat, member_map(part->member), status.id.bytes);
 }
 
@@ -729,7 +735,7 @@ void cluster_member_step(struct cluster_member *part) {
         peers_show(part);
         losses_tell(part);
         figures_show(part);
-        atomic_store(&part->seat->stop_risk, (int)member_stop_risk(part->member));
+        stop_risk_show(part);
         part->has_features = true;
     }
     features_step(part);

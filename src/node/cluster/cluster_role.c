@@ -20,9 +20,9 @@
 #include "node/snapshot/saving_rescue.h"
 #include "node/snapshot/write_pause.h"
 #include "node/worker/cold/cold_status.h"
-#include "node/worker/cold/compressing.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
+#include "node/worker/slots/node_capacity.h"
 #include "node/worker/worker.h"
 
 #include <errno.h>
@@ -43,7 +43,6 @@ struct cluster_role {
     atomic_int_least64_t free_disk_bytes;
     uint64_t disk_look_ms; /* when the free disk is measured next */
     bool is_disk_low;
-    uint32_t compressed_mib;
     struct member_capacity capacity;
 
     struct mutex mutex; /* of what follows */
@@ -289,7 +288,6 @@ static void disk_measure(struct cluster_role *role) {
         atomic_store(&role->free_disk_bytes,
                      space.size_bytes == 0 ? -1 : (int64_t)space.free_bytes);
         role->is_disk_low = weakness_disk_is_low(space.free_bytes, space.size_bytes, data_bytes);
-        role->compressed_mib = (uint32_t)(compressing_hidden_bytes(node) >> 20);
         role->capacity.data_mib = (uint32_t)(data_bytes >> 20);
         role->capacity.free_disk_mib = is_limited ? (uint32_t)free_mib : 0;
     }
@@ -405,7 +403,8 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
     state->disk_stall = disk_watch_read(clock_coarse_us());
     state->disk = disk_of(&server->node);
     disk_measure(role);
-    state->compressed_mib = role->compressed_mib;
+    state->usage = node_capacity_usage(&server->node);
+    state->usage.free_disk_bytes = (uint64_t)role->capacity.free_disk_mib << 20;
     state->is_disk_low = role->is_disk_low;
     state->capacity = role->capacity;
     state->capacity.lacks_shard = connectivity_state(seat->face.connectivity) == ENTRY_DEGRADED;

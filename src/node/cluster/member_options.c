@@ -1,6 +1,7 @@
 #include "node/cluster/member_options.h"
 
 #include "core/cluster/map/map_sites.h"
+#include "node/worker/slots/node_capacity.h"
 
 /* Clamps an option to 16 bits. */
 static uint16_t small(int64_t number) {
@@ -33,6 +34,7 @@ struct member_settings member_options_read(const struct options *options) {
         .migrates_replicas = cluster->allow_replica_migration,
         .migration_barrier = small(cluster->migration_barrier),
         .memory_mib = (uint32_t)(options->store.maxmemory >> 20),
+        .memory = node_capacity_options(&options->store),
         .balance = balance_read(cluster),
     };
     map_site_name_set(settings.site, span_of_string(cluster->site));

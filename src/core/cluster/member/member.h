@@ -41,6 +41,7 @@
 #include "core/oplog/history.h"
 #include "core/replication/rescue.h"
 #include "core/replication/standby_progress.h"
+#include "core/store/capacity.h"
 
 struct member;
 struct profile;
@@ -163,6 +164,7 @@ struct member_settings {
     bool migrates_replicas;   /* cluster-allow-replica-migration */
     uint16_t migration_barrier;
     uint32_t memory_mib; /* maxmemory; 0: unlimited */
+    struct capacity_options memory;
     struct balance_settings balance;
     struct map_ports ports;    /* as this node announces them */
     char site[MAP_SITE_BYTES]; /* cluster-site: map_site_name_set() */
@@ -306,8 +308,8 @@ struct member_replication {
     struct member_capacity capacity;
     struct disk_stall disk_stall;
     enum member_disk disk;
-    uint32_t compressed_mib; /* the part of capacity.data_mib that takes no memory */
-    bool is_disk_low;        /* weakness_disk_is_low(): only people act on it */
+    struct capacity_usage usage;
+    bool is_disk_low;                        /* weakness_disk_is_low(): only people act on it */
     const struct member_follower *followers; /* linked, following the log, without missing images */
     size_t follower_count;
     bool is_copying;        /* a replica of this site is linked, and still lacks images */

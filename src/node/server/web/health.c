@@ -171,6 +171,16 @@ void health_serve_primary(struct web_request *request) {
     answer(request, condition == PRIMARY, condition);
 }
 
+/* Announces the eviction that stopping this node would cause, if there is one. */
+static void append_shortage(struct buffer *body, uint64_t shortage_bytes) {
+    if (shortage_bytes > 0) {
+        buffer_format(body,
+                      "Warning: its successor lacks %.1f MiB of memory, and will evict keys or "
+                      "reject writes. Raise maxmemory on a replica first.\n",
+                      (double)shortage_bytes / (1 << 20));
+    }
+}
+
 /* A server without cluster mode is always stoppable, because no other node would take over.
  * The header Tarn-Cluster-Nodes lets the preStop hook notice pods that are missing from DNS. It
  * counts the nodes of this site. */
@@ -182,6 +192,7 @@ void health_serve_stoppable(struct web_request *request) {
         [STOP_RISK_QUORUM] = "The shard needs this node for its write quorum.",
         [STOP_RISK_SWAP] = "The shard is about to swap a replica, and then needs this node.",
         [STOP_RISK_SUCCESSOR] = "No replica that may be promoted is in sync.",
+        [STOP_RISK_MEMORY] = "No other replica with enough memory for the data is in sync.",
         [STOP_RISK_MAJORITY] = "The cluster needs this node for a majority of its voters.",
     };
     const struct server *server = request->server;
@@ -200,6 +211,9 @@ void health_serve_stoppable(struct web_request *request) {
     }
     const bool is_stoppable = risk == STOP_RISK_NONE && !figures.cannot_reconnect;
     buffer_format(&body, "%s\n", reason);
+    if (is_stoppable && server->seat != NULL) {
+        append_shortage(&body, atomic_load(&server->seat->stop_shortage_bytes));
+    }
     web_answer(request, &(struct web_answer){
                             .status = is_stoppable ? HTTP_OK : HTTP_UNAVAILABLE,
                             .type = "text/plain; charset=utf-8",

@@ -10,6 +10,10 @@
 #define COUNT_DISK_LOW 16
 #define COUNT_OTHER_USERS 32
 #define COUNT_OTHER_OPTIONS 64
+#define CAPACITY_BYTES 26
+#define SIZE_UNIT_BYTES UINT64_C(65536)
+#define NODE_COMPRESSES 1U
+#define NODE_HAS_EVICTED 2U
 #define PROBE_SPREADS 1u
 #define PROBE_IS_REACTION 2u
 
@@ -58,7 +62,30 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
     }
 }
 
-/* Appends a pulse, with its watermark if it has one. */
+/* Whether the pulse has fields that version 1 of the format lacks. */
+static bool is_pulse_extended(const struct member_pulse *pulse) {
+    return pulse->watermark.epoch != 0 || pulse->capacity.usage.used_bytes != 0;
+}
+
+/* Appends a size, rounded up so that only 0 is sent as 0. */
+static void put_size(struct buffer *out, uint64_t bytes) {
+    const uint64_t units = bytes / SIZE_UNIT_BYTES + (bytes % SIZE_UNIT_BYTES != 0);
+    fields_put_u32(out, units < UINT32_MAX ? (uint32_t)units : UINT32_MAX);
+}
+
+static void put_capacity(struct buffer *out, const struct capacity *capacity) {
+    put_size(out, capacity->options.limit_bytes);
+    put_size(out, capacity->usage.used_bytes);
+    put_size(out, capacity->usage.saved_bytes);
+    put_size(out, capacity->usage.cold_bytes);
+    put_size(out, capacity->usage.cold_free_bytes);
+    put_size(out, capacity->usage.free_disk_bytes);
+    fields_put_u8(out, capacity->options.policy);
+    fields_put_u8(out, (capacity->options.compresses ? NODE_COMPRESSES : 0U) |
+                           (capacity->usage.has_evicted ? NODE_HAS_EVICTED : 0U));
+}
+
+/* Appends a pulse, with its watermark and the sender's capacity if it has them. */
 static void put_pulse(struct buffer *out, const struct member_pulse *pulse) {
     fields_put_u16(out, (uint16_t)pulse->flags);
     fields_put_id(out, &pulse->start);
@@ -71,9 +98,12 @@ static void put_pulse(struct buffer *out, const struct member_pulse *pulse) {
     fields_put_u64(out, pulse->lease_sent_ms);
     fields_put_u32(out, pulse->lease_ms);
     fields_put_u64(out, pulse->granted_ms);
-    if (pulse->watermark.epoch != 0) {
+    if (is_pulse_extended(pulse)) {
         member_watermark_write(&pulse->watermark, out);
         fields_put_u8(out, pulse->rollback);
+    }
+    if (pulse->capacity.usage.used_bytes != 0) {
+        put_capacity(out, &pulse->capacity);
     }
 }
 
@@ -200,7 +230,7 @@ static void put_content(struct buffer *out, const struct member_message *message
 /* Whether the message has fields that version 1 of the format lacks. */
 static bool is_extended(const struct member_message *message) {
     return (message->kind == MEMBER_HELLO && message->hello.features.known != 0) ||
-           (message->kind == MEMBER_PULSE && message->pulse.watermark.epoch != 0) ||
+           (message->kind == MEMBER_PULSE && is_pulse_extended(&message->pulse)) ||
            (message->kind == MEMBER_CENSUS && message->census_watermarks.length > 0);
 }
 
@@ -272,7 +302,20 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
     }
 }
 
-/* Reads a pulse. Only version 2 can have a watermark. */
+static void take_capacity(struct fields *fields, struct capacity *capacity) {
+    capacity->options.limit_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
+    capacity->usage.used_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
+    capacity->usage.saved_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
+    capacity->usage.cold_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
+    capacity->usage.cold_free_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
+    capacity->usage.free_disk_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
+    capacity->options.policy = (enum capacity_policy)fields_take_u8(fields);
+    const unsigned flags = fields_take_u8(fields);
+    capacity->options.compresses = (flags & NODE_COMPRESSES) != 0;
+    capacity->usage.has_evicted = (flags & NODE_HAS_EVICTED) != 0;
+}
+
+/* Reads a pulse. Only version 2 can have a watermark and a capacity. */
 static void take_pulse(struct fields *fields, unsigned version, struct member_pulse *pulse) {
     pulse->flags = fields_take_u16(fields) & (unsigned)MEMBER_PULSE_FLAGS;
     pulse->start = fields_take_id(fields);
@@ -288,6 +331,9 @@ static void take_pulse(struct fields *fields, unsigned version, struct member_pu
     if (version > MEMBER_BUS_VERSION && fields->rest.length > MEMBER_WATERMARK_BYTES) {
         pulse->watermark = member_watermark_take(fields);
         pulse->rollback = (enum member_rollback)fields_take_u8(fields);
+        if (fields->rest.length >= CAPACITY_BYTES) {
+            take_capacity(fields, &pulse->capacity);
+        }
     }
 }
 

@@ -22,7 +22,9 @@
  *                        member_timeouts: 2, 2
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
- *                        granted: sent 8; in version 2, the sender's watermark, rollback 1
+ *                        granted: sent 8; in version 2, the sender's watermark, rollback 1, and
+ *                        from 0.5.0 on its struct capacity: six sizes 4 each, in units of 64 KiB,
+ *                        policy 1, flags 1 (1: it compresses, 2: it has evicted)
  *   3     forward        an entry (member_state.h), for the leader
  *   4     raft           a message of raft_message.h, its seed zero
  *   5     welcome        absorbed group 20, number of its merge 8
@@ -189,6 +191,7 @@ struct member_pulse {
     uint64_t granted_ms;    /* it is granted, for the ask that was sent then; 0: none is */
     struct member_watermark watermark;
     enum member_rollback rollback;
+    struct capacity capacity; /* all zeros from an earlier version */
 };
 
 enum member_verdict { MEMBER_ADOPTED, MEMBER_ADOPT_REFUSED, MEMBER_VERDICTS };

@@ -3,6 +3,7 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/fitness.h"
 #include "core/cluster/member/safety/shard_safety.h"
 
 /* Returns the ID of a node of the topology. */
@@ -10,6 +11,12 @@ static struct raft_id id_of(const struct map_node *node) {
     struct raft_id id;
     memcpy(id.bytes, node->id, MAP_ID_BYTES);
     return id;
+}
+
+/* Returns the record of the node at this place of the topology. */
+static const struct member_node *node_at(const struct member *member, uint16_t place) {
+    const struct raft_id id = id_of(&member->state.map->nodes[place]);
+    return member_node_find(member, &id);
 }
 
 /* Whether another node is running and has loaded its data. */
@@ -30,6 +37,60 @@ static bool has_copy(const struct member *member, const struct map_node *node) {
            member_reaches(seen) && !seen->is_pulse_stale && seen->missed_until == 0 &&
            (member_disk_of(seen) == MEMBER_DISK_WRITES ||
             member->replication.disk != MEMBER_DISK_WRITES);
+}
+
+/* Returns the replica that a failover would choose now, or NULL. */
+static const struct member_node *find_successor(const struct member *member) {
+    const struct map *map = member->state.map;
+    const struct member_node *best = NULL;
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = node_at(member, i);
+        if (!map_is_primary(map, i) && !map->nodes[i].no_failover &&
+            has_copy(member, &map->nodes[i]) && (best == NULL || fitness_compare(node, best) > 0)) {
+            best = node;
+        }
+    }
+    return best;
+}
+
+/* Whether the node would lose data that this node keeps. */
+static bool is_too_small(const struct member *member, const struct member_node *node) {
+    return capacity_is_worse(&node->pulse.capacity, &member_self(member)->pulse.capacity);
+}
+
+bool member_stop_is_worth_waiting(const struct member *member, const struct member_node *ready,
+                                  const struct member_node *awaited) {
+    const struct capacity *capacity = &awaited->pulse.capacity;
+    return is_too_small(member, ready) && !is_too_small(member, awaited) &&
+           capacity_judge_copy(capacity, &member_self(member)->pulse.capacity).fit !=
+               CAPACITY_EXCEEDED;
+}
+
+/* Whether the next failover would evict keys, but only if node ME stops now. Either another replica
+ * is on its way back, or the primary is stopping and should hand over to node ME. */
+static bool spares_eviction(const struct member *member, uint16_t me) {
+    const struct map *map = member->state.map;
+    const struct member_node *successor = find_successor(member);
+    if (successor == NULL || !map_is_primary(map, me)) {
+        return successor != NULL && is_too_small(member, successor);
+    }
+    MEMBER_FOR_MATES(member, i) {
+        if (!map->nodes[i].no_failover && !map_is_remote_copy(map, i) &&
+            !has_copy(member, &map->nodes[i]) &&
+            member_stop_is_worth_waiting(member, successor, node_at(member, i))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t member_stop_shortage_bytes(const struct member *member) {
+    const struct member_node *successor =
+        member->role == MEMBER_PRIMARY && member_shard(member) != NULL ? find_successor(member)
+                                                                       : NULL;
+    return successor != NULL && is_too_small(member, successor)
+               ? capacity_loss_bytes(&successor->pulse.capacity)
+               : 0;
 }
 
 /* Returns what the shard of node ME would lose without that node. A loss counts only if waiting
@@ -67,7 +128,10 @@ static enum stop_risk shard_risk(const struct member *member, uint16_t me) {
         map_is_primary(map, me) ? shard_safety_of(&others).has_successor
                                 : !map->nodes[me].no_failover &&
                                       !has_copy(member, &map->nodes[map->shards[shard].primary]);
-    return needs_successor && !safety.has_successor ? STOP_RISK_SUCCESSOR : STOP_RISK_NONE;
+    if (needs_successor && !safety.has_successor) {
+        return STOP_RISK_SUCCESSOR;
+    }
+    return needs_successor && spares_eviction(member, me) ? STOP_RISK_MEMORY : STOP_RISK_NONE;
 }
 
 /* Whether the working voters other than node ME are a majority of all VOTERS. */

@@ -1,6 +1,7 @@
 #include "core/cluster/member/decisions/balance/balancer.h"
 
 #include "base/memory.h"
+#include "core/cluster/member/decisions/balance/balance_fit.h"
 #include "core/cluster/member/decisions/balance/balance_gauge.h"
 #include "core/cluster/member/decisions/balance/balance_schedule.h"
 
@@ -17,6 +18,8 @@
 #define MISSING_PERIODS 3
 /* The largest size of a report without its list of moves. */
 #define REPORT_HEAD_BYTES (32 + BALANCE_SENTENCE_BYTES)
+
+#define BALANCER_LACKS_CAPACITY "The plan is on hold because "
 
 _Static_assert(sizeof(BALANCER_AWAITS_DECISION) <= BALANCE_SENTENCE_BYTES, "it is one sentence");
 
@@ -164,8 +167,10 @@ static void wait_for_shard(struct balancer *balancer, const struct map *map, uin
             : "enough replicas for its write-quorum");
 }
 
-/* Chooses the slots that are to move, by their mean loads. */
-static void plan(struct balancer *balancer, const struct map *map) {
+/* Chooses the slots that are to move, by their mean loads. Waits if a target lacks the capacity, and
+ * otherwise announces any eviction. */
+static void plan(struct balancer *balancer, const struct map *map,
+                 const struct capacity *capacities) {
     struct balance_schedule *schedule = &balancer->schedule;
     balance_gauge_state(&balancer->gauge, map, true, &balancer->problem);
     leave_out_barred(balancer);
@@ -183,11 +188,17 @@ static void plan(struct balancer *balancer, const struct map *map) {
                   : "");
         return;
     }
+    const struct balance_fit fit = balance_fit_of(schedule, map, capacities);
+    if (fit.must_wait) {
+        enter(balancer, BALANCE_IS_WAITING, BALANCER_LACKS_CAPACITY "%s", fit.text);
+        return;
+    }
     bool is_auto = balancer->settings.mode == BALANCE_AUTO;
     enter(balancer, is_auto ? BALANCE_IS_MOVING : BALANCE_IS_SUGGESTED,
-          "%u slots with %llu bytes %s", schedule->slot_count,
+          "%u slots with %llu bytes %s%s%s", schedule->slot_count,
           (unsigned long long)balance_schedule_bytes(schedule),
-          is_auto ? "are being migrated" : "should be migrated");
+          is_auto ? "are being migrated" : "should be migrated",
+          fit.text[0] == '\0' ? "" : ". Warning: ", fit.text);
 }
 
 /* True if a primary's figures have not come yet. A late answer only delays the next step. */
@@ -213,7 +224,8 @@ static bool has_weight(const struct balance_problem *problem) {
 
 /* Whether the cluster is uneven goes by the loads of the last period. So a burst is over with its
  * period, while the mean loads would show it for some more. */
-static void judge(struct balancer *balancer, const struct map *map) {
+static void judge(struct balancer *balancer, const struct map *map,
+                  const struct capacity *capacities) {
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         balancer->rests[slot] = (uint8_t)(balancer->rests[slot] - (balancer->rests[slot] > 0));
     }
@@ -229,14 +241,16 @@ static void judge(struct balancer *balancer, const struct map *map) {
         balancer->uneven_periods = 0;
         enter(balancer, BALANCE_IS_EVEN, "The shards are balanced");
     } else if (++balancer->uneven_periods >= BALANCER_UNEVEN_PERIODS) {
-        plan(balancer, map);
-    } else if (balancer->state == BALANCE_IS_EVEN || balancer->state == BALANCE_IS_WAITING) {
+        plan(balancer, map, capacities);
+    } else if (balancer->state == BALANCE_IS_EVEN ||
+               (balancer->state == BALANCE_IS_WAITING && !balancer_lacks_capacity(balancer))) {
         enter(balancer, BALANCE_IS_WAITING,
               "The shards appear unbalanced; measuring again to confirm");
     }
 }
 
-void balancer_look(struct balancer *balancer, const struct map *map) {
+void balancer_look(struct balancer *balancer, const struct map *map,
+                   const struct capacity *capacities) {
     follow(balancer, map);
     if (balancer->state == BALANCE_IS_MOVING) {
         return;
@@ -246,7 +260,7 @@ void balancer_look(struct balancer *balancer, const struct map *map) {
     } else if (map_moves_running(map) > 0) {
         balancer_wait(balancer, "Slots are being migrated");
     } else if (!misses_figures(balancer, map)) {
-        judge(balancer, map);
+        judge(balancer, map, capacities);
     }
 }
 
@@ -336,6 +350,11 @@ bool balancer_next_move(struct balancer *balancer, const struct map *map,
 
 enum balance_state balancer_state(const struct balancer *balancer) {
     return balancer->state;
+}
+
+bool balancer_lacks_capacity(const struct balancer *balancer) {
+    return strncmp(balancer->sentence, BALANCER_LACKS_CAPACITY, strlen(BALANCER_LACKS_CAPACITY)) ==
+           0;
 }
 
 const char *balancer_sentence(const struct balancer *balancer) {

@@ -13,6 +13,8 @@
  *  3. No move begins while `moves_max` are running. Its moves' rates add up to at most `rate_max`.
  *  4. A slot that was moved stays for BALANCER_REST_PERIODS, unless shards or weights change.
  *  5. A barred shard gets no slots. It keeps its own slots, unless its weight is 0.
+ *  6. No plan is suggested or begun that the capacity rule (core/store/capacity.h) finds harmful for
+ *     a target, or that exceeds the free disk space of a node in a target's shard.
  *
  * Nothing of this is in the group's state. A new leader waits for the running moves, and measures
  * anew.
@@ -22,6 +24,7 @@
 
 #include "core/cluster/map/map_change.h"
 #include "core/cluster/member/decisions/balance/balance_bus.h"
+#include "core/store/capacity.h"
 
 /* A burst of load moves nothing, and a node that has joined has this time to become a replica. */
 #define BALANCER_UNEVEN_PERIODS 3
@@ -59,8 +62,10 @@ enum balancer_bar {
 /* Tells for each shard of the map whether it is barred. A change ends the plan. */
 void balancer_bar(struct balancer *balancer, const struct map *map, const enum balancer_bar *bars);
 
-/* A period is over: looks at the figures, and makes a plan if one is due. */
-void balancer_look(struct balancer *balancer, const struct map *map);
+/* A period is over: looks at the figures, and makes a plan if one is due. `capacities` has one
+ * element for each node of the map. */
+void balancer_look(struct balancer *balancer, const struct map *map,
+                   const struct capacity *capacities);
 /* In place of balancer_look(), while the sentence says why nothing can move. */
 void balancer_wait(struct balancer *balancer, const char *sentence);
 
@@ -75,6 +80,8 @@ bool balancer_next_move(struct balancer *balancer, const struct map *map,
 void balancer_refused(struct balancer *balancer, const char *error);
 
 enum balance_state balancer_state(const struct balancer *balancer);
+/* Whether the balancer waits because of invariant 6. */
+bool balancer_lacks_capacity(const struct balancer *balancer);
 const char *balancer_sentence(const struct balancer *balancer);
 /* Appends a report (balance_bus.h). */
 void balancer_report(struct balancer *balancer, const struct map *map, struct buffer *out);

@@ -153,9 +153,16 @@ static const char *site_obstacle(const struct map *map) {
     return NULL;
 }
 
+/* Ends a period of the balancer, which waits while a node is too old for slot migrations. */
 static void look(struct member *member) {
     if (member_features(member).known_by_group >= FEATURES_MOVES) {
-        balancer_look(member->balance->balancer, member->state.map);
+        const struct map *map = member->state.map;
+        struct capacity *capacities = memory_alloc_zeroed(map->nodes_count * sizeof(*capacities));
+        for (uint16_t i = 0; i < map->nodes_count; i++) {
+            capacities[i] = member_node_at(member, i)->pulse.capacity;
+        }
+        balancer_look(member->balance->balancer, map, capacities);
+        memory_free(capacities);
         return;
     }
     struct buffer names = BUFFER_EMPTY;
@@ -197,15 +204,20 @@ static void propose_move(struct member *member) {
     memory_free(change);
 }
 
-/* The log tells when a plan is made, and how it ends. */
+/* The server log tells when a plan is made or held up, and how it ends. */
 static void say_news(struct member *member) {
     struct member_balance *balance = member->balance;
     enum balance_state state = balancer_state(balance->balancer);
-    if (state != balance->said && (state == BALANCE_IS_MOVING || state == BALANCE_IS_SUGGESTED ||
-                                   balance->said == BALANCE_IS_MOVING)) {
+    const bool lacks_capacity = balancer_lacks_capacity(balance->balancer);
+    if (lacks_capacity && !balance->lacks_capacity) {
+        member_say(member, MEMBER_WARNING, "Balancer: %s.", balancer_sentence(balance->balancer));
+    } else if (state != balance->said &&
+               (state == BALANCE_IS_MOVING || state == BALANCE_IS_SUGGESTED ||
+                balance->said == BALANCE_IS_MOVING)) {
         member_say(member, MEMBER_NOTICE, "Balancer: %s.", balancer_sentence(balance->balancer));
     }
     balance->said = state;
+    balance->lacks_capacity = lacks_capacity;
 }
 
 static void end_balancer(struct member *member) {

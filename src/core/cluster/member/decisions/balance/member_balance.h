@@ -34,6 +34,7 @@ struct member_balance {
     uint64_t period_ms;        /* when the last period began */
     bool is_proposing;
     bool awaits_decision;    /* BALANCER_AWAITS_DECISION was logged, and its end was not */
+    bool lacks_capacity;     /* the server log says that the plan is on hold */
     enum balance_state said; /* the state that the log was told last */
     struct buffer report;
     enum balance_mode mode;   /* of that report ... */

@@ -4,6 +4,7 @@
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/fitness.h"
 #include "core/store/features.h"
 
 /* How an election goes:
@@ -23,6 +24,9 @@
  * A node that is rolled back (member_watermarks.h) may lack writes that it has acknowledged. Its
  * report counts only as a last resort, when no other member is left to wait for.
  */
+
+/* For this long after a node has yielded, its memory and disk give it no advantage. */
+#define YIELD_REMEMBERED_MS 60000
 
 /* ---- a node of the shard ---- */
 
@@ -167,11 +171,29 @@ static bool may_succeed(struct member *member, const struct election *election, 
            !may_be_cut_off(member, election, i);
 }
 
-/* Counts one member. Of two candidates that hold the same, the primary goes on. Otherwise a node
- * that has yielded comes last: its links may still be broken. */
+static bool has_just_yielded(const struct member *member, const struct member_node *node) {
+    return node->election->yielded_ms != 0 &&
+           member->now_ms - node->election->yielded_ms < YIELD_REMEMBERED_MS;
+}
+
+/* Whether candidate `i` is preferred to the best one so far, which has the same data. The node with
+ * more memory or the better disk wins, unless it has just yielded: its links may still be broken.
+ * Otherwise the primary goes on, or else the node whose last yield is longer ago. */
+static bool wins_tie(struct member *member, const struct election *election, uint16_t i) {
+    const struct member_node *node = member_node_at(member, i);
+    const struct member_node *best = member_node_at(member, election->best);
+    const int fitness = fitness_compare(node, best);
+    if (fitness != 0 && !has_just_yielded(member, fitness > 0 ? node : best)) {
+        return fitness > 0;
+    }
+    return map_is_primary(election->map, i) ||
+           (!map_is_primary(election->map, election->best) &&
+            node->election->yielded_ms < best->election->yielded_ms);
+}
+
+/* Counts one member, and makes it the best candidate if it has the most data. */
 static void look_at(struct member *member, struct election *election, uint16_t i) {
     struct member_node *node = member_node_at(member, i);
-    bool is_primary = election->map->shards[election->shard].primary == i;
     election->members++;
     if (has_reported(member, election, node)) {
         if (is_distrusted(election, node)) {
@@ -189,11 +211,8 @@ static void look_at(struct member *member, struct election *election, uint16_t i
             election->best = i;
             return;
         }
-        const struct member_node *best = member_node_at(member, election->best);
-        int order = compare(node, best);
-        bool wins_tie = is_primary || (!map_is_primary(election->map, election->best) &&
-                                       node->election->yielded_ms < best->election->yielded_ms);
-        if (order > 0 || (order == 0 && wins_tie)) {
+        const int order = compare(node, member_node_at(member, election->best));
+        if (order > 0 || (order == 0 && wins_tie(member, election, i))) {
             election->best = i;
         }
     } else if (is_of_epoch(election, node) &&

@@ -7,6 +7,8 @@
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/fitness.h"
+#include "core/cluster/member/safety/member_stop.h"
 
 #define ASK_MS 100
 /* Writes resume if the successor's replication link has not worked for this time. */
@@ -341,21 +343,24 @@ bool member_can_hand_to(struct member *member, uint16_t place) {
            !member_is_silent(member, node, member->timing.silent_ms);
 }
 
-/* The one in sync that holds most, and first of those whose disks are trusted. */
+/* Chooses among the replicas in sync: first by fitness, then by a trusted disk, and then by the WAL
+ * offset. A planned failover waits until its successor has all writes. */
 static const struct member_node *successor(struct member *member, bool must_be_trusted) {
     const struct member_node *best = NULL;
     for (uint16_t i = 0; map_of(member) != NULL && i < map_of(member)->nodes_count; i++) {
         const struct member_node *node = member_node_at(member, i);
-        if (!member_can_hand_to(member, i)) {
+        if (!member_can_hand_to(member, i) || (must_be_trusted && !is_trusted(member, node))) {
             continue;
         }
-        int trust = is_trusted(member, node) - (best != NULL && is_trusted(member, best));
-        if (best == NULL || trust > 0 ||
-            (trust == 0 && node->replica->position > best->replica->position)) {
+        int order = best == NULL ? 1 : fitness_compare(node, best);
+        if (order == 0) {
+            order = is_trusted(member, node) - is_trusted(member, best);
+        }
+        if (order > 0 || (order == 0 && node->replica->position > best->replica->position)) {
             best = node;
         }
     }
-    return best != NULL && must_be_trusted && !is_trusted(member, best) ? NULL : best;
+    return best;
 }
 
 bool member_hand_to_best(struct member *member, const struct raft_id *asker) {
@@ -448,8 +453,8 @@ bool member_relief_is_stuck(const struct member *member) {
 
 /* ---- a switchover of the sites ---- */
 
-/* Begins a planned failover from a primary in the standby site to an in-sync replica in the home
- * site. After a failed attempt, writes run for a while. */
+/* Begins a planned failover from a primary in the standby site to the fittest in-sync replica in
+ * the home site. After a failed attempt, writes run for a while. */
 static bool switchover_settle(struct member *member) {
     const struct map *map = map_of(member);
     uint64_t *due_ms = &member->handover->hand_due_ms;
@@ -460,19 +465,24 @@ static bool switchover_settle(struct member *member) {
         member->now_ms < *due_ms) {
         return false;
     }
+    const struct member_node *best = NULL;
     MEMBER_FOR_MATES(member, i) {
         const struct member_node *node = member_node_at(member, i);
         if (!map_is_standby(map, i) && map->nodes[i].is_in_sync && node->replica->is_follower &&
             !node->mate->is_leaving && node->stops_ms == 0 && member_is_heard(member, node) &&
-            member_disk_of(node) == MEMBER_DISK_WRITES) {
-            char text[MAP_ID_TEXT_BYTES];
-            member_say(member, MEMBER_NOTICE, "Failing over to replica %s in the home site, %s.",
-                       map_id_format(text, node->id.bytes), map_site_name(map, map->sites.home));
-            member_hand_begin(member, &node->id);
-            return true;
+            member_disk_of(node) == MEMBER_DISK_WRITES &&
+            (best == NULL || fitness_compare(node, best) > 0)) {
+            best = node;
         }
     }
-    return false;
+    if (best == NULL) {
+        return false;
+    }
+    char text[MAP_ID_TEXT_BYTES];
+    member_say(member, MEMBER_NOTICE, "Failing over to replica %s in the home site, %s.",
+               map_id_format(text, best->id.bytes), map_site_name(map, map->sites.home));
+    member_hand_begin(member, &best->id);
+    return true;
 }
 
 /* ---- before the node stops ---- */
@@ -549,8 +559,9 @@ static uint64_t progress_ms(const struct member *member, const struct member_nod
 }
 
 /* Notes the progress of replicas on their way into the in-sync set. Returns true if this primary is
- * to serve on and wait for one of them. */
-static bool await_successor(struct member *member) {
+ * to serve on and wait for one of them. If `ready` could take over now, only a replica that spares
+ * the shard an eviction is awaited. */
+static bool await_successor(struct member *member, const struct member_node *ready) {
     uint64_t began_ms = member_self(member)->stops_ms;
     uint64_t reserve_ms = (member->handover->leave.deadline_ms - began_ms) / 4;
     reserve_ms = reserve_ms < LEAVE_RESERVE_MS ? reserve_ms : LEAVE_RESERVE_MS;
@@ -558,8 +569,10 @@ static bool await_successor(struct member *member) {
     uint64_t last_ms =
         member->handover->coming_ms != 0 ? member->handover->coming_ms : member->now_ms;
     MEMBER_FOR_MATES(member, i) {
-        if (may_come(member, i)) {
-            uint64_t ms = progress_ms(member, member_node_at(member, i));
+        const struct member_node *node = member_node_at(member, i);
+        if (may_come(member, i) &&
+            (ready == NULL || member_stop_is_worth_waiting(member, ready, node))) {
+            uint64_t ms = progress_ms(member, node);
             last_ms = ms > last_ms ? ms : last_ms;
             is_any_coming = true;
         }
@@ -569,8 +582,9 @@ static bool await_successor(struct member *member) {
     }
     if (member->handover->coming_ms == 0) {
         member_say(member, MEMBER_NOTICE,
-                   "No replica can take over yet. This primary keeps serving clients while a "
-                   "replica catches up.");
+                   "No replica %scan take over yet. This primary keeps serving clients while a "
+                   "replica catches up.",
+                   ready == NULL ? "" : "with enough memory ");
     }
     member->handover->coming_ms = last_ms;
     /* A replica needs a heartbeat to promise, and another one to be seen in the set. */
@@ -598,11 +612,14 @@ static bool leave_settle(struct member *member) {
         return false;
     }
     const struct member_node *to = member->role == MEMBER_PRIMARY ? successor(member, false) : NULL;
+    if (member->role == MEMBER_PRIMARY && await_successor(member, to)) {
+        return false;
+    }
     if (to != NULL) {
         member_hand_begin(member, &to->id);
         return true;
     }
-    if ((member->role == MEMBER_PRIMARY && await_successor(member)) || leave_vote(member)) {
+    if (leave_vote(member)) {
         return false;
     }
     member_answer(member, &member->handover->leave, NULL);

@@ -18,6 +18,7 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/fitness.h"
 #include "core/store/features.h"
 
 #define CHECK_PERIOD_MS UINT64_C(30000) /* unless an entry node doubts the port earlier */
@@ -107,19 +108,24 @@ static bool is_eligible(enum port_party party, struct member *member, uint16_t p
            !raft_id_equal(&node->id, &member->port_check->parties[PARTY_SUCCESSOR]);
 }
 
-/* Chooses a party at random, so that one broken node cannot end every check. Returns false if no
- * node is eligible. */
+/* Chooses a party at random, so that one broken node cannot end every check. The fittest successor
+ * gets the first attempt. Returns false if no node is eligible. */
 static bool choose(struct member *member, enum port_party party) {
-    uint64_t best = 0;
+    const bool is_selective = party == PARTY_SUCCESSOR && !member->port_check->was_inconclusive;
+    const struct member_node *best = NULL;
+    uint64_t best_rank = 0;
     for (uint16_t i = 0; i < member->state.map->nodes_count; i++) {
-        const struct raft_id id = member_node_at(member, i)->id;
-        const uint64_t rank = XXH3_64bits_withSeed(&id, sizeof(id), member->now_ms + party) | 1;
-        if (rank > best && is_eligible(party, member, i)) {
-            best = rank;
-            member->port_check->parties[party] = id;
+        const struct member_node *node = member_node_at(member, i);
+        const uint64_t rank =
+            XXH3_64bits_withSeed(&node->id, sizeof(node->id), member->now_ms + party) | 1;
+        const int fitness = is_selective && best != NULL ? fitness_compare(node, best) : 0;
+        if ((fitness > 0 || (fitness == 0 && rank > best_rank)) && is_eligible(party, member, i)) {
+            best = node;
+            best_rank = rank;
+            member->port_check->parties[party] = node->id;
         }
     }
-    return best != 0;
+    return best != NULL;
 }
 
 /* Requests the probe of a step. */
@@ -193,6 +199,7 @@ bool member_port_advance(struct member *member, struct member_port_news news) {
     } else if (check->answer != steps[check->step].result) {
         check->is_active = check->answer == PORT_UNKNOWN &&
                            waited_ms < MEMBER_PORT_PROBE_MS + member_wish_ms(member);
+        check->was_inconclusive = check->step > 0 || check->answer != PORT_OPEN;
     } else if (check->step + 1 < sizeof(steps) / sizeof(steps[0])) {
         begin_step(member, check->step + 1);
     } else {

@@ -63,6 +63,7 @@ static void pulse_fill(struct member *member, struct member_pulse *pulse) {
         .position = member->replication.position,
         .watermark = member_self(member)->watermark,
         .rollback = member_rollback(member),
+        .capacity = {member->plan.settings.memory, member->replication.usage},
     };
 }
 

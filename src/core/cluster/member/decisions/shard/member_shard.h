@@ -67,6 +67,7 @@ struct port_check {
     size_t step;
     uint64_t asked_ms; /* when the last probe was requested; also its number */
     enum port_state answer;
+    bool was_inconclusive;   /* the last check ended without showing that the port is open */
     uint64_t rests_until_ms; /* after a failover, no check begins before then */
     unsigned doublings;      /* of that pause */
 

@@ -88,7 +88,7 @@ static int check_disk(const struct member *member, uint64_t attempt) {
 /* Describes this node's data, and whether it could accept writes as a primary. */
 static struct site_message own_answer(const struct member *member, uint64_t attempt) {
     const struct member_replication *replication = &member->replication;
-    const uint32_t memory_mib = member->plan.settings.memory_mib;
+    const struct capacity capacity = {member->plan.settings.memory, replication->usage};
     const int error = check_disk(member, attempt);
     struct site_message answer = member_sites_describe(member, SITE_ANSWER);
     answer.attempt = attempt;
@@ -98,9 +98,7 @@ static struct site_message own_answer(const struct member *member, uint64_t atte
     } else if (error != 0) {
         answer.flags |= SITE_CHECKS_DISK;
     }
-    if (replication->is_disk_low ||
-        (memory_mib != 0 &&
-         replication->capacity.data_mib >= memory_mib + replication->compressed_mib)) {
+    if (replication->is_disk_low || capacity_loss_bytes(&capacity) > 0) {
         answer.flags |= SITE_IS_SHORT;
     }
     return answer;
