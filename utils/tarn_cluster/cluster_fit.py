@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import List, Set
 
+from .capacity import capacity_judge, capacity_of, compression_slack_bytes
 from .database_set import databases_text
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION
@@ -12,7 +14,6 @@ from .link import NodeError
 from .node import Node, printable
 from .server import can_follow, program_of
 from .side import Side
-from .writability import COMPRESSION_EXCESS
 
 
 def check_at_rest(side: Side) -> None:
@@ -81,9 +82,10 @@ def check_memory(target: Side) -> None:
     """Refuses a copy that has lost keys to eviction, or would lose some after the switch."""
     def check(node: Node) -> None:
         info = {**target.info(node, "memory"), **target.info(node, "stats"), **target.info(node, "cold")}
-        limit, used = int(info["maxmemory"]), int(info["used_memory"]) - int(info.get("mem_not_counted_for_evict", 0))
-        excess = COMPRESSION_EXCESS if info.get("tarn_compression_enabled") == "1" else 1
-        is_over = 0 < limit * excess < used and info.get("tarn_cold_status") != "ok"
+        capacity = capacity_of(replace(node, info=info))
+        limit = capacity.limit_bytes
+        is_over = (capacity_judge(capacity, 0).excess_bytes > compression_slack_bytes(capacity)
+                   and info.get("tarn_cold_status") != "ok")
         if is_over or int(info["evicted_keys"]) > node.number("evicted_keys"):
             raise OverMemory(f"The data does not fit on {node.address}: raise its maxmemory (currently {size_text(limit)})"
                              + (" or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else "")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Iterable, Iterator, List, Sequence, Tuple
 
+from .capacity import Capacity, capacity_judge, capacity_of, stored_bytes
 from .cluster import Cluster
 from .effort import size_text
 from .node import Node, named
@@ -50,8 +51,8 @@ def _plain_replicas(cluster: Cluster) -> Iterator[Tuple[Node, bool]]:
             limit = node.number("maxmemory") or node.number("tarn_memory_limit")
             # A complete copy shows the real size.
             model = node if node.info.get("master_link_status") == "up" and not node.number("evicted_keys") else primary
-            needed = model.data_bytes() - model.number("mem_not_counted_for_evict")
-            yield node, not limit or needed <= limit + node.number("tarn_cold_share_bytes")
+            verdict = capacity_judge(Capacity(limit), stored_bytes(capacity_of(model)) + model.saved_bytes)
+            yield node, verdict.excess_bytes <= node.number("tarn_cold_share_bytes")
 
 
 def compression_notes(cluster: Cluster) -> Iterator[str]:

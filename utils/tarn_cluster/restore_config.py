@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import Dict, List, Optional, Sequence, Tuple
 
 from .backup_config import SavedConfig
+from .capacity import Fit, capacity_judge, capacity_of, parse_limit
 from .cluster import Cluster, read_info
 from .effort import size_text
 from .link import Link, NodeError, RefusedError
@@ -179,14 +180,12 @@ class ConfigRestore:
                     read_info(node, link)
             except NodeError as error:
                 return f"the memory usage is unknown: {error}"
-            number = maxmemory.rstrip("%")
-            if not number.isdecimal():
+            limit = parse_limit(node, maxmemory)
+            if limit is None or not maxmemory.rstrip("%").isdecimal():
                 return f"{shown(maxmemory)} is neither a number of bytes nor a percentage"
-            available = node.number("tarn_memory_limit") or node.number("total_system_memory")
-            limit = int(number) if number == maxmemory else available * int(number) // 100
-            used = node.number("used_memory") - node.number("mem_not_counted_for_evict")
-            if 0 < limit < min(used, node.number("maxmemory") or used):
-                return f"{node.address} uses {size_text(used)}, which exceeds the backup's limit of {size_text(limit)}"
+            old = capacity_of(node)
+            if not 0 < old.limit_bytes <= limit and capacity_judge(replace(old, limit_bytes=limit), 0).fit != Fit.FITS:
+                return f"{node.address} uses {size_text(old.used_bytes)}, which exceeds the backup's limit of {size_text(limit)}"
         return ""
 
     def _connect(self, cleanups: ExitStack) -> Links:

@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from typing import Iterable, Iterator, Optional
 
+from .capacity import (Fit, Policy, capacity_consequence, capacity_judge, capacity_of, compression_slack_bytes, is_smaller,
+                       stored_bytes)
 from .cluster import READERS, Cluster
 from .effort import size_text
 from .link import NodeError
@@ -16,8 +18,6 @@ SAVE_ERROR = "error saving the cluster node config: "
 TIMEOUT_ERROR = "The disk is not responding"
 WAL_BYTES_MIN = 64 << 20        # as in the health warning disk_low
 MEMORY_PART_MAX = 0.9
-COMPRESSION_EXCESS = 1 + 1 / 128    # of maxmemory, while a node looks for values to compress
-MEMORY_TOLERANCE = 1.05         # equal machines differ slightly in their limits, and equal data in its size
 
 
 def check_disks(cluster: Cluster, nodes: Iterable[Node], is_emergency: bool = False) -> None:
@@ -44,34 +44,27 @@ def disk_problem(node: Node) -> str:
     return reason and f"{node.address} cannot write to its disk ({reason})"
 
 
-def _counted_memory(node: Node) -> int:
-    return node.number("used_memory") - node.number("mem_not_counted_for_evict")
-
-
-def _evicts(node: Node) -> bool:
-    return node.info.get("maxmemory_policy") != "noeviction"
-
-
 def write_problem(primary: Node) -> str:
     """Says why a primary rejects writes for lack of disk or memory, or returns an empty string."""
-    limit = primary.number("maxmemory")
-    if 0 < limit < _counted_memory(primary) and not _evicts(primary) and primary.info.get("tarn_cold_status") != "ok":
-        return f"{primary.address} uses more memory than its maxmemory of {size_text(limit)}"
+    capacity = capacity_of(primary)
+    is_over = capacity_judge(capacity, 0).fit != Fit.FITS
+    if is_over and capacity.policy == Policy.REJECTS and primary.info.get("tarn_cold_status") != "ok":
+        return f"{primary.address} uses more memory than its maxmemory of {size_text(capacity.limit_bytes)}"
     return disk_problem(primary)
 
 
 def memory_shortage(node: Node, primary: Optional[Node] = None) -> str:
     """Says why a replica's maxmemory is too low, or returns an empty string. A cache is meant to be full, so a nearly
     full node counts only if its limit is lower than that of the primary."""
-    used, limit = _counted_memory(node), node.number("maxmemory")
-    is_smaller = (primary is not None and not 0 < primary.number("maxmemory") <= limit * MEMORY_TOLERANCE
-                  and node.info.get("tarn_cold_status") != "ok")
+    capacity = capacity_of(node)
+    used, limit = capacity.used_bytes, capacity.limit_bytes
+    is_undersized = primary is not None and is_smaller(capacity, capacity_of(primary)) and node.info.get("tarn_cold_status") != "ok"
     # A node compresses only as much as it must, so it is nearly full even if much more would fit.
-    part_max = COMPRESSION_EXCESS if node.number("tarn_compression_enabled") and node.saved_bytes else MEMORY_PART_MAX
-    if not limit or used <= limit * (part_max if is_smaller else MEMORY_TOLERANCE):
+    used_max = limit + compression_slack_bytes(capacity) if capacity.compresses and node.saved_bytes else limit * MEMORY_PART_MAX
+    if capacity_judge(capacity, 0).fit != Fit.EXCEEDED and not (is_undersized and 0 < used_max < used):
         return ""
     return (f"{node.address} lacks memory: it uses {size_text(used)}, and its maxmemory is {size_text(limit)}. As a primary, "
-            f"it would {'soon ' if used <= limit else ''}{'evict keys' if _evicts(node) else 'reject writes'}"
+            f"it would {'soon ' if used <= limit else ''}{capacity_consequence(capacity)}"
             + (". Unlike its primary, it has no value-compression"
                if primary and primary.saved_bytes and not node.number("tarn_compression_enabled") else ""))
 
@@ -85,7 +78,7 @@ def shortages(node: Node, primary: Node) -> Iterator[str]:
     if node.info.get("tarn_cold_status") in ("share_full", "disk_full", "write_error"):
         yield f"{node.address} cannot move more values to disk: its tiered storage is full or failing"
     free = int(node.info.get("tarn_disk_free_bytes", -1))
-    needed = WAL_BYTES_MIN + _counted_memory(node) + node.number("tarn_cold_bytes") + node.saved_bytes
+    needed = WAL_BYTES_MIN + stored_bytes(capacity_of(node)) + node.saved_bytes
     saves = node.number("aof_enabled") or (node.options or {}).get("save")
     if text := disk_problem(node):
         yield text
