@@ -110,7 +110,7 @@ class RealNodes(unittest.TestCase):
             # Redis imports beyond its maxmemory.
             if b"tarn_version" in source.ask("INFO") or b"valkey" in source.ask("INFO"):
                 target.ask("CONFIG", "SET", "maxmemory", 1)
-                self.assertRegex(self.tool(source, *reshard(source, target), status=69),
+                self.assertRegex(self.tool(source, *reshard(source, target), "--force", status=69),
                                  f"70-79,90 from {source.address} to {target.address} has failed: .*memory")
             self.assertEqual(source.ask("GET", KEY), b"1")
 

@@ -7,12 +7,14 @@ run need no care of their own: a job that carries the task's slots is followed, 
 
 from __future__ import annotations
 
+import re
 import threading
 import time
 from collections import Counter
 from dataclasses import dataclass
 from typing import Callable, Dict, Iterator, List, Optional, Sequence, Set, Tuple
 
+from .capacity_plans import memory_remedy
 from .cluster import Cluster
 from .effort import Amount, amount_of
 from .jobs import DONE, FAILED, RUNNING, Dialect, Job, read_jobs
@@ -35,6 +37,9 @@ SHOWN_RANGES_CHARACTERS = 60
 PASSING = ("another ASM task", "migrations are running", "not allowed on replica", "only be used on primary",
            "has failed", "Unknown node", "CLUSTERDOWN", "TRYAGAIN")
 OLDER_NODES = "Nodes of an older version"
+# Failures that a key-by-key migration would meet too, but only after it has filled the target.
+LACK_OF_MEMORY = re.compile(r"memory|\bOOM\b")
+LACK_OF_DISK = re.compile(r"disk|[Nn]o space|quota|cannot (write|save)")
 
 
 class NotOffered(NodeError):
@@ -84,12 +89,14 @@ class AtomicMover:
     """Carries out moves. Another thread may read what is done, and set `stop`."""
 
     def __init__(self, cluster: Cluster, moves: Sequence[Move], sizes: Sequence[float],
-                 tell: Callable[[str], None]) -> None:
+                 tell: Callable[[str], None], lacks_space: bool = False) -> None:
+        """`lacks_space`: the plan has warned that a target may lack memory or disk space."""
         self.cluster = cluster
         self.done = Amount()
         self.stop = threading.Event()   # cancels the jobs that this run has started
         self._sizes = sizes
         self._tell = tell
+        self._lacks_space = lacks_space
         first = next(node for node in cluster.nodes.values() if node.dialect)
         assert first.dialect
         self._dialect: Dialect = first.dialect
@@ -122,9 +129,19 @@ class AtomicMover:
             raise self._failure
         if self._failure:
             total = sum(len(task.move.slots) for task in self._tasks)
-            raise NodeError(f"{self._failure}\n{self.done.slots:,} of {total:,} slots have moved. Run the same command "
-                            "again to resume" + ("." if self.cluster.sites.standby else
-                                                 ", or add --key-by-key to migrate the slots with MIGRATE."))
+            raise NodeError(f"{self._failure}\n{self.done.slots:,} of {total:,} slots have moved. "
+                            + self._advice(str(self._failure)))
+
+    def _advice(self, error: str) -> str:
+        """Returns how to continue after a failure. Some servers do not report that the cause was a lack of space."""
+        resume = "Run the same command again to resume"
+        if LACK_OF_MEMORY.search(error):
+            return f"{memory_remedy(self.cluster)}\n{resume}."
+        if LACK_OF_DISK.search(error):
+            return f"Free up disk space on that node first, or repair its disk. {resume}."
+        if self._lacks_space or self.cluster.sites.standby:
+            return f"{resume}."
+        return f"{resume}, or add --key-by-key to migrate the slots with MIGRATE."
 
     def _admit(self, waiting: List[Task], active: Sequence[Task]) -> List[Task]:
         """Takes the waiting tasks whose nodes have room for another job."""

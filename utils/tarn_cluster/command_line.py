@@ -70,6 +70,12 @@ def add_plan_options(parser: Parser) -> None:
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
 
 
+def add_force_option(parser: Parser) -> None:
+    """Adds the option that overrides the capacity rule."""
+    parser.add_argument("--force", action="store_true",
+                        help="continue even if data clearly does not fit in a node's memory, which evicts keys or stops writes")
+
+
 def agreed(args: argparse.Namespace) -> bool:
     """Whether to carry out the plan that was shown; False with --dry-run."""
     if args.dry_run or args.yes:

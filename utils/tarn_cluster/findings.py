@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import Dict, Iterator, List, Optional, Tuple
 
+from .capacity import Capacity, Fit, capacity_judge
+from .capacity_plans import best_successor, is_safe_value
 from .cluster import Cluster, living_shards, local_nodes
 from .compression import of_compression
 from .effort import size_text
@@ -237,11 +239,11 @@ def _way_out(cluster: Cluster, shard: List[Node]) -> str:
     if not any(node.problem for node in shard):
         return CHECK_BUS
     stopped = [node.address for node in shard if node.problem and not node.successor_id]
-    copies = [node.address for node in shard[1:] if not node.failed]
+    copies = [node for node in shard[1:] if not node.failed]
     if cluster.is_tarn:
         command = cluster.suggest("recover")
     elif copies:
-        command = suggest(copies[0], cluster.access, "redis-cli", "CLUSTER", "FAILOVER", "TAKEOVER")
+        command = suggest(best_successor(primary, copies).address, cluster.access, "redis-cli", "CLUSTER", "FAILOVER", "TAKEOVER")
     else:
         command = cluster.suggest("replace", primary.address, "HOST:PORT")
     return either(f"restart {named(stopped)}", f"if permanently lost: {command}") if stopped else command
@@ -363,7 +365,7 @@ def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
         for node in replicas if primary.number("tarn_cold_bytes") else []:
             # Only the replica itself shows how well the values on disk compress.
             is_short = (memory_shortage(node) if node.number("tarn_compression_enabled")
-                        else 0 < node.number("maxmemory") < primary.data_bytes())
+                        else capacity_judge(Capacity(node.number("maxmemory")), primary.data_bytes()).fit != Fit.FITS)
             if is_short and not node.number("tarn_cold_enabled"):
                 yield Finding(Trouble.COLD_MISSING,
                               f"{node.address} has no cold-size-max (tiered storage is off), and its maxmemory is too "
@@ -391,7 +393,8 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
         if not safety.has_successor and primary.id not in incomplete:
             yield Finding(Trouble.NO_SUCCESSOR, f"all replicas of {primary.address} are unavailable or have "
                           "cluster-replica-no-failover, so none would take over automatically", suggest(
-                              copies[0].address, cluster.access, "redis-cli", "CONFIG", "SET", "cluster-replica-no-failover", "no"))
+                              best_successor(primary, copies).address, cluster.access,
+                              "redis-cli", "CONFIG", "SET", "cluster-replica-no-failover", "no"))
         if where := _only_place(cluster, primary, safety):
             yield Finding(Trouble.COPIES_TOGETHER,
                           f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
@@ -443,8 +446,8 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
 
 def remedy_of(cluster: Cluster, setting: Setting) -> str:
     """Returns the command that gives all nodes the usual value, or the safest value in use if durability depends on it.
-    If no value is the usual one, the command has a placeholder. Passwords are not copied: during a
-    rotation, that would create an override in which the old password outlives its removal from the files."""
+    If no value is the usual one, or some node's data would not fit with it, the command has a placeholder. Passwords are not
+    copied: during a rotation, that would create an override in which the old password outlives its removal from the files."""
     if setting.may_be_rotating:
         words = ("users", "set", setting.name, "resetpass") if setting.kind == USER else ("config", "set", setting.name)
         return either("during a rotation, finish the current step on the remaining nodes",
@@ -457,6 +460,7 @@ def remedy_of(cluster: Cluster, setting: Setting) -> str:
     for safest in DURABLE_VALUES.get(setting.name, ()):
         if any(variant.value == safest for variant in setting.variants):
             return cluster.suggest("config", "set", setting.name, safest)
+    is_open = is_open or not is_safe_value(cluster, setting.name, usual.value or "")
     value = "-" if is_secret(setting.name) else "VALUE" if is_open else usual.value
     return cluster.suggest("config", "set", setting.name, value)
 

@@ -6,7 +6,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
-from typing import Callable, Dict, List, NamedTuple, Sequence, Tuple
+from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
 from . import plan
 from .cluster import READERS, Cluster, living_shards
@@ -24,6 +24,7 @@ class Step(NamedTuple):
 
     text: str
     run: Callable[[], None]
+    reassignment: Optional[Reassignment] = None     # if the step gives a replica another primary
 
 
 def unfinished(cluster: Cluster) -> Tuple[List[plan.Move], Slots]:
@@ -95,7 +96,7 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
         *(Step(f"{cluster.nodes[name].address} becomes the owner of {brief_ranges(slots)}",
                partial(cluster.link(cluster.nodes[name]).ask, "CLUSTER", "ADDSLOTS", *slots))
           for name, slots in given.items()),
-        *(Step(_describe(move, safeties), partial(_reassign, cluster, moves, i)) for i, move in enumerate(moves)),
+        *(Step(_describe(move, safeties), partial(_reassign, cluster, moves, i), move) for i, move in enumerate(moves)),
     ]
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Callable, Optional
 
+from .capacity import info_with
 from .cluster import Cluster
 from .link import Address, Link, NodeError, PasswordError
 from .members import Newcomer, join
-from .node import own_row
+from .node import own_row, parse_info
 from .settings_change import Alignment, find_newcomer_access
 from .site_layout import joins_standby
 
@@ -30,12 +31,15 @@ class Joiner:
             self._newcomer = Newcomer(address, link.access if copies_config else cluster.access)
             member, link = self._newcomer.row, self._newcomer.link
             member.is_standby = joins_standby(cluster, member)
+            member.info.update(parse_info(link.text("INFO", "memory", "persistence", "cold")))
         self.node = member      # with the options that the node will have
         self._alignment = Alignment(cluster, member, link)
         for line in self._alignment.plan_lines(copies_config):
             say(line)
         if member.options:
-            member.options.update(self._alignment.new_options(copies_config))
+            changes = self._alignment.new_options(copies_config)
+            member.options.update(changes)
+            member.info = info_with(member, changes)
 
     @property
     def is_new(self) -> bool:

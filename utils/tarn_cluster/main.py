@@ -13,7 +13,7 @@ from . import backup_session, database_verbs, report, settings_options, sizing, 
 from .backup_verbs import BackupRun
 from .cancellation import graceful_termination
 from .cluster import READERS
-from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
+from .command_line import Parser, add_force_option, add_plan_options, checked, find_access, load_tls, run
 from .database_set import parse_databases
 from .endpoint import (FORMS_TEXT, Endpoint, Login, login_of, parse_endpoint, parse_endpoint_loosely, parse_name,
                        take_endpoints)
@@ -107,7 +107,9 @@ def new_parser() -> Parser:
     tls.add_options(common)
     changes = Parser(add_help=False, parents=[common])
     add_plan_options(changes)
-    moves = Parser(add_help=False, parents=[changes])
+    forcible = Parser(add_help=False, parents=[changes])
+    add_force_option(forcible)
+    moves = Parser(add_help=False, parents=[forcible])
     moves.add_argument("--key-by-key", action="store_true",
                        help="migrate slots key by key with MIGRATE, even if the nodes support atomic slot migration")
 
@@ -136,8 +138,8 @@ def new_parser() -> Parser:
     action.add_argument("--json", action="store_true", help="print the output as JSON")
     action.add_argument("--reset", action="store_true", help="forget these scripts until they run again")
     report.add_options(verb("report", "save diagnostics of all nodes to one archive, without passwords or values", common))
-    for name, noun in (("config", "options"), ("users", "users")):
-        settings_options.describe(verb(name, f"show which {noun} differ between nodes, or change them on all nodes"), name)
+    for name, noun, parents in (("config", "options", forcible), ("users", "users", changes)):
+        settings_options.describe(verb(name, f"show which {noun} differ between nodes, or change them on all nodes", parents), name)
 
     create = verb("create", "create a cluster from empty nodes")
     create.add_argument("address", nargs="+", type=checked(parse_endpoint), metavar="ADDRESS")
@@ -211,7 +213,7 @@ def new_parser() -> Parser:
     diff.add_argument("--json", action="store_true", help="print the output as JSON")
     undo_options.add_choice_options(verb("undo", "restore all or selected keys to a point in time"))
     verb("heal", "finish interrupted slot migrations, assign unowned slots, and redistribute replicas across shards, "
-                 "hosts and zones")
+                 "hosts and zones", forcible)
     recover = verb("recover", "restore service after nodes are permanently lost: regain the majority, promote the best "
                               "copy of each shard, and restore the write quorum")
     recover.add_argument("address", nargs="*", type=checked(parse_endpoint), metavar="ADDRESS",

@@ -7,7 +7,7 @@ from __future__ import annotations
 import argparse
 import json
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, field
 from typing import Any, Dict, Iterable, List, Optional, Sequence, Tuple, Union
 
@@ -137,6 +137,22 @@ def _ask(cluster: Cluster, node: Node) -> Union[Dict[str, Any], str]:
     if "unknown subcommand" in str(reply).lower():
         return f"{node.address} runs {version_of(node)}, which does not support this report: it requires Tarn 0.4.0 or later"
     return f"{node.address} refused MEMORY PATTERNS: {reply}"
+
+
+def read_savable_bytes(cluster: Cluster, node: Node) -> Optional[int]:
+    """Returns the node's estimate of what value-compression can still save, or None if it gives none. A user who may not
+    read all keys gets an estimate of 0, so 0 counts only if ACL GETUSER shows that access."""
+    reply = _ask(cluster, node)
+    rows = [] if isinstance(reply, str) else [named_fields(row) for row in (*reply["patterns"], reply["other"])]
+    if not rows or "savable-bytes" not in rows[0]:
+        return None
+    if savable := sum(row["savable-bytes"] for row in rows):
+        return int(savable)
+    with closing(cluster.link(node)) as link, suppress(NodeError):
+        user = named_fields(link.ask("ACL", "GETUSER", cluster.access.user or "default") or ())
+        if {b"~*", b"%R~*"} & set(user.get("keys", b"").split()) and user.get("databases", b"alldbs") == b"alldbs":
+            return 0
+    return None
 
 
 def read_report(cluster: Cluster) -> Report:

@@ -196,8 +196,12 @@ def set_slots(link: Link, node: Node, slots: Iterable[int], *state: str) -> None
 
 
 def _check(link: Link, answers: Iterable[object]) -> None:
+    """Raises NodeError with advice if one of the answers is a refusal."""
     for answer in answers:
         if isinstance(answer, Refusal):
             help_text = ("; the key exists on both nodes, so compare the two values and delete "
                          "one") if "BUSYKEY" in str(answer) else ""
+            if "OOM " in str(answer):
+                help_text = ("\nThe target is full, and some slots are partially migrated. Raise its maxmemory or delete keys, "
+                             "then run the same command again")
             raise NodeError(f"{link.address} cannot migrate keys: {answer}{help_text}")

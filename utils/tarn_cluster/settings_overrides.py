@@ -88,6 +88,11 @@ class Overrides:
         """Returns the override of a setting as each node reports it."""
         return [report.rows[kind][name] for report in self._reports if name in report.rows[kind]]
 
+    def hidden_values(self, kind: str, name: str) -> Dict[str, str]:
+        """Returns the nodes' own values that an override hides, by node ID."""
+        rows = {report.node.id: report.rows[kind].get(name) for report in self._reports}
+        return {node_id: row.hidden for node_id, row in rows.items() if row and row.hidden is not None}
+
     def lines(self, kind: str, name: str) -> List[str]:
         """Describes the override of a setting and what it hides, without passwords or hashes."""
         if not self._reports or name not in self._reports[0].rows[kind]:

@@ -7,10 +7,11 @@ import fnmatch
 import getpass
 import sys
 from contextlib import closing, suppress
-from typing import Callable, Dict, List, Sequence
+from typing import Callable, Dict, List, Mapping, Sequence
 
 from rich.console import Console
 
+from .capacity_plans import announce, option_shortages
 from .cluster import read_info
 from .command_line import NOT_FINISHED, agreed
 from .findings import remedy_of
@@ -60,8 +61,13 @@ class SettingsRun:
             self.say(f"{shown(name)} will be set to {option_text(name, value) if is_known else 'the given value'}.")
         for line in option_warnings(self.cluster, dict(pairs)):
             self.say(line)
+        self._check_capacity(dict.fromkeys(self.cluster.nodes, dict(pairs)))
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
+
+    def _check_capacity(self, options: Mapping[str, Mapping[str, str]]) -> None:
+        """Announces the nodes whose data would not fit with these options, by node ID. Refuses a harmful change without --force."""
+        announce(option_shortages(self.cluster, options), self.say, self.args.force, "Delete keys first, or choose higher limits.")
 
     def _prepare_password(self, password: str) -> None:
         """Logs in to the nodes where an earlier run has set this requirepass. Refuses a change that needs an override."""
@@ -213,6 +219,10 @@ class SettingsRun:
                       for name in found if kind == OPTION and name in QUORUM_OPTIONS}
         for line in option_warnings(self.cluster, configured):
             self.say(line)
+        if kind == OPTION:
+            hidden = {name: self.overrides.hidden_values(kind, name) for name in found}
+            self._check_capacity({node.id: {name: values[node.id] for name, values in hidden.items() if node.id in values}
+                                  for node in self.nodes})
         if found and agreed(self.args):
             self._commit(self.overrides.nodes[0], [("ACL" if kind == USER else "CONFIG", "OVERRIDE", "RESET", *found)])
         return 0

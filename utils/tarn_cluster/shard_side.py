@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from typing import List, Optional, Set
 
+from .capacity_plans import merge_steps
 from .link import Address, NodeError
 from .main_port import behind_standalone_port
 from .node import SENTINEL, STANDALONE, Node, check_port, count_text
@@ -52,7 +53,8 @@ class ShardSide(Side):
                 commands.insert(0, self.cluster.suggest("config", "set", "cluster-rebalance", "off"))
             raise NodeError("\n    ".join([
                 f"The {self.title} has {len(self.primaries)} shards, but a single redis-server migrates only to or from "
-                "one shard. You can add shards after the migration. First assign all slots to one shard:", *commands]))
+                "one shard. You can add shards after the migration. First assign all slots to one shard:",
+                *merge_steps(self.cluster, self.primary), *commands]))
         if len(self.primary.slots) < SLOTS:
             raise NodeError(f"The {self.title} has {count_text(SLOTS - len(self.primary.slots), 'slot')} without an "
                             f"owner: {self.cluster.suggest('heal')}")

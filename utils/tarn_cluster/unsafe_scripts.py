@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from typing import Any, Collection, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
+from .capacity_plans import merge_steps
 from .cluster import READERS, Cluster
 from .link import NodeError
 from .node import Node, count_text, named, printable
@@ -205,7 +206,8 @@ def _remedy(cluster: Cluster, scripts: Sequence[Script]) -> List[str]:
 
 def steps_on_one_shard(cluster: Cluster, steps: List[str]) -> List[str]:
     """Surrounds commands with those that migrate all slots to one shard and back. The other primaries must not become
-    replicas meanwhile, or they could not take slots again."""
+    replicas meanwhile, or they could not take slots again. If the data does not fit on one shard, the first step raises
+    maxmemory."""
     owners = _owners(cluster)
     weights = [f"--weight={shard[0].address}=0" for shard in cluster.shards
                if shard[0] is not owners[0] and not shard[0].failed]
@@ -216,7 +218,7 @@ def steps_on_one_shard(cluster: Cluster, steps: List[str]) -> List[str]:
     if current:
         steps = [cluster.suggest("config", "set", *(word for name in current for word in (name, paused[name]))), *steps,
                  cluster.suggest("config", "set", *(word for pair in current.items() for word in pair))]
-    return steps
+    return [*merge_steps(cluster, owners[0]), *steps]
 
 
 def _unshard_steps(cluster: Cluster, databases: str) -> List[str]:

@@ -10,7 +10,7 @@ from typing import List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
-from . import compression, heal, plan, quorums, site_layout, unsafe_scripts
+from . import capacity_plans, compression, heal, plan, quorums, site_layout, unsafe_scripts
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
@@ -57,6 +57,7 @@ class Run:
         self._half_moved: List[plan.Move] = []
         self._stale: heal.Slots = {}
         self._sizes: List[float] = []   # the bytes of slots that are to move
+        self._lacks_space = False       # the plan has warned of a lack of memory or disk space
 
     @property
     def _begun(self) -> List[plan.Move]:
@@ -114,10 +115,12 @@ class Run:
     def check_cluster(self, cluster: Cluster) -> int:
         """Runs `check` on a cluster whose settings have been read."""
         script_notes = unsafe_scripts.check_notes(cluster)
+        replica_notes = capacity_plans.replica_notes(cluster)
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
                      *incident_notes(cluster), *intended_quorum_notes(cluster),
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                     *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster), *script_notes):
+                     *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster), *replica_notes,
+                     *script_notes):
             self.say(note)
         rescued = list(rescue_notes(cluster))
         for note in (*setup_notes(cluster), *rescued):
@@ -126,7 +129,8 @@ class Run:
         for finding in found:
             self.say(f"{finding.text}\n    {finding.command}")
         if not found:
-            self.say("No other problems were found." if rescued or script_notes or sync_notes(cluster) else "All is well.")
+            has_risks = rescued or script_notes or replica_notes or sync_notes(cluster)
+            self.say("No other problems were found." if has_risks else "All is well.")
         return NOT_WELL if found else 0
 
     def scripts(self) -> int:
@@ -342,7 +346,12 @@ class Run:
         if node.primary_id != primary.id:
             for line in (*quorums.removal_warnings(cluster, node), *compression.copy_warnings(primary, node)):
                 self.say(line)
+            self._warn_of_copy(primary, node)
         node.primary_id = primary.id
+
+    def _warn_of_copy(self, primary: Node, node: Node) -> None:
+        """Warns if a future replica is too small for the data of its primary."""
+        capacity_plans.announce(capacity_plans.copy_shortages(primary, node), self.say)
 
     def remove(self) -> int:
         """Drains a node and takes it out of the cluster, unless stray keys remain on it."""
@@ -409,6 +418,7 @@ class Run:
             self.say(f"{member.address} becomes a replica of {cluster.nodes[primary_id].address}.")
             for line in compression.copy_warnings(cluster.nodes[primary_id], member):
                 self.say(line)
+            self._warn_of_copy(cluster.nodes[primary_id], member)
         if not agreed(self.args):
             return 0
         cluster = joiner.admit(cluster)
@@ -432,6 +442,8 @@ class Run:
         steps = heal.steps(cluster, self._stale)
         for step in steps:
             self.say(f"{step.text}.")
+            if step.reassignment:
+                self._warn_of_copy(step.reassignment.primary, step.reassignment.node)
         if len(cluster.nodes) == 1 and not all(cluster.owners):
             self.say(LONE_NODE_WARNING)
         for line in heal.peer_warnings(cluster):
@@ -520,7 +532,9 @@ class Run:
             cluster = self.read_nodes()
             copy = cluster.nodes[copy_id]
             if not copy.failed:
-                replicate(cluster, copy, shard_for(cluster, copy.place, [leaving.id]))
+                primary_id = shard_for(cluster, copy.place, [leaving.id])
+                self._warn_of_copy(cluster.nodes[primary_id], copy)
+                replicate(cluster, copy, primary_id)
 
     def _move(self, cluster: Cluster, moves: Sequence[plan.Move]) -> int:
         if not moves and not self._begun:
@@ -529,7 +543,7 @@ class Run:
         return self._carry_out(cluster, moves) if self._agreed_on(cluster, moves) else 0
 
     def _agreed_on(self, cluster: Cluster, moves: Sequence[plan.Move]) -> bool:
-        """Shows which slots move and how, and asks."""
+        """Shows which slots move and how, and asks. Raises NodeError if their data clearly does not fit."""
         if self._running:
             self.say("Some of these slots are already being migrated; those migrations will finish first.")
         if self._half_moved:
@@ -563,7 +577,21 @@ class Run:
         # A joining node is already part of `cluster`, but the remedy must name only current members.
         for line in unsafe_scripts.growth_warnings(self.read_nodes()) if unsafe_scripts.may_break(cluster, moves) else ():
             self.say(line)
+        self._check_capacity(cluster, moves)
         return agreed(self.args)
+
+    def _check_capacity(self, cluster: Cluster, moves: Sequence[plan.Move]) -> None:
+        """Announces what the targets lack, and refuses a harmful plan without --force. A refusal cannot stop the migrations that
+        are already running, so these alone cause none."""
+        arrivals = capacity_plans.arrivals_of(cluster, [*self._begun, *moves], self._sizes)
+        targets = {move.target for move in (*self._half_moved, *moves)}
+        shortages = [shortage._replace(needs_force=shortage.needs_force and shortage.node.id in targets)
+                     for shortage in capacity_plans.move_shortages(cluster, arrivals)]
+        self._lacks_space = bool(shortages)
+        # `config set` does not reach a node that has yet to join.
+        is_joining = self.args.verb == "add" and not self._half_moved
+        capacity_plans.announce(shortages, self.say, self.args.force,
+                                "Raise the maxmemory of that node first." if is_joining else capacity_plans.memory_remedy(cluster))
 
     def _why_not_atomic(self, cluster: Cluster) -> str:
         return "--key-by-key was specified" if self.args.key_by_key else why_not_atomic(cluster, self._half_moved)
@@ -583,8 +611,8 @@ class Run:
         """Moves slots, shows how far that is, and tells the outcome."""
         if not moves:
             return 0
-        mover: Union[AtomicMover, Mover] = (AtomicMover(cluster, moves, self._sizes, self.say) if is_atomic else
-                                            Mover(cluster, moves, self._sizes))
+        mover: Union[AtomicMover, Mover] = (AtomicMover(cluster, moves, self._sizes, self.say, self._lacks_space) if is_atomic
+                                            else Mover(cluster, moves, self._sizes))
         total = amount_of(moves, cluster.keys, self._sizes)
         seconds = watch(self.console, mover, total, "Canceling the slot migrations that this command started."
                         if is_atomic else "Stopping after the slots that are currently being migrated.")
