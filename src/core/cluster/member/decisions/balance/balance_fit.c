@@ -35,23 +35,35 @@ static uint16_t find_small_disk(const struct map *map, uint16_t shard,
     return MAP_NOBODY;
 }
 
-static void sum_arrivals(const struct balance_schedule *schedule, const struct map *map,
+/* Sums the data for each target. A source's saving by compression is shared among its slots. */
+static void sum_arrivals(const struct balance_schedule *schedule,
+                         const struct balance_problem *problem, const struct map *map,
                          const struct capacity *capacities, struct arrival *arrivals) {
     static const struct capacity uncompressed;
+    uint64_t held_bytes[MAP_NODES_MAX] = {0};
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (problem->slots[slot].holder != MAP_NOBODY) {
+            held_bytes[problem->slots[slot].holder] += problem->slots[slot].bytes;
+        }
+    }
     for (uint32_t i = 0; i < schedule->slot_count; i++) {
         const struct scheduled_slot *slot = &schedule->slots[i];
-        const struct capacity *source = &capacities[map->shards[slot->source].primary];
+        const struct capacity source = {
+            .usage = {.used_bytes = held_bytes[slot->source],
+                      .saved_bytes =
+                          capacities[map->shards[slot->source].primary].usage.saved_bytes}};
         const struct capacity *target = &capacities[map->shards[slot->target].primary];
-        arrivals[slot->target].memory_bytes += capacity_arrival_bytes(source, slot->bytes, target);
+        arrivals[slot->target].memory_bytes += capacity_arrival_bytes(&source, slot->bytes, target);
         arrivals[slot->target].disk_bytes +=
-            capacity_arrival_bytes(source, slot->bytes, &uncompressed);
+            capacity_arrival_bytes(&source, slot->bytes, &uncompressed);
     }
 }
 
-struct balance_fit balance_fit_of(const struct balance_schedule *schedule, const struct map *map,
+struct balance_fit balance_fit_of(const struct balance_schedule *schedule,
+                                  const struct balance_problem *problem, const struct map *map,
                                   const struct capacity *capacities) {
     struct arrival arrivals[MAP_NODES_MAX] = {0};
-    sum_arrivals(schedule, map, capacities, arrivals);
+    sum_arrivals(schedule, problem, map, capacities, arrivals);
     struct balance_fit fit = {.must_wait = false};
     uint64_t worst_bytes = 0;
     for (uint16_t shard = 0; shard < map->shards_count && !fit.must_wait; shard++) {

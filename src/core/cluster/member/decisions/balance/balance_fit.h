@@ -13,8 +13,9 @@ struct balance_fit {
     char text[BALANCE_SENTENCE_BYTES];
 };
 
-/* `capacities` has one element for each node of the map. */
-struct balance_fit balance_fit_of(const struct balance_schedule *schedule, const struct map *map,
+/* The schedule was made for the problem. `capacities` has one element for each node of the map. */
+struct balance_fit balance_fit_of(const struct balance_schedule *schedule,
+                                  const struct balance_problem *problem, const struct map *map,
                                   const struct capacity *capacities);
 
 #endif

@@ -188,7 +188,7 @@ static void plan(struct balancer *balancer, const struct map *map,
                   : "");
         return;
     }
-    const struct balance_fit fit = balance_fit_of(schedule, map, capacities);
+    const struct balance_fit fit = balance_fit_of(schedule, &balancer->problem, map, capacities);
     if (fit.must_wait) {
         enter(balancer, BALANCE_IS_WAITING, BALANCER_LACKS_CAPACITY "%s", fit.text);
         return;
