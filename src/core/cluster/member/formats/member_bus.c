@@ -172,6 +172,7 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_SCRIPTS:
     case MEMBER_SITE:
     case MEMBER_DELETIONS:
+    case MEMBER_RECOVERY:
         fields_put_span(out, message->bytes);
         break;
     case MEMBER_WELCOME:
@@ -426,6 +427,7 @@ static void take_content(struct fields *fields, unsigned version, struct member_
     case MEMBER_SCRIPTS:
     case MEMBER_SITE:
     case MEMBER_DELETIONS:
+    case MEMBER_RECOVERY:
         message->bytes = fields_take_span(fields);
         break;
     case MEMBER_WELCOME:
@@ -502,7 +504,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_PORT_PROBE);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_RECOVERY);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

@@ -61,6 +61,7 @@
  *   33    deletions      length 4, bytes of member_deletions.h. Only for nodes that know
  *                        FEATURES_AGING
  *   34    port probe     struct member_port_probe: number 8, node 20, state 1. Likewise
+ *   35    recovery       length 4, bytes of member_recovery.h. Likewise; some of them skip it
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
  * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
@@ -117,6 +118,7 @@ enum member_message_kind {
     MEMBER_SITE = 32,
     MEMBER_DELETIONS = 33,
     MEMBER_PORT_PROBE = 34,
+    MEMBER_RECOVERY = 35,
 };
 
 /* How much of its WAL a node has synced: member_watermarks.h. */
