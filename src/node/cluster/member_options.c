@@ -36,6 +36,7 @@ struct member_settings member_options_read(const struct options *options) {
         .memory_mib = (uint32_t)(options->store.maxmemory >> 20),
         .memory = node_capacity_options(&options->store),
         .balance = balance_read(cluster),
+        .requires_full_coverage = cluster->require_full_coverage,
     };
     map_site_name_set(settings.site, span_of_string(cluster->site));
     return settings;

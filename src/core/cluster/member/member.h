@@ -168,6 +168,8 @@ struct member_settings {
     struct balance_settings balance;
     struct map_ports ports;    /* as this node announces them */
     char site[MAP_SITE_BYTES]; /* cluster-site: map_site_name_set() */
+    /* cluster-require-full-coverage */
+    bool requires_full_coverage;
 };
 
 struct member_peers_plan {
