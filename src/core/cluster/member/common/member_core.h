@@ -64,6 +64,7 @@ struct member_node {
     struct peer_contact *contact;
     struct site_copy *copy;
     struct identity_peer *identity;
+    struct recovery_peer *recovery;
     struct site_peer *site;
     struct deletions_peer *deletions;
     struct member_scripts_sent *scripts_sent;
@@ -144,6 +145,7 @@ struct member {
     struct member_peers *peers;
     struct member_sites *sites;
     struct member_identity *identity;
+    struct member_recovery *recovery;
     struct member_overrides *overrides;
     struct member_deletions *deletions;
     struct member_scripts *scripts;

@@ -8,6 +8,7 @@
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/decisions/config/member_scripts.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/decisions/placement/member_placement.h"
@@ -180,6 +181,7 @@ void member_settle(struct member *member) {
         map_settle(member);
         is_moving |= member_role_settle(member);
         member_sites_settle(member);
+        member_recovery_settle(member);
         member_lease_settle(member);
         if (!is_moving) {
             break;
@@ -321,6 +323,7 @@ void member_close(struct member *member) {
     member_balance_free(member);
     member_overrides_free(member);
     member_deletions_clear(member);
+    member_recovery_forget(member);
     member_state_free(&member->state);
     map_return(member->map);
     member_located_map_drop(member);
@@ -352,6 +355,7 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member->is_beating = true;
         member_routes_beat(member);
         member_identity_beat(member);
+        member_recovery_beat(member);
         for (size_t i = 1; i < member->node_count; i++) {
             if (member_hello_is_due(member, i)) {
                 member_hello_relay(member, &member->nodes[i]);
@@ -478,6 +482,9 @@ static void own_received(struct member *member, struct member_node *node,
     case MEMBER_SITE:
         member_sites_received(member, node, message->bytes);
         break;
+    case MEMBER_RECOVERY:
+        member_recovery_received(member, message);
+        break;
     case MEMBER_WHERE:
     case MEMBER_ADDRESSES:
         member_addresses_received(member, node, message);
@@ -572,6 +579,8 @@ static void direct_received(struct member *member, struct member_node *node,
         node->group = message->group;
         node->is_greeted = true;
         own_received(member, node, message);
+    } else if (message->kind == MEMBER_RECOVERY) {
+        member_recovery_received(member, message);
     } else {
         member_foreign_received(member, node, message);
     }

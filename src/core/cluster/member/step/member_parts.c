@@ -7,6 +7,7 @@
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/decisions/config/member_scripts.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "core/cluster/member/decisions/moves/member_moves.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
@@ -29,6 +30,7 @@ struct node_parts {
     struct peer_contact contact;
     struct site_copy copy;
     struct identity_peer identity;
+    struct recovery_peer recovery;
     struct site_peer site;
     struct deletions_peer deletions;
     struct member_scripts_sent scripts_sent;
@@ -48,6 +50,7 @@ static void node_added(struct member_node *node) {
     node->contact = &parts->contact;
     node->copy = &parts->copy;
     node->identity = &parts->identity;
+    node->recovery = &parts->recovery;
     node->site = &parts->site;
     node->deletions = &parts->deletions;
     node->scripts_sent = &parts->scripts_sent;
@@ -107,6 +110,7 @@ static void read_confirmed(struct member *member, uint64_t id) {
 static void group_left(struct member *member) {
     member_observations_forget(member);
     member_identity_forget(member);
+    member_recovery_forget(member);
     member_deletions_clear(member);
     member_shard_forget(member);
     member_join_forget(member);
@@ -148,6 +152,7 @@ struct member_parts {
     struct member_peers peers;
     struct member_sites sites;
     struct member_identity identity;
+    struct member_recovery recovery;
     struct member_overrides overrides;
     struct member_deletions deletions;
     struct member_scripts scripts;
@@ -183,6 +188,7 @@ struct member *member_parts_new(void) {
     member->peers = &parts->peers;
     member->sites = &parts->sites;
     member->identity = &parts->identity;
+    member->recovery = &parts->recovery;
     member->overrides = &parts->overrides;
     member->deletions = &parts->deletions;
     member->scripts = &parts->scripts;

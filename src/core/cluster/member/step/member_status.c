@@ -1,6 +1,7 @@
 /* Collects the state of all parts for member_status_read(). */
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/group/member_group.h"
@@ -44,6 +45,15 @@ static bool is_held_up(const struct member *member) {
     return false;
 }
 
+/* Returns why this node takes no part in its cluster or serves no keys, or NULL. */
+static const char *problem_of(const struct member *member) {
+    if (member->raft->problem.length != 0) {
+        return member->raft->problem.bytes;
+    }
+    const char *problem = member_identity_problem(member);
+    return problem != NULL ? problem : member_recovery_fence(member);
+}
+
 void member_status_read(const struct member *member, struct member_status *status) {
     bool lacks_leader =
         member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
@@ -71,8 +81,7 @@ void member_status_read(const struct member *member, struct member_status *statu
         .applied = log.applied,
         .lease_until_ms = member->lease->lease_until_ms,
         .unknown_messages = member->step->unknown_messages,
-        .problem = member->raft->problem.length == 0 ? member_identity_problem(member)
-                                                     : member->raft->problem.bytes,
+        .problem = problem_of(member),
         .quorum = shard == NULL ? 0 : shard->quorum,
         .weakness = member->warnings->weakness_text.length <= 1
                         ? NULL

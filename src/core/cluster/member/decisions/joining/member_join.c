@@ -5,6 +5,7 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
@@ -120,6 +121,7 @@ static const char *address_of(const struct member_node *node) {
     return node->facts.ip[0] != '\0' ? node->facts.ip : node->ip;
 }
 
+/* Joins the group that has absorbed this node's group, or repeats a merge that was given up. */
 static void welcomed(struct member *member, struct member_node *node, const struct raft_id *group,
                      const struct member_absorbed *absorbed) {
     if (!raft_id_equal(&absorbed->group, &member->file.group) || member->next.phase != 0) {
@@ -127,6 +129,9 @@ static void welcomed(struct member *member, struct member_node *node, const stru
     }
     node->joining->is_anew = absorbed->number == 0;
     if (is_called(member, absorbed)) {
+        if (absorbed->number == 0) {
+            member_recovery_follow(member);
+        }
         member_group_join(member, group);
     } else if (absorbed->number != 0 && member->state.merge.number == 0 &&
                member->state.map != NULL && may_tell(member, node)) {
@@ -148,7 +153,7 @@ bool member_is_overridden(const struct member *member) {
             return true;
         }
     }
-    return false;
+    return member_recovery_fence(member) != NULL;
 }
 
 /* ---- a node of another group says something ---- */
@@ -175,6 +180,7 @@ void member_foreign_received(struct member *member, struct member_node *node,
 static void hello_received(struct member *member, struct member_node *node,
                            const struct member_message *message) {
     member_hello_received(member, node, message);
+    member_recovery_greet(member, node);
     const struct member_absorbed *absorbed = absorbed_of(member, node);
     if (absorbed != NULL) {
         welcome_send(member, node, absorbed);
@@ -242,6 +248,7 @@ static void settle_stranger(struct member *member) {
 
 /* Begins to leave the group if a newer topology lacks this node. */
 static void stranger_received(struct member *member, uint64_t map_index) {
+    member_recovery_note_removal(member);
     if (shows_removal(member, map_index)) {
         member->joining->stranger_index = map_index;
         member_briefing_settle(member, true);

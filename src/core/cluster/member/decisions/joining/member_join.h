@@ -75,7 +75,8 @@ void member_history_yielded(struct member *member);
 
 void member_foreign_received(struct member *member, struct member_node *node,
                              const struct member_message *message);
-/* An override founded a cluster anew, and the old one goes on: a node of the other is linked. */
+/* Whether the old cluster runs beside a recovered one: a node of the other cluster is linked, or
+ * this node is fenced because of it. */
 bool member_is_overridden(const struct member *member);
 /* One of the kinds that concern joining. */
 void member_join_received(struct member *member, struct member_node *node,

@@ -1,0 +1,323 @@
+#include "core/cluster/member/decisions/identity/member_recovery.h"
+
+#include "core/cluster/member/bus/member_links.h"
+#include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/observation/member_observation.h"
+#include "core/store/features.h"
+
+/* Heartbeats between two reports. */
+#define REPORT_BEATS 10
+/* Node timeouts for which a report fences. A failover in either cluster must not lift the fence. */
+#define FENCE_TIMEOUTS 3
+#define ENTRY_BYTES (RAFT_ID_BYTES + sizeof(uint64_t))
+
+/* utils/tarn_cluster/findings_membership.py recognizes the beginning of this text. */
+static const char superseded[] =
+    "A recovered cluster has replaced this node's cluster. This node keeps its data, but serves no "
+    "keys while the recovered cluster is reachable and serves. To merge the two, run tarn-cluster "
+    "recover with a node of each";
+static const char removed[] =
+    "A recovery has removed this node as lost. This node keeps its data, but serves no keys. To "
+    "add it again, move its data directory aside and restart it";
+
+/* Permanent. */
+enum message_type { TYPE_REPORT = 1, TYPE_FENCE = 2 };
+
+struct report {
+    struct raft_id old;
+    struct raft_id recovered;
+    struct span entries;
+};
+
+enum verdict { VERDICT_NONE, VERDICT_FENCE, VERDICT_CLONE };
+
+/* ---- messages ---- */
+
+/* Decodes a report, which then points into the bytes. Returns false if they are none. */
+static bool report_read(struct span bytes, struct report *report) {
+    struct fields fields = {.rest = bytes};
+    const unsigned type = fields_take_u8(&fields);
+    report->old = fields_take_id(&fields);
+    report->recovered = fields_take_id(&fields);
+    report->entries = fields.rest;
+    return !fields.is_bad && type == TYPE_REPORT && fields.rest.length % ENTRY_BYTES == 0 &&
+           fields.rest.length <= MAP_NODES_MAX * ENTRY_BYTES;
+}
+
+/* Sends the bytes as a MEMBER_RECOVERY message, unless the target's version is too old. */
+static void send_bytes(struct member *member, const struct raft_id *target, struct span bytes) {
+    const struct member_node *node = member_node_find(member, target);
+    if (node != NULL && node->features.known >= FEATURES_AGING) {
+        member_send(member, target,
+                    &(struct member_message){.kind = MEMBER_RECOVERY, .bytes = bytes});
+    }
+}
+
+/* Whether the node is this one, or its last message was of this node's group. */
+static bool is_in_group(const struct member *member, const struct member_node *node) {
+    return node == member_self(member) || raft_id_equal(&node->group, &member->file.group);
+}
+
+/* ---- in the recovered cluster ---- */
+
+/* Whether this node's cluster has a leader, and serves keys according to its topology. */
+static bool cluster_serves(const struct member *member) {
+    const struct map *map = member->state.map;
+    const struct raft_id leader = member_leader(member);
+    if (member_me(member) == MAP_NOBODY || raft_id_is_none(&leader) ||
+        member_fence(member) != NULL || member_recovery_fence(member) != NULL ||
+        !map_is_ok(map, member->plan.settings.requires_full_coverage)) {
+        return false;
+    }
+    bool has_owner = false;
+    for (uint16_t i = 0; i < map->shards_count; i++) {
+        has_owner |= map->shards[i].slots > 0 && !map->nodes[map->shards[i].primary].has_failed;
+    }
+    return has_owner;
+}
+
+/* Whether the node is linked, and belongs to a group that this one has replaced and not merged. */
+static bool is_old(const struct member *member, const struct member_node *node) {
+    if (!node->is_linked || !node->is_greeted || is_in_group(member, node)) {
+        return false;
+    }
+    const struct member_absorbed *absorbed = member_state_absorbed(&member->state, &node->group);
+    return absorbed != NULL && absorbed->number == 0;
+}
+
+/* Sends the report to an old node. The topology still lists the lost nodes until they are removed,
+ * so only members that were seen in this group count. */
+static void report_send(struct member *member, const struct member_node *target) {
+    struct buffer bytes = BUFFER_EMPTY;
+    fields_put_u8(&bytes, TYPE_REPORT);
+    fields_put_id(&bytes, &target->group);
+    fields_put_id(&bytes, &member->file.group);
+    for (size_t i = 0; i < member->node_count; i++) {
+        const struct member_node *node = &member->nodes[i];
+        if (node->recovery->joined_ms != 0 &&
+            map_find(member->state.map, node->id.bytes) != MAP_NOBODY) {
+            fields_put_id(&bytes, &node->id);
+            fields_put_u64(&bytes, member->now_ms - node->recovery->joined_ms);
+        }
+    }
+    send_bytes(member, &target->id, buffer_span(&bytes));
+    buffer_free(&bytes);
+}
+
+/* ---- in the old cluster ---- */
+
+/* Whether a node of the old topology is missing from the old cluster. A link in the recovered group
+ * shows that before the topology does, because each node ID has only one link. */
+static bool is_missing(struct member *member, uint16_t place, const struct report *report) {
+    const struct member_node *node = member_node_at(member, place);
+    return node != member_self(member) &&
+           (member->state.map->nodes[place].has_failed || member_is_suspected(member, node) ||
+            (node->is_greeted && raft_id_equal(&node->group, &report->recovered)));
+}
+
+/* Applies invariants 2 and 3 to the pending report. A node that the old cluster has removed does
+ * not count, because its disk may have been kept for a drill. */
+static enum verdict judge(struct member *member, const struct report *report) {
+    size_t former = 0;
+    size_t missing = 0;
+    for (struct fields entries = {.rest = report->entries}; entries.rest.length > 0;) {
+        const struct raft_id id = fields_take_id(&entries);
+        const uint64_t age_ms = fields_take_u64(&entries);
+        const uint16_t place = map_find(member->state.map, id.bytes);
+        if (place == MAP_NOBODY) {
+            continue;
+        }
+        const uint64_t present_ms = member_node_at(member, place)->recovery->present_ms;
+        const uint64_t report_ms = member->recovery->report_ms;
+        const uint64_t absent_ms = report_ms > present_ms ? report_ms - present_ms : 0;
+        if (present_ms != 0 && age_ms > absent_ms + member->timing.failed_ms) {
+            return VERDICT_CLONE;
+        }
+        former++;
+        missing += is_missing(member, place, report);
+    }
+    return former > 0 && missing == former ? VERDICT_FENCE : VERDICT_NONE;
+}
+
+/* Tells a node of this group how long the fence still lasts. */
+static void fence_send(struct member *member, const struct member_node *target) {
+    ASSERT(member->now_ms < member->recovery->until_ms);
+    struct buffer bytes = BUFFER_EMPTY;
+    fields_put_u8(&bytes, TYPE_FENCE);
+    fields_put_u32(&bytes, (uint32_t)(member->recovery->until_ms - member->now_ms));
+    send_bytes(member, &target->id, buffer_span(&bytes));
+    buffer_free(&bytes);
+}
+
+/* Makes the fence last at least this much longer. */
+static void fence_extend(struct member *member, uint64_t duration_ms) {
+    if (member->now_ms + duration_ms > member->recovery->until_ms) {
+        member->recovery->until_ms = member->now_ms + duration_ms;
+    }
+}
+
+/* Judges the report, and fences the old cluster or remembers the clone. */
+static void decide(struct member *member, const struct report *report) {
+    const enum verdict verdict = judge(member, report);
+    if (verdict == VERDICT_CLONE) {
+        char group[MAP_ID_TEXT_BYTES];
+        member->recovery->clone = report->recovered;
+        member_say(member, MEMBER_WARNING,
+                   "Cluster %s was recovered from a copy of a running node's data directory. This "
+                   "cluster keeps serving. Stop the copy, or block its cluster bus.",
+                   map_id_format(group, report->recovered.bytes));
+    } else if (verdict == VERDICT_FENCE) {
+        fence_extend(member, FENCE_TIMEOUTS * member->timing.failed_ms);
+        for (uint16_t i = 0; i < member->state.map->nodes_count; i++) {
+            const struct member_node *node = member_node_at(member, i);
+            if (member_reaches(node) && (!node->is_linked || is_in_group(member, node))) {
+                fence_send(member, node);
+            }
+        }
+    }
+}
+
+/* Judges or forwards the pending report, at most once per heartbeat. During an election the report
+ * waits for up to a node timeout, so that a new leader is fenced before its first lease. */
+static void settle_report(struct member *member) {
+    struct member_recovery *recovery = member->recovery;
+    struct report report;
+    if (recovery->report.length == 0 || member->now_ms < recovery->next_ms) {
+        return;
+    }
+    const bool is_valid = report_read(buffer_span(&recovery->report), &report);
+    ASSERT(is_valid);
+    const struct raft_id leader = member_leader(member);
+    const bool lacks_leader =
+        member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
+    if (member_me(member) == MAP_NOBODY ||
+        member->now_ms - recovery->report_ms > member->timing.failed_ms) {
+        buffer_clear(&recovery->report);
+        return;
+    }
+    if (member->leads_since_ms != 0 || lacks_leader) {
+        decide(member, &report);
+    } else if (!raft_id_is_none(&leader) && !raft_id_equal(&leader, &member->file.id)) {
+        send_bytes(member, &leader, buffer_span(&recovery->report));
+    } else {
+        return;
+    }
+    recovery->next_ms = member->now_ms + member->timing.heartbeat_ms;
+    buffer_clear(&recovery->report);
+}
+
+/* Returns the reason for a fence, or NULL. Clients are routed by the published topology, which
+ * remains the old one for a while after this node has changed its group. */
+static const char *fence_of(const struct member *member, bool shows_old_group) {
+    const struct member_recovery *recovery = member->recovery;
+    if (shows_old_group) {
+        return recovery->is_removed ? removed : recovery->fence;
+    }
+    return member->now_ms < recovery->until_ms ? superseded : NULL;
+}
+
+/* ---- events ---- */
+
+/* Updates the times at which the node was seen in this group. After a pause or a partition, its old
+ * messages arrive in one burst, so only a streak of a node timeout proves that it was present. */
+static void observe(const struct member *member, const struct member_node *node) {
+    struct recovery_peer *peer = node->recovery;
+    const bool is_self = node == member_self(member);
+    if (peer->joined_ms == 0 && (is_self || node->is_greeted) && is_in_group(member, node)) {
+        peer->joined_ms = member->now_ms;
+    }
+    const uint64_t direct_ms = node->is_heard ? node->heard_ms : 0;
+    const uint64_t heard_ms = direct_ms > node->census_ms ? direct_ms : node->census_ms;
+    if (peer->heard_ms == 0 || heard_ms > peer->heard_ms + member->timing.failed_ms) {
+        peer->streak_ms = heard_ms;
+    }
+    peer->heard_ms = heard_ms;
+    if (heard_ms >= peer->streak_ms + member->timing.failed_ms) {
+        peer->present_ms = heard_ms;
+    }
+}
+
+void member_recovery_beat(struct member *member) {
+    for (size_t i = 0; i < member->node_count; i++) {
+        observe(member, &member->nodes[i]);
+    }
+    for (size_t i = 1; member->beats % REPORT_BEATS == 0 && i < member->node_count; i++) {
+        if (is_old(member, &member->nodes[i]) && cluster_serves(member)) {
+            report_send(member, &member->nodes[i]);
+        }
+    }
+}
+
+void member_recovery_greet(struct member *member, const struct member_node *node) {
+    if (is_old(member, node) && cluster_serves(member)) {
+        report_send(member, node);
+    } else if (is_in_group(member, node) && member->now_ms < member->recovery->until_ms) {
+        fence_send(member, node);
+    }
+}
+
+void member_recovery_received(struct member *member, const struct member_message *message) {
+    struct member_recovery *recovery = member->recovery;
+    struct report report;
+    if (report_read(message->bytes, &report)) {
+        if (raft_id_equal(&report.old, &member->file.group) &&
+            !raft_id_equal(&report.recovered, &recovery->clone)) {
+            buffer_clear(&recovery->report);
+            buffer_append_span(&recovery->report, message->bytes);
+            recovery->report_ms = member->now_ms;
+        }
+        return;
+    }
+    struct fields fields = {.rest = message->bytes};
+    const unsigned type = fields_take_u8(&fields);
+    const uint32_t duration_ms = fields_take_u32(&fields);
+    if (type == TYPE_FENCE && !fields.is_bad &&
+        raft_id_equal(&message->group, &member->file.group)) {
+        fence_extend(member, duration_ms);
+    }
+}
+
+void member_recovery_follow(struct member *member) {
+    member->recovery->is_following = true;
+}
+
+void member_recovery_note_removal(struct member *member) {
+    member->recovery->is_removed |= member->recovery->is_following && member->next.phase == 0;
+}
+
+void member_recovery_settle(struct member *member) {
+    struct member_recovery *recovery = member->recovery;
+    settle_report(member);
+    const bool shows_old_group =
+        member->map != NULL &&
+        memcmp(member->map->group, member->file.group.bytes, MAP_ID_BYTES) != 0;
+    if (!shows_old_group && member->next.phase == 0) {
+        recovery->is_following = false;
+        recovery->is_removed = false;
+    }
+    const char *fence = fence_of(member, shows_old_group);
+    if (fence == recovery->fence) {
+        return;
+    }
+    recovery->fence = fence;
+    if (fence != NULL) {
+        member_say(member, MEMBER_WARNING, "%s.", fence);
+    } else {
+        member_say(member, MEMBER_NOTICE, "This node is no longer fenced, because %s.",
+                   recovery->until_ms == 0 ? "it has the topology of its new cluster"
+                                           : "the recovered cluster is unreachable or down");
+    }
+}
+
+void member_recovery_forget(struct member *member) {
+    for (size_t i = 0; i < member->node_count; i++) {
+        *member->nodes[i].recovery = (struct recovery_peer){.joined_ms = 0};
+    }
+    buffer_free(&member->recovery->report);
+    member->recovery->until_ms = 0;
+}
+
+const char *member_recovery_fence(const struct member *member) {
+    return member->recovery->fence;
+}

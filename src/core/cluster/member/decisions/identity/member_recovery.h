@@ -1,0 +1,72 @@
+/* The part of a member that fences the old cluster after CLUSTER OVERRIDE has created a recovered
+ * one, so that only one of them serves keys. The old nodes keep their roles and their data.
+ *
+ *   a node of a recovered cluster that serves
+ *     -> sends a report of its members to each old node that it is linked with
+ *   an old node
+ *     -> forwards the report to its leader, or judges it itself if the cluster has none
+ *   the judge
+ *     -> sends a fence to all old nodes that it reaches, if the former members have really left
+ *
+ * Invariants
+ *  1. A fenced primary has no lease.
+ *  2. A report causes a fence only if it lists a node of the old topology, and if all such nodes
+ *     are missing from the old cluster.
+ *  3. A node that was heard in the old cluster after it had joined the recovered one was cloned.
+ *     The judge then ignores that recovered cluster, even after the original has stopped.
+ *  4. A fence expires unless reports renew it. A node that has left the old cluster stays fenced
+ *     until it has the topology of its new one.
+ *
+ * The bytes of a MEMBER_RECOVERY message begin with its type (1).
+ *   TYPE  NAME    BODY
+ *   1     report  old group 20, recovered group 20; for each member: ID 20, and the milliseconds
+ *                 since the sender first saw it in the recovered group 8
+ *   2     fence   remaining milliseconds 4
+ */
+#ifndef TARN_IDENTITY_MEMBER_RECOVERY_H
+#define TARN_IDENTITY_MEMBER_RECOVERY_H
+
+#include "core/cluster/member/formats/member_bus.h"
+
+struct member_node;
+
+/* When a node was seen in this node's group. A time of 0 means never. */
+struct recovery_peer {
+    uint64_t joined_ms;  /* the first time */
+    uint64_t heard_ms;   /* the last time, by this node or by the leader */
+    uint64_t streak_ms;  /* since then it has been heard without a gap */
+    uint64_t present_ms; /* the end of the last streak that was too long for delayed messages */
+};
+
+struct member_recovery {
+    struct buffer report; /* the last one, until it has been judged or forwarded */
+    uint64_t report_ms;   /* when it arrived */
+    uint64_t next_ms;     /* the next report is not forwarded, or its fence sent, before then */
+    struct raft_id clone; /* the recovered group of invariant 3, or none */
+    uint64_t until_ms;    /* the fence expires then */
+    bool is_following;    /* the node has joined the recovered group, and lacks its topology */
+    bool is_removed;      /* that topology does not list the node */
+    const char *fence;    /* the result of member_recovery_fence() */
+};
+
+/* Runs with each heartbeat. */
+void member_recovery_beat(struct member *member);
+/* Call after a hello. Sends the node a report or the fence, without waiting for the next round. */
+void member_recovery_greet(struct member *member, const struct member_node *node);
+/* Takes in a MEMBER_RECOVERY message of any group. Invalid bytes are ignored. */
+void member_recovery_received(struct member *member, const struct member_message *message);
+/* Notes that this node is about to join the recovered group, because its own has no leader. */
+void member_recovery_follow(struct member *member);
+/* Notes that a node of this group has a topology without this node. */
+void member_recovery_note_removal(struct member *member);
+/* Judges or forwards the last report, and sets or lifts the fence. Runs before the lease is
+ * settled. */
+void member_recovery_settle(struct member *member);
+/* Forgets the observations and the report, when this node changes its group or stops. */
+void member_recovery_forget(struct member *member);
+
+/* Returns why a recovery keeps this node from serving keys, as sentences for the operator, or
+ * NULL. Unlike member_fence(), this fence affects neither roles nor replication. */
+const char *member_recovery_fence(const struct member *member);
+
+#endif
