@@ -10,6 +10,7 @@
 #include "core/cluster/map/site_scope.h"
 #include "core/cluster/member/decisions/config/member_briefing.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/safety/member_stop.h"
 #include "core/cluster/member/safety/weakness.h"
 #include "node/cluster/address_checks.h"
@@ -501,14 +502,15 @@ static void losses_tell(struct cluster_member *part) {
     loss_tell(part, &part->seat->may_claim, status.may_claim);
 }
 
-/* Whether this node must serve no data, because its history or its site has been replaced, or its
- * site may have been. */
+/* Whether this node must serve no data, because its history, its cluster or its site has been
+ * replaced, or its site may have been. */
 static bool is_fenced(const struct cluster_member *part) {
     struct member_site_status sites;
     member_site_status_read(part->member, &sites);
     const struct map *map = member_map(part->member);
     const uint16_t myself = map_find(map, part->self.bytes);
-    return member_fence(part->member) != NULL || sites.is_fenced ||
+    return member_fence(part->member) != NULL || member_recovery_fence(part->member) != NULL ||
+           sites.is_fenced ||
            (sites.awaits_other_site && myself != MAP_NOBODY &&
             !site_scope_reads_locally(map, myself));
 }

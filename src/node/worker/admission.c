@@ -450,8 +450,8 @@ static void refuse_for_room(struct worker *worker, struct connection *connection
     refused(worker, connection, entry, reply_at);
 }
 
-/* What the node cannot do now: anything that needs the data while it is loaded, writes while they
- * cannot be kept. True: the reply says so. */
+/* Refuses what the node cannot do now: commands that need the data while it is loading or fenced,
+ * and writes while they cannot be kept. Returns true if the reply has the error. */
 static bool refuse_for_state(struct worker *worker, struct connection *connection,
                              const struct command_entry *entry, unsigned flags) {
     const struct node *node = worker->node;
@@ -465,6 +465,11 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
         return true;
     }
     if (node_is_led(node) && refuse_as_replica(worker, connection, entry, flags)) {
+        return true;
+    }
+    /* Reads without a key, such as SCAN, need no lease. */
+    if (worker->lacks_lease && (flags & COMMAND_READONLY) != 0 && node->cluster->state.is_fenced) {
+        admission_reject(worker, connection, entry, ADMISSION_DOWN);
         return true;
     }
     if (!is_write && (entry->command->rules & RULE_TELLS_HEALTH) == 0) {

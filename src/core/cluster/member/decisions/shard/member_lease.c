@@ -1,6 +1,7 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 
@@ -236,6 +237,8 @@ void member_lease_settle(struct member *member) {
     /* On its way into another group, what it was promised in the old one still counts. */
     uint64_t until =
         member_me(member) == MAP_NOBODY ? member->lease->lease_until_ms : lease_until(member);
+    /* A fenced primary keeps collecting promises, so it can serve as soon as the fence ends. */
+    until = member_recovery_fence(member) != NULL ? 0 : until;
     ASSERT(until == 0 || member->role == MEMBER_PRIMARY);
     if (until != member->lease->lease_until_ms) {
         member->lease->lease_until_ms = until;
