@@ -16,6 +16,13 @@ from .trouble import Finding, Trouble, either
 LONE_NODE_WARNING = ("Warning: this node knows no other nodes. If it replaces a member of an existing cluster, assigning slots "
                      "to it creates a second cluster. In that case, start it empty and use `recover` instead.")
 EMPTY_OLD_NODES = "restart the old nodes with empty data directories, and keep the old directories as a backup"
+# The beginning of the server's text: see member_recovery_fence().
+SUPERSEDED = "A recovered cluster has replaced"
+
+
+def is_superseded(node: Node) -> bool:
+    """Whether a recovered cluster has fenced this old node. The node reports that before the `two_clusters` warning."""
+    return node.info.get("tarn_cluster_weakness", "").startswith(SUPERSEDED)
 
 
 def restart_empty(node: Node) -> str:
@@ -37,6 +44,7 @@ def of_membership(cluster: Cluster) -> List[Finding]:
 
 
 def _find(cluster: Cluster) -> Iterator[Finding]:
+    """Yields the findings in the order in which they must be fixed."""
     nodes = list(cluster.nodes.values())
     recover = cluster.suggest("recover")
     for node in nodes:
@@ -51,11 +59,15 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
                       + suggest(cluster.moved_to, cluster.access, "redis-cli", "CLUSTER", "MEET", "NEW-IP", "PORT"))
     if cluster.outsider:
         yield outsider_finding(cluster, cluster.outsider)
-    if any(node.warns("two_clusters") for node in nodes):
-        sees_both = sum(node.number("tarn_cluster_is_leader") for node in nodes) > 1
+    is_fenced = any(map(is_superseded, nodes))
+    if is_fenced or any(node.warns("two_clusters") for node in nodes):
+        # `recover` finds the recovered cluster from an old node, but not the other way round.
+        sees_both = is_fenced or sum(node.number("tarn_cluster_is_leader") for node in nodes) > 1
         down = named(sorted(node.address for node in nodes if node.problem and not node.is_loading))
         yield Finding(Trouble.TWO_CLUSTERS,
-                      "the old cluster is still running beside the recovered one, and both may accept writes",
+                      "the old cluster is still running beside the recovered one"
+                      + (". It is fenced, and serves no keys while it reaches the recovered cluster" if is_fenced else
+                         ", and both may accept writes unless the old nodes report a fence"),
                       either(*([f"first restart the missing nodes with their data, if possible: {down}"] if down else []),
                              "stop the old cluster's clients, then run: "
                              + (recover if sees_both else cluster.suggest("recover", "OLD-NODE")),

@@ -16,7 +16,7 @@ from . import heal
 from .cluster import Cluster, find_foreign_peer, read_cluster
 from .command_line import agreed
 from .findings import remedy_of
-from .findings_membership import EMPTY_OLD_NODES, discard_stray
+from .findings_membership import EMPTY_OLD_NODES, discard_stray, is_superseded
 from .findings_users import of_users
 from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
@@ -429,7 +429,8 @@ def _separated(found: Survivors) -> List[View]:
     newest = found.newest
     others = [view for view in found.views if view is not newest]
     if newest.leads:
-        is_split = any(view.node.warns("two_clusters") for view in found.views)     # one side warns before the other
+        # One side warns before the other.
+        is_split = any(view.node.warns("two_clusters") or is_superseded(view.node) for view in found.views)
         return [view for view in others if view.leads and is_split]
     return [view for view in others if (row := newest.rows.get(view.node.id))
             and row.address != view.node.address and not row.is_connected]
