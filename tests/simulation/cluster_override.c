@@ -1,11 +1,14 @@
 #include "tests/simulation/cluster_override.h"
 
 #include "base/memory.h"
+#include "core/store/features.h"
 #include "tests/simulation/cluster_losses.h"
 
 #define AGAIN_MS 500
 #define TICKET 34
 #define APART_MS 6000
+#define CONTACT_MS 1500 /* the old nodes may serve for this long after the partition has ended */
+#define FENCED_MS 3500  /* longer than a fence lasts without being renewed */
 
 static size_t voters_alive(struct world *world) {
     size_t count = 0;
@@ -64,7 +67,27 @@ static bool agree(const struct world *world, const struct node *with) {
     return do_agree;
 }
 
+/* Restarts one node after the other with the current version, which fences old nodes. */
+static void upgrade_all(struct world *world, uint64_t limit_ms) {
+    for (size_t i = 0; i < world->count && world->broken == NULL; i++) {
+        struct node *node = &world->nodes[i];
+        const uint64_t until = world->now_ms + limit_ms;
+        const uint64_t settled = world->now_ms + AGAIN_MS;
+        world_stop(node, false);
+        node->features = FEATURES_KNOWN;
+        world_start(node);
+        while (world->broken == NULL && (world->now_ms < settled || !agree(world, node) ||
+                                         !all_serve_that_can(world, node->map))) {
+            world_turn(world);
+            world_that(world, world->now_ms < until, "a cluster serves after an upgrade");
+        }
+    }
+}
+
 void override_cluster(struct world *world, uint64_t limit_ms) {
+    if (world->seed % 2 != 0) {
+        upgrade_all(world, limit_ms);
+    }
     await_votes(world, limit_ms);
     if (world->broken != NULL) {
         return;
@@ -168,6 +191,39 @@ static void come_back_apart(struct world *world) {
     memset(world->network.is_cut, 0, sizeof(world->network.is_cut));
 }
 
+/* Whether the group has a leader, and a primary that serves slots. */
+static bool group_serves(const struct world *world, const struct raft_id *group) {
+    bool has_leader = false;
+    bool has_owner = false;
+    for (size_t i = 0; i < world->count; i++) {
+        const struct node *node = &world->nodes[i];
+        has_leader |= is_of(node, group) && world_status(node).is_leader;
+        has_owner |= is_of(node, group) && world_may_serve(node) && shard_of(node)->slots > 0;
+    }
+    return has_leader && has_owner;
+}
+
+/* Checks that the old nodes stop serving before anybody merges the clusters. The simulated shards
+ * own only a few slots, so the nodes must not require full coverage. */
+static void check_fence(struct world *world, const struct raft_id *group) {
+    world->settings.requires_full_coverage = false;
+    for (size_t i = 0; i < world->count; i++) {
+        if (world->nodes[i].member != NULL) {
+            world_settings(&world->nodes[i]);
+        }
+    }
+    const uint64_t until = world->now_ms + CONTACT_MS + FENCED_MS;
+    uint64_t since = world->now_ms;
+    while (world->broken == NULL && world->now_ms < until) {
+        world_turn(world);
+        since = group_serves(world, group) ? since : world->now_ms;
+        for (size_t i = 0; i < world->count && world->now_ms - since > CONTACT_MS; i++) {
+            world_that(world, is_of(&world->nodes[i], group) || !world_may_serve(&world->nodes[i]),
+                       "no old node serves while it reaches a recovered cluster that serves");
+        }
+    }
+}
+
 static bool is_whole(const struct world *world, const struct node *node) {
     size_t serving = 0;
     for (size_t i = 0; i < world->count; i++) {
@@ -201,6 +257,9 @@ void rejoin_cluster(struct world *world, uint64_t limit_ms) {
     size_t count = node->map->shards_count;
     struct kept *kept = memory_alloc_zeroed((count + 1) * sizeof(*kept));
     keep(world, node->map, &group, kept);
+    if (node->features == FEATURES_KNOWN) {
+        check_fence(world, &group);
+    }
     world->answers[TICKET] = (struct answer){.is_there = false};
     uint64_t until = world->now_ms + 2 * limit_ms;
     while (world->broken == NULL && !is_whole(world, node)) {
