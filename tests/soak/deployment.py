@@ -15,6 +15,7 @@ from typing import Any, Callable, Sequence
 from unittest import mock
 
 from configurations import TOP, Settings, Variant
+from evictions import Evictions
 from machines import PORT, REPLY_SECONDS_MAX, Machine, Network, run
 from tarn_cluster.link import Access, Address, NodeError, Word
 from tarn_cluster.main import main
@@ -40,6 +41,7 @@ class Deployment:
         self.ca = CAS[0]
         self.tls = self._create_certificates() if variant.has_tls else None
         self.violations: list[str] = []     # found by other threads
+        self.evictions = Evictions(self._count_evictions, note)
         self.members: list[Machine] = []
         self.strangers: list[Machine] = []
         self.survivor: Machine | None = None    # a member that must never be stopped
@@ -91,6 +93,29 @@ class Deployment:
         """Returns all members except the survivor."""
         return [machine for machine in self.members if machine is not self.survivor]
 
+    def shards(self) -> list[list[Machine]]:
+        """Returns the machines of the home site by shard, each primary first. A spare is a shard of its own."""
+        shards: dict[bytes, list[Machine]] = {}
+        for machine in sorted(self.site(), key=lambda each: self.info(each, "replication")["role"] != "master"):
+            shards.setdefault(self.ask(machine, "CLUSTER", "MYSHARDID"), []).append(machine)
+        return list(shards.values())
+
+    def fullest_shard(self) -> list[Machine]:
+        """Returns the shard with the most keys. Without a sharded database, the others are empty."""
+        return max(self.shards(), key=lambda shard: self.ask(shard[0], "DBSIZE"))
+
+    def slots(self, machine: Machine) -> set[tuple[bytes, ...]]:
+        """Returns the slot ranges and unfinished migrations of each primary, as this machine sees them."""
+        return {ranges for row in self.ask(machine, "CLUSTER", "NODES").splitlines() if (ranges := tuple(row.split()[8:]))}
+
+    def is_stoppable(self, machine: Machine) -> bool:
+        """Whether /health/stoppable approves. An approval begins a step, which may evict only if the body says so."""
+        said = machine.health("stoppable")
+        if said is not None:
+            self.evictions.verify(self.members)
+            self.evictions.record_step(f"/health/stoppable approved stopping {machine}", said)
+        return said is not None
+
     @staticmethod
     def edit(machines: Sequence[Machine], **changes: Any) -> None:
         """Changes settings, which take effect at the next startup."""
@@ -108,6 +133,7 @@ class Deployment:
         """Stops servers at the same time."""
         self.note(f"{'stop' if is_clean else 'kill'} {list(machines)}")
         assert self.survivor not in machines, f"{self.survivor} must never be restarted"
+        self.evictions.verify(machines)
         for machine in machines:
             machine.send(signal.SIGTERM if is_clean else signal.SIGKILL)
         for machine in machines:
@@ -137,8 +163,17 @@ class Deployment:
         """Returns the fields of one section of INFO."""
         return parse_info(self.ask(machine, "INFO", section).decode())
 
+    def _count_evictions(self, machine: Machine) -> int:
+        """Unlike info(), gives up soon on a server that does not answer."""
+        with self.connect(machine, PORT) as wire:
+            stats = wire.ask_all([("AUTH", self.password), ("INFO", "stats")])[1]
+        return int(parse_info(stats.decode())["evicted_keys"])
+
     def tool(self, *words: str, at: Machine | None = None) -> tuple[int, str]:
-        """Runs tarn-cluster in this process, and confirms its plans. Returns its exit code and its output."""
+        """Runs tarn-cluster in this process, and confirms its plans. Returns its exit code and its output.
+        Each command except `check` is a step, which may evict only if it says so and succeeds."""
+        if words[0] != "check":
+            self.evictions.verify(self.members)
         if at:
             words += ("--node", f"{at.name if at in self.members else at.ip}:{PORT}", *(self.tls.words if self.tls else ()))
         os.environ["REDISCLI_AUTH"] = self.password
@@ -147,6 +182,7 @@ class Deployment:
             code = main(words)
         if words[0] != "check":
             self.note(f"tarn-cluster {' '.join(words)}: exit code {code}\n{said.getvalue()}")
+            self.evictions.record_step(f"tarn-cluster {words[0]} exited with code {code}", "" if code else said.getvalue())
         return code, said.getvalue()
 
     # ---- waiting ----

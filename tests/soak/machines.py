@@ -167,9 +167,22 @@ class Machine:
     def replace_disk(self, source: Path | None = None) -> None:
         """Gives the stopped server an empty disk, or a copy of a disk snapshot."""
         assert not self.process
+        if self.data.is_mount():
+            run("umount", self.data)
         shutil.rmtree(self.data, ignore_errors=True)
         if source:
             run("cp", "-a", source, self.data)
+
+    def resize_disk(self, free_bytes: int) -> None:
+        """Leaves so much free disk space. The first call moves the data to a tmpfs, and needs a stopped server."""
+        if not self.data.is_mount():
+            assert not self.process
+            former = self.data.rename(self.data.with_name("former-disk"))
+            self.data.mkdir()
+            run("mount", "-t", "tmpfs", "none", self.data)
+            run("cp", "-aT", former, self.data)
+            shutil.rmtree(former)
+        run("mount", "-o", f"remount,size={shutil.disk_usage(self.data).used + free_bytes}", self.data)
 
     def cpu_seconds(self) -> float:
         """Returns the CPU time of the server, including its threads that have ended."""
@@ -179,7 +192,13 @@ class Machine:
 
     def is_healthy(self, check: str) -> bool:
         """Whether /health/CHECK returns 200."""
+        return self.health(check) is not None
+
+    def health(self, check: str) -> str | None:
+        """Returns the body of /health/CHECK if its status is 200."""
         with suppress(OSError, HTTPException), closing(HTTPConnection(self.ip, METRICS_PORT, REPLY_SECONDS_MAX)) as http:
             http.request("GET", f"/health/{check}")
-            return http.getresponse().status == 200
-        return False
+            response = http.getresponse()
+            if response.status == 200:
+                return response.read().decode()
+        return None

@@ -3,6 +3,8 @@
 1. The operator makes a mistake (mistakes.py), and follows the advice of `check` (repairs.py).
 2. As soon as `check` approves at any node, a node that /health/stoppable releases is stopped. That must be harmless.
 3. The node starts again. All listed machines must form one healthy cluster, and the history is checked (workload.py).
+
+Throughout, no step may evict keys unannounced (evictions.py), and advice must end its finding (repairs.py).
 """
 
 from __future__ import annotations
@@ -101,30 +103,39 @@ class Session:
         self._end_period()
 
     def _end_period(self) -> None:
+        """Checks the history and the evictions of the period, once the cluster is healthy."""
         self.settle()
         self.workload.await_progress(self.deployment.members, "after the repair")
+        self.deployment.evictions.verify(self.deployment.members)
+        self.deployment.evictions.finish()
         self.workload.verify()
 
     def _stop_when_approved(self) -> None:
         deployment, victim = self.deployment, self.victim()
         asked = itertools.cycle(self.shuffled(deployment.members))
         deployment.wait(f"check and /health/stoppable approve stopping {victim}",
-                        lambda: self.repairs.check(next(asked)) and victim.is_healthy("stoppable"))
+                        lambda: self.repairs.check(next(asked)) and deployment.is_stoppable(victim))
         self.restart_harmlessly(victim)
 
-    def restart_harmlessly(self, victim: Machine) -> None:
+    def restart_harmlessly(self, victim: Machine, while_down: Callable[[], object] = lambda: None) -> None:
         """Restarts a node. While it is down, every other node that was ready must serve all keys."""
         others = [machine for machine in self.deployment.members if machine is not victim and machine.is_healthy("ready")]
         self.deployment.stop(victim)
         self.workload.await_progress(others, f"after the approved stop of {victim}")
+        self.deployment.evictions.verify(others)
+        while_down()
         self.deployment.start(victim)
 
+    def restart_when_stoppable(self, machine: Machine, while_down: Callable[[], object] = lambda: None) -> None:
+        """Restarts a node as Kubernetes does, guided only by the health checks."""
+        self.deployment.wait(f"{machine} is stoppable", lambda: self.deployment.is_stoppable(machine))
+        self.restart_harmlessly(machine, while_down)
+        self.deployment.wait(f"{machine} is ready", lambda: machine.is_healthy("ready"))
+
     def roll(self) -> None:
-        """Restarts all members as Kubernetes does, guided only by the health checks."""
+        """Restarts all members, one at a time."""
         for machine in self.shuffled(self.deployment.stoppable()):
-            self.deployment.wait(f"{machine} is stoppable", lambda machine=machine: machine.is_healthy("stoppable"))
-            self.restart_harmlessly(machine)
-            self.deployment.wait(f"{machine} is ready", lambda machine=machine: machine.is_healthy("ready"))
+            self.restart_when_stoppable(machine)
 
     def settle(self) -> None:
         """Follows advice until exactly the listed machines form one healthy cluster."""
