@@ -22,7 +22,7 @@ TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "utils/helm/tarn"
 PRODUCTION = "docs/production.md"
 ZONES = 3
-ADDITION = re.compile("standby|tls|workers|compression|aged|x[1-6]")
+ADDITION = re.compile("standby|tls|workers|compression|aged|spare|x[1-6]")
 
 
 @dataclass(frozen=True)
@@ -71,9 +71,9 @@ class Documented:
     data_path = "/var/lib/tarn"
     tls_paths = ("/etc/tarn/ca.crt", "/etc/tarn/server.crt", "/etc/tarn/server.key")
 
-    def __init__(self, text: str, has_tls: bool, scale: int) -> None:
+    def __init__(self, text: str, has_tls: bool, scale: int, spares: int) -> None:
         self.text = text + (blocks(PRODUCTION)["TLS"] if has_tls else "")
-        self.nodes = scale * len(re.findall(r"(?m)^cluster-peers (.*)", text)[0].split())
+        self.nodes = scale * len(re.findall(r"(?m)^cluster-peers (.*)", text)[0].split()) + spares
 
     @staticmethod
     def name(site: str, index: int, domain: str) -> str:
@@ -180,13 +180,16 @@ class Variant:
             raise ValueError(text)
         self.has_standby, self.has_tls, self.has_workers = (word in words for word in ("standby", "tls", "workers"))
         self.has_compression, self.is_aged = "compression" in words, "aged" in words
+        self.has_spare = "spare" in words
+        if self.has_spare and self.source == "chart":
+            raise ValueError(text)
         self.scale = next((int(word[1:]) for word in words if word.startswith("x")), 1)
 
     def read(self) -> Documented | Chart:
         """Reads the configuration from its source."""
         if self.source == "chart":
             return Chart(self.has_tls, self.scale)
-        return Documented(documented()[self.source], self.has_tls, self.scale)
+        return Documented(documented()[self.source], self.has_tls, self.scale, int(self.has_spare))
 
     @staticmethod
     def of_seed(seed: int) -> Variant:

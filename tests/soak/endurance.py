@@ -23,9 +23,10 @@ from tarn_cluster.link import NodeError
 from tarn_cluster.wire import Command
 from writers import slot_of
 
-# These mistakes cannot spare a node.
+# These mistakes cannot spare a node, or change its limits.
 EXCLUDED = ("start_alone_with_keys", "change_names", "restart_everything", "rotate_secrets", "promote_standby",
-            "promote_moved_standby", "promote_and_replay")
+            "promote_moved_standby", "promote_and_replay", "fill_memory", "downsize_replica", "downsize_all_replicas",
+            "remove_shard", "drain_shard", "fill_disks", "stop_full_replica", "reboot_slowly")
 # With the default sizes, the WAL would grow for hours before it is in steady state.
 LINES = ("log-segment-size 512kb", "undo-window-size 19mb", "repl-absent-log-size 1mb", "divergence-size-max 512kb")
 GROWTH_MAX = 0.1

@@ -235,6 +235,7 @@ def possible(variant: Variant) -> dict[str, Callable[[Session], None]]:
     has_wal = variant.source != "cache"
     has_one_shard = variant.source != "cache" and variant.scale == 1
     recoveries = {restore_backup: True, undo_flush: has_wal, migrate_out_and_in: has_one_shard and not variant.has_tls,
-                  recover_last_copy: has_one_shard, switch_with_wrong_clocks: variant.has_standby,
+                  recover_last_copy: has_one_shard and not variant.has_spare,
+                  switch_with_wrong_clocks: variant.has_standby,
                   promote_and_replay: has_wal and variant.has_standby}
     return {**mistakes.possible(variant), **{each.__name__: each for each, applies in recoveries.items() if applies}}
