@@ -3,10 +3,13 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/shard_safety.h"
 
 /* Who belongs to the group is who is in the map; who votes is chosen so that
  *   - there are as many as cluster-voters says, or the largest odd number of nodes below it that
  *     have not been lost: so that may happen to one after the other, down to the last;
+ *   - three voters remain, even if one is lost, while every write needs two nodes. A single voter
+ *     could not write alone, and its crash would stop the two other nodes;
  *   - a voter that has failed is replaced by a node that has not;
  *   - they stand in as many zones as there are, and there on as many hosts;
  *   - one that votes alone is a primary with slots: it serves whoever else is lost.
@@ -23,7 +26,8 @@
  * voters stay. Otherwise all that stop retire, so that those that stay can go on. This begins after
  * TOGETHER_MS: if the whole cluster is stopped, all nodes are told by then, and they end as voters.
  * So any majority of them can go on later. That is why a voter that was told to stop, and is gone,
- * keeps its vote for so long, and also while nobody stays.
+ * keeps its vote for so long, and also while nobody stays. In a cluster of three whose writes need
+ * two nodes, no node retires for a shutdown: any two of them can then resume service.
  */
 
 /* Who is to leave does not vote again for so many election times, if nobody asks once more. */
@@ -37,7 +41,18 @@ struct stay {
     size_t voters;
     size_t voters_stay;
     bool anybody_stays;
+    bool keeps_votes; /* a shutdown moves no vote, because the last node could not write alone */
 };
+
+/* Whether the cluster has slots, and every shard with slots needs two nodes for a write. */
+static bool writes_need_two_nodes(const struct map *map) {
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        if (map->shards[shard].slots > 0 && map->shards[shard].quorum < 2) {
+            return false;
+        }
+    }
+    return map->slots_owned > 0;
+}
 
 /* Whether the node may vote. In a switchover, the votes move last. Until then the old home site can
  * turn back without the other site, and no change of leader delays the entries for which writes
@@ -58,9 +73,10 @@ static bool is_barred(const struct member *member, const struct raft_id *id) {
     return place != MAP_NOBODY && !may_vote(member, place);
 }
 
-/* Until a new leader hears a voter, it does not count on it. */
+/* Counts the nodes that keep running. A new leader does not count on a voter until it hears it. */
 static struct stay stay_of(const struct member *member, const struct raft_config *config) {
     struct stay stay = {.voters = 0};
+    size_t eligible = 0;
     for (size_t i = 0; i < config->count; i++) {
         const struct raft_config_member *other = &config->members[i];
         const struct member_node *node = member_node_find(member, &other->id);
@@ -68,13 +84,18 @@ static struct stay stay_of(const struct member *member, const struct raft_config
                      !member_is_silent(member, node, member->timing.silent_ms);
         stay.voters += other->is_voter;
         stay.voters_stay += other->is_voter && stays && member_is_heard(member, node);
-        stay.anybody_stays |= stays && !is_barred(member, &other->id);
+        const bool is_eligible = !is_barred(member, &other->id);
+        stay.anybody_stays |= stays && is_eligible;
+        eligible += is_eligible;
     }
+    const struct map *map = member->state.map;
+    stay.keeps_votes = eligible == SAFE_VOTERS_MIN && stay.voters == SAFE_VOTERS_MIN &&
+                       map != NULL && !map->sites.is_switching && writes_need_two_nodes(map);
     return stay;
 }
 
 /* Voters and what is wanted of them do not count those that retire; what is wanted does not count
- * nodes that have failed. */
+ * nodes that have failed, except for the third voter. */
 struct choice {
     const struct map *map;
     const struct raft_config *config;
@@ -291,12 +312,19 @@ static bool is_lost(struct member *member, uint16_t place, bool anybody_stays) {
            !stops_with_all(member, node, anybody_stays);
 }
 
-static size_t voters_wanted(struct member *member, const struct map *map, bool anybody_stays) {
+/* Returns the number of voters that the cluster should have, given that VOTERS nodes vote now and
+ * are not retiring. A lost node can keep its vote but cannot get one, so fewer than three voters
+ * grow only when three nodes run. */
+static size_t voters_wanted(struct member *member, size_t voters, bool anybody_stays) {
+    const struct map *map = member->state.map;
     size_t nodes = 0;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         struct raft_id id;
         memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
         nodes += !is_lost(member, i, anybody_stays) && !is_retiring(member, &id);
+    }
+    if (nodes < SAFE_VOTERS_MIN && voters >= SAFE_VOTERS_MIN && writes_need_two_nodes(map)) {
+        nodes = SAFE_VOTERS_MIN;
     }
     size_t wanted =
         member->plan.settings.voters == 0 ? RAFT_VOTERS_MAX : member->plan.settings.voters;
@@ -315,10 +343,11 @@ static size_t voters_staying(const struct member *member, const struct raft_conf
 /* Gathers what the choice of voters goes by. */
 static struct choice choice_of(struct member *member, const struct raft_status *status) {
     bool anybody_stays = stay_of(member, status->config).anybody_stays;
+    const size_t voters = voters_staying(member, status->config);
     struct choice choice = {.map = member->state.map,
                             .config = status->config,
-                            .voters = voters_staying(member, status->config),
-                            .wanted = voters_wanted(member, member->state.map, anybody_stays),
+                            .voters = voters,
+                            .wanted = voters_wanted(member, voters, anybody_stays),
                             .anybody_stays = anybody_stays};
     for (size_t i = 0; i < status->config->count; i++) {
         const struct raft_config_member *voter = &status->config->members[i];
@@ -374,8 +403,9 @@ bool member_transfer(struct member *member) {
 
 /* ---- who is about to stop ---- */
 
+/* Whether the nodes that are about to stop may do so as voters. */
 static bool can_go_on(const struct stay *stay) {
-    return !stay->anybody_stays || 2 * stay->voters_stay > stay->voters;
+    return !stay->anybody_stays || stay->keeps_votes || 2 * stay->voters_stay > stay->voters;
 }
 
 bool member_spares(struct member *member, const struct member_node *node) {
