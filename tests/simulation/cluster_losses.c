@@ -1,5 +1,7 @@
 #include "tests/simulation/cluster_losses.h"
 
+#include "core/cluster/member/safety/shard_safety.h"
+
 #define PLACES 3 /* zones, or hosts: cluster_world.c */
 #define TICKET 35
 #define STOP_TICKETS 40 /* one for each node */
@@ -57,8 +59,14 @@ static size_t nodes_left(const struct world *world) {
     return count;
 }
 
+/* Whether the cluster keeps three voters, even if only two nodes are left. */
+static bool keeps_three_voters(const struct world *world) {
+    return world->quorum >= 2 && world->count >= SAFE_VOTERS_MIN;
+}
+
 static size_t voters_expected(const struct world *world) {
     size_t nodes = nodes_left(world);
+    nodes = nodes < SAFE_VOTERS_MIN && keeps_three_voters(world) ? SAFE_VOTERS_MIN : nodes;
     size_t most = world->voters == 0 ? 7 : world->voters;
     most = nodes < most ? nodes : most;
     return most % 2 == 0 ? most - 1 : most;
@@ -80,7 +88,7 @@ static bool all_count_voters(const struct world *world, size_t voters) {
     return true;
 }
 
-/* Who votes is there, and all know it. No place has most of the votes; one that is alone is with a
+/* As many voters run as possible, and all nodes know their number. No place has most of the votes; one that is alone is with a
  * primary that has slots, if one is left. */
 static bool votes_stand_well(const struct world *world, const struct node *leader) {
     size_t votes[PLACES] = {0};
@@ -95,7 +103,9 @@ static bool votes_stand_well(const struct world *world, const struct node *leade
         most = *here > most ? *here : most;
         is_any_primary |= node->member != NULL && node->map != NULL && has_slots(node);
     }
-    if (count != voters_expected(world) || !all_count_voters(world, count)) {
+    const size_t expected = voters_expected(world);
+    if (count != (expected < nodes_left(world) ? expected : nodes_left(world)) ||
+        !all_count_voters(world, expected)) {
         return false;
     }
     return count == 1 ? !is_any_primary || has_slots(leader)
@@ -168,8 +178,9 @@ static void lose_two(struct world *world) {
     }
 }
 
+/* Loses nodes until the fewest are left that can still decide. */
 static void lose_one_by_one(struct world *world, uint64_t limit_ms) {
-    while (world->broken == NULL && nodes_left(world) > 1) {
+    while (world->broken == NULL && nodes_left(world) > (keeps_three_voters(world) ? 2 : 1)) {
         struct node *node = survivor(world);
         const struct node *leader = world_leader(world);
         if (node != leader || world_status(leader).voters > 1) {
@@ -225,9 +236,14 @@ static void stop_nodes(struct world *world, const struct node *but, uint64_t apa
     }
 }
 
-/* However soon they follow each other, the last one goes on. */
+/* However soon the stops follow each other, the last node goes on. A cluster of three that keeps
+ * its voters needs any second node. */
 static void stop_all_but_one(struct world *world, uint64_t limit_ms) {
-    stop_nodes(world, survivor(world), APART_MS);
+    const struct node *last = survivor(world);
+    stop_nodes(world, last, APART_MS);
+    if (keeps_three_voters(world) && world->count == SAFE_VOTERS_MIN && world->broken == NULL) {
+        world_start(&world->nodes[(last->number + 1 + world_below(world, 2)) % world->count]);
+    }
     go_on(world, limit_ms);
 }
 

@@ -14,8 +14,9 @@ void await_votes(struct world *world, uint64_t limit_ms);
 /* In a cluster that is whole, and agrees on its map: a zone or host is lost, or two nodes at once,
  * or all nodes but one, one after the other; or all but one are told to stop, each soon after the
  * one before it; or all are, at once, and most of them come back. Checked is that within the limit
- * each time those that are left agree on a change, and all serve that can. Then the nodes are
- * started again. */
+ * each time those that are left agree on a change, and all serve that can. Where the write
+ * quorum keeps three voters, two nodes are left instead of one. Then the nodes are started again.
+ */
 void lose_nodes(struct world *world, uint64_t limit_ms);
 
 #endif

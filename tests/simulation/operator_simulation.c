@@ -501,12 +501,25 @@ static void restore_a_majority_of_two_shards(struct run *run) {
     AWAIT(world, trusts_users(absent), "the operator can log in to recover from that node");
 }
 
-/* Stops a replica, and returns the primary once it is the only voter. */
+/* Sets the write-quorum of the primary and its shard, but not that by which the model checks. */
+static void set_quorum(struct node *primary, uint16_t quorum) {
+    struct world *world = primary->world;
+    const uint16_t checked = world->quorum;
+    world->quorum = quorum;
+    world_settings(primary);
+    world->quorum = checked;
+    AWAIT(world, world_status(primary).quorum == quorum, "a new write quorum takes effect");
+}
+
+/* Stops a replica, and returns the primary once it is the only voter. The voters shrink only while
+ * the write quorum is 1. */
 static struct node *leave_one_voter(struct run *run) {
     struct node *node = primary_of(any_member(run));
+    set_quorum(node, 1);
     world_stop(mate_of(node, 1), false);
     AWAIT(run->world, world_status(node).voters == 1 && world_status(node).is_leader,
           "the primary votes alone");
+    set_quorum(node, run->world->quorum);
     pass(run->world, 200);
     return node;
 }
