@@ -24,6 +24,7 @@
  *   12     0.4.0  consumer groups with more than 1,048,576 consumers; removal of deleted users from
  *                 the overrides; the primary's level in the replication handshake, and partial
  *                 bytes in a replica's report; snapshots for slot migrations
+ *   13     0.5.0  stand-ins: their flags in the listings, and the change that releases one
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -46,8 +47,9 @@ enum {
     FEATURES_SHARDING = 10,
     FEATURES_SITES = 11,
     FEATURES_AGING = 12,
-    FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level in the row of a command or type */
-    FEATURES_KNOWN = FEATURES_AGING,    /* by this version */
+    FEATURES_STAND_INS = 13,
+    FEATURES_DATA = FEATURES_DOCUMENTS,  /* the highest level in the row of a command or type */
+    FEATURES_KNOWN = FEATURES_STAND_INS, /* by this version */
 };
 
 #endif
