@@ -202,6 +202,21 @@ static void removed_take(struct map *map, const unsigned char id[MAP_ID_BYTES]) 
     }
 }
 
+/* Makes the node the primary of a new shard, whose ID is the change's peer. */
+static void shard_create(struct application *apply, uint16_t node) {
+    struct map *map = apply->map;
+    uint16_t shard = 0;
+    while (map->shards[shard].epoch != 0) {
+        shard++;
+    }
+    ASSERT(shard < map->nodes_count);
+    map->nodes[node].shard = shard;
+    map->shards[shard] = (struct map_shard){.primary = node, .quorum = 1};
+    memcpy(map->shards[shard].id, apply->change->peer, MAP_ID_BYTES);
+    map->shards_count++;
+    set_primary(apply, shard, node);
+}
+
 /* Adds a node to the home site, as the primary of a new shard. */
 static bool apply_node_add(struct application *apply) {
     struct map *map = apply->map;
@@ -216,17 +231,9 @@ static bool apply_node_add(struct application *apply) {
     map->nodes = memory_realloc(map->nodes, map->nodes_count * sizeof(map->nodes[0]));
     map->shards = memory_realloc(map->shards, map->nodes_count * sizeof(map->shards[0]));
     memset(&map->shards[node], 0, sizeof(map->shards[node]));
-    uint16_t shard = 0;
-    while (map->shards[shard].epoch != 0) {
-        shard++;
-    }
-    map->nodes[node] =
-        (struct map_node){.facts = apply->change->facts, .shard = shard, .site = map->sites.home};
+    map->nodes[node] = (struct map_node){.facts = apply->change->facts, .site = map->sites.home};
     memcpy(map->nodes[node].id, apply->change->node, MAP_ID_BYTES);
-    map->shards[shard] = (struct map_shard){.primary = node, .quorum = 1};
-    memcpy(map->shards[shard].id, apply->change->peer, MAP_ID_BYTES);
-    map->shards_count++;
-    set_primary(apply, shard, node);
+    shard_create(apply, node);
     return true;
 }
 
@@ -504,7 +511,8 @@ static bool apply_slot_owner(struct application *apply) {
 
 /* ---- shards ---- */
 
-/* The node and, if it is a primary, its replicas move to the other shard. */
+/* Moves the node and, if it is a primary, its replicas to the other shard. They are ordinary
+ * members there. */
 static void shard_join(struct application *apply, uint16_t from, uint16_t to) {
     struct map *map = apply->map;
     bool is_whole = map->shards[from].primary == apply->node;
@@ -514,6 +522,7 @@ static void shard_join(struct application *apply, uint16_t from, uint16_t to) {
             map->nodes[i].is_in_sync = false;
             map->nodes[i].is_head = false;
             map->nodes[i].is_complete = false;
+            map->nodes[i].listing.is_stand_in = false;
         }
     }
     if (is_whole) {
@@ -550,6 +559,22 @@ static bool apply_replicate(struct application *apply) {
         shard_join(apply, from, to);
     }
     map->nodes[apply->node].is_in_sync |= apply->change->flag;
+    return true;
+}
+
+/* Makes a stand-in a spare again. The node will delete its copy, so no election may need it. */
+static bool apply_release(struct application *apply) {
+    if (apply->node == MAP_NOBODY) {
+        return refuse_unknown(apply, apply->change->node);
+    }
+    struct map_node *node = &apply->map->nodes[apply->node];
+    if (!node->listing.is_stand_in || node->is_in_sync || node->is_reserve || node->is_head) {
+        return refuse(apply, "ERR The node is not a stand-in, or its shard still depends on it");
+    }
+    node->listing.is_stand_in = false;
+    node->listing.is_spare = true;
+    node->listing.is_released = true;
+    shard_create(apply, apply->node);
     return true;
 }
 
@@ -749,7 +774,7 @@ static bool (*const appliers[])(struct application *apply) = {
     [MAP_EXPECT] = apply_expect,           [MAP_SHARDED] = apply_sharded,
     [MAP_NODE_SITE] = apply_site,          [MAP_SITE_HEAD] = apply_site,
     [MAP_SITE_COMPLETE] = apply_site,      [MAP_SITE_SWITCH] = apply_site,
-    [MAP_SITE_DETACH] = apply_site,
+    [MAP_SITE_DETACH] = apply_site,        [MAP_RELEASE] = apply_release,
 };
 
 static bool has_gaps(const struct map *map) {

@@ -57,6 +57,7 @@ static const uint16_t fields_of[] = {
     [MAP_SITE_COMPLETE] = FIELD_NODE | FIELD_PEER | FIELD_EPOCH | FIELD_FLAG,
     [MAP_SITE_SWITCH] = FIELD_FLAG | FIELD_SITE,
     [MAP_SITE_DETACH] = FIELD_NODE,
+    [MAP_RELEASE] = FIELD_NODE | FIELD_PEER,
 };
 
 #define KINDS (sizeof(fields_of) / sizeof(fields_of[0]))

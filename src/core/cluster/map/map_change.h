@@ -61,11 +61,13 @@
  *   74    site_complete node, peer, epoch (as above), flag: the node is complete (map_sites.h)
  *   75    site_switch   site, flag: it becomes the home site; otherwise its switchover has ended
  *   76    site_detach   node (that asks): no node is a head or complete any more
+ *   80    release       node (a stand-in that is not electable), peer (its new shard's id): it
+ *                       becomes a spare again
  *
  * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
  * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS, those from 48 on
- * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS, those from 64 on FEATURES_SHARDING, and
- * those from 72 on FEATURES_SITES.
+ * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS, those from 64 on FEATURES_SHARDING,
+ * those from 72 on FEATURES_SITES, and those from 80 on FEATURES_STAND_INS.
  */
 #ifndef TARN_MAP_MAP_CHANGE_H
 #define TARN_MAP_MAP_CHANGE_H
@@ -111,6 +113,7 @@ enum map_change_kind {
     MAP_SITE_COMPLETE = 74,
     MAP_SITE_SWITCH = 75,
     MAP_SITE_DETACH = 76,
+    MAP_RELEASE = 80,
 };
 
 struct map_change {

@@ -6,7 +6,9 @@
  *   8       1     position
  *   9       1     peers
  *   10      1     copies
- *   11      1     flags (1: spare, 2: replaced, 4: initial)
+ *   11      1     flags (1: spare, 2: replaced, 4: initial, 8: stand-in, 16: released)
+ *
+ * The last two flags need FEATURES_STAND_INS.
  */
 #ifndef TARN_MAP_MAP_LISTING_H
 #define TARN_MAP_MAP_LISTING_H
@@ -23,6 +25,8 @@ struct map_listing {
     bool is_spare;    /* the node is empty, and waits for a place in a shard */
     bool is_replaced; /* an empty node has joined under its name */
     bool is_initial;  /* it belongs to a new cluster that has no slots yet */
+    bool is_stand_in; /* it is a former spare in a shard that has more than `copies` members */
+    bool is_released; /* it is a spare again, and any keys that it has are its former shard's */
 };
 
 void map_listing_write(const struct map_listing *listing, struct buffer *out);
@@ -32,6 +36,12 @@ bool map_listing_read(struct span *bytes, struct map_listing *listing);
 /* Write and read the listings of all nodes, in the order of the topology. */
 void map_listings_write(const struct map *map, struct buffer *out);
 bool map_listings_read(struct map *map, struct span *bytes);
+
+/* Whether any listing has a flag that needs FEATURES_STAND_INS. */
+bool map_listings_have_stand_ins(const struct map *map);
+/* Whether the node's shard has more members in the node's site than the node's cluster-copies.
+ * Replaced members do not count. */
+bool map_listing_is_surplus(const struct map *map, uint16_t node);
 
 /* Clears the flags that a change has outdated, whether the cluster or an operator made it. */
 void map_listings_settle(struct map *map);

@@ -1,5 +1,6 @@
 #include "core/cluster/map/map_peers.h"
 
+#include "base/bytes.h"
 #include "core/cluster/map/map_change.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/placement.h"
@@ -28,6 +29,16 @@ void map_peers_relist(const struct map *map, uint16_t node, struct map_listing l
                       struct buffer *changes) {
     map_peers_put(map, &map->nodes[node],
                   &(struct map_change){.kind = MAP_NODE_LISTING, .listing = listing}, changes);
+}
+
+void map_peers_release(const struct map *map, uint16_t node, struct buffer *changes) {
+    /* Watermarks are tied to a shard's ID, so the ID must differ from the node's earlier ones. */
+    struct map_change change = {.kind = MAP_RELEASE};
+    for (size_t i = 0; i < MAP_ID_BYTES; i++) {
+        change.peer[i] = map->nodes[node].id[i] ^ map->group[i];
+    }
+    bytes_store_u64(change.peer, bytes_load_u64(change.peer) ^ map->index);
+    map_peers_put(map, &map->nodes[node], &change, changes);
 }
 
 /* ---- admission ---- */
@@ -106,5 +117,10 @@ void map_peers_admit(const struct map *map, const struct map_node *newcomer, con
     map_peers_relist(map, old, listing, changes);
     if (!listing.is_spare) {
         map_peers_put_replica(map, newcomer, map_primary_of(map, old), changes);
+    }
+    if (listing.is_stand_in) {
+        change.kind = MAP_NODE_LISTING;
+        change.listing.is_stand_in = true;
+        map_peers_put(map, newcomer, &change, changes);
     }
 }

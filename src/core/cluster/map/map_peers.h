@@ -4,6 +4,10 @@
  *   empty node -- has the name of a failed member --> replica in that member's shard
  *              -- otherwise --> spare, which the placement planner puts into a shard
  *
+ *   spare -- joins a shard for a member that is down --> stand-in
+ *   stand-in -- that member is removed --> ordinary member
+ *            -- that member returns [map_peers_release()] --> spare
+ *
  * Pure functions. Thread: any.
  */
 #ifndef TARN_MAP_MAP_PEERS_H
@@ -44,6 +48,8 @@ void map_peers_admit(const struct map *map, const struct map_node *newcomer, con
 /* Appends the changes that set a member's listing. */
 void map_peers_relist(const struct map *map, uint16_t node, struct map_listing listing,
                       struct buffer *changes);
+/* Appends the change that makes a stand-in a spare again. */
+void map_peers_release(const struct map *map, uint16_t node, struct buffer *changes);
 /* Appends a change that concerns the node. The first change of a plan gets its precondition. */
 void map_peers_put(const struct map *map, const struct map_node *node, struct map_change *change,
                    struct buffer *changes);

@@ -77,6 +77,8 @@ void peers_upkeep_beat(struct member *member) {
     own.is_spare =
         has_option && (stored->is_spare || (stored->copies == 0 && member->replication.is_empty));
     own.is_initial = stored->is_initial;
+    own.is_stand_in = stored->is_stand_in;
+    own.is_released = stored->is_released;
     struct buffer changes = BUFFER_EMPTY;
     map_peers_relist(map, me, own, &changes);
     propose(member, &changes, FEATURES_PEERS);
