@@ -27,6 +27,7 @@ struct cluster {
     uint16_t myself;    /* in it */
     bool is_primary;    /* of its shard, as the map has it */
     uint32_t quorum;    /* of the cluster's promise: replies wait for so many members at least */
+    bool is_released;   /* a former stand-in: the deletion of its copy can get no quorum */
     bool serves_whole;  /* whole databases are served like plain slots */
     bool shares_config; /* cluster-shared-config */
     struct database_set sharded; /* a copy of map->sharded, which saves requests an indirection */

@@ -261,7 +261,7 @@ void notes_flush_all(struct worker *worker, const struct note_change *origin) {
                 &call, &(struct effect){.kind = EFFECT_DATABASE_FLUSH, .number = (int64_t)i});
         }
     }
-    if (call.changes > 0) {
+    if (call.changes > 0 && origin != NULL) {
         notes_count_databases(worker, &call, DATABASES_ALL_FLUSHED, call.changes);
         notes_end_group(worker, origin);
     }

@@ -89,7 +89,8 @@ void notes_end_group(struct worker *worker, const struct note_change *origin);
 void notes_end_part(struct worker *worker, const struct connection *connection,
                     const struct queued_command *command, uint32_t shards);
 
-/* Empties all databases as one group, for `origin`. Under a stop; the caller appends. */
+/* Empties all databases as one group, for `origin`. If that is NULL, no note is written. Under a
+ * stop; the caller appends. */
 void notes_flush_all(struct worker *worker, const struct note_change *origin);
 
 /* Adds a change note as a group of its own, if the node writes a kept log. The worker has its

@@ -102,6 +102,9 @@ static struct quorum_gate *gate_of(struct connection *connection) {
 }
 
 uint32_t quorum_gate_members(const struct node *node) {
+    if (node->cluster != NULL && node->cluster->is_released) {
+        return 1;
+    }
     uint32_t members = (uint32_t)node->options->write_quorum;
     return node->cluster != NULL && node->cluster->quorum > members ? node->cluster->quorum
                                                                     : members;

@@ -54,7 +54,8 @@ struct quorum_choice {
     int64_t timeout_ms; /* negative: what the node's options say */
 };
 
-/* W, as the options say or the cluster has promised. */
+/* Returns W, as the options say or the cluster has promised. A released stand-in has no data, so
+ * its W is 1. */
 uint32_t quorum_gate_members(const struct node *node);
 
 /* What the connection asks for. */
