@@ -324,6 +324,36 @@ static void drop_records(struct worker *worker) {
     gate_append(worker);
 }
 
+/* Deletes all keys that the node has copied as a replica. Under a stop. */
+static void drop_keys(struct cluster_seat *seat, const struct note_change *origin) {
+    struct worker *worker = seat->server->node.workers[0];
+    notes_flush_all(worker, origin);
+    gate_append(worker);
+    atomic_store(&seat->face.is_drained, true);
+    seat->has_copy = false;
+}
+
+/* Tells the workers whether this node is a released stand-in. Under a stop. */
+static void set_released(struct cluster_seat *seat, bool is_released) {
+    if (seat->face.is_released != is_released) {
+        seat->face.is_released = is_released;
+        worker_configure_all(&seat->server->node);
+    }
+}
+
+void cluster_drop_released_copy(struct cluster_seat *seat) {
+    ASSERT(node_is_stopped(&seat->server->node));
+    ASSERT(cluster_is_writer(seat));
+    ASSERT(seat->face.map->nodes[seat->face.myself].listing.is_released);
+    if (seat->has_copy) {
+        log_notice("This stand-in has been released. It deletes its copy, and is a spare again.");
+    }
+    drop_records(seat->server->node.workers[0]);
+    /* A note would make `undo --before FLUSHALL` take this deletion for the damage. */
+    drop_keys(seat, NULL);
+    set_released(seat, true);
+}
+
 void cluster_drop_copy(struct cluster_seat *seat) {
     ASSERT(node_is_stopped(&seat->server->node));
     struct node *node = &seat->server->node;
@@ -340,10 +370,7 @@ void cluster_drop_copy(struct cluster_seat *seat) {
     if (!seat->drops_copy) {
         return;
     }
-    notes_flush_all(worker, &(struct note_change){.command = span_of_string("CLUSTER RESET")});
-    gate_append(worker);
-    atomic_store(&seat->face.is_drained, true);
-    seat->has_copy = false;
+    drop_keys(seat, &(struct note_change){.command = span_of_string("CLUSTER RESET")});
     seat->drops_copy = false;
 }
 
@@ -416,6 +443,7 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
         transfer_notes_write(&seat->server->node, map, myself);
     }
     cluster_set_map(&seat->face, map, myself);
+    set_released(seat, seat->face.is_released && map->nodes[myself].listing.is_released);
     cluster_databases_follow(seat, &whole);
     if (!is_first) {
         cluster_note_slots(seat, &whole);

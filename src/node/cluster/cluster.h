@@ -284,6 +284,8 @@ void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before
  * A new or reset node also deletes its transaction records. Called under a stop, after a successful
  * RESET and after each change of the topology or the role. */
 void cluster_drop_copy(struct cluster_seat *seat);
+/* Deletes the keys and transaction records of a released stand-in. Under a stop. */
+void cluster_drop_released_copy(struct cluster_seat *seat);
 /* The id is one of the last that went out of the map while this node runs. Under a stop. */
 bool cluster_was_forgotten(const struct cluster_seat *seat, struct span id);
 

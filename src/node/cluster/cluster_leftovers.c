@@ -9,13 +9,19 @@
 
 #define GRACE_US INT64_C(2000000) /* struct cluster_grace */
 
+/* Whether the topology shows the epoch of this node's role. The role can take effect first. */
+static bool has_topology_of_role(const struct cluster_seat *seat) {
+    const struct map *map = seat->face.map;
+    return map->shards[map->nodes[seat->face.myself].shard].epoch == cluster_role_epoch(seat);
+}
+
 /* Makes a new primary treat each slot with keys as formerly owned, because a restart or a failover
  * may have interrupted the cleanup. `handled` has the slots whose cleanup has just begun. */
 static void find_stray_slots(struct cluster_seat *seat, const struct slot_set *handled) {
     const struct map *map = seat->face.map;
     const struct map_shard *shard = &map->shards[map->nodes[seat->face.myself].shard];
-    /* The role can take effect before its topology, and the older one may lack imported slots. */
-    if (seat->has_sought_strays || shard->epoch != cluster_role_epoch(seat)) {
+    /* An older topology may lack imported slots. */
+    if (seat->has_sought_strays || !has_topology_of_role(seat)) {
         return;
     }
     seat->has_sought_strays = true;
@@ -89,6 +95,14 @@ void cluster_leftovers_follow(struct cluster_seat *seat) {
     map_add_slots(map, map->nodes[myself].shard, &ours);
     const bool may_write = cluster_is_writer(seat);
     seat->has_sought_strays &= may_write;
+    /* The keys of a released stand-in are copies, and must be gone before the search for stray
+     * keys. An older topology could call a node released that has become a member again. */
+    if (may_write && !seat->has_sought_strays && map->nodes[myself].listing.is_released) {
+        if (!has_topology_of_role(seat)) {
+            return;
+        }
+        cluster_drop_released_copy(seat);
+    }
     struct slot_set strays = {.bits = {0}};
     follow_moves(seat, &ours, may_write, &strays);
     if (map_primary_of(map, myself) != myself) {
