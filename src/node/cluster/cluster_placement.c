@@ -15,7 +15,8 @@ static void reply_node(struct reply *reply, const char *name, const struct map *
     reply_text_field(reply, name, node == MAP_NOBODY ? "" : map_id_format(id, map->nodes[node].id));
 }
 
-/* Writes what the shard survives once its running nodes are in sync, and one that is not yet. */
+/* Writes what the shard survives once its running nodes are in sync, one that is not yet, and one
+ * that the shard does not need. */
 static void reply_shard(struct reply *reply, const struct planner_view *view, uint16_t shard) {
     const struct map *map = view->map;
     uint16_t syncing = MAP_NOBODY;
@@ -28,13 +29,17 @@ static void reply_shard(struct reply *reply, const struct planner_view *view, ui
         }
     }
     const struct shard_safety safety = shard_safety_of(&copies);
-    reply_map(reply, 6);
+    const struct planner_surplus surplus = planner_surplus_of(view, shard);
+    reply_map(reply, 9);
     reply_node(reply, "primary", map, map->shards[shard].primary);
     reply_number_field(reply, "spare-copy", safety.has_spare_copy);
     reply_number_field(reply, "successor", safety.has_successor);
     reply_node(reply, "weak-zone", map, safety.weak_zone);
     reply_node(reply, "weak-host", map, safety.weak_host);
     reply_node(reply, "syncing", map, syncing);
+    reply_node(reply, "surplus", map, surplus.is_stand_in ? MAP_NOBODY : surplus.node);
+    reply_node(reply, "stand-in", map, surplus.is_stand_in ? surplus.node : MAP_NOBODY);
+    reply_number_field(reply, "surplus-risk", surplus.adds_risk);
 }
 
 static void reply_moves(struct reply *reply, const struct planner_view *view) {

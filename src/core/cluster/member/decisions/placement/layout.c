@@ -76,8 +76,7 @@ bool layout_keeps_quorum(const struct layout *layout, uint16_t replica) {
            (rest.has_successor || map->nodes[replica].no_failover);
 }
 
-/* Whether a promotion of the standby site depends on the node. */
-static bool is_needed_for_promotion(const struct map *map, uint16_t node) {
+bool layout_is_needed_for_promotion(const struct map *map, uint16_t node) {
     const uint16_t head = map_shard_head(map, map->nodes[node].shard);
     const bool has_complete_head =
         head != MAP_NOBODY && map->nodes[head].is_complete && !map->nodes[head].has_failed;
@@ -95,7 +94,7 @@ bool layout_is_movable(const struct layout *layout, uint16_t node) {
     const uint32_t replicas =
         layout_count(layout, map->nodes[node].shard).running - !map_is_remote(map, node);
     return replicas > 1 && replicas > seen[primary].barrier &&
-           !is_needed_for_promotion(map, node) && layout_keeps_quorum(layout, node);
+           !layout_is_needed_for_promotion(map, node) && layout_keeps_quorum(layout, node);
 }
 
 bool layout_has_disk(const struct layout *layout, struct variant variant, bool is_urgent) {

@@ -64,6 +64,8 @@ int layout_risk(struct shard_safety safety);
 int64_t layout_cost(struct shard_safety safety);
 /* Whether invariant 1 holds without the replica. */
 bool layout_keeps_quorum(const struct layout *layout, uint16_t replica);
+/* Whether a promotion of the standby site depends on the node. */
+bool layout_is_needed_for_promotion(const struct map *map, uint16_t node);
 /* Whether the options, the shard's safety and the standby site allow the node to leave its
  * shard. */
 bool layout_is_movable(const struct layout *layout, uint16_t node);
@@ -110,5 +112,12 @@ size_t layout_spread(const struct layout *layout, uint16_t shard, struct planner
 uint16_t layout_separating_spare(const struct layout *layout, uint16_t shard);
 /* Whether no repair, swap or slot migration is pending in the home site. */
 bool layout_is_calm(const struct layout *layout);
+
+/* ---- layout_surplus.c ---- */
+
+/* Remembers a spare that is about to join a shard with enough members, as a stand-in. */
+void layout_note_stand_in(const struct layout *layout, struct planner_move move);
+/* Records the remembered stand-ins in the topology. Returns true if it has appended changes. */
+bool layout_record_stand_ins(const struct layout *layout);
 
 #endif

@@ -185,6 +185,7 @@ static struct planner_view observe(struct member *member, struct planner_node *n
         };
     }
     return (struct planner_view){.map = map,
+                                 .may_record = member->state.features >= FEATURES_STAND_INS,
                                  .nodes = nodes,
                                  .now_ms = member->now_ms,
                                  .donor = MAP_NOBODY,
@@ -196,7 +197,16 @@ static struct planner_view observe(struct member *member, struct planner_node *n
 
 /* ---- planning ---- */
 
-/* Runs the planner, and logs its step once for each topology. */
+/* Logs a step once for each topology, and frees its note. */
+static void log_step(struct member *member, struct buffer *note) {
+    if (note->length > 0 && member->placement->noted_index != member->state.map->index) {
+        member->placement->noted_index = member->state.map->index;
+        member_say(member, MEMBER_NOTICE, "%.*s", (int)note->length, note->bytes);
+    }
+    buffer_free(note);
+}
+
+/* Runs the planner, and logs its step. */
 static void plan(struct member *member, const struct planner_view *view, struct buffer *changes) {
     struct placement_state *own = member->placement;
     if (member->now_ms - own->planned_ms > member_wish_ms(member)) {
@@ -205,18 +215,45 @@ static void plan(struct member *member, const struct planner_view *view, struct 
     own->planned_ms = member->now_ms;
     struct buffer note = BUFFER_EMPTY;
     planner_next(&own->planner, view, changes, &note);
-    if (changes->length > 0 && own->noted_index != view->map->index) {
-        own->noted_index = view->map->index;
-        member_say(member, MEMBER_NOTICE, "%.*s", (int)note.length, note.bytes);
+    log_step(member, &note);
+}
+
+/* Advances the release of a stand-in of this primary's shard, if it has one. */
+static void release_stand_in(struct member *member, struct buffer *changes) {
+    const struct map *map = member->state.map;
+    struct placement_state *own = member->placement;
+    bool has_stand_in = false;
+    MEMBER_FOR_MATES(member, i) {
+        has_stand_in |= map->nodes[i].listing.is_stand_in;
     }
-    buffer_free(&note);
+    if (!has_stand_in || member->now_ms - own->release_ms > member_wish_ms(member)) {
+        own->release = (struct planner_release){.epoch = 0};
+    }
+    own->release_ms = member->now_ms;
+    if (has_stand_in) {
+        struct planner_node nodes[MAP_NODES_MAX];
+        struct planner_view view = observe(member, nodes);
+        view.donor = map->nodes[member_me(member)].shard;
+        struct buffer note = BUFFER_EMPTY;
+        planner_release_next(&own->release, &view, changes, &note);
+        log_step(member, &note);
+    }
+}
+
+bool member_placement_releases(const struct member *member, uint16_t node) {
+    const struct planner_release *release = &member->placement->release;
+    return release->is_due && release->epoch == member->epoch &&
+           memcmp(release->node, member->state.map->nodes[node].id, MAP_ID_BYTES) == 0;
 }
 
 void member_placement_give(struct member *member, struct buffer *changes) {
     ASSERT(member->role == MEMBER_PRIMARY);
     const struct map *map = member->state.map;
-    if (member->is_beating && member->beats % (1 + map->nodes_count / NODES_PER_BEAT) == 0 &&
-        member->plan.settings.migrates_replicas && map->shards_count > 1) {
+    if (!member->is_beating || member->beats % (1 + map->nodes_count / NODES_PER_BEAT) != 0) {
+        return;
+    }
+    release_stand_in(member, changes);
+    if (changes->length == 0 && member->plan.settings.migrates_replicas && map->shards_count > 1) {
         struct planner_node nodes[MAP_NODES_MAX];
         struct planner_view view = observe(member, nodes);
         view.donor = map->nodes[member_me(member)].shard;
@@ -231,7 +268,7 @@ static void lead(struct member *member) {
     struct planner_node nodes[MAP_NODES_MAX];
     struct planner_view view = observe(member, nodes);
     const uint32_t site_nodes[] = {map_site_nodes(map, 0), map_site_nodes(map, 1)};
-    bool has_work = map_is_forming(map);
+    bool has_work = map_is_forming(map) || member->placement->planner.unrecorded_count > 0;
     bool is_incomplete = false;
     bool is_standby_up = false;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
@@ -255,6 +292,9 @@ static void lead(struct member *member) {
     }
     if (changes.length > 0) {
         member_lead_changes(member, &changes);
+    } else if (member->placement->planner.unrecorded_count > 0) {
+        /* The level prevents a downgrade, so it is agreed only for the first stand-in. */
+        member_features_propose(member, FEATURES_STAND_INS);
     }
 }
 

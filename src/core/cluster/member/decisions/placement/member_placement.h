@@ -9,6 +9,8 @@ struct placement_state {
     struct planner planner;
     uint64_t planned_ms;    /* when it last ran */
     uint64_t capacity_beat; /* the first heartbeat that may announce this node's capacity again */
+    struct planner_release release;
+    uint64_t release_ms; /* when the release was last advanced */
     struct planner_forecast forecast;
     uint64_t foreseen_ms; /* when the forecast was last updated */
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
@@ -31,8 +33,10 @@ void member_placement_foresee(struct member *member);
 /* Refreshes member->outlook, and on the leader proposes the planner's next step. Call it with each
  * heartbeat. */
 void member_placement_beat(struct member *member);
-/* On a primary: appends the changes that give one of its replicas away, if that is due. */
+/* On a primary: appends the changes that release a stand-in or give a replica away, if due. */
 void member_placement_give(struct member *member, struct buffer *changes);
+/* On a primary: whether the replica is a stand-in that must be out of sync, for its release. */
+bool member_placement_releases(const struct member *member, uint16_t node);
 /* Returns this node's barrier for its hello: at least 1, or PLANNER_PINNED. */
 uint16_t member_placement_barrier(const struct member *member);
 

@@ -49,6 +49,8 @@ static void put_move(const struct layout *layout, struct planner_move move) {
     map_peers_put_replica(map, node, move.primary, layout->changes);
     if (!is_spare) {
         memcpy(layout->planner->proposed, node->id, MAP_ID_BYTES);
+    } else if (move.reason == PLANNER_FILLS) {
+        layout_note_stand_in(layout, move);
     }
     char id[MAP_ID_TEXT_BYTES];
     char primary[MAP_ID_TEXT_BYTES];
@@ -200,7 +202,7 @@ void planner_next(struct planner *planner, const struct planner_view *view, stru
     if (!leads) {
         note_departure(planner, view);
     }
-    if (leads && layout_remove_replaced(&layout)) {
+    if (leads && (layout_record_stand_ins(&layout) || layout_remove_replaced(&layout))) {
         return;
     }
     if (map_is_forming(map)) {

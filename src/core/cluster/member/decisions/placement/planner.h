@@ -13,6 +13,8 @@
  *  5. Copies are counted per site. Only the home site forms shards.
  *  6. A complete standby node is not removed, because slot migrations would stop waiting for it.
  *  7. Each completed swap lowers the sum of layout_cost() over all shards, so swapping ends.
+ *  8. Only a stand-in becomes a spare again, and only after it has left the in-sync set. Its shard
+ *     is no less safe without it.
  *
  * Pure steps. Thread: any.
  */
@@ -25,6 +27,8 @@
 #define PLANNER_PINNED UINT16_MAX
 /* The longest list that planner_advise() returns. */
 #define PLANNER_ADVICE_MAX 256
+/* The most stand-ins that can wait to be recorded. Further ones remain ordinary members. */
+#define PLANNER_UNRECORDED_MAX 32
 
 enum planner_presence {
     PLANNER_PRESENT, /* the node works in its role */
@@ -54,6 +58,7 @@ struct planner_view {
     uint16_t min_replicas; /* this node's min-replicas-to-write, which all nodes should share */
     bool evens_out;        /* cluster-rebalance auto */
     bool may_swap;         /* every node's version can finish a swap */
+    bool may_record;       /* the cluster uses FEATURES_STAND_INS */
     bool holds_swap;       /* the shard's nodes have not had their notice: planner_forecast */
     bool expects_more;     /* further peers are about to join */
     bool has_voters;       /* enough nodes vote to survive the loss of one */
@@ -87,12 +92,29 @@ struct planner {
     uint16_t marked_node;
     uint64_t mark;
     uint64_t marked_ms;
+    /* The leader's stand-ins that the topology does not record yet. */
+    unsigned char unrecorded[PLANNER_UNRECORDED_MAX][MAP_ID_BYTES];
+    size_t unrecorded_count;
 };
 
 /* Appends the changes of this node's next step, if there is one, and a sentence for the server
  * log. */
 void planner_next(struct planner *planner, const struct planner_view *view, struct buffer *changes,
                   struct buffer *note);
+
+/* A primary's progress in releasing a stand-in. The caller zeroes it at first, and after a
+ * pause. */
+struct planner_release {
+    unsigned char node[MAP_ID_BYTES];
+    uint64_t epoch;    /* of the shard; 0: no stand-in can be released */
+    uint64_t since_ms; /* the shard has been calm since then */
+    bool is_due;       /* the node must leave the in-sync set, and stay out of it */
+};
+
+/* Advances the release of a stand-in of the shard `view->donor`. Once that node has left the
+ * in-sync set, appends the changes and a sentence for the server log. */
+void planner_release_next(struct planner_release *release, const struct planner_view *view,
+                          struct buffer *changes, struct buffer *note);
 
 enum planner_prospect {
     PLANNER_STAYS,
@@ -130,6 +152,17 @@ struct planner_move {
  * count as in sync, and a swap may briefly take a shard below its quorum. */
 size_t planner_advise(const struct planner_view *view,
                       struct planner_move moves[PLANNER_ADVICE_MAX]);
+
+/* A replica that its shard does not need. The cluster releases a stand-in. Any other replica stays
+ * until an operator removes it. */
+struct planner_surplus {
+    uint16_t node; /* MAP_NOBODY: there is none */
+    bool is_stand_in;
+    bool adds_risk; /* the shard would survive the loss of a zone or host without it */
+};
+
+/* Returns the home site's replica that the shard can best do without, preferably a stand-in. */
+struct planner_surplus planner_surplus_of(const struct planner_view *view, uint16_t shard);
 
 /* Returns the primary that a node follows, with its replicas, after it has given away its last
  * slots. That is a receiver of `given`, unless another shard would then be safer. Returns
