@@ -181,9 +181,11 @@ static bool mark_leaving(struct member *member) {
     bool has_changed = false;
     MEMBER_FOR_MATES(member, i) {
         struct member_node *node = member_node_at(member, i);
+        const bool is_unwanted =
+            site_copies_must_leave(member, i) || member_placement_releases(member, i);
         bool is_leaving =
-            map->nodes[i].is_in_sync && (must_leave(member, node, is_any_gone, left) ||
-                                         (!is_any_gone && site_copies_must_leave(member, i)));
+            map->nodes[i].is_in_sync &&
+            (must_leave(member, node, is_any_gone, left) || (!is_any_gone && is_unwanted));
         left -= is_leaving && !is_gone(member, node);
         if (is_leaving != node->mate->is_leaving) {
             node->mate->is_leaving = is_leaving;
@@ -338,8 +340,8 @@ static void add_followers(struct member *member, struct buffer *changes) {
     MEMBER_FOR_MATES(member, i) {
         struct member_node *node = member_node_at(member, i);
         if (!map->nodes[i].is_in_sync && site_copies_may_join(member, i) &&
-            node->replica->is_follower && node->mate->has_mark &&
-            node->replica->position >= node->mate->mark && node->is_heard &&
+            !member_placement_releases(member, i) && node->replica->is_follower &&
+            node->mate->has_mark && node->replica->position >= node->mate->mark && node->is_heard &&
             node->pulse.epoch == member->epoch && node->mate->granted_until_ms > member->now_ms &&
             (node->pulse.flags & (MEMBER_PULSE_REFUSES | MEMBER_PULSE_LOADING)) == 0 &&
             !member_is_silent(member, node, member->timing.silent_ms) &&
