@@ -548,6 +548,112 @@ START_TEST(swaps_end_with_all_copies_apart) {
 }
 END_TEST
 
+/* ---- surplus members ---- */
+
+/* Forms one shard, whose last node is an in-sync stand-in beyond cluster-copies. */
+static void form_with_stand_in(const char *zones, uint16_t quorum) {
+    const uint8_t copies = (uint8_t)(strlen(zones) - 1);
+    form(zones, copies, quorum);
+    replicate((char)('a' + copies), 'a');
+    join_in_sync((char)('a' + copies), 'a');
+    maps.map->nodes[copies].listing.is_stand_in = true;
+}
+
+/* Whether the first shard's stand-in must leave the in-sync set after so long. */
+static bool is_released_after(const struct planner_node *seen, uint64_t waited_ms) {
+    struct planner_release release = {.epoch = 0};
+    struct planner_view view = {.map = maps.map, .nodes = seen, .min_replicas = min_replicas};
+    struct buffer changes = BUFFER_EMPTY;
+    struct buffer note = BUFFER_EMPTY;
+    planner_release_next(&release, &view, &changes, &note);
+    view.now_ms += waited_ms;
+    planner_release_next(&release, &view, &changes, &note);
+    ck_assert_uint_eq(changes.length, 0);
+    return release.is_due;
+}
+
+START_TEST(a_stand_in_is_released_after_a_calm_minute) {
+    struct planner_node seen[4] = {{0}};
+    form_with_stand_in("1234", 2);
+    ck_assert(!is_released_after(seen, MINUTE_MS - 1));
+    ck_assert(is_released_after(seen, MINUTE_MS));
+    seen[1].presence = PLANNER_ABSENT;
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+    seen[1].presence = PLANNER_PRESENT;
+    maps.map->nodes[1].is_in_sync = false;
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+    lose('b');
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+}
+END_TEST
+
+START_TEST(a_stand_in_that_makes_a_zone_fatal_is_released_sooner) {
+    const struct planner_node seen[4] = {{0}};
+    form_with_stand_in("1231", 2);
+    ck_assert(!is_released_after(seen, 4999));
+    ck_assert(is_released_after(seen, 5000));
+}
+END_TEST
+
+START_TEST(a_stand_in_stays_while_its_shard_is_safer_with_it) {
+    const struct planner_node seen[4] = {{0}};
+    form_with_stand_in("1112", 1); /* the second zone */
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+    form_with_stand_in("1234", 3); /* the quorum after the loss of a node */
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+    form_with_stand_in("1234", 1);
+    min_replicas = 2;
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+    min_replicas = 0;
+    maps.map->nodes[1].no_failover = maps.map->nodes[2].no_failover = true;
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+    form_with_stand_in("1234", 2);
+    maps.map->shards[0].primary = 3;
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+}
+END_TEST
+
+START_TEST(any_other_surplus_member_stays_and_is_named) {
+    const struct planner_node seen[4] = {{0}};
+    form_with_stand_in("1223", 2);
+    maps.map->nodes[3].listing.is_stand_in = false;
+    ck_assert(!is_released_after(seen, MINUTE_MS));
+    const struct planner_view view = {.map = maps.map, .nodes = seen};
+    const struct planner_surplus surplus = planner_surplus_of(&view, 0);
+    ck_assert_int_eq(name_of(surplus.node), 'c');
+    ck_assert(surplus.adds_risk && !surplus.is_stand_in);
+    /* Without cluster-copies, only a member that adds a risk is surplus. */
+    for (size_t i = 0; i < 4; i++) {
+        maps.map->nodes[i].listing.copies = 0;
+    }
+    ck_assert_int_eq(name_of(planner_surplus_of(&view, 0).node), 'c');
+    maps.map->nodes[2].facts.zone[0] = '4';
+    ck_assert_int_eq(name_of(planner_surplus_of(&view, 0).node), '-');
+}
+END_TEST
+
+START_TEST(a_released_node_is_marked_until_it_may_get_keys_of_its_own) {
+    form_with_stand_in("1231", 2);
+    const struct map_change release = maps_pair(MAP_RELEASE, 'd', 'X', 0);
+    ck_assert(!maps_apply(release));
+    maps.map->nodes[3].is_in_sync = false;
+    ck_assert(maps_apply(release));
+    ck_assert(maps.map->nodes[3].listing.is_spare && maps.map->nodes[3].listing.is_released);
+    ck_assert(!maps_apply(release));
+    ck_assert(maps_apply(maps_pair(MAP_IMPORTING, 'd', 'a', 0)));
+    ck_assert(!map_listings_have_stand_ins(maps.map));
+}
+END_TEST
+
+START_TEST(a_stand_in_that_changes_its_shard_is_an_ordinary_member) {
+    form("1231231", 3, 2);
+    replicate('g', 'a');
+    maps.map->nodes[6].listing.is_stand_in = true;
+    replicate('g', 'd');
+    ck_assert(!map_listings_have_stand_ins(maps.map));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_spare_replica_goes_where_it_stands_apart_and_leaves_the_others_apart,
@@ -569,6 +675,12 @@ int main(void) {
         a_second_replica_that_gets_no_data_goes_back_once,
         the_donor_that_can_still_lose_a_node_is_first_but_not_the_only_one,
         swaps_end_with_all_copies_apart,
+        a_stand_in_is_released_after_a_calm_minute,
+        a_stand_in_that_makes_a_zone_fatal_is_released_sooner,
+        a_stand_in_stays_while_its_shard_is_safer_with_it,
+        any_other_surplus_member_stays_and_is_named,
+        a_released_node_is_marked_until_it_may_get_keys_of_its_own,
+        a_stand_in_that_changes_its_shard_is_an_ordinary_member,
     };
     return unit_run(maps_suite("planner", tests, UNIT_COUNT(tests)));
 }

@@ -171,7 +171,9 @@ void planner_release_next(struct planner_release *release, const struct planner_
         *release = (struct planner_release){.epoch = epoch, .since_ms = view->now_ms};
         memcpy(release->node, place->id, MAP_ID_BYTES);
     }
-    release->is_due = view->now_ms - release->since_ms >= LAYOUT_PATIENT_MS;
+    /* While the stand-in makes a zone or host fatal, waiting is the greater danger. */
+    const uint64_t delay_ms = adds_risk(&layout, node) ? LAYOUT_URGENT_MS : LAYOUT_PATIENT_MS;
+    release->is_due = view->now_ms - release->since_ms >= delay_ms;
     if (release->is_due && !place->is_in_sync) {
         map_peers_release(map, node, changes);
         char id[MAP_ID_TEXT_BYTES];
