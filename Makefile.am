@@ -170,7 +170,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/database_set.py utils/tarn_cluster/database_verbs.py \
 	utils/tarn_cluster/cluster.py utils/tarn_cluster/command_line.py utils/tarn_cluster/effort.py \
 	utils/tarn_cluster/atomic_move.py utils/tarn_cluster/findings.py utils/tarn_cluster/jobs.py \
-	utils/tarn_cluster/forwarding.py utils/tarn_cluster/suggestion.py \
+	utils/tarn_cluster/forwarding.py utils/tarn_cluster/suggestion.py utils/tarn_cluster/surplus.py \
 	utils/tarn_cluster/endpoint.py utils/tarn_cluster/main_port.py \
 	utils/tarn_cluster/findings_membership.py utils/tarn_cluster/trouble.py \
 	utils/tarn_cluster/relocation.py \

@@ -23,6 +23,7 @@ from .plan import ANCHOR
 from .settings import USER, Setting, differences, is_secret
 from .sites import is_standby_down
 from .suggestion import suggest
+from .surplus import surplus_advice
 from .trouble import Finding, Trouble, either
 from .writability import memory_shortage
 
@@ -396,9 +397,11 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
                               best_successor(primary, copies).address, cluster.access,
                               "redis-cli", "CONFIG", "SET", "cluster-replica-no-failover", "no"))
         if where := _only_place(cluster, primary, safety):
+            heals = primary.id in changed and not (safety.stand_in and safety.is_surplus_risky)
             yield Finding(Trouble.COPIES_TOGETHER,
                           f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
-                          cluster.suggest("heal") if primary.id in changed else f"start a node outside {where}, then run: {add}")
+                          cluster.suggest("heal") if heals else
+                          surplus_advice(cluster, safety) or f"start a node outside {where}, then run: {add}")
 
 
 def _only_place(cluster: Cluster, primary: Node, safety: Safety) -> str:

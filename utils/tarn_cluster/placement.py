@@ -4,7 +4,7 @@ layout.py serve Redis, Tarn before 0.4.0, and users who may not run that command
 from __future__ import annotations
 
 from collections import Counter
-from typing import Container, Dict, List, NamedTuple
+from typing import Container, Dict, List, NamedTuple, Optional
 
 from . import site_layout
 from .cluster import Cluster, ask_placement, living_shards
@@ -23,12 +23,15 @@ class Reassignment(NamedTuple):
 
 
 class Safety(NamedTuple):
-    """As in src/core/cluster/member/safety/shard_safety.h."""
+    """As in src/core/cluster/member/safety/shard_safety.h. The shard may also have a replica that it does not need."""
 
     weak_zone: str
     weak_host: str
     has_spare_copy: bool = True
     has_successor: bool = True
+    surplus: Optional[Node] = None      # only an operator removes this one
+    stand_in: Optional[Node] = None     # the cluster releases this one
+    is_surplus_risky: bool = False      # the shard has a weak zone or host only because of that replica
 
 
 def reassignments(cluster: Cluster, busy: Container[str] = ()) -> List[Reassignment]:
@@ -56,9 +59,11 @@ def safety_of(cluster: Cluster) -> Dict[str, Safety]:
     """Returns the safety of each living shard, by the ID of its primary."""
     told: Dict[str, Safety] = {}
     for row in map(named_fields, cluster.placement.get("shards", ())):
-        zone, host = (cluster.nodes.get(row[name].decode()) for name in ("weak-zone", "weak-host"))
+        zone, host, surplus, stand_in = (cluster.nodes.get(row.get(name, b"").decode())
+                                         for name in ("weak-zone", "weak-host", "surplus", "stand-in"))
         told[row["primary"].decode()] = Safety(zone.zone if zone else "", host.address.host if host else "",
-                                               bool(row["spare-copy"]), bool(row["successor"]))
+                                               bool(row["spare-copy"]), bool(row["successor"]), surplus, stand_in,
+                                               bool(row.get("surplus-risk")))
     return {shard[0].id: told.get(shard[0].id) or _own_safety(shard) for shard in living_shards(cluster)}
 
 

@@ -36,6 +36,7 @@ from .settings_overrides import lowered_quorum_notes
 from .single_server import read_servers
 from .site_notes import rescue_notes, setup_notes
 from .sites import status_lines as site_lines
+from .surplus import surplus_notes
 from .undo_logs import FORMER_COUNT
 from .versions import version_notes
 
@@ -117,7 +118,7 @@ class Run:
         script_notes = unsafe_scripts.check_notes(cluster)
         replica_notes = capacity_plans.replica_notes(cluster)
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
-                     *incident_notes(cluster), *intended_quorum_notes(cluster),
+                     *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
                      *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster), *replica_notes,
                      *script_notes):
