@@ -70,7 +70,9 @@ class UndoRun:
 
     def history(self) -> int:
         """Lists the large changes and the sums of each minute. A shard that cannot tell does not hide the others."""
-        nodes = [self.shards.primary_of(self.args.shard)] if self.args.shard else self.shards.primaries
+        # The WAL of a spare that has stood in only repeats the history of that shard.
+        nodes = ([self.shards.primary_of(self.args.shard)] if self.args.shard else
+                 [node for node in self.shards.primaries if node not in self.shards.cluster.spares] or self.shards.primaries)
         shards = [self.shards.logs_of(node) or [node] for node in nodes]
         shards += [] if self.args.shard else self.shards.former_logs()
         able = [logs[0] for logs in shards if has_past(logs[0])]
