@@ -70,10 +70,10 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
                               "Start or add a replica"},
     [WEAKNESS_ONE_ZONE] = {"one_zone", "The loss of one zone would stop a shard",
                            "too many of the shard's nodes are in the same zone. Run tarn-cluster "
-                           "heal, or add nodes in another zone"},
+                           "check for advice, or add nodes in another zone"},
     [WEAKNESS_ONE_HOST] = {"one_host", "The loss of one host would stop a shard",
                            "too many of the shard's nodes are on the same host. Run tarn-cluster "
-                           "heal, or add nodes on another host"},
+                           "check for advice, or add nodes on another host"},
     [WEAKNESS_USERS_DIFFER] = {"users_differ", "Some nodes have other users than the rest",
                                "their ACLs differ, so they may reject clients that other nodes "
                                "accept. Run tarn-cluster users to see the differences"},
