@@ -33,7 +33,6 @@ struct member_settings member_options_read(const struct options *options) {
         .no_failover = cluster->replica_no_failover,
         .migrates_replicas = cluster->allow_replica_migration,
         .migration_barrier = small(cluster->migration_barrier),
-        .memory_mib = (uint32_t)(options->store.maxmemory >> 20),
         .memory = node_capacity_options(&options->store),
         .balance = balance_read(cluster),
         .requires_full_coverage = cluster->require_full_coverage,

@@ -163,7 +163,6 @@ struct member_settings {
     bool no_failover;         /* cluster-replica-no-failover */
     bool migrates_replicas;   /* cluster-allow-replica-migration */
     uint16_t migration_barrier;
-    uint32_t memory_mib; /* maxmemory; 0: unlimited */
     struct capacity_options memory;
     struct balance_settings balance;
     struct map_ports ports;    /* as this node announces them */

@@ -192,6 +192,11 @@ static inline struct member_node *member_self(const struct member *member) {
     return &member->nodes[0];
 }
 
+/* Returns this node's maxmemory as a hello announces it, or 0 if it has none. */
+static inline uint32_t member_memory_mib(const struct member *member) {
+    return (uint32_t)(member->plan.settings.memory.limit_bytes >> 20);
+}
+
 /* The node of the map at that place. */
 struct member_node *member_node_at(struct member *member, uint16_t node);
 

@@ -640,7 +640,7 @@ void member_set_settings(struct member *member, const struct member_settings *se
                          uint64_t now_ms) {
     event_begin(member, now_ms);
     const uint16_t barrier = member_placement_barrier(member);
-    const uint32_t memory_mib = member->plan.settings.memory_mib;
+    const uint32_t memory_mib = member_memory_mib(member);
     member->plan.settings = *settings;
     const struct member_timing timing = member_timing_of(settings->node_timeout_ms);
     if (timing.heartbeat_ms < member->timing.heartbeat_ms) {
@@ -655,7 +655,7 @@ void member_set_settings(struct member *member, const struct member_settings *se
     member->timing = timing;
     note_own_timeout(member);
     if (has_new_timeout || barrier != member_placement_barrier(member) ||
-        memory_mib != settings->memory_mib) {
+        memory_mib != member_memory_mib(member)) {
         member_hello_broadcast(member);
     }
     member_settle(member);

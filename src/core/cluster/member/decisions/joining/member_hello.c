@@ -19,7 +19,7 @@ static struct member_message hello_of(const struct member *member, const struct 
     message.hello.merge = member->state.merge.number;
     message.hello.facts = member->facts;
     message.hello.barrier = member_placement_barrier(member);
-    message.hello.memory_mib = member->plan.settings.memory_mib;
+    message.hello.memory_mib = member_memory_mib(member);
     message.hello.capacity = member_self(member)->capacity;
     message.hello.is_move_due = member_self(member)->is_move_due;
     message.hello.timeouts = member_self(member)->timeouts;

@@ -173,7 +173,7 @@ static struct planner_view observe(struct member *member, struct planner_node *n
                                                 : PLANNER_ABSENT,
             .barrier = node->barrier != 0 ? node->barrier : member_placement_barrier(member),
             .memory_mib =
-                node == member_self(member) ? member->plan.settings.memory_mib : node->memory_mib,
+                node == member_self(member) ? member_memory_mib(member) : node->memory_mib,
             .data_mib = node->capacity.data_mib,
             .free_disk_mib = node->capacity.free_disk_mib,
             .is_doubtful = member_disk_is_low(node) || node->capacity.lacks_shard ||
