@@ -24,7 +24,8 @@
  *   12     0.4.0  consumer groups with more than 1,048,576 consumers; removal of deleted users from
  *                 the overrides; the primary's level in the replication handshake, and partial
  *                 bytes in a replica's report; snapshots for slot migrations
- *   13     0.5.0  stand-ins: their flags in the listings, and the change that releases one
+ *   13     0.5.0  stand-ins: their flags in the listings, and the change that releases one; a
+ *                 replica's report of its disk space
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -48,6 +49,7 @@ enum {
     FEATURES_SITES = 11,
     FEATURES_AGING = 12,
     FEATURES_STAND_INS = 13,
+    FEATURES_CAPACITY = 13,
     FEATURES_DATA = FEATURES_DOCUMENTS,  /* the highest level in the row of a command or type */
     FEATURES_KNOWN = FEATURES_STAND_INS, /* by this version */
 };
