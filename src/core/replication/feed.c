@@ -161,6 +161,7 @@ static void plan_reset(const struct feed *feed, const struct lineage_log *own,
     }
 }
 
+/* Chooses how the replica continues: from the last offset that both logs have, or with a sync. */
 static void plan_make(struct feed *feed, const struct message_hello *hello,
                       struct message_plan *plan) {
     const struct feed_source *source = &feed->plan.source;
@@ -170,7 +171,8 @@ static void plan_make(struct feed *feed, const struct message_hello *hello,
     struct lineage_log other = {.lineage = &hello->lineage, .end = hello->position};
     struct lineage_part common;
     bool has_common = lineage_common(&own, &other, &common);
-    if (!has_common || common.position < source->start(source->context)) {
+    if (!has_common || common.position < source->start(source->context) ||
+        (source->skips_log != NULL && source->skips_log(source->context))) {
         plan_reset(feed, &own, has_common ? &common : NULL, plan);
         return;
     }
@@ -302,6 +304,7 @@ static bool want_came(struct feed *feed, struct span body) {
     return true;
 }
 
+/* Handles one message of the replica. Returns false if the link must end. */
 static bool message_came(struct feed *feed, enum message_kind kind, struct span body,
                          int64_t now_ms) {
     if (kind == MESSAGE_REFUSAL) {
@@ -327,6 +330,10 @@ static bool message_came(struct feed *feed, enum message_kind kind, struct span 
     if (kind == MESSAGE_PERSISTENCE && feed->stage >= FEED_IMAGES) {
         return message_read_persistence(body, &feed->figures.relies_on_snapshots) ||
                fail(feed, "the replica sent an invalid persistence mode");
+    }
+    if (kind == MESSAGE_SPACE) {
+        return message_read_space(body, &feed->figures.space) ||
+               fail(feed, "the replica sent an invalid disk space report");
     }
     if (kind == MESSAGE_DIGEST && feed->stage >= FEED_IMAGES) {
         return digest_came(feed, body);

@@ -68,6 +68,9 @@ struct feed_source {
     /* Whether the replica's sync may start. If not, each feed_fill() asks again. If the callback is
      * NULL, the sync starts at once. */
     bool (*admits)(void *context, const struct message_hello *hello);
+    /* Whether the replica must get slot snapshots although the WAL that it lacks is still there.
+     * NULL: never. */
+    bool (*skips_log)(void *context);
 };
 
 struct feed_plan {
@@ -147,6 +150,7 @@ struct feed_figures {
     unsigned char node_id[MESSAGE_NODE_ID_BYTES]; /* the replica's */
     struct message_save saved;                    /* its last result for feed_save() */
     bool relies_on_snapshots;                     /* it has save rules, and no WAL on disk */
+    struct message_space space;                   /* as last announced */
 };
 void feed_figures_read(const struct feed *feed, struct feed_figures *figures);
 

@@ -39,6 +39,7 @@ struct follower {
     bool must_report;
     bool owes_save;           /* figures.save is unanswered */
     bool relies_on_snapshots; /* as last announced on this link */
+    enum space_level space;   /* likewise */
     struct message_ask ask;   /* to be sent, unless its time is 0 */
     int64_t reported_ms;
     int64_t beat_ms;   /* of the primary's clock */
@@ -628,6 +629,14 @@ void follower_announce_persistence(struct follower *follower, bool relies_on_sna
         follower->relies_on_snapshots != relies_on_snapshots) {
         follower->relies_on_snapshots = relies_on_snapshots;
         message_write_persistence(&follower->digests, follower->plan.seed, relies_on_snapshots);
+    }
+}
+
+void follower_announce_space(struct follower *follower, struct buffer *out,
+                             const struct message_space *space) {
+    if (follower->plan.features >= FEATURES_CAPACITY && follower->space != space->level) {
+        follower->space = space->level;
+        message_write_space(out, follower->plan.seed, space);
     }
 }
 

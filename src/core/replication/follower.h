@@ -138,6 +138,10 @@ void follower_ask(struct follower *follower, const struct message_ask *ask);
 /* Tells the primary whether this node relies on snapshots, if that has changed. Call it before each
  * follower_fill(). */
 void follower_announce_persistence(struct follower *follower, bool relies_on_snapshots);
+/* Appends a message to `out` if the level has changed, and the primary can read it. Call it before
+ * each follower_fill(), so that the primary knows the level when it makes its plan. */
+void follower_announce_space(struct follower *follower, struct buffer *out,
+                             const struct message_space *space);
 /* Sends the result if it answers figures.save, and has not been sent on this link. */
 void follower_saved(struct follower *follower, const struct message_save *result);
 

@@ -17,6 +17,7 @@
 #define ASK_BYTES 16
 #define GRANT_BYTES 24
 #define SAVE_BYTES 9
+#define SPACE_BYTES 9
 #define DIGEST_HEAD_BYTES 27
 #define HEAL_BYTES (HISTORY_BYTES + SLOT_SET_BYTES)
 #define FETCH_HEAD_BYTES 8
@@ -180,6 +181,13 @@ void message_write_save(struct buffer *out, uint64_t seed, const struct message_
 
 void message_write_persistence(struct buffer *out, uint64_t seed, bool relies_on_snapshots) {
     *begin(out, MESSAGE_PERSISTENCE, 1) = (char)relies_on_snapshots;
+    end(out, seed);
+}
+
+void message_write_space(struct buffer *out, uint64_t seed, const struct message_space *space) {
+    char *place = begin(out, MESSAGE_SPACE, SPACE_BYTES);
+    *place = (char)space->level;
+    put_u64(place + 1, space->data_bytes);
     end(out, seed);
 }
 
@@ -397,6 +405,15 @@ bool message_read_persistence(struct span body, bool *relies_on_snapshots) {
         return false;
     }
     *relies_on_snapshots = body.bytes[0] == 1;
+    return true;
+}
+
+bool message_read_space(struct span body, struct message_space *space) {
+    if (body.length != SPACE_BYTES || (unsigned char)body.bytes[0] > SPACE_EXHAUSTED) {
+        return false;
+    }
+    space->level = (enum space_level)body.bytes[0];
+    take_u64(body.bytes + 1, &space->data_bytes);
     return true;
 }
 

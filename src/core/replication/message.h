@@ -57,6 +57,9 @@
  *   21    persistence
  *                   replica  flag 1: whether it relies on snapshots. The flag is 0 on a new link,
  *                            and is sent when it changes. Of FEATURES_AGING
+ *   22    space     replica  level 1 (enum space_level), size 8 of its data. The level is 0 on a
+ *                            new link. The message is sent when the level changes, and can precede
+ *                            hello. Of FEATURES_CAPACITY
  *
  * What stands behind the slots of heal, fetch and value are of level FEATURES_COLLECTIONS
  * (core/store/features.h): no other replica is sent them. Grants are of level FEATURES_MOVES.
@@ -105,6 +108,7 @@ enum message_kind {
     MESSAGE_COMPRESSED = 19,
     MESSAGE_SAVE = 20,
     MESSAGE_PERSISTENCE = 21,
+    MESSAGE_SPACE = 22,
     MESSAGE_KINDS,
 };
 
@@ -233,6 +237,18 @@ struct message_save {
     bool has_failed;
 };
 
+/* Permanent: a replica's disk space. */
+enum space_level {
+    SPACE_ENOUGH = 0,
+    SPACE_SHORT = 1,     /* it needs deletions, and logs all records in its reserve */
+    SPACE_EXHAUSTED = 2, /* it has stopped reading, and no snapshot of its data fits */
+};
+
+struct message_space {
+    enum space_level level;
+    uint64_t data_bytes; /* when the level was reached */
+};
+
 /* ---- writing: each appends a message; seed is the link's ---- */
 
 void message_write(struct buffer *out, uint64_t seed, enum message_kind kind, struct span body);
@@ -255,6 +271,7 @@ void message_write_ask(struct buffer *out, uint64_t seed, const struct message_a
 void message_write_grant(struct buffer *out, uint64_t seed, const struct message_grant *grant);
 void message_write_save(struct buffer *out, uint64_t seed, const struct message_save *save);
 void message_write_persistence(struct buffer *out, uint64_t seed, bool relies_on_snapshots);
+void message_write_space(struct buffer *out, uint64_t seed, const struct message_space *space);
 
 /* ---- reading ---- */
 
@@ -287,5 +304,6 @@ bool message_read_ask(struct span body, struct message_ask *ask);
 bool message_read_grant(struct span body, struct message_grant *grant);
 bool message_read_save(struct span body, struct message_save *save);
 bool message_read_persistence(struct span body, bool *relies_on_snapshots);
+bool message_read_space(struct span body, struct message_space *space);
 
 #endif

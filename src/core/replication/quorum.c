@@ -20,6 +20,7 @@ void quorum_init(struct quorum *quorum, void (*progress)(void *context), void *c
         atomic_init(&quorum->heard_ms[i], QUORUM_NEVER_HEARD);
     }
     forget_lacking(quorum);
+    atomic_init(&quorum->with_space, UINT32_MAX);
     quorum->progress = progress;
     quorum->context = context;
     quorum->standby = STANDBY_PROGRESS_NONE;
@@ -107,6 +108,20 @@ static bool publish_columns(struct quorum_columns *places, const struct columns 
     return has_changed;
 }
 
+/* Returns the value for quorum.with_space. */
+static uint32_t count_with_space(const struct quorum *quorum) {
+    uint32_t count = 0;
+    bool is_any_lacking = false;
+    for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
+        const struct quorum_member *member = &quorum->members[i];
+        if ((member->is_connected || member->lacks_space) && is_peer(quorum, member)) {
+            count += !member->lacks_space;
+            is_any_lacking |= member->lacks_space;
+        }
+    }
+    return is_any_lacking ? count : UINT32_MAX;
+}
+
 /* Publishes the members' positions to readers that take no mutex. Returns whether a position or the
  * number of members has changed. With the mutex. */
 static bool publish(struct quorum *quorum) {
@@ -125,6 +140,7 @@ static bool publish(struct quorum *quorum) {
         atomic_store_explicit(&quorum->heard_ms[i], columns.heard_ms[i], memory_order_relaxed);
     }
     atomic_store(&quorum->connected, columns.count);
+    atomic_store(&quorum->with_space, count_with_space(quorum));
     return has_changed;
 }
 

@@ -56,6 +56,7 @@ struct quorum_member {
     uint64_t transit_bytes; /* the bandwidth-delay product of its link; 0: unknown */
     uint64_t save_id;       /* the last snapshot request that it has answered */
     bool has_save_failed;
+    bool lacks_space; /* it has reported a lack of disk space; valid even if it does not follow */
 };
 
 /* What n of some members hold: [n - 1]. */
@@ -91,6 +92,8 @@ struct quorum {
     atomic_uint_least32_t looked_at; /* ... and how many they were at the last quorum_look() */
     /* [n - 1]: since then fewer than n peers are connected. */
     atomic_int_least64_t lacking_ms[QUORUM_MEMBERS_MAX];
+    /* The most peers with disk space that a write can ask for, or UINT32_MAX if none lacks it. */
+    atomic_uint_least32_t with_space;
     atomic_uint_least64_t asked; /* the last question */
     atomic_uint_least32_t connected;
     atomic_uint_least32_t waiters; /* who wait for reports: quorum_is_awaited() */
@@ -162,6 +165,11 @@ uint32_t quorum_connected(const struct quorum *quorum);
 uint32_t quorum_heard_since(const struct quorum *quorum, int64_t since_ms);
 /* The time at which or after which so many were heard last; or QUORUM_NEVER_HEARD. */
 int64_t quorum_heard_ms(const struct quorum *quorum, uint32_t replicas);
+
+/* Whether a peer lacks disk space, and fewer than `peers` others are connected. */
+static inline bool quorum_lacks_space(const struct quorum *quorum, uint32_t peers) {
+    return atomic_load_explicit(&quorum->with_space, memory_order_relaxed) < peers;
+}
 
 /* Somebody waits for reports: links whose replicas report only when asked are to ask them. */
 static inline bool quorum_is_awaited(const struct quorum *quorum) {

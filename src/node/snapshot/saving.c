@@ -695,6 +695,7 @@ void saving_cron(struct saving *saving) {
                   node_has_flag(node, NODE_LACKS_BASE) ||
                       saving_rules_refuse_writes(&saving->step, saving_options(saving)));
     node_set_flag(node, NODE_REFUSES_FOR_ROOM, saving->step.failed_bytes != 0);
+    node_set_flag(node, NODE_SNAPSHOT_HAS_FAILED, saving->step.has_failed);
     mutex_unlock(&saving->mutex);
     if (job != SAVING_JOBS) {
         saving_request(saving, job);

@@ -6,12 +6,12 @@
  *               more log than this is retained for a slow receiver
  *   3 quarters  what is kept for others gives way: the log for replicas that are away, then the old
  *               log, then the oldest divergence files
- *   7 eighths   writes are refused, a replica reads no more of its primary's log
+ *   7 eighths   writes are refused, and a replica waits for a snapshot
  *
  * The last eighth is for the segment that is made ahead: none is larger. Commands that delete go on
- * for another eighth. Both bounds are positions of the log, so a worker looks at no clock and no
- * file; worker 0 sets them anew with each cron. A full disk counts as the maximum
- * (saving_reserve.c).
+ * for another eighth, and so does a replica whose snapshot has failed (following_step.h). Both
+ * bounds are positions of the log, so a worker looks at no clock and no file; worker 0 sets them
+ * anew with each cron. A full disk counts as the maximum (saving_reserve.c).
  */
 #include "node/snapshot/saving_parts.h"
 
@@ -137,10 +137,14 @@ static void bounds_set(struct saving *saving, struct oplog *log) {
     atomic_store(&node->log_end_max, end_max);
     bool was_short = disk->is_short;
     disk->is_short = node_log_is_at_max(node);
-    if (!was_short) {
+    /* A replica may have spent its eighth on other writes, but must delete once it is promoted. */
+    const bool is_replica = node_state(node)->is_replica;
+    if (!was_short || disk->was_replica != is_replica) {
         disk->short_end = (end_max > space.end ? end_max : space.end) + part(disk->max, 1);
     }
-    uint64_t full_end = disk->is_used_up ? 0 : UINT64_MAX;
+    disk->was_replica = is_replica;
+    node_set_flag(node, NODE_DISK_IS_FULL, disk->is_full);
+    uint64_t full_end = disk->is_used_up || (is_replica && disk->is_half_used) ? 0 : UINT64_MAX;
     atomic_store(&node->deletions_end, disk->is_full ? full_end : disk->short_end);
     bool lacks_room = disk->is_short || disk->is_full || saving_log_lacks_room(node);
     if (disk->is_told != lacks_room) {

@@ -40,6 +40,8 @@ struct saving_disk {
     bool is_compressed;       /* snapshots are, by rdbcompression */
     bool is_full;             /* the log's disk: the reserve is not whole */
     bool is_used_up;          /* nor is there more for deletions in it */
+    bool is_half_used;        /* a replica leaves the rest, in case it is promoted */
+    bool was_replica;         /* at the last cron */
     uint32_t min_replicas;    /* that writes need, by write-quorum or min-replicas-to-write */
     bool is_short;            /* writes are refused, as of the last cron */
     bool is_told;             /* a line in the log says that there is no room */

@@ -8,7 +8,8 @@
  *
  * Unless it is whole the disk counts as full: writes are refused, but for commands that delete
  * (RULE_DELETES), and these from the last part on, which is left for FLUSHALL and for the snapshot
- * behind it. A start finds the file as it was.
+ * behind it. A replica logs whatever its primary sends, but only in the first half. A start finds
+ * the file as it was.
  *
  * The whole size doubles with the data, from RESERVE_BYTES_LEAST to saving_reserve_whole(). It
  * falls only if that lets writes resume on a full disk, and then as far as RESERVE_BYTES_TIGHT: the
@@ -225,6 +226,7 @@ static void publish(struct saving *saving, uint64_t bytes, uint64_t whole) {
     disk->reserve_bytes = bytes;
     disk->reserve_reached = smaller(larger(disk->reserve_reached, left), whole);
     disk->is_full = bytes < whole;
+    disk->is_half_used = left <= disk->reserve_reached / 2;
     disk->is_used_up = left <= larger(disk->reserve_reached / RESERVE_LAST_PARTS,
                                       smaller(last_bytes_min(disk), whole / RESERVE_LAST_PARTS));
     mutex_unlock(&saving->mutex);
@@ -246,10 +248,14 @@ static void set_aside(struct saving *saving, uint64_t bytes, uint64_t whole) {
     publish(saving, error == 0 ? wanted : bytes, counts ? whole : 0);
 }
 
-/* The log tries again before more goes. */
-static void give_up(struct saving *saving, uint64_t whole) {
+/* Releases half of the reserve, which has `bytes`, once the WAL has retried its write. A replica
+ * keeps the last part for its next startup, because its primary has the unwritten records. */
+static void give_up(struct saving *saving, uint64_t bytes, uint64_t whole) {
     int64_t now_ms = clock_boot_ms();
-    if (now_ms - saving->halved_ms >= 2 * OPLOG_RETRY_MS) {
+    if (!quorum_is_primary(&saving->server->node.quorum) &&
+        bytes / 2 < saving->disk.reserve_reached / RESERVE_LAST_PARTS) {
+        publish(saving, bytes, whole);
+    } else if (now_ms - saving->halved_ms >= 2 * OPLOG_RETRY_MS) {
         saving->halved_ms = now_ms;
         publish(saving, file_halve(saving->log_folder), whole);
     }
@@ -265,7 +271,7 @@ void saving_reserve_fit(struct saving *saving) {
     int error = oplog_error(saving->log);
     /* A snapshot that failed may have left enough. */
     if (error == EDQUOT || (error == ENOSPC && disk_free(saving) < whole)) {
-        give_up(saving, whole);
+        give_up(saving, bytes, whole);
     } else if (bytes < whole) {
         set_aside(saving, bytes, whole);
     } else {

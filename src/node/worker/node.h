@@ -162,10 +162,13 @@ enum node_flag {
     NODE_IS_INCOMPLETE = 1 << 5,    /* a replica that waits for images: LOADING */
     NODE_LACKS_USERS = 1 << 6,      /* it has not joined its cluster: startup_logins.h */
     NODE_AWAITS_USERS = 1 << 7,     /* no leader has confirmed its users yet: likewise */
+    NODE_DISK_IS_FULL = 1 << 8,     /* log/reserve is not whole */
+    NODE_SNAPSHOT_HAS_FAILED = 1 << 9, /* the last one, of any kind */
 };
 /* These flags refuse nothing alone, only together with NODE_REFUSES_WRITES or on a replica. */
 #define NODE_FLAGS_OF_DETAIL                                                                       \
-    (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE)
+    (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE |              \
+     NODE_DISK_IS_FULL | NODE_SNAPSHOT_HAS_FAILED)
 
 /* Rule 4: counters, and figures that one thread publishes for all. Any thread, at any time. */
 struct node_counters {
@@ -303,7 +306,8 @@ struct node {
     /* From this position of the log on writes are refused: the disk is full, or log-size-max is
      * reached; 0: nowhere. */
     atomic_uint_least64_t log_end_max;
-    atomic_uint_least64_t deletions_end; /* up to which those with RULE_DELETES go on then */
+    /* Up to this position, commands with RULE_DELETES go on then, and a replica may read on. */
+    atomic_uint_least64_t deletions_end;
 
     /* ---- Rule 5: each part has its own mutex or atomics, and its header has the rules ---- */
     struct features features;

@@ -65,6 +65,18 @@ uint64_t feeding_step_release(struct feeding_hold *hold, struct feeding_offsets 
     return hold->released;
 }
 
+bool feeding_step_is_resyncing(enum feed_stage stage, const struct feed_figures *figures) {
+    const bool is_sync = figures->mode == PLAN_RESET || figures->mode == PLAN_CHANGED;
+    return is_sync && figures->applied == 0 &&
+           (stage == FEED_WANT || figures->space.level != SPACE_EXHAUSTED);
+}
+
+bool feeding_step_skips_log(const struct feeding_space *space) {
+    const uint64_t held_bytes = space->replica.data_bytes;
+    return space->replica.level == SPACE_EXHAUSTED && !space->is_other_resyncing &&
+           space->data_bytes < held_bytes - held_bytes / FEEDING_DELETED_PARTS;
+}
+
 const char *feeding_step_lacks_log(const struct feeding_link *link) {
     bool needs_log = link->stage == FEED_IMAGES || link->stage == FEED_LOG;
     if (!needs_log || link->sent >= link->log_from) {
@@ -95,6 +107,10 @@ const char *feeding_step_end(const struct feeding_link *link) {
     const char *reason = feeding_step_lacks_log(link);
     if (reason != NULL) {
         return reason;
+    }
+    if (link->skips_log && (link->stage == FEED_IMAGES || link->stage == FEED_LOG)) {
+        return "data was deleted, but the replica has no disk space for the WAL before the "
+               "deletions. It will sync again";
     }
     if (link->now_ms - link->heard_ms > link->timeout_ms) {
         return "the replica did not respond within repl-timeout";

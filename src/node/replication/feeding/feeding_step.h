@@ -10,6 +10,11 @@
  *   FED          from one log, and no other
  *   any -> ended the replica has left or is silent, or the node cannot go on with it
  *
+ * Deletions must reach a replica that lacks disk space (following_step.h). While it is SHORT, the
+ * primary rejects other writes whose quorum needs it, so that its reserve remains for deletions
+ * (quorum_lacks_space()). Once it is EXHAUSTED, the deletions lie behind WAL that it cannot store.
+ * It then skips that WAL with a sync, as soon as data has been deleted.
+ *
  * The caller ends all links, too, when this node follows another primary or is copied anew.
  */
 #ifndef TARN_REPLICATOR_FEEDING_STEP_H
@@ -26,6 +31,8 @@
 #define FEEDING_REMOTE_SILENCE_MS 10000
 /* The other site waits at most so long for a write to reach all failover candidates. */
 #define FEEDING_HOLD_MS 2000
+/* Data counts as deleted once the primary has this fraction less than the replica. */
+#define FEEDING_DELETED_PARTS 8
 
 enum feeding_action {
     FEEDING_WAITS,
@@ -84,6 +91,18 @@ struct feeding_offsets {
 uint64_t feeding_step_release(struct feeding_hold *hold, struct feeding_offsets offsets,
                               int64_t now_ms);
 
+/* Whether the replica has discarded its WAL for a sync, and is still able to finish that. */
+bool feeding_step_is_resyncing(enum feed_stage stage, const struct feed_figures *figures);
+
+struct feeding_space {
+    struct message_space replica;
+    uint64_t data_bytes; /* of this node */
+    bool is_other_resyncing;
+};
+/* Whether a replica is to skip the WAL with a sync. A sync discards the replica's copy on disk, so
+ * it waits until it can help, and until no other replica is incomplete. */
+bool feeding_step_skips_log(const struct feeding_space *space);
+
 /* A link that is fed. */
 struct feeding_link {
     enum feed_stage stage;
@@ -94,6 +113,7 @@ struct feeding_link {
     uint64_t sent;       /* position up to which the replica got the log */
     bool is_awaited;     /* other receivers wait until the replica takes images */
     bool is_short;       /* the log comes near log-size-max */
+    bool skips_log;      /* feeding_step_skips_log() */
     int64_t heard_ms;    /* when the replica was last heard */
     int64_t moved_ms;    /* when it last took bytes */
     int64_t needs_ms;    /* when it last came to need less of the log, or needed none */

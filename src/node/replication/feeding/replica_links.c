@@ -14,6 +14,7 @@
 #include "node/snapshot/image_cutter.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/cold/cold_status.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/worker.h"
@@ -42,6 +43,7 @@ struct link {
     int64_t needs_ms;   /* ... and when it last grew, or was the log's end */
     bool is_known;      /* its node's id is, and is not among the absent any more */
     bool has_followed;  /* was counted as a sync */
+    bool lacks_space;   /* as the server log last said */
 
     struct map_link site; /* as of this step */
     struct feeding_hold hold;
@@ -197,6 +199,31 @@ static bool source_admits(void *context, const struct message_hello *hello) {
     return source.is_whole && !source.is_cut_off && !feeding_step_is_ahead(&chain);
 }
 
+/* Whether the replica is to skip the WAL with a sync, because it lacks disk space. */
+static bool skips_log(const struct link *link) {
+    struct feed_figures figures;
+    feed_figures_read(link->feed, &figures);
+    if (figures.space.level != SPACE_EXHAUSTED) {
+        return false;
+    }
+    struct feeding_space space = {.replica = figures.space,
+                                  .data_bytes = cold_status_data_bytes(link->links->node)};
+    LIST_FOR_EACH(at, &link->links->links) {
+        const struct link *other = LIST_ENTRY(at, struct link, socket.list);
+        if (other->feed != NULL && !other->site.is_remote_copy) {
+            feed_figures_read(other->feed, &figures);
+            space.is_other_resyncing |=
+                feeding_step_is_resyncing(feed_stage(other->feed), &figures);
+        }
+    }
+    return feeding_step_skips_log(&space);
+}
+
+static bool source_skips_log(void *context) {
+    return skips_log(context);
+}
+
+/* Creates the link's feed, which reads the current WAL. */
 static void feed_begin(struct link *link) {
     struct replica_links *links = link->links;
     struct feed_plan plan = {
@@ -212,7 +239,8 @@ static void feed_begin(struct link *link) {
                    .images_end = source_images_end,
                    .digest = source_digest,
                    .value = source_value,
-                   .admits = source_admits},
+                   .admits = source_admits,
+                   .skips_log = source_skips_log},
         .version = link->version,
         .seed = link->seed,
         .features = link->features,
@@ -384,6 +412,18 @@ struct detachment *replica_links_offer(struct replicator *replicator,
 
 /* ---- a link's step ---- */
 
+/* Logs when the replica begins or ceases to lack disk space. */
+static void log_space(struct link *link, bool lacks_space) {
+    if (lacks_space && !link->lacks_space) {
+        log_warning("Replica %s:%u is out of disk space. Writes whose quorum needs it are refused, "
+                    "except for deletions. Delete data, or see the replica's server log.",
+                    link->socket.address, link->socket.port);
+    } else if (!lacks_space && link->lacks_space) {
+        log_notice("Replica %s:%u has disk space again", link->socket.address, link->socket.port);
+    }
+    link->lacks_space = lacks_space;
+}
+
 /* Passes the replica's last report on to the quorum, and logs the steps of its sync. */
 static void heard(struct link *link) {
     struct replica_links *links = link->links;
@@ -402,7 +442,9 @@ static void heard(struct link *link) {
                    " slot snapshots (%" PRIu64 " bytes)",
                    link->socket.address, link->socket.port, figures.images, figures.image_bytes);
     }
+    log_space(link, figures.space.level != SPACE_ENOUGH);
     struct quorum_member member = {
+        .lacks_space = link->lacks_space,
         .is_connected = figures.follows,
         .is_remote_copy = link->site.is_remote_copy,
         .written = figures.written,
@@ -470,6 +512,7 @@ static struct feeding_link view_of(const struct link *link, enum feed_stage stag
         .sent = figures.sent,
         .is_awaited = image_queue_holds_up(&link->images),
         .is_short = replication_is_short(links->server->replication),
+        .skips_log = skips_log(link),
         .heard_ms = figures.heard_ms,
         .moved_ms = link->socket.moved_ms,
         .needs_ms = link->needs_ms,

@@ -73,9 +73,40 @@ void following_step_end_pause(struct following_step *step, int64_t now_ms) {
     step->retry_at_ms = now_ms;
 }
 
+/* While snapshots succeed, a replica at log-size-max only waits for the next one. */
+static bool needs_deletions(const struct following_room *room) {
+    return room->is_disk_full || (room->is_at_max && room->has_snapshot_failed);
+}
+
+/* Whether the disk takes more of the WAL. Unwritten records would block every snapshot, so they do
+ * not pile up, except in a sync, which must end before any snapshot. */
+static bool has_disk_space(const struct following_room *room) {
+    if (room->log_lacks_space && (!room->is_incomplete || room->log_is_full)) {
+        return false;
+    }
+    return !room->is_at_max || (needs_deletions(room) && room->has_reserve);
+}
+
 bool following_step_reads(const struct following_room *room) {
-    return room->stage != FOLLOWER_CHANGE && room->has_room && !room->log_is_full &&
-           !room->is_at_max;
+    /* The plan takes no disk space, and may free the whole WAL. */
+    return room->stage != FOLLOWER_CHANGE && room->has_room &&
+           (room->stage == FOLLOWER_PLAN || (!room->log_is_full && has_disk_space(room)));
+}
+
+enum space_level following_step_space(struct following_step *step,
+                                      const struct following_room *room, int64_t now_ms) {
+    /* A sync does not cure snapshots that fail for another reason. */
+    const bool is_stopped = needs_deletions(room) && !has_disk_space(room) &&
+                            (room->is_disk_full || room->snapshot_lacked_space);
+    if (!step->is_stopped || step->stopped_at != room->written) {
+        step->stopped_ms = now_ms;
+        step->stopped_at = room->written;
+    }
+    step->is_stopped = is_stopped;
+    if (is_stopped && now_ms - step->stopped_ms >= FOLLOWING_EXHAUSTED_MS) {
+        return SPACE_EXHAUSTED;
+    }
+    return needs_deletions(room) ? SPACE_SHORT : SPACE_ENOUGH;
 }
 
 bool following_step_is_up(const struct following_room *room) {

@@ -10,6 +10,15 @@
  *   any -> WAITING  the link broke, or the primary was silent for repl-timeout: the next is made
  *                   after a pause, which grows
  *
+ * A replica that lacks disk space frees it with a snapshot. If no snapshot fits, only deletions can
+ * help, and they arrive in the WAL. So the replica reads on, and tells its primary:
+ *
+ *   ENOUGH -> SHORT      the disk is full, or a snapshot has failed at log-size-max
+ *   SHORT -> EXHAUSTED   it has not been able to read for FOLLOWING_EXHAUSTED_MS
+ *   any -> ENOUGH        a snapshot or the operator has freed space
+ *
+ * feeding_step.h says what the primary does about it.
+ *
  * replica.generation grows with each change of the role or of the primary. Data that comes from a
  * link of an earlier generation is ignored.
  *
@@ -29,13 +38,18 @@
 #define FOLLOWING_RETRY_REFUSED_MS 60000
 /* A link that was up for so long has succeeded: the pause behind it is short again. */
 #define FOLLOWING_GOOD_MS 5000
+/* The time in which a replica releases its reserve, and retries a snapshot of less data. */
+#define FOLLOWING_EXHAUSTED_MS 3000
 
 struct following_step {
     uint64_t generation; /* the replica's, when the link was begun */
     int64_t retry_at_ms;
-    int64_t retry_ms; /* from the next failure on */
-    int64_t heard_ms; /* when the primary last spoke, or was not listened to */
-    int64_t began_ms; /* when its data began to come */
+    int64_t retry_ms;    /* from the next failure on */
+    int64_t heard_ms;    /* when the primary last spoke, or was not listened to */
+    int64_t began_ms;    /* when its data began to come */
+    bool is_stopped;     /* for lack of disk space ... */
+    int64_t stopped_ms;  /* ... since then ... */
+    uint64_t stopped_at; /* ... at this WAL offset */
 };
 
 void following_step_init(struct following_step *step);
@@ -95,9 +109,18 @@ struct following_room {
     bool log_is_full;   /* its log waits for the disk */
     bool is_at_max;     /* its log has the size of log-size-max */
     bool is_incomplete; /* slots are missing, and clients get LOADING */
+    bool is_disk_full;
+    bool log_lacks_space; /* the last write to the WAL failed for that reason */
+    bool has_reserve;     /* the space for deletions is not used up */
+    bool has_snapshot_failed;
+    bool snapshot_lacked_space;
+    uint64_t written; /* WAL offset */
 };
 /* True: the node reads from the link. Otherwise the data waits in the socket. */
 bool following_step_reads(const struct following_room *room);
+/* Returns the level to announce to the primary. It is called in every step of a link. */
+enum space_level following_step_space(struct following_step *step,
+                                      const struct following_room *room, int64_t now_ms);
 /* The node has all data of its primary, and may feed replicas of its own. */
 bool following_step_is_up(const struct following_room *room);
 

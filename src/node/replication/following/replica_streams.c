@@ -2,10 +2,12 @@
 
 #include "base/io/network.h"
 #include "base/logger.h"
+#include "core/oplog/backlog.h"
 #include "node/replication/following/redis_primary.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving_files.h"
+#include "node/worker/cold/cold_status.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/slots/applying.h"
 
@@ -46,6 +48,7 @@ void replica_stream_begin(struct primary_link *link, const struct handshake_answ
     link->replica->state = REPLICA_SYNCING;
 }
 
+/* Collects the facts that decide whether the replica reads. */
 static struct following_room room_of(const struct primary_link *link) {
     const struct node *node = &link->replicator->server->node;
     const struct node_state *state = node_state(node);
@@ -55,6 +58,13 @@ static struct following_room room_of(const struct primary_link *link) {
         .log_is_full = state->log != NULL && oplog_is_full(state->log),
         .is_at_max = node_log_is_at_max(node),
         .is_incomplete = node_has_flag(node, NODE_IS_INCOMPLETE),
+        .is_disk_full = node_has_flag(node, NODE_DISK_IS_FULL),
+        .log_lacks_space = state->log != NULL && oplog_lacks_room(state->log),
+        .has_reserve = state->log != NULL &&
+                       oplog_end_position(state->log) < atomic_load(&node->deletions_end),
+        .has_snapshot_failed = node_has_flag(node, NODE_SNAPSHOT_HAS_FAILED),
+        .snapshot_lacked_space = node_has_flag(node, NODE_REFUSES_FOR_ROOM),
+        .written = state->log == NULL ? 0 : oplog_written_position(state->log),
     };
 }
 
@@ -184,6 +194,26 @@ static void announce_persistence(const struct primary_link *link) {
     }
 }
 
+/* Returns the size of what this node fails to store: its data, or unwritten records of data that
+ * was deleted since. */
+static uint64_t unstored_bytes(const struct node *node) {
+    const struct oplog *log = node_state(node)->log;
+    const uint64_t data_bytes = cold_status_data_bytes(node);
+    const uint64_t unwritten_bytes = log == NULL ? 0 : backlog_unwritten_bytes(log);
+    return data_bytes > unwritten_bytes ? data_bytes : unwritten_bytes;
+}
+
+/* Tells the primary whether this node lacks disk space. */
+static void announce_space(struct primary_link *link) {
+    const struct following_room room = room_of(link);
+    struct message_space space = {
+        .level = following_step_space(&link->step, &room, link->replicator->now_ms)};
+    if (space.level != SPACE_ENOUGH) {
+        space.data_bytes = unstored_bytes(&link->replicator->server->node);
+    }
+    follower_announce_space(link->follower, &link->stream.out, &space);
+}
+
 /* Takes the primary's snapshot request, and answers it when the snapshot has ended. */
 static void answer_save(const struct primary_link *link) {
     if (link->replica->figures.save.id != 0) {
@@ -205,6 +235,7 @@ void replica_stream_step(struct primary_link *link, uint64_t applied) {
     replica_progress(replica, applied, &progress);
     renew_read_lease(link, progress.applied);
     announce_persistence(link);
+    announce_space(link);
     answer_save(link);
     follower_fill(link->follower, &link->stream.out, &progress, link->replicator->now_ms);
     if (!primary_link_write(link)) {

@@ -185,11 +185,28 @@ START_TEST(bodies_of_any_other_length_are_refused) {
 }
 END_TEST
 
+START_TEST(a_space_report_has_a_known_level_and_a_fixed_length) {
+    struct buffer out = BUFFER_EMPTY;
+    struct message_space space = {.level = SPACE_EXHAUSTED, .data_bytes = UINT64_C(1) << 40};
+    message_write_space(&out, SEED, &space);
+    const struct span body = read_one(&out, MESSAGE_SPACE);
+    space = (struct message_space){.level = SPACE_ENOUGH};
+    ck_assert(message_read_space(body, &space));
+    ck_assert_int_eq(space.level, SPACE_EXHAUSTED);
+    ck_assert_uint_eq(space.data_bytes, UINT64_C(1) << 40);
+    ck_assert(!message_read_space(span_of(body.bytes, body.length - 1), &space));
+    out.bytes[MESSAGE_HEADER_BYTES] = SPACE_EXHAUSTED + 1;
+    ck_assert(!message_read_space(body, &space));
+    buffer_free(&out);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         messages_come_back_as_they_were_written,
         each_missing_byte_is_waited_for_and_each_flipped_bit_is_found,
         bodies_of_any_other_length_are_refused,
+        a_space_report_has_a_known_level_and_a_fixed_length,
     };
     return unit_run(unit_suite("message", tests, UNIT_COUNT(tests)));
 }

@@ -248,6 +248,23 @@ START_TEST(a_remote_copy_counts_only_as_a_failover_candidate) {
 }
 END_TEST
 
+START_TEST(space_is_lacking_only_for_writes_that_need_a_replica_without_it) {
+    struct quorum quorum;
+    quorum_init(&quorum, NULL, NULL);
+    report(&quorum, 0, 100, 100);
+    ck_assert(!quorum_lacks_space(&quorum, 2));
+    quorum_report(&quorum, 1, &(struct quorum_member){.lacks_space = true, .node_id = {1}});
+    ck_assert(!quorum_lacks_space(&quorum, 1));
+    ck_assert(quorum_lacks_space(&quorum, 2));
+    leave(&quorum, 0);
+    ck_assert(!quorum_lacks_space(&quorum, 0));
+    ck_assert(quorum_lacks_space(&quorum, 1));
+    const unsigned char peers[1][QUORUM_NODE_ID_BYTES] = {{2}};
+    quorum_set_peers(&quorum, peers, 1);
+    ck_assert(!quorum_lacks_space(&quorum, 1));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         nobody_holds_anything_at_first_and_no_replica_is_asked_for_nothing,
@@ -263,6 +280,7 @@ int main(void) {
         it_tells_since_when_too_few_peers_are_connected,
         kept_is_what_the_slowest_heir_holds,
         a_remote_copy_counts_only_as_a_failover_candidate,
+        space_is_lacking_only_for_writes_that_need_a_replica_without_it,
     };
     return unit_run(unit_suite("quorum", tests, UNIT_COUNT(tests)));
 }

@@ -248,6 +248,33 @@ START_TEST(a_remote_copy_loses_its_link_earlier_than_a_local_replica) {
 }
 END_TEST
 
+START_TEST(an_exhausted_replica_skips_the_log_after_deletions_and_in_its_turn) {
+    const struct feeding_space due = {.replica = {.level = SPACE_EXHAUSTED, .data_bytes = 800},
+                                      .data_bytes = 699};
+    struct feeding_space space = due;
+    ck_assert(feeding_step_skips_log(&space));
+    space.data_bytes++;
+    ck_assert(!feeding_step_skips_log(&space));
+    space = due;
+    space.replica.level = SPACE_SHORT;
+    ck_assert(!feeding_step_skips_log(&space));
+    space = due;
+    space.is_other_resyncing = true;
+    ck_assert(!feeding_step_skips_log(&space));
+}
+END_TEST
+
+START_TEST(a_sync_that_cannot_finish_does_not_delay_other_replicas) {
+    struct feed_figures figures = {.mode = PLAN_CHANGED};
+    ck_assert(feeding_step_is_resyncing(FEED_IMAGES, &figures));
+    figures.space.level = SPACE_EXHAUSTED;
+    ck_assert(feeding_step_is_resyncing(FEED_WANT, &figures));
+    ck_assert(!feeding_step_is_resyncing(FEED_LOG, &figures));
+    figures = (struct feed_figures){.mode = PLAN_RESET, .applied = 1};
+    ck_assert(!feeding_step_is_resyncing(FEED_LOG, &figures));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_node_feeds_replicas_once_it_has_a_log_and_all_data,
@@ -266,6 +293,8 @@ int main(void) {
         a_replica_that_is_ahead_of_its_head_waits_unless_it_has_diverged,
         a_head_waits_for_the_failover_candidates_for_a_limited_time,
         a_remote_copy_loses_its_link_earlier_than_a_local_replica,
+        an_exhausted_replica_skips_the_log_after_deletions_and_in_its_turn,
+        a_sync_that_cannot_finish_does_not_delay_other_replicas,
     };
     return unit_run(unit_suite("feeding_step", tests, UNIT_COUNT(tests)));
 }

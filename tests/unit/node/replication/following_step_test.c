@@ -158,6 +158,45 @@ START_TEST(a_link_is_up_once_the_log_follows_and_no_slot_is_missing) {
 }
 END_TEST
 
+START_TEST(a_replica_uses_its_reserve_only_if_no_snapshot_frees_space) {
+    struct following_step step;
+    following_step_init(&step);
+    struct following_room room = {
+        .stage = FOLLOWER_LOG, .has_room = true, .is_at_max = true, .has_reserve = true};
+    ck_assert(!following_step_reads(&room));
+    ck_assert_int_eq(following_step_space(&step, &room, NOW_MS), SPACE_ENOUGH);
+    room.has_snapshot_failed = true;
+    ck_assert(following_step_reads(&room));
+    ck_assert_int_eq(following_step_space(&step, &room, NOW_MS), SPACE_SHORT);
+    room.log_lacks_space = true;
+    ck_assert(!following_step_reads(&room));
+    room.log_lacks_space = false;
+    room.has_reserve = false;
+    ck_assert(!following_step_reads(&room));
+    room.stage = FOLLOWER_PLAN;
+    ck_assert(following_step_reads(&room));
+}
+END_TEST
+
+START_TEST(a_replica_is_exhausted_after_a_time_without_progress_for_lack_of_space) {
+    struct following_step step;
+    following_step_init(&step);
+    struct following_room room = {
+        .stage = FOLLOWER_LOG, .is_at_max = true, .has_snapshot_failed = true};
+    int64_t now_ms = NOW_MS;
+    following_step_space(&step, &room, now_ms);
+    now_ms += FOLLOWING_EXHAUSTED_MS;
+    ck_assert_int_eq(following_step_space(&step, &room, now_ms), SPACE_SHORT);
+    room.snapshot_lacked_space = true;
+    ck_assert_int_eq(following_step_space(&step, &room, now_ms), SPACE_SHORT);
+    now_ms += FOLLOWING_EXHAUSTED_MS;
+    ck_assert_int_eq(following_step_space(&step, &room, now_ms - 1), SPACE_SHORT);
+    ck_assert_int_eq(following_step_space(&step, &room, now_ms), SPACE_EXHAUSTED);
+    room.written++;
+    ck_assert_int_eq(following_step_space(&step, &room, now_ms), SPACE_SHORT);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_links_to_replicas_end_when_the_node_follows_another_primary,
@@ -171,6 +210,8 @@ int main(void) {
         a_primary_that_is_not_listened_to_is_not_silent,
         nothing_is_read_that_the_node_has_no_place_for,
         a_link_is_up_once_the_log_follows_and_no_slot_is_missing,
+        a_replica_uses_its_reserve_only_if_no_snapshot_frees_space,
+        a_replica_is_exhausted_after_a_time_without_progress_for_lack_of_space,
     };
     return unit_run(unit_suite("following_step", tests, UNIT_COUNT(tests)));
 }
