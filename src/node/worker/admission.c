@@ -343,6 +343,19 @@ static bool is_suspended(const struct worker *worker, const struct connection *c
 
 #define NO_REPLICAS "NOREPLICAS Not enough good replicas to write."
 
+#define REPLICAS_LACK_SPACE                                                                        \
+    "MISCONF A replica that the write quorum needs is out of disk space. Only commands that "      \
+    "delete data are accepted until a snapshot frees disk space: delete data, or free disk "       \
+    "space or raise log-size-max on the replica."
+
+/* Whether the connection's write quorum needs a replica that has space only for deletions. */
+static bool replicas_lack_space(const struct node *node, const struct connection *connection) {
+    const uint32_t chosen = quorum_gate_choice(connection).members;
+    const uint32_t members = chosen != 0 ? chosen : quorum_gate_members(node);
+    return members > 1 && quorum_is_primary(&node->quorum) &&
+           quorum_lacks_space(&node->quorum, members - 1);
+}
+
 bool admission_has_replicas(const struct node *node) {
     const struct worker_options *options = node->options;
     int64_t wanted = options->min_replicas_to_write;
@@ -483,6 +496,10 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
     }
     if (node_log_is_at_max(node) && !deletes) {
         refuse_for_room(worker, connection, entry);
+        return true;
+    }
+    if (is_write && !deletes && replicas_lack_space(node, connection)) {
+        admission_reject(worker, connection, entry, REPLICAS_LACK_SPACE);
         return true;
     }
     int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
@@ -659,7 +676,7 @@ static bool has_steady_cause(const struct worker *worker) {
 static bool has_sudden_cause(const struct node *node) {
     return node_flags_refuse(node) || node_log_is_at_max(node) ||
            (node_state(node)->log != NULL && oplog_error(node_state(node)->log) != 0) ||
-           key_holds_any(node);
+           quorum_lacks_space(&node->quorum, QUORUM_MEMBERS_MAX) || key_holds_any(node);
 }
 
 void admission_refresh(struct worker *worker) {
