@@ -153,6 +153,27 @@ START_TEST(deleting_the_data_of_a_small_server_ends_each_outage) {
 }
 END_TEST
 
+/* The value exceeds the reserve, so the WAL cannot write anything after it. */
+START_TEST(a_repeated_deletion_is_not_acknowledged_before_the_first_one_is_logged) {
+    struct server server;
+    struct disk_place place;
+    if (!server_start_on(&server, &place, server_worker_options[_i])) {
+        return;
+    }
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    fill_disk(&place, "others");
+    ck_assert_ptr_nonnull(strstr(client_ask_with(client, "SET large", 8 << 20).bytes, "unknown"));
+    EXPECT_PART(client, "the outcome is unknown", "FLUSHALL");
+    EXPECT_PART(client, "the outcome is unknown", "FLUSHALL");
+    EXPECT(client, ":0", "DBSIZE");
+    free_disk(&place, (off_t)32 << 20);
+    expect_soon(client, "+OK", "FLUSHALL");
+    redisFree(client);
+    place_remove(&place, &server);
+}
+END_TEST
+
 static size_t maximum(redisContext *client) {
     struct reply_text text = client_ask(client, "INFO persistence");
     const char *found = strstr(text.bytes, "tarn_disk_max_bytes:");
@@ -241,6 +262,7 @@ int main(void) {
         what_a_shutdown_leaves_is_enough_to_start_and_delete_on_a_full_disk,
         a_disk_that_fills_before_the_reserve_has_grown_lets_data_be_deleted,
         deleting_the_data_of_a_small_server_ends_each_outage,
+        a_repeated_deletion_is_not_acknowledged_before_the_first_one_is_logged,
         half_of_the_disk_is_that_of_the_disk_as_it_is_now,
         an_rdb_file_that_finds_too_little_room_leaves_what_there_is_to_the_log,
         a_full_disk_is_told_once_and_so_is_its_end,

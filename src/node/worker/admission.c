@@ -453,6 +453,11 @@ static bool may_delete(struct worker *worker, const struct connection *connectio
             oplog_end_position(node_state(node)->log) < atomic_load(&node->deletions_end));
 }
 
+/* Whether the write does not run now, because it joins a transaction. */
+static bool is_only_queued(const struct connection *connection, const struct command_entry *entry) {
+    return connection_in_multi(connection) && (entry->command->rules & RULE_RUNS_QUEUE) == 0;
+}
+
 static void refuse_for_room(struct worker *worker, struct connection *connection,
                             const struct command_entry *entry) {
     struct buffer reason = BUFFER_EMPTY;
@@ -507,6 +512,9 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
         bool is_refused = is_write && !admission_has_replicas(node);
         if (is_refused) {
             admission_reject(worker, connection, entry, NO_REPLICAS);
+        } else if (is_write && error != 0 && !is_only_queued(connection, entry)) {
+            /* A repeated deletion changes nothing, but its reply acknowledges the first one. */
+            connection->flags |= CONNECTION_HAS_WRITTEN;
         }
         return is_refused;
     }
