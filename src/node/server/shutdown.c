@@ -288,14 +288,48 @@ static enum shutdown_result take_snapshot(struct server *server) {
     return saving_lacks_only_rdb(saving) ? SHUTDOWN_LACKS_RDB : SHUTDOWN_HAS_FAILED;
 }
 
+struct copies_question {
+    struct server *server;
+    struct shutdown_copies copies;
+};
+
+/* Records that the WAL could not write for lack of space were never acknowledged. Under a stop. */
+static void answer_copies_question(void *context) {
+    struct copies_question *question = context;
+    const struct node *node = &question->server->node;
+    const struct node_state *state = node_state(node);
+    const bool has_base = (replica_signs(question->server->replica) & REPLICA_LACKS_BASE) == 0;
+    question->copies = (struct shutdown_copies){
+        .is_replica = replica_is_on(question->server->replica),
+        .is_writable = !node->options->replica_read_only,
+        .is_linked = !node_has_flag(node, NODE_IS_CUT_OFF),
+        .has_wal = state->log != NULL && state->log_gates && has_base && !state->follows_redis &&
+                   (oplog_error(state->log) == 0 || oplog_lacks_room(state->log)),
+    };
+}
+
+/* Whether the node is a replica whose data is safe without a final snapshot. */
+static bool loses_nothing(struct server *server) {
+    struct copies_question question = {.server = server};
+    stop_visit(&server->node, answer_copies_question, &question);
+    question.copies.has_wal &= !saving_files_need_snapshot(atomic_load(&server->saving));
+    return shutdown_step_loses_nothing(&question.copies);
+}
+
+/* Tries the final snapshot, and tells whether a failure matters. */
 static enum shutdown_result save(struct server *server) {
     if (is_partial(server)) {
         return SHUTDOWN_IS_PARTIAL;
     }
     log_notice("Saving the final snapshot before exiting.");
     enum shutdown_result result = take_snapshot(server);
-    /* Copied anew meanwhile? */
-    return result == SHUTDOWN_HAS_FAILED && is_partial(server) ? SHUTDOWN_IS_PARTIAL : result;
+    if (result != SHUTDOWN_HAS_FAILED) {
+        return result;
+    }
+    if (is_partial(server)) {
+        return SHUTDOWN_IS_PARTIAL; /* A sync has begun meanwhile. */
+    }
+    return loses_nothing(server) ? SHUTDOWN_IS_REDUNDANT : result;
 }
 
 /* ---- all of it ---- */
@@ -308,6 +342,10 @@ static bool end(struct server *server, const struct shutdown_step *step,
             log_warning("Exiting without a new %s. That file is outdated, but the snapshot "
                         "contains all data.",
                         server->options->server.dbfilename);
+        }
+        if (step->lacks_snapshot) {
+            log_warning("Exiting without a final snapshot. No data is lost, because this "
+                        "replica's append-only log or its primary has all of it.");
         }
         return true;
     }

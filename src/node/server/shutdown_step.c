@@ -43,9 +43,11 @@ enum shutdown_action shutdown_step_next(const struct shutdown_step *step) {
     return (step->flags & SHUTDOWN_FLAG_FORCE) != 0 ? SHUTDOWN_END_UNSAVED : SHUTDOWN_REFUSE;
 }
 
+/* Whether the server may exit after a snapshot with this result. */
 static bool is_enough(const struct shutdown_step *step, enum shutdown_result result) {
     return result == SHUTDOWN_IS_DONE || result == SHUTDOWN_IS_PARTIAL ||
-           (result == SHUTDOWN_LACKS_RDB && (step->flags & SHUTDOWN_FLAG_SAVE) == 0);
+           ((result == SHUTDOWN_LACKS_RDB || result == SHUTDOWN_IS_REDUNDANT) &&
+            (step->flags & SHUTDOWN_FLAG_SAVE) == 0);
 }
 
 void shutdown_step_done(struct shutdown_step *step, enum shutdown_action action,
@@ -61,6 +63,11 @@ void shutdown_step_done(struct shutdown_step *step, enum shutdown_action action,
     if (action == SHUTDOWN_SAVE) {
         step->is_saved = is_enough(step, result);
         step->lacks_rdb = result == SHUTDOWN_LACKS_RDB;
+        step->lacks_snapshot = result == SHUTDOWN_IS_REDUNDANT;
         step->tries--;
     }
+}
+
+bool shutdown_step_loses_nothing(const struct shutdown_copies *copies) {
+    return copies->is_replica && !copies->is_writable && (copies->has_wal || copies->is_linked);
 }

@@ -12,6 +12,7 @@
  *  2. If the last snapshot fails, the server goes on, except with FORCE. If the data is not whole,
  *     none is taken: the snapshot from before is worth more.
  *  3. A snapshot without its RDB file is enough, except for SHUTDOWN SAVE.
+ *  4. A replica whose exit loses nothing ends even if the snapshot fails, with the same exception.
  *
  * One owner. Calls do not overlap.
  */
@@ -37,6 +38,7 @@ enum shutdown_result {
     SHUTDOWN_IS_DONE,
     SHUTDOWN_HAS_FAILED,
     SHUTDOWN_LACKS_RDB,     /* of SAVE: the snapshot is there, its RDB file is not */
+    SHUTDOWN_IS_REDUNDANT,  /* of SAVE: it failed, but shutdown_step_loses_nothing() */
     SHUTDOWN_IS_PARTIAL,    /* of SAVE: the data is not whole */
     SHUTDOWN_IS_CALLED_OFF, /* of HAND_OVER and AWAIT_REPLICAS */
 };
@@ -53,7 +55,8 @@ struct shutdown_step {
     bool has_awaited;
     bool is_called_off;
     bool is_saved;
-    bool lacks_rdb; /* but for the RDB file */
+    bool lacks_rdb;      /* but for the RDB file */
+    bool lacks_snapshot; /* it has failed, but the data is safe without it */
 };
 
 struct shutdown_wish {
@@ -70,5 +73,15 @@ enum shutdown_action shutdown_step_next(const struct shutdown_step *step);
 /* Of an action up to SAVE. */
 void shutdown_step_done(struct shutdown_step *step, enum shutdown_action action,
                         enum shutdown_result result);
+
+/* Where the data of a node is, apart from its memory. */
+struct shutdown_copies {
+    bool is_replica;
+    bool is_writable; /* replica-read-only no: its clients' writes are in memory alone */
+    bool is_linked;   /* its primary is connected, and so has all of its data */
+    bool has_wal;     /* its files restore every write that it has acknowledged */
+};
+/* Whether the node is a replica that can exit without a final snapshot. */
+bool shutdown_step_loses_nothing(const struct shutdown_copies *copies);
 
 #endif

@@ -107,6 +107,30 @@ START_TEST(an_end_that_is_called_off_saves_nothing) {
 }
 END_TEST
 
+START_TEST(a_replica_that_loses_nothing_needs_no_snapshot_except_for_shutdown_save) {
+    uint32_t saves;
+    struct shutdown_wish wish = {.has_save_rules = true, .may_follow = true};
+    ck_assert_int_eq(end_of(&wish, SHUTDOWN_IS_REDUNDANT, &saves), SHUTDOWN_END);
+    ck_assert_uint_eq(saves, 1);
+    wish.flags = SHUTDOWN_FLAG_SAVE;
+    ck_assert_int_eq(end_of(&wish, SHUTDOWN_IS_REDUNDANT, &saves), SHUTDOWN_REFUSE);
+}
+END_TEST
+
+START_TEST(only_a_replica_whose_data_has_another_copy_loses_nothing) {
+    struct shutdown_copies copies = {.is_replica = true};
+    ck_assert(!shutdown_step_loses_nothing(&copies));
+    copies.has_wal = true;
+    ck_assert(shutdown_step_loses_nothing(&copies));
+    copies = (struct shutdown_copies){.is_replica = true, .is_linked = true};
+    ck_assert(shutdown_step_loses_nothing(&copies));
+    copies.is_writable = true;
+    ck_assert(!shutdown_step_loses_nothing(&copies));
+    copies = (struct shutdown_copies){.has_wal = true, .is_linked = true};
+    ck_assert(!shutdown_step_loses_nothing(&copies));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         writes_are_held_before_the_last_snapshot,
@@ -116,6 +140,8 @@ int main(void) {
         a_half_copied_replica_has_nothing_to_save,
         only_shutdown_save_wants_an_rdb_file,
         an_end_that_is_called_off_saves_nothing,
+        a_replica_that_loses_nothing_needs_no_snapshot_except_for_shutdown_save,
+        only_a_replica_whose_data_has_another_copy_loses_nothing,
     };
     return unit_run(unit_suite("shutdown_step", tests, UNIT_COUNT(tests)));
 }
