@@ -205,8 +205,24 @@ bool redis_feed_receive(struct redis_feed *feed, struct span bytes, int64_t now_
 
 /* ---- what it is sent ---- */
 
+/* Ends the feed because there is no RDB file. A backup tool gets the cause as an error reply. */
+static bool fail_for_file(struct redis_feed *feed, struct buffer *out) {
+    const struct redis_feed_source *source = &feed->plan.source;
+    struct buffer cause = BUFFER_EMPTY;
+    if (feed->plan.wants_file && source->file_error != NULL) {
+        source->file_error(source->context, &cause);
+    }
+    if (cause.length > 0) {
+        buffer_format(out,
+                      "-ERR The server cannot create the RDB file in its data directory: %.*s\r\n",
+                      (int)cause.length, cause.bytes);
+    }
+    buffer_free(&cause);
+    return fail(feed, "the RDB file could not be created");
+}
+
 /* Asks the source for the RDB file. Returns true once the file is ready. */
-static bool ask_for_file(struct redis_feed *feed) {
+static bool ask_for_file(struct redis_feed *feed, struct buffer *out) {
     const struct redis_feed_source *source = &feed->plan.source;
     feed->has_asked = true;
     switch (source->file(source->context, &feed->position, &feed->length)) {
@@ -223,7 +239,7 @@ static bool ask_for_file(struct redis_feed *feed) {
     case REDIS_FILE_FAILED:
         break;
     }
-    return fail(feed, "the RDB file could not be created");
+    return fail_for_file(feed, out);
 }
 
 /* The file's moment has been found. A tool that said SYNC gets no offset, and so no padding. */
@@ -302,7 +318,7 @@ static bool stream_step(struct redis_feed *feed, struct buffer *out) {
 static bool step(struct redis_feed *feed, struct buffer *out) {
     switch (feed->stage) {
     case REDIS_FEED_FILE:
-        return ask_for_file(feed);
+        return ask_for_file(feed, out);
     case REDIS_FEED_COUNT:
         return count_step(feed, out);
     case REDIS_FEED_SEND:

@@ -44,6 +44,8 @@ struct redis_feed_source {
     enum redis_feed_file (*file)(void *context, uint64_t *position, uint64_t *length);
     /* Appends bytes of the file from there on, `most` at most. False: it cannot be read. */
     bool (*file_read)(void *context, uint64_t offset, size_t most, struct buffer *out);
+    /* After FAILED: appends the cause, if it is known. NULL: it never is. */
+    void (*file_error)(void *context, struct buffer *cause);
     /* The file is not needed any more; once, if file() was ever called. */
     void (*file_end)(void *context);
     /* The stream in which the file's moment is to be found; it may begin at that position. */

@@ -24,6 +24,7 @@ struct file {
     enum redis_file_kind kind;
     bool is_begun;
     enum redis_feed_file state;
+    struct buffer cause; /* of a failure */
     uint64_t position;
     uint64_t length;
     struct disk_file *bytes; /* NULL: it is not ready */
@@ -75,6 +76,9 @@ static bool take_snapshot(struct redis_files *files, struct buffer *report) {
     }
     if (has_failed) {
         buffer_append_string(report, "the snapshot needed to create the RDB file failed");
+        if (saving_has_lacked_space(saving, number)) {
+            buffer_format(report, ": %s", strerror(ENOSPC));
+        }
     }
     return !has_failed;
 }
@@ -163,6 +167,7 @@ static void file_free(struct file *file) {
         file->disk.close(file->bytes);
     }
     list_remove(&file->list);
+    buffer_free(&file->cause);
     memory_free(file);
 }
 
@@ -177,8 +182,8 @@ static void make_next(struct redis_files *files, struct file *file) {
     if (!is_made) {
         log_warning("No RDB file for replicas: %.*s", (int)report.length, report.bytes);
     }
-    buffer_free(&report);
     mutex_lock(&files->mutex);
+    file->cause = report;
     file->state = is_made ? REDIS_FILE_READY : REDIS_FILE_FAILED;
     if (--file->readers == 0) {
         file_free(file);
@@ -297,6 +302,15 @@ enum redis_feed_file redis_files_look(struct redis_files *files, uint64_t number
     }
     mutex_unlock(&files->mutex);
     return state;
+}
+
+void redis_files_explain(struct redis_files *files, uint64_t number, struct buffer *cause) {
+    mutex_lock(&files->mutex);
+    const struct file *file = find(files, number);
+    if (file != NULL) {
+        buffer_append_span(cause, buffer_span(&file->cause));
+    }
+    mutex_unlock(&files->mutex);
 }
 
 bool redis_files_read(struct redis_files *files, uint64_t number, uint64_t offset, size_t most,

@@ -34,6 +34,8 @@ uint64_t redis_files_ask(struct redis_files *files, enum redis_file_kind kind);
 /* READY: it holds what the log does before that position. */
 enum redis_feed_file redis_files_look(struct redis_files *files, uint64_t number,
                                       uint64_t *position, uint64_t *length);
+/* Appends the cause for which a file has FAILED, if that is known. */
+void redis_files_explain(struct redis_files *files, uint64_t number, struct buffer *cause);
 /* Appends bytes of one that is READY. False: it cannot be read. */
 bool redis_files_read(struct redis_files *files, uint64_t number, uint64_t offset, size_t most,
                       struct buffer *out);

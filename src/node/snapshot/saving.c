@@ -575,6 +575,13 @@ bool saving_is_done(struct saving *saving, uint64_t number, bool *has_failed) {
     return is_done;
 }
 
+bool saving_has_lacked_space(struct saving *saving, uint64_t number) {
+    mutex_lock(&saving->mutex);
+    const bool has_lacked_space = saving_step_has_lacked_space(&saving->step, number);
+    mutex_unlock(&saving->mutex);
+    return has_lacked_space;
+}
+
 bool saving_is_saving(struct saving *saving) {
     mutex_lock(&saving->mutex);
     bool is_saving = saving_step_is_saving(&saving->step);

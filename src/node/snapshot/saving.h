@@ -88,6 +88,8 @@ int saving_free(struct saving *saving);
 /* Asks for a job, behind those that were asked for before. Answers its number. */
 uint64_t saving_request(struct saving *saving, enum saving_job job);
 bool saving_is_done(struct saving *saving, uint64_t number, bool *has_failed);
+/* Whether a job that has failed did so for lack of disk space. */
+bool saving_has_lacked_space(struct saving *saving, uint64_t number);
 /* A SAVING_SNAPSHOT runs, is about to, or its RDB file is being made. */
 bool saving_is_saving(struct saving *saving);
 /* The last SAVING_SNAPSHOT failed, but for its RDB file alone. */

@@ -139,6 +139,10 @@ static bool job_end(struct saving_step *step, int64_t now_ms) {
     bool is_done = !step->is_failing;
     uint64_t bit = bit_of(step->begun);
     step->failures = is_done ? step->failures & ~bit : step->failures | bit;
+    /* A snapshot is given up without an interruption when the WAL needs its disk space. */
+    const bool gave_way = step->gives_up && !step->was_interrupted && !step->is_stopping;
+    step->shortages =
+        step->lacked_room || gave_way ? step->shortages | bit : step->shortages & ~bit;
     step->unfinished &= ~bit;
     bool saves = tally != NULL && tally->is_running;
     if (saves) {
@@ -324,6 +328,10 @@ bool saving_step_gives_up(const struct saving_step *step) {
 bool saving_step_is_done(const struct saving_step *step, uint64_t number, bool *has_failed) {
     *has_failed = (step->failures & bit_of(number)) != 0;
     return step->ended >= number && (step->unfinished & bit_of(number)) == 0;
+}
+
+bool saving_step_has_lacked_space(const struct saving_step *step, uint64_t number) {
+    return (step->shortages & bit_of(number)) != 0;
 }
 
 bool saving_step_is_saving(const struct saving_step *step) {

@@ -115,6 +115,7 @@ struct saving_step {
     uint64_t begun; /* number of the job that runs, or that ran last */
     uint64_t ended;
     uint64_t failures;   /* a bit for each of the last SAVING_OUTCOMES jobs, by number */
+    uint64_t shortages;  /* likewise: those that lacked disk space */
     uint64_t unfinished; /* likewise: those that have ended but for their RDB file */
     bool is_stopping;
     bool has_change;    /* a replica's log is to be changed */
@@ -183,6 +184,8 @@ void saving_step_done(struct saving_step *step, const struct saving_action *acti
 /* Whether whoever writes the snapshot is to end where it is. */
 bool saving_step_gives_up(const struct saving_step *step);
 bool saving_step_is_done(const struct saving_step *step, uint64_t number, bool *has_failed);
+/* Whether a job that has failed did so for lack of disk space. */
+bool saving_step_has_lacked_space(const struct saving_step *step, uint64_t number);
 /* A SAVING_SNAPSHOT runs, is about to, or its RDB file is being made. */
 bool saving_step_is_saving(const struct saving_step *step);
 /* A job runs, or waits. */

@@ -100,6 +100,13 @@ static bool source_file_read(void *context, uint64_t offset, size_t most, struct
     return redis_files_read(link->links->files, link->file, offset, most, out);
 }
 
+static void source_file_error(void *context, struct buffer *cause) {
+    const struct link *link = context;
+    if (link->file != 0) {
+        redis_files_explain(link->links->files, link->file, cause);
+    }
+}
+
 static void source_file_end(void *context) {
     struct link *link = context;
     if (link->file != 0) {
@@ -194,6 +201,7 @@ static void feed_begin(struct link *link) {
                    .end = source_end,
                    .file = source_file,
                    .file_read = source_file_read,
+                   .file_error = source_file_error,
                    .file_end = source_file_end,
                    .stream = source_stream},
         .is_old = link->is_old,
