@@ -81,6 +81,7 @@ struct simulated_disk {
     uint64_t fail_count;
     int fail_error;
     bool is_full;
+    uint64_t bytes_max; /* 0: no limit */
     bool is_stopped;
     simulated_disk_meanwhile meanwhile;
     void *meanwhile_context;
@@ -247,8 +248,22 @@ static void file_close(struct disk_file *file) {
     memory_free(file);
 }
 
+static uint64_t folder_bytes(const struct folder *folder) {
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < folder->live.count; i++) {
+        const struct inode *inode = folder->live.entries[i].inode;
+        bytes += inode->folder != NULL ? folder_bytes(inode->folder) : inode->live_size;
+    }
+    return bytes;
+}
+
+/* Whether the file cannot grow to this size. */
 static bool lacks_room(const struct disk_file *file, uint64_t size) {
-    return file->disk->is_full && size > file->inode->live_size;
+    const struct simulated_disk *disk = file->disk;
+    return size > file->inode->live_size &&
+           (disk->is_full ||
+            (disk->bytes_max != 0 &&
+             folder_bytes(&disk->root) + size - file->inode->live_size > disk->bytes_max));
 }
 
 static int file_write(struct disk_file *file, const struct iovec *parts, size_t count,
@@ -594,6 +609,14 @@ void simulated_disk_heal(struct simulated_disk *disk) {
 
 void simulated_disk_fill(struct simulated_disk *disk, bool is_full) {
     disk->is_full = is_full;
+}
+
+void simulated_disk_limit(struct simulated_disk *disk, uint64_t bytes_max) {
+    disk->bytes_max = bytes_max;
+}
+
+uint64_t simulated_disk_used(const struct simulated_disk *disk) {
+    return folder_bytes(&disk->root);
 }
 
 void simulated_disk_set_meanwhile(struct simulated_disk *disk, simulated_disk_meanwhile meanwhile,

@@ -40,6 +40,10 @@ void simulated_disk_fail(struct simulated_disk *disk, uint64_t skip, uint64_t co
 void simulated_disk_heal(struct simulated_disk *disk);
 /* There is no room left, or there is again. */
 void simulated_disk_fill(struct simulated_disk *disk, bool is_full);
+/* No file grows if all named files would then take more than this. Initially there is no limit. */
+void simulated_disk_limit(struct simulated_disk *disk, uint64_t bytes_max);
+/* Returns the size of all named files. */
+uint64_t simulated_disk_used(const struct simulated_disk *disk);
 
 /* The system writes the root's file of this name back by itself, if there is one. If that fails,
  * the sectors get their old content again, and check_write_back() tells of it once. */

@@ -4,6 +4,7 @@
 #include "core/commands/effect_codec.h"
 #include "core/store/cold/cold.h"
 #include "core/store/image/digest.h"
+#include "core/store/value.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -255,6 +256,47 @@ void node_append(struct node *node) {
     place.position = oplog_append(node->oplog, &world->batch, world->now_ms);
     node->has_written = true;
     state_add(node, &place, before, world->now_ms);
+}
+
+void node_push(struct node *node, size_t size_bytes) {
+    char name[WORLD_NAME_BYTES];
+    char *value = memory_alloc(size_bytes);
+    for (size_t i = 0; i < size_bytes; i++) {
+        value[i] = (char)random_next(&node->world->random);
+    }
+    const size_t list = 2 * world_below(node->world, WORLD_KEYS / 2);
+    struct place place = world_key_place(node->store, list, name);
+    emit(node, &place,
+         &(struct effect){.kind = EFFECT_LIST_PUSH_LAST,
+                          .value = span_of(value, size_bytes),
+                          .expiry_ms = ENTRY_NO_EXPIRY});
+    node_append(node);
+    memory_free(value);
+}
+
+void node_delete(struct node *node, size_t key) {
+    char name[WORLD_NAME_BYTES];
+    if (key == WORLD_NOBODY) {
+        flush(node);
+    } else {
+        struct place place = world_key_place(node->store, key, name);
+        if (place_entry(&place) == NULL) {
+            return;
+        }
+        emit(node, &place, &(struct effect){.kind = EFFECT_KEY_DELETE});
+    }
+    node_append(node);
+}
+
+uint64_t node_data_bytes(const struct node *node) {
+    char name[WORLD_NAME_BYTES];
+    uint64_t bytes = 1; /* An empty store takes memory, too. */
+    for (size_t key = 0; key < WORLD_KEYS; key++) {
+        struct place place = world_key_place(node->store, key, name);
+        bytes +=
+            place_entry(&place) == NULL ? 0 : value_content_bytes(place_entry(&place), SIZE_MAX);
+    }
+    return bytes;
 }
 
 void node_write(struct node *node) {

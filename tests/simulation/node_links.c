@@ -3,7 +3,6 @@
 #include "base/memory.h"
 #include "core/store/features.h"
 #include "core/undo/rewind.h"
-#include "node/replication/feeding/feeding_step.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -108,6 +107,14 @@ static enum feed_image source_images_next(void *context, struct buffer *chunk,
 
 static void source_images_end(void *context) {
     (void)context;
+}
+
+static bool source_skips_log(void *context) {
+    const bool skips = node_space_skips_log(context);
+    if (skips) {
+        node_space_note_skip(context);
+    }
+    return skips;
 }
 
 /* ---- what a follower asks of the replica ---- */
@@ -313,7 +320,8 @@ static void link_open(struct node *replica) {
                    .changed = source_changed,
                    .images_begin = source_images_begin,
                    .images_next = source_images_next,
-                   .images_end = source_images_end},
+                   .images_end = source_images_end,
+                   .skips_log = source_skips_log},
         .version = MESSAGE_VERSION,
         .features = FEATURES_KNOWN,
         .seed = LINK_SEED,
@@ -331,6 +339,7 @@ static void link_open(struct node *replica) {
                    .turn = target_turn,
                    .frame = target_frame},
         .slots = &replica->slots,
+        .features = replica->world->has_small_disks ? FEATURES_KNOWN : 0,
         .version = MESSAGE_VERSION,
         .seed = LINK_SEED,
         .now_ms = replica->world->now_ms,
@@ -357,16 +366,42 @@ static void take_base(struct node *node) {
 }
 
 static struct following_room room_of(const struct node *replica) {
-    return (struct following_room){
+    struct following_room room = {
         .stage = follower_stage(replica->follower),
         .has_room = true,
         .is_incomplete = !node_is_whole(replica),
     };
+    if (replica->world->has_small_disks) {
+        node_space_describe(replica, &room);
+    }
+    return room;
+}
+
+/* Whether the replica leaves its input unread for lack of disk space. */
+static bool is_stopped(const struct node *replica) {
+    const struct following_room room = room_of(replica);
+    return replica->world->has_small_disks && !following_step_reads(&room);
+}
+
+static void announce_space(struct node *replica) {
+    const struct following_room room = room_of(replica);
+    struct message_space space = {
+        .level = following_step_space(&replica->following, &room, replica->world->now_ms)};
+    space.data_bytes = space.level == SPACE_ENOUGH ? 0 : node_data_bytes(replica);
+    follower_announce_space(replica->follower, &replica->up, &space);
+}
+
+/* Whether the primary ends the link, so that the next one can skip the WAL. */
+static bool is_ended_for_space(const struct node *replica) {
+    const struct feeding_link link = {.stage = feed_stage(replica->feed),
+                                      .is_of_log = true,
+                                      .skips_log = node_space_skips_log(replica)};
+    return feeding_step_end(&link) != NULL;
 }
 
 static bool link_deliver(struct node *replica) {
     struct world *world = replica->world;
-    size_t length = world_below(world, replica->down.length + 1);
+    size_t length = is_stopped(replica) ? 0 : world_below(world, replica->down.length + 1);
     if (length > 0 &&
         !follower_receive(replica->follower, span_of(replica->down.bytes, length), world->now_ms)) {
         return false;
@@ -380,6 +415,7 @@ static bool link_deliver(struct node *replica) {
         }
     }
     struct follower_progress progress = node_report(replica);
+    announce_space(replica);
     follower_fill(replica->follower, &replica->up, &progress, world->now_ms);
     length = replica->up.length;
     bool is_up = length == 0 ||
@@ -398,7 +434,7 @@ void node_link_step(struct node *replica) {
         return;
     }
     primary_of(replica)->step.is_log_wanted = true;
-    if (replica->feed != NULL && !link_deliver(replica)) {
+    if (replica->feed != NULL && (!link_deliver(replica) || is_ended_for_space(replica))) {
         node_link_close(replica);
         following_step_failed(&replica->following, replica->world->now_ms);
     } else if (replica->feed != NULL) {

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #define CUT_STEP 200 /* bytes */
+#define SMALL_DISK_SEGMENT_BYTES ((uint64_t)64 * 1024)
 
 static bool is_replica(const struct node *node) {
     return node->follows != WORLD_NOBODY;
@@ -88,6 +89,9 @@ bool node_log_open(struct node *node, const struct log_place *place) {
         .progress = no_progress,
         .is_stepwise = true,
     };
+    if (node->world->has_small_disks) {
+        plan.segment_bytes = SMALL_DISK_SEGMENT_BYTES;
+    }
     log_place_set(place, &plan);
     int error = 0;
     node->oplog = oplog_open(&plan, &error);
@@ -383,6 +387,7 @@ static void taking_begin(struct node *node) {
                    .begin = place.position,
                    .databases = 1,
                    .is_shared = node->log_kind == SAVING_LOG_MEMORY},
+        .is_compressed = node->world->has_small_disks,
         .report = &node->world->report,
     };
     taking->writer = snapshot_writer_new(&plan, &taking->error);
@@ -468,6 +473,7 @@ static bool taking_step(struct node *node, struct saving_outcome *outcome) {
     }
     taking_end(node);
     outcome->is_done = taking->error == 0;
+    outcome->lacked_room = taking->error == -ENOSPC;
     outcome->is_for_start = !is_copy && strcmp(node->saved_dir, node->start_dir) == 0;
     if (outcome->is_done && outcome->is_for_start) {
         node->saved = (struct lineage_part){.history = taking->history, .position = node->last.end};
@@ -554,6 +560,7 @@ bool node_save_step(struct node *node) {
             .is_replica = is_replica(node),
             .is_at_home = strcmp(node->saved_dir, node->start_dir) == 0,
             .now_ms = node->world->now_ms,
+            .store_bytes = node->world->has_small_disks ? node_data_bytes(node) : 0,
         };
         node->action = saving_step_next(&node->step, &facts);
         if (node->action.kind == SAVING_REST || node->action.kind == SAVING_END) {

@@ -8,6 +8,7 @@
  *   - A log that another node uses is left alone.
  *   - A primary goes back to earlier moments: node_undo.c has those properties.
  *   - When faults stop, all nodes hold the same, and save it.
+ *   - Deleting data ends an outage for lack of disk space: node_space.c has those properties.
  *
  * node_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that failed
  * and how to repeat it. The last line is one that utils/test adds up.
@@ -28,9 +29,10 @@
 #define SEEDS_DEFAULT (160 / SEEDS_PART)
 #define STEPS_MAX 1200
 #define CALM_STEPS 20000
-#define FORK_STEPS 15     /* between two calls of fork_or_return(), on average */
-#define FORK_LINK_STEPS 6 /* links must be fast to finish between faults */
-#define UNDO_STEPS 10     /* between two tries of an undo, on average */
+#define FORK_STEPS 15       /* between two calls of fork_or_return(), on average */
+#define FORK_LINK_STEPS 6   /* links must be fast to finish between faults */
+#define SMALL_DISK_SEEDS 16 /* one of so many seeds also runs a world with small disks */
+#define UNDO_STEPS 10       /* between two tries of an undo, on average */
 
 /* ---- what may happen ---- */
 
@@ -368,26 +370,37 @@ struct totals {
     uint64_t starts;
     uint64_t shutdowns;
     uint64_t undos;
+    uint64_t outages;
+    uint64_t skips;
 };
 
+/* Gives a node its disk and its options. */
 static void node_make(struct world *world, size_t number) {
     struct node *node = &world->nodes[number];
     node->world = world;
     node->number = number;
-    node->simulated = world->machines[machine_of(node)];
+    node->simulated =
+        world->has_small_disks ? simulated_disk_new(number) : world->machines[machine_of(node)];
     node->root = simulated_disk_interface(node->simulated);
     node->follows = WORLD_NOBODY;
     node->appendonly = world->is_steady || world_below(world, 3) != 0;
     node_window_make(node);
+    if (world->has_small_disks) {
+        node->appendonly = true;
+        node->window_ms = 0;
+        node_space_make(node);
+    }
     folder_name(node->start_dir, node, 0);
     snprintf(node->name, sizeof(node->name), "dump%zu" SAVING_FILE_SUFFIX, number);
 }
 
-static struct world *world_new(uint64_t seed) {
+/* Returns a world whose nodes have started as primaries. */
+static struct world *world_new(uint64_t seed, bool has_small_disks) {
     struct world *world = memory_alloc_zeroed(sizeof(*world));
     random_seed(&world->random, seed);
     store_options_init(&world->options);
     world->now_ms = 1000;
+    world->has_small_disks = has_small_disks;
     world->is_steady = world_below(world, 3) == 0;
     world->has_forks = world->is_steady && seed % 2 == 0;
     world->batch = OPLOG_BATCH_EMPTY;
@@ -409,6 +422,9 @@ static void world_free(struct world *world) {
         node_kill(&world->nodes[i]);
         buffer_free(&world->nodes[i].down);
         buffer_free(&world->nodes[i].up);
+        if (world->has_small_disks) {
+            simulated_disk_free(world->nodes[i].simulated);
+        }
     }
     for (size_t i = 0; i < WORLD_MACHINES; i++) {
         simulated_disk_free(world->machines[i]);
@@ -421,9 +437,7 @@ static void world_free(struct world *world) {
     memory_free(world);
 }
 
-static bool run_seed(uint64_t seed, void *context) {
-    struct totals *totals = context;
-    struct world *world = world_new(seed);
+static void run_faults(struct world *world) {
     uint64_t steps = world_below(world, STEPS_MAX);
     if (world->has_forks) {
         calm(world);
@@ -434,6 +448,10 @@ static bool run_seed(uint64_t seed, void *context) {
     if (world->broken == NULL) {
         end(world);
     }
+}
+
+/* Reports a broken property, adds to the totals, and frees the world. Returns whether it passed. */
+static bool world_finish(struct world *world, struct totals *totals) {
     bool is_whole = world->broken == NULL;
     if (!is_whole) {
         printf("FAILED: %s\n  %.*s\n", world->broken, (int)world->report.length,
@@ -446,18 +464,36 @@ static bool run_seed(uint64_t seed, void *context) {
     totals->starts += world->starts;
     totals->shutdowns += world->shutdowns;
     totals->undos += world->undos;
+    totals->outages += world->outages;
+    totals->skips += world->skips;
     world_free(world);
     return is_whole;
+}
+
+/* Runs a world with faults, and for some seeds another one with small disks. */
+static bool run_seed(uint64_t seed, void *context) {
+    struct world *world = world_new(seed, false);
+    run_faults(world);
+    if (!world_finish(world, context)) {
+        return false;
+    }
+    if (seed % SMALL_DISK_SEEDS != 1) {
+        return true;
+    }
+    world = world_new(seed, true);
+    world_run_out_of_space(world);
+    return world_finish(world, context);
 }
 
 static void totals_print(const void *context) {
     const struct totals *totals = context;
     printf("%llu snapshots, %llu copies of nodes, %llu logs changed, %llu starts, %llu shutdowns, "
-           "%llu undos, %llu rewinds\n",
+           "%llu undos, %llu rewinds, %llu full-disk outages, %llu syncs that ended them\n",
            (unsigned long long)totals->snapshots, (unsigned long long)totals->copies,
            (unsigned long long)totals->cuts, (unsigned long long)totals->starts,
            (unsigned long long)totals->shutdowns, (unsigned long long)totals->undos,
-           (unsigned long long)totals->rewinds);
+           (unsigned long long)totals->rewinds, (unsigned long long)totals->outages,
+           (unsigned long long)totals->skips);
 }
 
 int main(int count, char **arguments) {

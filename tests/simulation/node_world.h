@@ -9,6 +9,7 @@
  *   node_links.c   what the replicator does
  *   node_life.c    starts and ends
  *   node_undo.c    the undo window, and what the thread of an undo does
+ *   node_space.c   disks of limited size, and a shard that fills them
  *
  * Machines have a disk each. A machine's nodes have folders of their own on it, and may be sent to
  * another's. One thread.
@@ -23,6 +24,7 @@
 #include "core/replication/follower.h"
 #include "core/snapshot/snapshot_writer.h"
 #include "core/store/image/cut.h"
+#include "node/replication/feeding/feeding_step.h"
 #include "node/replication/following/following_step.h"
 #include "node/replication/following/replica_copy.h"
 #include "node/server/shutdown_step.h"
@@ -64,6 +66,15 @@ struct taking {
     int error;
 };
 
+/* A node's own disk, in a world with has_small_disks. */
+struct node_space {
+    uint64_t disk_bytes;
+    uint64_t foreign_bytes; /* that another program takes */
+    uint64_t reserve_bytes;
+    uint64_t log_bytes_max;
+    uint64_t deletions_end; /* the WAL offset at which the space for deletions ends */
+};
+
 struct world;
 struct undoing;
 
@@ -72,6 +83,7 @@ struct node {
     size_t number;
     struct simulated_disk *simulated; /* its machine's */
     struct disk root;
+    struct node_space space;
 
     char dir[WORLD_NAME_BYTES];       /* the option; a folder of the root */
     char start_dir[WORLD_NAME_BYTES]; /* where a start looks */
@@ -142,8 +154,9 @@ struct world {
     struct random random;
     struct store_options options;
     int64_t now_ms;
-    bool is_steady; /* logs stay on and in their folders, so windows keep earlier snapshots */
-    bool has_forks; /* replicas are often promoted, and then return to their primary */
+    bool is_steady;       /* logs stay on and in their folders, so windows keep earlier snapshots */
+    bool has_forks;       /* replicas are often promoted, and then return to their primary */
+    bool has_small_disks; /* one for each node, in place of the machines' disks */
     struct simulated_disk *machines[WORLD_MACHINES];
     bool may_fail[WORLD_MACHINES]; /* the disk was told to, and has not been healed for sure */
     struct node nodes[WORLD_NODES];
@@ -165,6 +178,8 @@ struct world {
     uint64_t starts;
     uint64_t shutdowns;
     uint64_t undos;
+    uint64_t outages;
+    uint64_t skips; /* syncs for lack of disk space */
 };
 
 /* False: the property does not hold, and the run is over. */
@@ -200,6 +215,12 @@ bool node_takes_writes(const struct node *node);
 void node_append(struct node *node);
 /* A client changes something, if it may. */
 void node_write(struct node *node);
+/* Appends an incompressible element of this size to some list. */
+void node_push(struct node *node, size_t size_bytes);
+/* Deletes the key, or all keys if it is WORLD_NOBODY. */
+void node_delete(struct node *node, size_t key);
+/* Returns the size of the data in memory. */
+uint64_t node_data_bytes(const struct node *node);
 
 /* ---- node_saving.c ---- */
 
@@ -250,6 +271,19 @@ void node_undo_step(struct node *node);
 void node_undo_end(struct node *node);
 /* A client has written that key. */
 void node_undo_written(struct node *node, size_t key);
+
+/* ---- node_space.c ---- */
+
+/* Chooses the size of the node's disk, and its log-size-max. */
+void node_space_make(struct node *node);
+/* Sets the fields that are about disk space. */
+void node_space_describe(const struct node *node, struct following_room *room);
+/* Applies feeding_step_skips_log() to the replica's link. */
+bool node_space_skips_log(const struct node *replica);
+/* Counts and checks a plan that skips the WAL. */
+void node_space_note_skip(struct node *replica);
+/* Runs the outages on nodes that have just started. */
+void world_run_out_of_space(struct world *world);
 
 /* ---- node_life.c ---- */
 
