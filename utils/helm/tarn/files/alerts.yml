@@ -203,6 +203,14 @@ groups:
         annotations:
           summary: "Writes are rejected because the disk is full or log-size-max is reached."
           description: "On {{ $labels.instance }}. See TarnWritesRefused in docs/operations.md."
+      - alert: TarnLogNearLimit
+        expr: "tarn_disk_log_bytes / (tarn_disk_max_bytes > 0) > 0.75"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The WAL is near log-size-max, where a primary rejects writes and a replica stops."
+          description: "On {{ $labels.instance }}. See TarnLogNearLimit in docs/operations.md."
       - alert: TarnDiskLow
         expr: "tarn_disk_free_bytes / tarn_disk_size_bytes < 0.1"
         for: 5m
