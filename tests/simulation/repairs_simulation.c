@@ -247,7 +247,7 @@ static void reboot_twice(struct run *run) {
     if (!forms(run, run->world->seed % 2 == 0 ? COPIES + 1 : NODES_MAX)) {
         return;
     }
-    world_that(run->world, member_features(run->world->nodes[0].member).used < FEATURES_STAND_INS,
+    world_that(run->world, member_features(run->world->nodes[0].member).used < FEATURES_REPAIRS,
                "an unused spare does not prevent a downgrade");
     for (int i = 0; i < 2 && run->world->broken == NULL; i++) {
         const struct loan loan = borrow(run);

@@ -634,7 +634,7 @@ void follower_announce_persistence(struct follower *follower, bool relies_on_sna
 
 void follower_announce_space(struct follower *follower, struct buffer *out,
                              const struct message_space *space) {
-    if (follower->plan.features >= FEATURES_CAPACITY && follower->space != space->level) {
+    if (follower->plan.features >= FEATURES_REPAIRS && follower->space != space->level) {
         follower->space = space->level;
         message_write_space(out, follower->plan.seed, space);
     }

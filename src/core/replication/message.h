@@ -59,7 +59,7 @@
  *                            and is sent when it changes. Of FEATURES_AGING
  *   22    space     replica  level 1 (enum space_level), size 8 of its data. The level is 0 on a
  *                            new link. The message is sent when the level changes, and can precede
- *                            hello. Of FEATURES_CAPACITY
+ *                            hello. Of FEATURES_REPAIRS
  *
  * What stands behind the slots of heal, fetch and value are of level FEATURES_COLLECTIONS
  * (core/store/features.h): no other replica is sent them. Grants are of level FEATURES_MOVES.

@@ -48,10 +48,9 @@ enum {
     FEATURES_SHARDING = 10,
     FEATURES_SITES = 11,
     FEATURES_AGING = 12,
-    FEATURES_STAND_INS = 13,
-    FEATURES_CAPACITY = 13,
-    FEATURES_DATA = FEATURES_DOCUMENTS,  /* the highest level in the row of a command or type */
-    FEATURES_KNOWN = FEATURES_STAND_INS, /* by this version */
+    FEATURES_REPAIRS = 13,
+    FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level in the row of a command or type */
+    FEATURES_KNOWN = FEATURES_REPAIRS,  /* by this version */
 };
 
 #endif

@@ -286,10 +286,10 @@ END_TEST
 START_TEST(a_primary_of_an_earlier_version_gets_no_space_report) {
     struct buffer out = BUFFER_EMPTY;
     const struct message_space space = {.level = SPACE_SHORT};
-    for (uint32_t level = FEATURES_AGING; level <= FEATURES_CAPACITY; level++) {
+    for (uint32_t level = FEATURES_AGING; level <= FEATURES_REPAIRS; level++) {
         struct follower *follower = follower_new(&(struct follower_plan){.features = level});
         follower_announce_space(follower, &out, &space);
-        ck_assert_int_eq(out.length > 0, level == FEATURES_CAPACITY);
+        ck_assert_int_eq(out.length > 0, level == FEATURES_REPAIRS);
         buffer_free(&out);
         follower_announce_space(follower, &out, &space);
         ck_assert_uint_eq(out.length, 0);

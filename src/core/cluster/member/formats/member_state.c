@@ -267,7 +267,7 @@ static bool apply_changes(struct member_state *state, uint64_t index,
         map_return(next);
         return refuse(report, "TRYAGAIN The cluster has not yet enabled support for sites");
     }
-    if (next != NULL && state->features < FEATURES_STAND_INS && map_listings_have_stand_ins(next)) {
+    if (next != NULL && state->features < FEATURES_REPAIRS && map_listings_have_stand_ins(next)) {
         map_return(next);
         return refuse(report, "TRYAGAIN The cluster has not yet enabled support for stand-ins");
     }

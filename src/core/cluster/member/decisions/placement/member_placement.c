@@ -185,7 +185,7 @@ static struct planner_view observe(struct member *member, struct planner_node *n
         };
     }
     return (struct planner_view){.map = map,
-                                 .may_record = member->state.features >= FEATURES_STAND_INS,
+                                 .may_record = member->state.features >= FEATURES_REPAIRS,
                                  .nodes = nodes,
                                  .now_ms = member->now_ms,
                                  .donor = MAP_NOBODY,
@@ -294,7 +294,7 @@ static void lead(struct member *member) {
         member_lead_changes(member, &changes);
     } else if (member->placement->planner.unrecorded_count > 0) {
         /* The level prevents a downgrade, so it is agreed only for the first stand-in. */
-        member_features_propose(member, FEATURES_STAND_INS);
+        member_features_propose(member, FEATURES_REPAIRS);
     }
 }
 
