@@ -314,7 +314,8 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
                           "keep the node running while it saves them again; if this persists, its server log says what to do")
         if node.info.get("tarn_log_is_at_max", "0") != "0":
             yield Finding(Trouble.DISK_FULL, f"{node.address} is rejecting writes: its disk is full",
-                          either("free up disk space on the node", "if the append-only log has reached log-size-max: "
+                          either("free up disk space on the node", "or delete data, so that a snapshot can trim the append-only log",
+                                 "if the append-only log has reached log-size-max: "
                                  + cluster.suggest("config", "set", "log-size-max", "SIZE")))
         yield from _of_room(cluster, node)
     for node in syncing_replicas(cluster):

@@ -46,7 +46,7 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
     [WEAKNESS_DISK_FULL] = {"disk_full",
                             "The disk is full, or the append-only log has reached log-size-max",
                             "an affected primary rejects writes, and an affected replica falls "
-                            "behind. Free some disk space, or raise log-size-max"},
+                            "behind. Free some disk space, delete data, or raise log-size-max"},
     [WEAKNESS_DISK_FAILS] =
         {"disk_fails", "The disk fails with I/O errors",
          "an affected primary rejects writes, and an affected replica falls "
