@@ -414,7 +414,9 @@ void table_prefetch(struct table_prospect *prospects, uint32_t count, size_t ele
                 bucket == NULL ? 0 : table_matches(bucket, table_tag(prospect->hash));
             if (matches != 0) {
                 const char *element = table_cell_element(bucket->cells[__builtin_ctz(matches)]);
-                for (size_t at = 0; at < element_bytes - 1; at += CACHE_LINE_BYTES) {
+                __builtin_prefetch(element);
+                for (size_t at = CACHE_LINE_BYTES; UNLIKELY(at < element_bytes - 1);
+                     at += CACHE_LINE_BYTES) {
                     __builtin_prefetch(element + at);
                 }
                 __builtin_prefetch(element + element_bytes - 1);

@@ -129,9 +129,11 @@ static inline struct table_bucket *table_bucket(const struct table *table, uint3
     return table_directory_bucket(table, index);
 }
 
-/* The bucket in which an element of that hash stands, or NULL in an empty table. */
+/* The bucket in which an element of that hash stands, or NULL in an empty table. The slots of a
+ * small database have one bucket each, so that case computes no index. */
 static inline struct table_bucket *table_home(const struct table *table, uint64_t hash) {
-    return table->bucket_count == 0 ? NULL : table_bucket(table, table_bucket_index(table, hash));
+    return table->bucket_count <= 1 ? table->root
+                                    : table_bucket(table, table_bucket_index(table, hash));
 }
 
 /* The overflow bucket behind this one, or NULL. */
