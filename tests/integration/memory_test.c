@@ -208,6 +208,52 @@ START_TEST(scripts_do_not_outrun_eviction) {
 }
 END_TEST
 
+/* Sets `keys` keys in each of the first `databases` databases, and gives a hash an expiring field. */
+static void fill_databases(redisContext *client, int databases, int keys) {
+    char command[384];
+    snprintf(command, sizeof(command),
+             "for d = 0, %d do redis.call('SELECT', d) "
+             "for k = 2, %d do redis.call('SET', d .. ':' .. k, 'value', 'EX', 3600) end "
+             "redis.call('HSETEX', d, 'EX', 3600, 'FIELDS', 1, 'field', 'value') end",
+             databases - 1, keys);
+    redisReply *reply = redisCommand(client, "EVAL %s 0", command);
+    ck_assert_int_eq(reply->type, REDIS_REPLY_NIL);
+    freeReplyObject(reply);
+}
+
+static long long counted_memory(redisContext *client) {
+    redisReply *reply = info_read(client);
+    const long long bytes =
+        info_field(reply, "used_memory") - info_field(reply, "mem_not_counted_for_evict");
+    freeReplyObject(reply);
+    return bytes;
+}
+
+/* Redis 8.8 needs about 1,200 bytes for each of these databases. */
+START_TEST(small_databases_cost_what_their_keys_cost) {
+    const long long bytes_max = 1000LL * 2400;
+    const char *options = "--databases 1000 --maxmemory 32mb --maxmemory-policy allkeys-lru";
+    struct server server = server_start(server_worker_options[_i], options, NULL);
+    struct server other = server_start(server_worker_options[_i], options, NULL);
+    redisContext *client = server_connect(&server);
+    redisContext *replica = server_connect(&other);
+    const long long before = counted_memory(client);
+    const long long replica_before = counted_memory(replica);
+    fill_databases(client, 1000, 10);
+    eventually_int(counted_memory(client), <, before + bytes_max);
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+    follow(replica, server.port);
+    wait_for_link(replica, true);
+    EXPECT(replica, "+OK", "SELECT 999");
+    EXPECT(replica, ":10", "DBSIZE");
+    eventually_int(counted_memory(replica), <, replica_before + bytes_max);
+    redisFree(client);
+    redisFree(replica);
+    server_stop(&server);
+    server_stop(&other);
+}
+END_TEST
+
 START_TEST(databases_without_keys_release_their_tables) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
@@ -336,6 +382,7 @@ int main(void) {
         memory_that_a_client_had_is_free_for_others_at_once,
         memory_of_deleted_data_is_free_for_others_at_once,
         scripts_do_not_outrun_eviction,
+        small_databases_cost_what_their_keys_cost,
         databases_without_keys_release_their_tables,
         databases_that_are_emptied_at_once_share_their_tables,
         library_variables_are_freed_without_further_calls,

@@ -56,11 +56,11 @@ static uint64_t all_evictable_keys(const struct store *store) {
 /* The first slot at or behind `slot` that is not spared and has keys for the policy, or SLOTS. The
  * database has evictable keys. */
 static uint32_t next_candidate_slot(const struct store *store, uint32_t database, uint32_t slot) {
-    const struct slot_expiry *expiries = store->databases[database]->expiries;
+    const struct database *found = store->databases[database];
     for (; (slot = store_next_slot(store, database, slot)) < SLOTS; slot++) {
         if (!is_spared(store, database, slot) &&
             (!maxmemory_policy_is_volatile(policy_of(store)) ||
-             expiries[slot - store->slot_first].volatile_count > 0)) {
+             database_volatile_keys(found, slot - store->slot_first) > 0)) {
             break;
         }
     }
@@ -120,24 +120,14 @@ static inline uint64_t score_of(const struct store *store, const struct entry *e
 
 /* ---- samples ---- */
 
-/* The first slot with volatile entries from `from` on, round the end, or slot_count. */
-static uint32_t next_volatile_slot(const struct store *store, uint32_t database_index,
-                                   uint32_t from) {
-    const struct database *database = store->databases[database_index];
-    uint32_t index = from;
-    for (uint32_t seen = 0; seen < store->slot_count;) {
-        uint32_t step = 1;
-        if (database->group_earliest_ms[index / STORE_GROUP_SLOTS] == STORE_NO_EARLIEST) {
-            step = STORE_GROUP_SLOTS - index % STORE_GROUP_SLOTS;
-        } else if (database->expiries[index].volatile_count > 0 &&
-                   !is_spared(store, database_index, store->slot_first + index)) {
-            return index;
-        }
-        uint32_t left = store->slot_count - index;
-        seen += step < left ? step : left;
-        index = step < left ? index + step : 0;
+/* Returns the index of the first slot at or after `index` that has volatile keys and is not spared,
+ * or SLOTS. */
+static uint32_t next_volatile_slot(const struct store *store, uint32_t database, uint32_t index) {
+    while ((index = database_next_volatile_slot(store->databases[database], index)) < SLOTS &&
+           is_spared(store, database, store->slot_first + index)) {
+        index++;
     }
-    return store->slot_count;
+    return index;
 }
 
 struct search {
@@ -160,14 +150,16 @@ static struct entry *search(struct store *store, uint32_t database_index, uint16
     const struct database *database = store->databases[database_index];
     uint32_t from = (uint32_t)random_below(&store->random, store->slot_count);
     uint32_t index = next_volatile_slot(store, database_index, from);
-    if (index == store->slot_count) {
+    index = index < SLOTS ? index : next_volatile_slot(store, database_index, 0);
+    if (index == SLOTS) {
         return NULL;
     }
     *slot = (uint16_t)(store->slot_first + index);
     struct eviction_pool *pool = store->eviction_pool;
     struct search search = {.random = &store->random};
     for (int i = 0; i < EVICTION_BUCKETS_MAX && search.found == NULL; i++) {
-        pool->position = table_scan(&database->slots[index], pool->position, look_at, &search);
+        pool->position =
+            table_scan(database_table(database, index), pool->position, look_at, &search);
         pool->buckets++;
     }
     return search.found;
@@ -474,9 +466,15 @@ void eviction_look(struct store *store) {
 }
 
 bool eviction_pick(struct store *store, struct eviction_victim *victim) {
+    struct eviction_pool *pool = pool_of(store);
+    /* Much of a small key's memory is its share of the database. Without trimming, further keys
+     * would be evicted for memory that is no longer in use. */
+    store_trim_database(store, pool->victim_database);
     eviction_look(store);
-    return maxmemory_policy_is_random(policy_of(store)) ? pick_random(store, victim)
-                                                        : pool_take(store, victim);
+    const bool is_found = maxmemory_policy_is_random(policy_of(store)) ? pick_random(store, victim)
+                                                                       : pool_take(store, victim);
+    pool->victim_database = is_found ? victim->database : 0;
+    return is_found;
 }
 
 /* ---- several stores ---- */

@@ -49,6 +49,7 @@ struct eviction_pool {
     uint32_t count;
     enum maxmemory_policy policy; /* that the scores are of */
     uint32_t database;            /* where the last random victim was */
+    uint32_t victim_database;     /* of the last pick, under any policy */
     uint64_t position;            /* of the search for volatile entries: table_scan()'s */
     uint64_t buckets;             /* searched so far: work, counted */
     uint32_t turn_left;           /* evictions until the stores are compared again */
@@ -76,7 +77,7 @@ uint64_t eviction_score(const struct store *store, const struct eviction_traits 
 /* Estimates the bytes that evicting the entry would free, in memory and in tiered storage. */
 size_t eviction_size_bytes(const struct store *store, const struct entry *entry);
 
-/* False: none was found. Changes no data. */
+/* False: none was found. Changes no data, but trims the database of the previous victim. */
 bool eviction_pick(struct store *store, struct eviction_victim *victim);
 
 /* Samples some entries without picking one, for eviction_best(). */

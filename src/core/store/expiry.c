@@ -17,6 +17,7 @@
 struct walker {
     struct store *store;
     struct expiry_pace *pace;
+    struct expiry_walk *walk;
     int kind;
     int64_t now_ms;
     uint32_t units_max;
@@ -146,13 +147,29 @@ static uint32_t expire_bucket(struct walker *walker, uint32_t database, uint16_t
     return bucket->expired_count + (uint32_t)element_count;
 }
 
+/* Makes the bound of the walk's slot exact, after the walk has seen all its buckets. */
+static void tighten_slot(struct database *database, const struct expiry_walk *walk) {
+    struct slot_expiry *expiry = database_expiry(database, walk->slot);
+    if (expiry == NULL) {
+        return;
+    }
+    if (walk->earliest_ms == STORE_NO_EARLIEST) {
+        expiry->may_have_producers = false;
+    }
+    expiry->earliest_ms = slot_expiry_is_empty(expiry) ? STORE_NO_EARLIEST : walk->earliest_ms;
+    /* The bound can also fall, if the slot was emptied and filled again during the walk. */
+    database_lower_bounds(database, walk->slot, expiry->earliest_ms);
+}
+
 /* Goes over the bucket that the walk is at, and moves it on. Removing entries may merge buckets:
  * positions mean the same afterwards. */
 static void do_bucket(struct walker *walker, uint32_t database_index, struct database *database) {
-    struct expiry_walk *walk = &database->walks[walker->kind];
+    struct expiry_walk *walk = walker->walk;
     uint16_t slot = (uint16_t)(walker->store->slot_first + walk->slot);
     struct bucket bucket = {.walker = walker, .earliest_ms = STORE_NO_EARLIEST};
-    uint64_t next = table_scan(&database->slots[walk->slot], walk->position, look_at, &bucket);
+    /* The slot may have lost its keys and its table since the last step. */
+    const struct table *table = database_table(database, walk->slot);
+    uint64_t next = table == NULL ? 0 : table_scan(table, walk->position, look_at, &bucket);
     const uint64_t swept = walker->store->statistics.swept_producers;
     uint32_t count = expire_bucket(walker, database_index, slot, &bucket);
     walker->work.units += (uint32_t)(walker->store->statistics.swept_producers - swept);
@@ -166,11 +183,7 @@ static void do_bucket(struct walker *walker, uint32_t database_index, struct dat
     }
     walk->position = next;
     if (next == 0) {
-        struct slot_expiry *expiry = &database->expiries[walk->slot];
-        if (walk->earliest_ms == STORE_NO_EARLIEST) {
-            expiry->may_have_producers = false;
-        }
-        expiry->earliest_ms = slot_expiry_is_empty(expiry) ? STORE_NO_EARLIEST : walk->earliest_ms;
+        tighten_slot(database, walk);
         walk->is_inside = false;
         walk->slot++;
     }
@@ -193,60 +206,33 @@ static bool is_spared(const struct store *store, uint32_t database, uint32_t ind
     return store_hides(store, database, slot) || store_pins(store, database, slot);
 }
 
-/* Whether this walk has to visit the slot now. */
+/* Whether this walk has to visit the slot, which is due. */
 static bool is_mine(const struct walker *walker, uint32_t database_index, uint32_t index) {
     const struct database *database = walker->store->databases[database_index];
-    return database->expiries[index].earliest_ms <= walker->now_ms &&
-           kind_of(&database->slots[index]) == walker->kind &&
+    return kind_of(database_table(database, index)) == walker->kind &&
            !is_spared(walker->store, database_index, index);
-}
-
-static uint32_t group_end(const struct store *store, uint32_t group) {
-    uint32_t end = (group + 1) * STORE_GROUP_SLOTS;
-    return end < store->slot_count ? end : store->slot_count;
-}
-
-/* Makes the bound of a group exact for the bounds of its slots. */
-static void tighten_group(const struct store *store, struct database *database, uint32_t group) {
-    int64_t earliest_ms = STORE_NO_EARLIEST;
-    for (uint32_t i = group * STORE_GROUP_SLOTS; i < group_end(store, group); i++) {
-        int64_t slot_ms = database->expiries[i].earliest_ms;
-        earliest_ms = slot_ms < earliest_ms ? slot_ms : earliest_ms;
-    }
-    database->group_earliest_ms[group] = earliest_ms;
 }
 
 /* Moves the walk to its next due slot inside the group it is in. False: it has none any more, and
  * the walk is at the next group. */
 static bool seek_in_group(struct walker *walker, uint32_t database_index) {
     struct database *database = walker->store->databases[database_index];
-    struct expiry_walk *walk = &database->walks[walker->kind];
-    uint32_t group = walk->slot / STORE_GROUP_SLOTS;
-    uint32_t end = group_end(walker->store, group);
-    if (database->group_earliest_ms[group] > walker->now_ms) {
-        walk->slot = end;
-        return false;
-    }
-    walker->work.units += EXPIRY_GROUP_UNITS;
-    for (; walk->slot < end; walk->slot++) {
-        if (is_mine(walker, database_index, walk->slot)) {
-            return true;
+    struct expiry_walk *walk = walker->walk;
+    const uint32_t end = database_group_end(database, walk->slot);
+    if (database_group_earliest_ms(database, walk->slot) <= walker->now_ms) {
+        walker->work.units += EXPIRY_GROUP_UNITS;
+        for (uint32_t index = walk->slot;
+             index < end && (index = database_next_due_slot(database, index, walker->now_ms)) < end;
+             index++) {
+            if (is_mine(walker, database_index, index)) {
+                walk->slot = index;
+                return true;
+            }
         }
+        database_tighten_group(database, walk->slot);
     }
-    tighten_group(walker->store, database, group);
+    walk->slot = end;
     return false;
-}
-
-/* At the end of a database: its bound, and the walk's next round. */
-static void finish_database(const struct walker *walker, struct database *database) {
-    uint32_t groups = (walker->store->slot_count + STORE_GROUP_SLOTS - 1) / STORE_GROUP_SLOTS;
-    int64_t earliest_ms = STORE_NO_EARLIEST;
-    for (uint32_t i = 0; i < groups; i++) {
-        int64_t group_ms = database->group_earliest_ms[i];
-        earliest_ms = group_ms < earliest_ms ? group_ms : earliest_ms;
-    }
-    database->earliest_ms = earliest_ms;
-    database->walks[walker->kind] = (struct expiry_walk){.slot = 0};
 }
 
 /* Goes on in a database. False: its end is reached. *is_fruitful: a bucket was looked at. */
@@ -255,7 +241,7 @@ static bool walk_database(struct walker *walker, uint32_t database_index, bool *
     if (database == NULL || database->earliest_ms > walker->now_ms) {
         return false;
     }
-    struct expiry_walk *walk = &database->walks[walker->kind];
+    struct expiry_walk *walk = walker->walk;
     while (has_work_left(walker)) {
         if (walk->is_inside && is_spared(walker->store, database_index, walk->slot)) {
             walk->is_inside = false;
@@ -263,7 +249,7 @@ static bool walk_database(struct walker *walker, uint32_t database_index, bool *
             do_bucket(walker, database_index, database);
             *is_fruitful = true;
         } else if (walk->slot >= walker->store->slot_count) {
-            finish_database(walker, database);
+            database_tighten(database);
             return false;
         } else if (seek_in_group(walker, database_index)) {
             walk->is_inside = true;
@@ -293,6 +279,7 @@ static void walk_databases(struct walker *walker) {
     while (has_work_left(walker) && fruitless <= store->database_count) {
         bool is_fruitful = false;
         if (!walk_database(walker, pace->database, &is_fruitful)) {
+            *walker->walk = (struct expiry_walk){.slot = 0};
             pace->database = pace->database + 1 < store->database_count ? pace->database + 1 : 0;
             fruitless = is_fruitful ? 0 : fruitless + 1;
         }
@@ -327,6 +314,7 @@ struct expiry_work expiry_step(struct store *store, int64_t now_ms, uint32_t uni
         struct walker walker = {
             .store = store,
             .pace = pace,
+            .walk = &store->walks[kind],
             .kind = kind,
             .now_ms = now_ms,
             .units_max = left < pace->tokens ? left : pace->tokens,

@@ -30,14 +30,9 @@ uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, ui
     if (!store_is_sharded(store, database)) {
         return store_hides_whole(store, database) ? store_next_slot(store, database, slot) : SLOTS;
     }
-    uint32_t index = slot < store->slot_first ? 0 : slot - store->slot_first;
-    for (; index < store->slot_count; index = (index / 64 + 1) * 64) {
-        uint64_t word = (found->non_empty[index / 64] & store->hidden[index / 64]) >> index % 64;
-        if (word != 0) {
-            return store->slot_first + index + (uint32_t)__builtin_ctzll(word);
-        }
-    }
-    return SLOTS;
+    const uint32_t index = database_next_slot_of(
+        found, store->hidden, slot < store->slot_first ? 0 : slot - store->slot_first);
+    return index == SLOTS ? SLOTS : store->slot_first + index;
 }
 
 uint32_t store_next_visible_slot(const struct store *store, uint32_t database, uint32_t slot) {
@@ -65,7 +60,7 @@ uint64_t store_visible_volatile_keys(const struct store *store, uint32_t databas
     uint64_t keys = found == NULL || store_hides_whole(store, database) ? 0 : found->volatile_keys;
     for (uint32_t slot = 0;
          keys > 0 && (slot = store_next_hidden_slot(store, database, slot)) < SLOTS; slot++) {
-        keys -= found->expiries[slot - store->slot_first].volatile_count;
+        keys -= database_volatile_keys(found, slot - store->slot_first);
     }
     return keys;
 }

@@ -51,6 +51,15 @@ bool open_reads_use(const struct store *store, const struct table *fields) {
     return false;
 }
 
+bool open_reads_use_database(const struct store *store, const struct database *database) {
+    LIST_FOR_EACH(link, &store->reads) {
+        if (read_at(link)->database == database) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- what the store tells ---- */
 
 static void before_bucket(const struct store *store, const struct table *table, uint32_t index) {
@@ -68,9 +77,22 @@ void open_reads_before_change(const struct store *store, const struct table *tab
     }
 }
 
+static void before_keys(const struct store *store, uint16_t slot, const struct table *table,
+                        uint32_t index) {
+    LIST_FOR_EACH(link, &store->reads) {
+        struct open_read *read = read_at(link);
+        if (read->hooks->before_keys != NULL) {
+            read->hooks->before_keys(read, slot, table, index);
+        }
+    }
+}
+
 void open_reads_before_key(const struct store *store, uint32_t database, uint16_t slot,
                            uint64_t hash) {
-    open_reads_before_change(store, store_table(store, database, slot), hash);
+    const struct table *table = store_table(store, database, slot);
+    if (table != NULL && table->bucket_count != 0) {
+        before_keys(store, slot, table, table_bucket_index(table, hash));
+    }
 }
 
 void open_reads_before_step(const struct store *store, const struct table *table) {
@@ -78,6 +100,14 @@ void open_reads_before_step(const struct store *store, const struct table *table
     table_step_buckets(table, indexes);
     before_bucket(store, table, indexes[0]);
     before_bucket(store, table, indexes[1]);
+}
+
+void open_reads_before_slot_step(const struct store *store, uint16_t slot,
+                                 const struct table *table) {
+    uint32_t indexes[2];
+    table_step_buckets(table, indexes);
+    before_keys(store, slot, table, indexes[0]);
+    before_keys(store, slot, table, indexes[1]);
 }
 
 void open_reads_before_member(const struct store *store, const struct table *members,
@@ -90,11 +120,12 @@ void open_reads_before_member(const struct store *store, const struct table *mem
     }
 }
 
-void open_reads_before_slot(const struct store *store, const struct table *table, bool is_dropped) {
+void open_reads_before_slot(const struct store *store, uint16_t slot, const struct table *table,
+                            bool is_dropped) {
     LIST_FOR_EACH(link, &store->reads) {
         struct open_read *read = read_at(link);
         if (read->hooks->before_slot != NULL) {
-            read->hooks->before_slot(read, table, is_dropped);
+            read->hooks->before_slot(read, slot, table, is_dropped);
         }
     }
 }
@@ -108,7 +139,10 @@ void open_reads_before_flush(const struct store *store, const struct database *d
     /* A snapshot takes the table of its current slot out of the database, and buries it later. */
     uint16_t slot;
     if (store->open_cut != NULL && cut_is_inside(store->open_cut, &slot)) {
-        open_reads_before_slot(store, &database->slots[slot - store->slot_first], true);
+        const struct table *table = database_table(database, slot - store->slot_first);
+        if (table != NULL) {
+            open_reads_before_slot(store, slot, table, true);
+        }
     }
 }
 

@@ -8,6 +8,7 @@
  *     a burial that reaches the barrier advances the read. So any number of reads and a snapshot
  *     can share a value, and code that waits for the graveyard also gets the value's memory back.
  *  3. Compaction does not move a collection's `struct table` while a read refers to it.
+ *  4. A database keeps its address while a read refers to it, but its tables can move (store.h).
  *
  * One thread: the store's.
  */
@@ -20,12 +21,16 @@ struct open_read;
 
 /* The changes that a read needs to know of. Each function may be NULL. */
 struct read_hooks {
-    /* The table may be any table of the store. */
+    /* A bucket of a collection is about to change. The table may be that of any collection. */
     void (*before_bucket)(struct open_read *read, const struct table *table, uint32_t index);
+    /* The same for a bucket of keys. The table may be in any database. */
+    void (*before_keys)(struct open_read *read, uint16_t slot, const struct table *table,
+                        uint32_t index);
     /* A member of the read's sorted set is about to be changed or freed. */
     void (*before_member)(struct open_read *read, const void *allocation);
     /* The content of a slot's table is about to be dropped, or to move to another database. */
-    void (*before_slot)(struct open_read *read, const struct table *table, bool is_dropped);
+    void (*before_slot)(struct open_read *read, uint16_t slot, const struct table *table,
+                        bool is_dropped);
 };
 
 struct open_read {
@@ -54,19 +59,25 @@ static inline bool open_reads_exist(const struct store *store) {
 void open_reads_step(struct store *store);
 /* Whether a read refers to this table of a collection. */
 bool open_reads_use(const struct store *store, const struct table *fields);
+/* Whether a read refers to this database. */
+bool open_reads_use_database(const struct store *store, const struct database *database);
 
 /* ---- what the store tells ---- */
 
-/* An element with this hash is about to be changed, added or removed. `table` may be NULL. */
+/* A field with this hash is about to be changed, added or removed. `table` may be NULL. */
 void open_reads_before_change(const struct store *store, const struct table *table, uint64_t hash);
 /* The same for a key. */
 void open_reads_before_key(const struct store *store, uint32_t database, uint16_t slot,
                            uint64_t hash);
-/* table_step() follows. */
+/* table_step() follows, on the table of a collection. */
 void open_reads_before_step(const struct store *store, const struct table *table);
+/* The same for the table of a slot. */
+void open_reads_before_slot_step(const struct store *store, uint16_t slot,
+                                 const struct table *table);
 void open_reads_before_member(const struct store *store, const struct table *members,
                               const void *allocation);
-void open_reads_before_slot(const struct store *store, const struct table *table, bool is_dropped);
+void open_reads_before_slot(const struct store *store, uint16_t slot, const struct table *table,
+                            bool is_dropped);
 /* The database is about to be buried. */
 void open_reads_before_flush(const struct store *store, const struct database *database);
 /* The collection with this table, which may be NULL, is being deleted. Returns whether a read still

@@ -18,8 +18,18 @@
 
 /* The bytes that a burial frees are looked at after so many elements. */
 #define BURY_PIECE_ELEMENTS 8
-/* This many empty databases keep their tables, because a job queue is often empty for a moment. */
-#define EMPTY_DATABASES_KEPT 2
+/* A database becomes dense with a key for every DENSE_SLOTS_PER_KEY slots, where both forms take
+ * similar memory. It stays dense down to a key for every SPARSE_SLOTS_PER_KEY slots. */
+#define DENSE_SLOTS_PER_KEY 3
+#define SPARSE_SLOTS_PER_KEY 4
+/* The same two limits for a store's only dense database. Most servers use one database, which thus
+ * avoids the cost of growing in the sparse form. No database is dense with fewer keys. */
+#define DENSE_KEYS_MIN 64
+#define DENSE_KEYS_KEPT_MIN 16
+/* Additional capacity for a database whose keys come and go, so that it is rebuilt less often. */
+#define TURNOVER_SLOTS_MAX 16
+/* The fixed work of trimming a database, in slots. */
+#define TRIM_OVERHEAD_SLOTS 32
 
 /* Something dropped whole, to be freed by and by: a large collection, or entries. */
 struct grave {
@@ -76,66 +86,6 @@ struct store *store_new(const struct store_plan *plan) {
     records_init(&store->records);
     records_init(&store->incoming_records);
     return store;
-}
-
-static size_t bitmap_words(const struct store *store) {
-    return (store->slot_count + 63) / 64;
-}
-
-static size_t group_count(const struct store *store) {
-    return (store->slot_count + STORE_GROUP_SLOTS - 1) / STORE_GROUP_SLOTS;
-}
-
-static struct database *database_new(const struct store *store) {
-    struct database *database = memory_alloc_zeroed(sizeof(*database));
-    size_t slots_bytes = store->slot_count * sizeof(struct table);
-    size_t lines = (slots_bytes + CACHE_LINE_BYTES - 1) / CACHE_LINE_BYTES;
-    database->slots = memory_alloc_aligned(CACHE_LINE_BYTES, lines * CACHE_LINE_BYTES);
-    memset(database->slots, 0, slots_bytes);
-    database->non_empty = memory_alloc_zeroed(bitmap_words(store) * sizeof(uint64_t));
-    database->group_keys = memory_alloc_zeroed(group_count(store) * sizeof(uint32_t));
-    database->earliest_ms = STORE_NO_EARLIEST;
-    return database;
-}
-
-/* Returns whether the database has tables but no keys. */
-static bool is_emptied(const struct store *store, uint32_t index) {
-    return store->databases[index] != NULL && store->databases[index]->keys == 0;
-}
-
-/* Returns the first emptied database beyond the EMPTY_DATABASES_KEPT that keep their tables, or
- * database_count. There is none while a cut is open. The cut refers to the databases by their
- * addresses, and would hold back writes for the long strings of a dropped one. */
-static uint32_t first_surplus_database(const struct store *store) {
-    uint32_t empty_count = 0;
-    for (uint32_t i = 0; store->open_cut == NULL && i < store->database_count; i++) {
-        if (is_emptied(store, i) && ++empty_count > EMPTY_DATABASES_KEPT) {
-            return i;
-        }
-    }
-    return store->database_count;
-}
-
-/* Returns tables for a database that gets its first key. Takes those of a surplus database, because
- * a client can empty databases faster than they are dropped. */
-static struct database *database_obtain(struct store *store) {
-    const uint32_t surplus = first_surplus_database(store);
-    if (surplus == store->database_count) {
-        return database_new(store);
-    }
-    struct database *database = store->databases[surplus];
-    store->databases[surplus] = NULL;
-    store->is_dropped[surplus] = true;
-    return database;
-}
-
-static void database_free(struct database *database) {
-    memory_free(database->slots);
-    memory_free(database->expiries);
-    memory_free(database->group_earliest_ms);
-    memory_free(database->non_empty);
-    memory_free(database->group_keys);
-    memory_free(database);
 }
 
 void store_free(struct store *store) {
@@ -197,12 +147,102 @@ bool store_has(const struct store *store, uint32_t database, struct span key, in
     return expiry_ms == ENTRY_NO_EXPIRY || expiry_ms > now_ms;
 }
 
+/* ---- the memory of a database ---- */
+
+/* Returns whether the database should have the dense form. */
+static bool should_be_dense(const struct store *store, uint32_t database_index) {
+    const struct database *database = store->databases[database_index];
+    const bool is_dense = database_is_dense(database);
+    if (database->keys < (is_dense ? DENSE_KEYS_KEPT_MIN : DENSE_KEYS_MIN)) {
+        return false;
+    }
+    const bool is_only = store->dense_count == is_dense && database_index < store->database_count;
+    const uint64_t slots_per_key = is_dense ? SPARSE_SLOTS_PER_KEY : DENSE_SLOTS_PER_KEY;
+    return is_only || database->keys * slots_per_key >= store->slot_count;
+}
+
+/* Gives the database the form that suits its keys. The sparse form gets 50% of spare capacity, and
+ * keeps the capacity of up to `turnover_max` slots that have become empty. */
+static void rebuild(struct store *store, uint32_t database_index, uint32_t turnover_max) {
+    struct database *database = store->databases[database_index];
+    uint32_t capacity = DATABASE_DENSE;
+    if (!should_be_dense(store, database_index)) {
+        const uint32_t filled = database_filled_slots(database);
+        const uint32_t emptied = database_is_dense(database) ? 0 : database->sparse_count - filled;
+        capacity = filled + filled / 2 + 1 + (emptied < turnover_max ? emptied : turnover_max);
+    }
+    store->dense_count -= database_is_dense(database);
+    database_rebuild(database, capacity);
+    store->dense_count += database_is_dense(database);
+    cut_after_rebuild(store, database);
+}
+
+/* Creates the table of a slot that has none, and the database if necessary. */
+static struct table *add_table(struct store *store, uint32_t database_index, uint16_t slot) {
+    if (store->databases[database_index] == NULL) {
+        store->databases[database_index] = database_new(store->slot_count);
+    }
+    struct database *database = store->databases[database_index];
+    const uint32_t index = slot - store->slot_first;
+    if (database->sparse_count == database->sparse_capacity) {
+        rebuild(store, database_index, TURNOVER_SLOTS_MAX);
+    }
+    return database_is_dense(database) ? database_table(database, index)
+                                       : database_add_table(database, index);
+}
+
+/* As store_table(), but never returns NULL. */
+static inline struct table *obtain_table(struct store *store, uint32_t database, uint16_t slot) {
+    struct table *table = store_table(store, database, slot);
+    return LIKELY(table != NULL) ? table : add_table(store, database, slot);
+}
+
+/* Takes a database out of the store, and returns it. */
+static struct database *detach(struct store *store, uint32_t database_index) {
+    struct database *database = store->databases[database_index];
+    store->databases[database_index] = NULL;
+    store->dense_count -= database_is_dense(database);
+    for (int i = 0; i < EXPIRY_WALKS; i++) {
+        if (store->paces[i].database == database_index) {
+            store->walks[i] = (struct expiry_walk){.slot = 0};
+        }
+    }
+    return database;
+}
+
+uint32_t store_trim_database(struct store *store, uint32_t database_index) {
+    const struct database *database = store->databases[database_index];
+    if (database == NULL) {
+        return 0;
+    }
+    uint32_t work = 0;
+    if (database_is_dense(database) != should_be_dense(store, database_index) ||
+        database->sparse_capacity > 2 * database->keys) {
+        work = TRIM_OVERHEAD_SLOTS + database->sparse_count;
+        rebuild(store, database_index, 0);
+        work += database->sparse_count;
+    }
+    /* After the rebuild, no cut refers to an empty database. */
+    if (database->keys == 0 && !open_reads_use_database(store, database)) {
+        database_free(detach(store, database_index));
+        store->is_dropped[database_index] = true;
+    }
+    return work;
+}
+
+void store_trim_databases(struct store *store) {
+    const uint32_t end = store_incoming(store, store->database_count);
+    for (uint32_t i = 0, work = 0; i < end && work < STORE_TRIM_SLOTS_MAX; i++) {
+        work += store_trim_database(store, i);
+    }
+}
+
 /* ---- entries come and go ---- */
 
-static void take_steps(struct store *store, struct table *table) {
+static void take_steps(struct store *store, uint16_t slot, struct table *table) {
     struct table_elements elements = store_elements(store);
     for (int i = 0; i < TABLE_STEPS_MAX && table_wants_step(table); i++) {
-        cut_before_step(store, table);
+        cut_before_slot_step(store, slot, table);
         table_step(table, &store->heap, &elements);
         store->table_steps++;
     }
@@ -210,19 +250,9 @@ static void take_steps(struct store *store, struct table *table) {
 
 struct table_cell *store_add(struct store *store, uint32_t database_index, uint16_t slot,
                              uint64_t hash, struct entry *entry) {
-    struct database *database = store->databases[database_index];
-    if (UNLIKELY(database == NULL)) {
-        database = database_obtain(store);
-        store->databases[database_index] = database;
-    }
-    uint32_t index = slot - store->slot_first;
-    struct table *table = &database->slots[index];
+    struct table *table = obtain_table(store, database_index, slot);
     struct table_cell *cell = table_insert(table, &store->heap, hash, entry);
-    if (table->element_count == 1) {
-        database->non_empty[index / 64] |= UINT64_C(1) << index % 64;
-    }
-    database->group_keys[index / STORE_GROUP_SLOTS]++;
-    database->keys++;
+    database_count_added(store->databases[database_index], slot - store->slot_first, table, 1);
     store->change_count++;
     cold_drill_note(store, database_index, slot, hash);
     if (entry_has(entry, ENTRY_FLAG_EXPIRY)) {
@@ -235,7 +265,7 @@ struct table_cell *store_add(struct store *store, uint32_t database_index, uint1
         store_note_producers(store, database_index, slot, entry);
     }
     if (UNLIKELY(table_wants_step(table))) {
-        take_steps(store, table);
+        take_steps(store, slot, table);
         struct span key = entry_key(entry);
         cell = table_find(table, hash, entry_equals_key, &key);
     }
@@ -246,7 +276,8 @@ struct entry *store_take(struct store *store, uint32_t database_index, uint16_t 
                          struct table_cell *cell) {
     struct database *database = store->databases[database_index];
     uint32_t index = slot - store->slot_first;
-    struct table *table = &database->slots[index];
+    struct table *table = database_table(database, index);
+    ASSERT(table != NULL);
     struct entry *entry = table_cell_element(*cell);
     if (entry_has(entry, ENTRY_FLAG_EXPIRY)) {
         store_expiry_changed(store, database_index, slot, entry_expiry(entry), ENTRY_NO_EXPIRY);
@@ -255,13 +286,9 @@ struct entry *store_take(struct store *store, uint32_t database_index, uint16_t 
         store_expiring_changed(store, database_index, slot, -1);
     }
     table_remove(table, &store->heap, hash, cell);
-    if (table->element_count == 0) {
-        database->non_empty[index / 64] &= ~(UINT64_C(1) << index % 64);
-    }
-    database->group_keys[index / STORE_GROUP_SLOTS]--;
-    database->keys--;
+    database_count_removed(database, index, table, 1);
     store->change_count++;
-    take_steps(store, table);
+    take_steps(store, slot, table);
     ASSERT(table->element_count > 0 || table->root == NULL); /* A burial skips empty slots. */
     return entry;
 }
@@ -271,34 +298,29 @@ void store_remove(struct store *store, uint32_t database, uint16_t slot, uint64_
     value_free(store, store_take(store, database, slot, hash, cell));
 }
 
-static void expiries_begin(const struct store *store, struct database *database) {
-    database->expiries = memory_alloc(store->slot_count * sizeof(struct slot_expiry));
-    for (uint32_t i = 0; i < store->slot_count; i++) {
-        database->expiries[i] = (struct slot_expiry){.earliest_ms = STORE_NO_EARLIEST};
-    }
-    database->group_earliest_ms = memory_alloc(group_count(store) * sizeof(int64_t));
-    for (size_t i = 0; i < group_count(store); i++) {
-        database->group_earliest_ms[i] = STORE_NO_EARLIEST;
-    }
-}
-
 static void lower(int64_t *earliest_ms, int64_t ms) {
     *earliest_ms = ms < *earliest_ms ? ms : *earliest_ms;
 }
 
-/* An entry of the slot expires at new_ms now. */
-static void lower_earliest(struct store *store, struct database *database, uint32_t index,
-                           int64_t new_ms) {
+/* Tells the walks of active expiry that an entry of the slot expires at new_ms now. The entry may
+ * be in the part of the slot that a walk has done. */
+static inline void lower_walks(struct store *store, const struct database *database, uint32_t index,
+                               int64_t new_ms) {
     for (int i = 0; i < EXPIRY_WALKS; i++) {
-        /* It may stand in the part that this walk has done. */
-        if (database->walks[i].slot == index) {
-            lower(&database->walks[i].earliest_ms, new_ms);
+        if (UNLIKELY(store->walks[i].slot == index) &&
+            store->databases[store->paces[i].database] == database) {
+            lower(&store->walks[i].earliest_ms, new_ms);
         }
     }
-    if (new_ms < database->expiries[index].earliest_ms) {
-        database->expiries[index].earliest_ms = new_ms;
-        lower(&database->group_earliest_ms[index / STORE_GROUP_SLOTS], new_ms);
-        lower(&database->earliest_ms, new_ms);
+}
+
+/* Lowers all bounds for an entry of the slot that expires at new_ms now. */
+static inline void lower_earliest(struct store *store, struct database *database, uint32_t index,
+                                  struct slot_expiry *expiry, int64_t new_ms) {
+    lower_walks(store, database, index, new_ms);
+    if (new_ms < expiry->earliest_ms) {
+        expiry->earliest_ms = new_ms;
+        database_lower_bounds(database, index, new_ms);
         lower(&store->expiry_earliest_ms, new_ms);
     }
 }
@@ -306,14 +328,14 @@ static void lower_earliest(struct store *store, struct database *database, uint3
 void store_expiry_changed(struct store *store, uint32_t database_index, uint16_t slot,
                           int64_t old_ms, int64_t new_ms) {
     struct database *database = store->databases[database_index];
-    if (database->expiries == NULL) {
+    const uint32_t index = slot - store->slot_first;
+    struct slot_expiry *expiry = database_expiry(database, index);
+    if (expiry == NULL) {
         if (new_ms == ENTRY_NO_EXPIRY) {
             return;
         }
-        expiries_begin(store, database);
+        expiry = database_add_expiries(database, index);
     }
-    uint32_t index = slot - store->slot_first;
-    struct slot_expiry *expiry = &database->expiries[index];
     if (old_ms != ENTRY_NO_EXPIRY) {
         ASSERT(expiry->volatile_count > 0 && database->volatile_keys > 0);
         expiry->volatile_count--;
@@ -322,7 +344,7 @@ void store_expiry_changed(struct store *store, uint32_t database_index, uint16_t
     if (new_ms != ENTRY_NO_EXPIRY) {
         expiry->volatile_count++;
         database->volatile_keys++;
-        lower_earliest(store, database, index, store_earliest_of(new_ms));
+        lower_earliest(store, database, index, expiry, store_earliest_of(new_ms));
     }
     if (slot_expiry_is_empty(expiry)) {
         expiry->earliest_ms = STORE_NO_EARLIEST;
@@ -332,10 +354,7 @@ void store_expiry_changed(struct store *store, uint32_t database_index, uint16_t
 void store_expiring_changed(struct store *store, uint32_t database_index, uint16_t slot,
                             int count) {
     struct database *database = store->databases[database_index];
-    if (database->expiries == NULL) {
-        expiries_begin(store, database);
-    }
-    struct slot_expiry *expiry = &database->expiries[slot - store->slot_first];
+    struct slot_expiry *expiry = database_obtain_expiry(database, slot - store->slot_first);
     ASSERT(count > 0 || expiry->expiring_hashes > 0);
     expiry->expiring_hashes = (expiry->expiring_hashes + (uint32_t)count) & INT32_MAX;
     database->expiring_hashes += (uint64_t)(int64_t)count;
@@ -347,8 +366,9 @@ void store_expiring_changed(struct store *store, uint32_t database_index, uint16
 void store_elements_expire(struct store *store, uint32_t database_index, uint16_t slot,
                            int64_t expiry_ms) {
     if (expiry_ms != ENTRY_NO_EXPIRY) {
-        lower_earliest(store, store->databases[database_index], slot - store->slot_first,
-                       expiry_ms);
+        struct database *database = store->databases[database_index];
+        const uint32_t index = slot - store->slot_first;
+        lower_earliest(store, database, index, database_obtain_expiry(database, index), expiry_ms);
     }
 }
 
@@ -359,20 +379,18 @@ void store_note_producers(struct store *store, uint32_t database_index, uint16_t
     if (due_ms == ENTRY_NO_EXPIRY) {
         return;
     }
-    if (database->expiries == NULL) {
-        expiries_begin(store, database);
-    }
-    database->expiries[slot - store->slot_first].may_have_producers = true;
-    lower_earliest(store, database, slot - store->slot_first, due_ms);
+    const uint32_t index = slot - store->slot_first;
+    struct slot_expiry *expiry = database_obtain_expiry(database, index);
+    expiry->may_have_producers = true;
+    lower_earliest(store, database, index, expiry, due_ms);
 }
 
 /* ---- whole databases ---- */
 
 /* Moves a database that has memory to the graveyard, with the keys that no snapshot takes over. */
 static void database_drop(struct store *store, uint32_t database_index) {
-    struct database *database = store->databases[database_index];
+    struct database *database = detach(store, database_index);
     const uint64_t keys = database->keys;
-    store->databases[database_index] = NULL;
     store->change_count++;
     open_reads_before_flush(store, database);
     uint64_t kept = cut_takes_database(store, database);
@@ -402,15 +420,6 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
     return keys;
 }
 
-void store_drop_empty_databases(struct store *store) {
-    for (uint32_t i = first_surplus_database(store); i < store->database_count; i++) {
-        if (is_emptied(store, i)) {
-            database_drop(store, i);
-            store->is_dropped[i] = true;
-        }
-    }
-}
-
 void store_swap(struct store *store, uint32_t first, uint32_t second) {
     struct database *database = store->databases[first];
     store->databases[first] = store->databases[second];
@@ -418,6 +427,10 @@ void store_swap(struct store *store, uint32_t first, uint32_t second) {
     const bool is_dropped = store->is_dropped[first];
     store->is_dropped[first] = store->is_dropped[second];
     store->is_dropped[second] = is_dropped;
+    for (int i = 0; i < EXPIRY_WALKS; i++) {
+        uint32_t *walked = &store->paces[i].database; /* A walk stays with its keys. */
+        *walked = *walked == first ? second : *walked == second ? first : *walked;
+    }
     shadow_cache_forget_database(store, first);
     shadow_cache_forget_database(store, second);
     if (store->compression != NULL && store->compression->visits.count > 0) {
@@ -426,65 +439,27 @@ void store_swap(struct store *store, uint32_t first, uint32_t second) {
     store->change_count++;
 }
 
-/* A slot's table with its expiries leaves its database, or comes. */
-struct slot_content {
-    struct table table;
-    struct slot_expiry expiry;
-};
-
-static struct slot_content slot_take(const struct store *store, struct database *database,
-                                     uint16_t slot) {
-    uint32_t index = slot - store->slot_first;
-    struct slot_content content = {
-        .table = database->slots[index],
-        .expiry = {.earliest_ms = STORE_NO_EARLIEST},
-    };
-    database->slots[index] = TABLE_EMPTY;
-    database->keys -= content.table.element_count;
-    database->group_keys[index / STORE_GROUP_SLOTS] -= content.table.element_count;
-    database->non_empty[index / 64] &= ~(UINT64_C(1) << index % 64);
-    if (database->expiries != NULL) {
-        content.expiry = database->expiries[index];
-        database->volatile_keys -= content.expiry.volatile_count;
-        database->expiring_hashes -= content.expiry.expiring_hashes;
-        database->expiries[index] = (struct slot_expiry){.earliest_ms = STORE_NO_EARLIEST};
-    }
-    return content;
-}
-
-/* Installs content in a slot that slot_take() has emptied. */
+/* Installs content in a slot that database_take_slot() has emptied. */
 static void slot_put(struct store *store, struct database *database, uint16_t slot,
                      const struct slot_content *content) {
-    uint32_t index = slot - store->slot_first;
-    database->slots[index] = content->table;
-    database->keys += content->table.element_count;
-    database->group_keys[index / STORE_GROUP_SLOTS] += content->table.element_count;
-    if (content->table.element_count > 0) {
-        database->non_empty[index / 64] |= UINT64_C(1) << index % 64;
-    }
-    if (!slot_expiry_is_empty(&content->expiry)) {
-        if (database->expiries == NULL) {
-            expiries_begin(store, database);
-        }
-        database->expiries[index] = content->expiry;
-        database->expiries[index].earliest_ms = STORE_NO_EARLIEST; /* lowered below */
-        database->volatile_keys += content->expiry.volatile_count;
-        database->expiring_hashes += content->expiry.expiring_hashes;
-        lower_earliest(store, database, index, content->expiry.earliest_ms);
-    }
+    const uint32_t index = slot - store->slot_first;
+    database_put_slot(database, index, content);
+    lower_walks(store, database, index, content->expiry.earliest_ms);
+    lower(&store->expiry_earliest_ms, database->earliest_ms);
 }
 
 uint64_t store_flush_slot(struct store *store, uint32_t database_index, uint16_t slot) {
-    struct database *database = store->databases[database_index];
-    if (database == NULL) {
+    const struct table *table = store_table(store, database_index, slot);
+    if (table == NULL) {
         return 0;
     }
     store_charge(store, slot);
-    open_reads_before_slot(store, store_table(store, database_index, slot), true);
-    struct slot_content content = slot_take(store, database, slot);
+    open_reads_before_slot(store, slot, table, true);
+    struct slot_content content =
+        database_take_slot(store->databases[database_index], slot - store->slot_first);
     uint64_t keys = content.table.element_count;
     store->change_count++;
-    cut_takes_table(store, &database->slots[slot - store->slot_first], &content.table);
+    cut_takes_table(store, table, &content.table);
     if (content.table.root != NULL) {
         store_bury_dropped(store, &content.table);
     }
@@ -493,25 +468,18 @@ uint64_t store_flush_slot(struct store *store, uint32_t database_index, uint16_t
 
 void store_swap_slot(struct store *store, uint32_t first, uint32_t second, uint16_t slot) {
     const uint32_t indexes[2] = {first, second};
+    struct cut_place places[2];
     struct slot_content contents[2];
     for (int i = 0; i < 2; i++) {
-        if (store->databases[indexes[i]] == NULL) {
-            store->databases[indexes[i]] = database_new(store);
-        }
-        open_reads_before_slot(store, store_table(store, indexes[i], slot), false);
-        contents[i] = slot_take(store, store->databases[indexes[i]], slot);
+        places[i].table = obtain_table(store, indexes[i], slot);
+        places[i].database = store->databases[indexes[i]];
+        open_reads_before_slot(store, slot, places[i].table, false);
+        contents[i] = database_take_slot(store->databases[indexes[i]], slot - store->slot_first);
     }
+    /* In this order, a swap of a database with itself keeps the slot. */
     slot_put(store, store->databases[first], slot, &contents[1]);
     slot_put(store, store->databases[second], slot, &contents[0]);
     store->change_count++;
-    struct cut_place places[2];
-    for (int i = 0; i < 2; i++) {
-        struct database *database = store->databases[indexes[i]];
-        places[i] = (struct cut_place){
-            .database = database,
-            .table = &database->slots[slot - store->slot_first],
-        };
-    }
     cut_after_swap(store, &places[0], &places[1]);
 }
 
@@ -557,20 +525,12 @@ void store_drop_all_incoming(struct store *store) {
 }
 
 /* The index of the database's first slot with keys, from this index on. SLOTS: there is none. */
-static uint32_t next_non_empty(const struct store *store, const struct database *database,
-                               uint32_t index) {
-    while (database != NULL && index < store->slot_count) {
-        uint64_t word = database->non_empty[index / 64] >> index % 64;
-        if (word != 0) {
-            return index + (uint32_t)__builtin_ctzll(word);
-        }
-        index = (index / 64 + 1) * 64;
-    }
-    return SLOTS;
+static uint32_t next_non_empty(const struct database *database, uint32_t index) {
+    return database == NULL ? SLOTS : database_next_slot(database, index);
 }
 
 uint32_t store_next_slot(const struct store *store, uint32_t database_index, uint32_t slot) {
-    uint32_t index = next_non_empty(store, store->databases[database_index],
+    uint32_t index = next_non_empty(store->databases[database_index],
                                     slot < store->slot_first ? 0 : slot - store->slot_first);
     return index == SLOTS ? SLOTS : store->slot_first + index;
 }
@@ -581,17 +541,9 @@ const struct table *store_random_table(const struct store *store, uint32_t datab
     if (database == NULL || database->keys == 0) {
         return NULL;
     }
-    uint64_t place = random_below(random, database->keys);
-    uint32_t group = 0;
-    while (place >= database->group_keys[group]) {
-        place -= database->group_keys[group++];
-    }
-    uint32_t index = group * STORE_GROUP_SLOTS;
-    while (place >= database->slots[index].element_count) {
-        place -= database->slots[index++].element_count;
-    }
+    const uint32_t index = database_slot_of_rank(database, random_below(random, database->keys));
     *slot_found = (uint16_t)(store->slot_first + index);
-    return &database->slots[index];
+    return database_table(database, index);
 }
 
 struct entry *store_random(const struct store *store, uint32_t database, struct random *random,
@@ -667,10 +619,10 @@ static bool grave_drain(struct burial *burial, size_t elements) {
 }
 
 /* Goes on with the database's next slot that holds something. False: there is none left. */
-static bool grave_next_slot(const struct store *store, struct grave *grave) {
-    while ((grave->slot_next = next_non_empty(store, grave->database, grave->slot_next)) < SLOTS) {
+static bool grave_next_slot(struct grave *grave) {
+    while ((grave->slot_next = next_non_empty(grave->database, grave->slot_next)) < SLOTS) {
         grave->charged = grave->slot_next;
-        grave->table = grave->database->slots[grave->slot_next++];
+        grave->table = *database_table(grave->database, grave->slot_next++);
         if (grave->table.root != NULL) { /* A cut may have taken the table. */
             return true;
         }
@@ -695,7 +647,7 @@ static bool grave_empty(struct burial *burial) {
                 break;
             }
         }
-    } while (grave_next_slot(burial->store, burial->grave));
+    } while (grave_next_slot(burial->grave));
     return true;
 }
 

@@ -1,12 +1,11 @@
 /* Store: a run of slots, in all databases, with everything that lives in them.
  *
- *   store -> database (made at first use) -> slot header -> table -> entries
+ *   store -> database (made at first use; database.h) -> slot's table -> entries
  *
  * Invariants
  *  1. One thread at a time touches a store: node/worker/locks.h.
- *  2. database.keys is the sum of its tables' element counts; a bit in non_empty is set exactly for
- *     slots with elements; volatile_keys is the sum of the slots' volatile counts, and
- *     expiring_hashes that of theirs.
+ *  2. A slot's table keeps its address while keys are only changed or removed. The tables of a
+ *     database can move when a key or a slot is added to it, and when it is trimmed.
  *  3. A slot's earliest is never later than the earliest expiry in it, of a key or of an element of
  *     one (it may be too early). A group's is never later than those of its slots, a database's
  *     than those of its groups, the store's than those of its databases. Due producers of a stream
@@ -25,6 +24,7 @@
 #include "base/heap.h"
 #include "base/random.h"
 #include "base/structures/table.h"
+#include "core/store/database.h"
 #include "core/store/database_set.h"
 #include "core/store/entry.h"
 #include "core/store/hash/shapes.h"
@@ -40,8 +40,7 @@
 
 /* A value with more elements than this is freed by the graveyard. */
 #define STORE_FREE_AT_ONCE_MAX 64
-#define STORE_GROUP_SLOTS 128
-#define STORE_NO_EARLIEST INT64_MAX
+#define STORE_TRIM_SLOTS_MAX 32768
 /* A block from this size on is freed by the background thread: the allocator gives its pages back
  * at once, which takes time. Smaller ones it keeps for a while, which takes less than a message. */
 #define STORE_FREE_AWAY_BYTES ((size_t)8 * 1024 * 1024)
@@ -52,25 +51,11 @@ static inline int64_t store_earliest_of(int64_t expiry_ms) {
     return expiry_ms == STORE_NO_EARLIEST ? STORE_NO_EARLIEST - 1 : expiry_ms;
 }
 
-/* Expiry of one slot, beside the hot headers. */
-struct slot_expiry {
-    int64_t earliest_ms; /* no entry expires before; STORE_NO_EARLIEST when none does */
-    uint32_t volatile_count;
-    uint32_t expiring_hashes : 31; /* keys with elements that may expire */
-    bool may_have_producers : 1;   /* of streams; cleared by a walk that finds nothing to expire */
-};
-
-/* Returns whether nothing in the slot can expire. */
-static inline bool slot_expiry_is_empty(const struct slot_expiry *expiry) {
-    return expiry->volatile_count == 0 && expiry->expiring_hashes == 0 &&
-           !expiry->may_have_producers;
-}
-
 /* Active expiry walks over small slots and over large ones apart, so that a large one holds up
  * nobody. */
 enum { EXPIRY_SMALL, EXPIRY_LARGE, EXPIRY_WALKS };
 
-/* Where a walk is in one database. */
+/* Where a walk is in its current database (expiry_pace.database). */
 struct expiry_walk {
     uint32_t slot;       /* index of the slot that it is at, or goes on with */
     bool is_inside;      /* a part of that slot is done */
@@ -86,20 +71,6 @@ struct expiry_pace {
     int64_t filled_ms; /* when tokens were last added */
     uint32_t seen;     /* volatile entries looked at since the rate was last set ... */
     uint32_t expired;  /* ... and how many of them had expired */
-};
-
-struct database {
-    struct table *slots;          /* [store.slot_count], by slot - store.slot_first */
-    struct slot_expiry *expiries; /* likewise; NULL until the first expiry */
-    uint64_t *non_empty;          /* a bit per slot */
-    uint32_t *group_keys;         /* keys of STORE_GROUP_SLOTS slots each, for a fair random key */
-    uint64_t keys;
-    uint64_t volatile_keys;
-    uint64_t expiring_hashes;
-    /* For active expiry: see expiry.h. */
-    int64_t *group_earliest_ms; /* of STORE_GROUP_SLOTS slots each; NULL until the first expiry */
-    int64_t earliest_ms;        /* of the database */
-    struct expiry_walk walks[EXPIRY_WALKS];
 };
 
 /* The active_defrag fields of INFO. */
@@ -147,6 +118,8 @@ struct store {
     struct random random;       /* for eviction and LFU, not for replies */
     int64_t expiry_earliest_ms; /* of all databases: no entry expires before */
     struct expiry_pace paces[EXPIRY_WALKS];
+    struct expiry_walk walks[EXPIRY_WALKS];
+    uint32_t dense_count;                /* databases in the dense form: database.h */
     struct eviction_pool *eviction_pool; /* NULL until the first eviction */
     struct adaptive *adaptive;           /* NULL under other policies: adaptive/adaptive.h */
     struct rebase *rebase;               /* NULL if the policy has never been adaptive */
@@ -229,11 +202,11 @@ static inline bool store_pins(const struct store *store, uint32_t database, uint
            pins_has(store->pins, store_is_sharded(store, database) ? (uint16_t)slot : SLOT_ANCHOR);
 }
 
-/* The slot's table, or NULL if the database has no tables. */
+/* Returns the slot's table. A slot without keys has either an empty table or NULL. */
 static inline struct table *store_table(const struct store *store, uint32_t database,
                                         uint16_t slot) {
-    struct database *found = store->databases[database];
-    return found == NULL ? NULL : &found->slots[slot - store->slot_first];
+    const struct database *found = store->databases[database];
+    return found == NULL ? NULL : database_table(found, slot - store->slot_first);
 }
 
 static inline struct table_cell *store_find(const struct store *store, uint32_t database,
@@ -246,7 +219,7 @@ static inline struct table_cell *store_find(const struct store *store, uint32_t 
 bool store_has(const struct store *store, uint32_t database, struct span key, int64_t now_ms);
 
 /* Takes in an entry whose key is not there yet; answers its cell. The table takes its steps of
- * growth after the insertion. Another database that is empty may lose its tables. */
+ * growth after the insertion. The database's tables may move. */
 struct table_cell *store_add(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
                              struct entry *entry);
 /* Takes the entry of this cell out and frees it with its value. */
@@ -272,8 +245,11 @@ void store_note_producers(struct store *store, uint32_t database, uint16_t slot,
 
 /* Drops all keys of a database; they go to the graveyard. Answers how many there were. */
 uint64_t store_flush(struct store *store, uint32_t database);
-/* Sends the tables of all but a few empty databases to the graveyard. This changes no data. */
-void store_drop_empty_databases(struct store *store);
+/* Fits the memory and the form of a database to its keys, and frees the database if it is empty.
+ * This changes no data. Returns the work that it did, in slots. */
+uint32_t store_trim_database(struct store *store, uint32_t database);
+/* Does the same for all databases, or until it has done about STORE_TRIM_SLOTS_MAX of work. */
+void store_trim_databases(struct store *store);
 void store_swap(struct store *store, uint32_t first, uint32_t second);
 
 /* The same for one slot of a database: for a load, in which slots are of different moments. Answers

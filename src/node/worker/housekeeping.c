@@ -178,7 +178,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     }
     if (worker->cron_is_due) {
         if (worker->cron_runs % (MS_PER_SECOND / HOUSEKEEPING_PERIOD_MS) == 0) {
-            store_drop_empty_databases(worker_store(worker));
+            store_trim_databases(worker_store(worker));
         }
         removal_publish(worker);
         if (worker->node->cluster != NULL) {

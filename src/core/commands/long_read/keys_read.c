@@ -2,7 +2,6 @@
  *
  * A part refers to its database by address, so SWAPDB does not concern it. The walk of a slot
  * begins when the part reaches the slot, or at the slot's first change. */
-#include "base/bytes.h"
 #include "base/glob.h"
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/long_read/reads.h"
@@ -39,17 +38,26 @@ static void write_key(void *element, void *context) {
     }
 }
 
-/* Returns the walk of a pending slot, and begins it if necessary. */
+/* Returns the walk of a pending slot, and begins it if necessary. The slot's table is looked up
+ * each time, because it can move. A slot whose keys were all deleted may have lost its table. */
 static struct slot_walk *walk_of(struct keys_part *read, uint32_t slot) {
     struct slot_walk ***group = &read->walks[slot / GROUP_SLOTS];
     if (*group == NULL) {
         *group = memory_alloc_zeroed(GROUP_SLOTS * sizeof(struct slot_walk *));
     }
     struct slot_walk **walk = &(*group)[slot % GROUP_SLOTS];
-    if (*walk == NULL) {
-        *walk = memory_alloc(sizeof(**walk));
-        bucket_walk_begin(&(*walk)->walk, &read->part.open.database->slots[slot]);
+    const bool is_new = *walk == NULL;
+    if (is_new) {
+        *walk = memory_alloc_zeroed(sizeof(**walk));
     }
+    struct table *table = database_table(read->part.open.database, slot);
+    if (table == NULL || (*walk)->walk.table == &(*walk)->dropped) {
+        table = &(*walk)->dropped;
+    }
+    if (is_new) {
+        bucket_walk_begin(&(*walk)->walk, table);
+    }
+    (*walk)->walk.table = table;
     return *walk;
 }
 
@@ -87,22 +95,21 @@ static bool write_part(struct read_part *part, struct read_budget budget) {
     return read->current == SLOTS;
 }
 
-/* Returns the pending slot whose keys are in this table, or SLOTS. */
-static uint32_t find_slot(struct keys_part *read, const struct table *table) {
+/* Returns the number of a slot if it is pending and its keys are in this table, or else SLOTS. */
+static uint32_t find_slot(struct keys_part *read, uint16_t changed, const struct table *table) {
     const struct open_read *open = &read->part.open;
-    if (open->database == NULL) {
-        return SLOTS;
-    }
-    const uintptr_t slot = ((uintptr_t)table - (uintptr_t)open->database->slots) / sizeof(*table);
-    return slot < open->store->slot_count && slot_set_has(&read->pending, (uint16_t)slot) &&
-                   walk_of(read, (uint32_t)slot)->walk.table == table
-               ? (uint32_t)slot
+    const uint32_t slot = changed - open->store->slot_first;
+    return slot_set_has(&read->pending, (uint16_t)slot) &&
+                   database_table(open->database, slot) == table &&
+                   walk_of(read, slot)->walk.table == table
+               ? slot
                : SLOTS;
 }
 
-static void before_bucket(struct open_read *open, const struct table *table, uint32_t index) {
+static void before_keys(struct open_read *open, uint16_t changed, const struct table *table,
+                        uint32_t index) {
     struct keys_part *read = (struct keys_part *)open;
-    const uint32_t slot = find_slot(read, table);
+    const uint32_t slot = find_slot(read, changed, table);
     if (slot != SLOTS && bucket_walk_claim(&walk_of(read, slot)->walk, index)) {
         table_visit_bucket(table, index, write_key, read);
         read_part_seal(&read->part);
@@ -111,9 +118,10 @@ static void before_bucket(struct open_read *open, const struct table *table, uin
 
 /* A dropped table no longer changes, so the walk continues in it. A table moves to another database
  * only if SWAPDB is replayed during a full sync. That slot is written at once. */
-static void before_slot(struct open_read *open, const struct table *table, bool is_dropped) {
+static void before_slot(struct open_read *open, uint16_t changed, const struct table *table,
+                        bool is_dropped) {
     struct keys_part *read = (struct keys_part *)open;
-    const uint32_t slot = find_slot(read, table);
+    const uint32_t slot = find_slot(read, changed, table);
     if (slot != SLOTS && is_dropped) {
         struct slot_walk *walk = walk_of(read, slot);
         walk->dropped = *table;
@@ -138,7 +146,7 @@ static void end_part(struct read_part *part) {
 static const struct read_part_kind kind = {
     .write = write_part,
     .end = end_part,
-    .hooks = {.before_bucket = before_bucket, .before_slot = before_slot},
+    .hooks = {.before_keys = before_keys, .before_slot = before_slot},
 };
 
 void keys_reply_later(struct call *call) {
@@ -153,8 +161,8 @@ void keys_reply_later(struct call *call) {
     read->takes_any = glob_is_any(pattern);
     read->pattern_length = pattern.length;
     memcpy(read->pattern, pattern.bytes, pattern.length);
-    for (uint32_t i = 0; database != NULL && i * 64 < store->slot_count; i++) {
-        bytes_store_u64(&read->pending.bits[i * sizeof(uint64_t)], database->non_empty[i]);
+    if (database != NULL) {
+        database_mark_filled_slots(database, &read->pending);
     }
     for (uint32_t slot = store_next_hidden_slot(store, call->database, 0); slot < SLOTS;
          slot = store_next_hidden_slot(store, call->database, slot + 1)) {

@@ -39,7 +39,7 @@ static void next_table(struct cold_walk *walk, const struct store *store,
                                    : (struct cold_walk){.database = walk->database + 1};
     if (slot < plan->slot_max) {
         const struct table *next = store_table(store, walk->database, (uint16_t)(slot + 1));
-        for (uint32_t i = 0; i < next->bucket_count && i < PREFETCH_BUCKETS; i++) {
+        for (uint32_t i = 0; next != NULL && i < next->bucket_count && i < PREFETCH_BUCKETS; i++) {
             __builtin_prefetch(table_bucket(next, i));
         }
     }

@@ -46,10 +46,12 @@ static bool key_relocate(struct table_cell *cell, struct relocation *relocation,
 static void prefetch_tables(const struct store *store, uint32_t database, uint32_t slot) {
     if (store_owns(store, (uint16_t)(slot + 2))) {
         const struct table *next = store_table(store, database, (uint16_t)(slot + 1));
-        for (uint32_t i = 0; i < next[1].bucket_count && i < PREFETCH_BUCKETS; i++) {
-            __builtin_prefetch(table_bucket(&next[1], i));
+        const struct table *second = store_table(store, database, (uint16_t)(slot + 2));
+        for (uint32_t i = 0; second != NULL && i < second->bucket_count && i < PREFETCH_BUCKETS;
+             i++) {
+            __builtin_prefetch(table_bucket(second, i));
         }
-        if (next->bucket_count > 0) {
+        if (next != NULL && next->bucket_count > 0) {
             table_prefetch_bucket(next, 0, 1);
         }
     }

@@ -659,7 +659,7 @@ void cut_change(struct cut *cut, uint32_t database, uint16_t slot, uint64_t hash
     const struct table *table = store_table(cut->plan.store, database, slot);
     for (uint32_t i = cut->table_next; i < cut->tables_count; i++) {
         struct cut_table *found = &cut->tables[i];
-        if (found->walk.table == table && table->bucket_count > 0) {
+        if (table != NULL && found->walk.table == table && table->bucket_count > 0) {
             write_bucket_early(cut, found, table_bucket_index(table, hash));
             break;
         }
@@ -809,6 +809,18 @@ void cut_swap_tables(struct cut *cut, const struct cut_place *one, const struct 
         if (target != NULL) {
             table->walk.table = target->table;
             table->home = target->database;
+        }
+    }
+}
+
+void cut_find_moved_table(struct cut *cut, const struct database *database) {
+    struct table *moved = database_table(database, cut->slot - cut->plan.store->slot_first);
+    for (uint32_t i = cut->table_next; i < cut->tables_count; i++) {
+        struct cut_table *table = &cut->tables[i];
+        if (table->home == database && moved != NULL) {
+            table->walk.table = moved;
+        } else if (table->home == database) {
+            table_take(cut, table, &TABLE_EMPTY); /* Each key was serialised before its removal. */
         }
     }
 }

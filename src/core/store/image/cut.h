@@ -141,8 +141,9 @@ struct cut_place {
     struct table *table;
 };
 void cut_swap_tables(struct cut *cut, const struct cut_place *one, const struct cut_place *other);
+void cut_find_moved_table(struct cut *cut, const struct database *database);
 
-/* An element of this hash is about to change, come or go. This hook and the next two also tell the
+/* An element of this hash is about to change, come or go. This hook and the next three also tell the
  * store's long reads. */
 static inline void cut_before_change(const struct store *store, uint32_t database, uint16_t slot,
                                      uint64_t hash) {
@@ -154,7 +155,18 @@ static inline void cut_before_change(const struct store *store, uint32_t databas
     }
 }
 
-/* table_step() follows: on a slot's table or on a hash's. */
+/* table_step() follows, on the table of a slot. */
+static inline void cut_before_slot_step(const struct store *store, uint16_t slot,
+                                        const struct table *table) {
+    if (UNLIKELY(store->open_cut != NULL)) {
+        cut_table_step(store->open_cut, table);
+    }
+    if (open_reads_exist(store)) {
+        open_reads_before_slot_step(store, slot, table);
+    }
+}
+
+/* table_step() follows, on the table of a collection. */
 static inline void cut_before_step(const struct store *store, const struct table *table) {
     if (UNLIKELY(store->open_cut != NULL)) {
         cut_table_step(store->open_cut, table);
@@ -209,6 +221,13 @@ static inline void cut_after_swap(const struct store *store, const struct cut_pl
                                   const struct cut_place *other) {
     if (UNLIKELY(store->open_cut != NULL)) {
         cut_swap_tables(store->open_cut, one, other);
+    }
+}
+
+/* The tables of the database have moved, and the empty ones may be gone: database_rebuild(). */
+static inline void cut_after_rebuild(const struct store *store, const struct database *database) {
+    if (UNLIKELY(store->open_cut != NULL)) {
+        cut_find_moved_table(store->open_cut, database);
     }
 }
 

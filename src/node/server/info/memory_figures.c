@@ -9,9 +9,7 @@
 #include <unistd.h>
 
 uint64_t memory_figures_headers(const struct store *store, uint32_t database) {
-    return store->databases[database] == NULL
-               ? 0
-               : sizeof(struct database) + store->slot_count * sizeof(struct table);
+    return store->databases[database] == NULL ? 0 : database_bytes(store->databases[database]);
 }
 
 uint64_t memory_figures_tables(const struct store *store, uint32_t database) {

@@ -272,6 +272,18 @@ static void change_databases(void) {
     run("%s", commands[below(UNIT_COUNT(commands))]);
 }
 
+/* Adds or deletes keys in many slots, so that the tables of a database move or are freed. */
+static void resize_database(void) {
+    const bool adds = below(2) == 0;
+    for (unsigned i = below(100); i > 0; i--) {
+        run(adds ? "SET spread%u v" : "DEL spread%u", i);
+    }
+    for (uint32_t i = 0; i < harness->keyspace->store_count; i++) {
+        store_trim_databases(harness->keyspace->stores[i]);
+    }
+    store_trim_databases(any_store());
+}
+
 /* ---- the server's own work ---- */
 
 /* Deletes a key or fields that have expired, as active expiry does. */
@@ -408,10 +420,11 @@ static void act(void) {
         void (*action)(void);
         unsigned percent;
     } actions[] = {
-        {begin_read, 22}, {step_reads, 14},   {add_elements, 20}, {remove_elements, 3},
-        {change_list, 1}, {expire_fields, 3}, {change_key, 6},    {change_databases, 1},
-        {pass_time, 4},   {evict, 1},         {bury, 8},          {compact, 3},
-        {spill, 3},       {migrate, 2},       {snapshot, 7},      {enlarge, 2},
+        {begin_read, 22},     {step_reads, 14},   {add_elements, 18}, {remove_elements, 3},
+        {change_list, 1},     {expire_fields, 3}, {change_key, 6},    {change_databases, 1},
+        {pass_time, 4},       {evict, 1},         {bury, 8},          {compact, 3},
+        {spill, 3},           {migrate, 2},       {snapshot, 7},      {enlarge, 2},
+        {resize_database, 2},
     };
     size_t i = 0;
     for (unsigned left = below(100); left >= actions[i].percent; i++) {

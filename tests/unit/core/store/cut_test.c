@@ -324,6 +324,7 @@ static void run_under_change(uint64_t seed, bool has_huge_values) {
         }
         if (below(fixture, 4) == 0) {
             store_bury_step(fixture->source, 1000);
+            store_trim_databases(fixture->source);
         }
     }
     ck_assert_uint_gt(cut_early_buckets(cut), 0);
@@ -594,6 +595,59 @@ START_TEST(slot_whose_table_shrinks_meanwhile_is_whole) {
     ck_assert_uint_eq(fixture->keys, SHRINKING_KEYS);
     ck_assert_uint_eq(digest_slot(fixture->target, slot, SEED), fixture->begun_digests[slot]);
     fixture_close(fixture);
+}
+END_TEST
+
+/* Adds or deletes keys without a hash tag, which makes database 0 grow or shrink. */
+static void change_other_slots(struct fixture *fixture, enum effect_kind kind, uint32_t count) {
+    for (uint32_t i = 0; i < count; i++) {
+        char text[TEXT_BYTES];
+        const struct span key = span_of(text, (size_t)snprintf(text, sizeof(text), "other%u", i));
+        struct place place = place_of(fixture, key);
+        place.database = 0;
+        place_find(&place);
+        effect_apply(&place,
+                     &(struct effect){.kind = kind, .value = key, .expiry_ms = ENTRY_NO_EXPIRY});
+    }
+    store_trim_databases(fixture->source);
+}
+
+/* The table moves with each change of the database's form. In the end it is freed. */
+START_TEST(slot_whose_table_moves_meanwhile_is_whole) {
+    enum { KEYS = 50, OTHER_KEYS = 200 };
+    for (int is_emptied = 0; is_emptied < 2; is_emptied++) {
+        struct fixture *fixture = fixture_open(1);
+        char text[TEXT_BYTES];
+        for (uint32_t i = 0; i < KEYS; i++) {
+            struct place place = given_place(fixture, 1, i, text);
+            effect_apply(&place, &(struct effect){.kind = EFFECT_VALUE_PUT,
+                                                  .value = place.key,
+                                                  .expiry_ms = ENTRY_NO_EXPIRY});
+        }
+        struct cut *cut = cut_of(fixture);
+        struct cut_work work = {0};
+        cut_set_step(cut, 1);
+        while (fixture->source->open_cut == NULL) {
+            ck_assert(!cut_step(cut, &work));
+        }
+        change_other_slots(fixture, EFFECT_VALUE_PUT, OTHER_KEYS);
+        ck_assert(database_is_dense(fixture->source->databases[0]));
+        ck_assert(!cut_step(cut, &work));
+        for (uint32_t i = is_emptied ? 0 : 1; i < KEYS; i++) {
+            struct place place = given_place(fixture, 1, i, text);
+            effect_apply(&place, &(struct effect){.kind = EFFECT_KEY_DELETE});
+        }
+        change_other_slots(fixture, EFFECT_KEY_DELETE, OTHER_KEYS);
+        ck_assert_int_eq(fixture->source->databases[0] == NULL, is_emptied);
+        ck_assert_ptr_nonnull(fixture->source->open_cut);
+        while (!cut_step(cut, &work)) {
+        }
+        cut_free(cut);
+        const uint16_t slot = slot_of_key(span_of_string("{1}"));
+        ck_assert_uint_eq(fixture->keys, KEYS);
+        ck_assert_uint_eq(digest_slot(fixture->target, slot, SEED), fixture->begun_digests[slot]);
+        fixture_close(fixture);
+    }
 }
 END_TEST
 
@@ -924,6 +978,7 @@ int main(void) {
         bucket_of_large_fields_is_split_over_chunks,
         hash_whose_fields_expire_since_it_is_cut_leaves_no_memory_behind,
         slot_whose_table_shrinks_meanwhile_is_whole,
+        slot_whose_table_moves_meanwhile_is_whole,
         hash_that_goes_to_another_slot_is_in_the_image_of_its_first,
         digest_by_a_cut_is_that_of_the_moment_when_it_began,
         digest_beside_another_cut_is_whole_or_refused,

@@ -42,14 +42,15 @@ static unsigned settle(struct store_fixture *fixture) {
 static void check_bounds(const struct store *store) {
     for (uint32_t i = 0; i < store->database_count; i++) {
         const struct database *database = store->databases[i];
-        if (database == NULL || database->expiries == NULL) {
+        if (database == NULL) {
             continue;
         }
         ck_assert_int_le(store->expiry_earliest_ms, database->earliest_ms);
         for (uint32_t slot = 0; slot < store->slot_count; slot++) {
-            int64_t group_ms = database->group_earliest_ms[slot / STORE_GROUP_SLOTS];
+            int64_t group_ms = database_group_earliest_ms(database, slot);
+            const struct slot_expiry *expiry = database_expiry(database, slot);
             ck_assert_int_le(database->earliest_ms, group_ms);
-            ck_assert_int_le(group_ms, database->expiries[slot].earliest_ms);
+            ck_assert_int_le(group_ms, expiry == NULL ? STORE_NO_EARLIEST : expiry->earliest_ms);
         }
     }
 }
@@ -59,7 +60,7 @@ static void check_slot_bound(const struct store_fixture *fixture, uint32_t datab
     const struct entry *entry = store_fixture_entry(fixture, database, key);
     if (entry != NULL && entry_has(entry, ENTRY_FLAG_EXPIRY)) {
         uint16_t slot = slot_of_key(span_of_string(key));
-        ck_assert_int_le(fixture->store->databases[database]->expiries[slot].earliest_ms,
+        ck_assert_int_le(database_expiry(fixture->store->databases[database], slot)->earliest_ms,
                          entry_expiry(entry));
     }
 }
@@ -250,11 +251,11 @@ static void keep_key(void *element, void *context) {
 /* Some key without expiry in the part of its slot that the walk over large ones has done. */
 static struct fixture_key key_in_done_part(const struct store_fixture *fixture) {
     const struct database *database = fixture->store->databases[0];
-    const struct expiry_walk *walk = &database->walks[EXPIRY_LARGE];
+    const struct expiry_walk *walk = &fixture->store->walks[EXPIRY_LARGE];
     struct fixture_key key = {.text = ""};
     ck_assert(walk->is_inside);
     for (uint64_t position = 0; position != walk->position;) {
-        position = table_scan(&database->slots[walk->slot], position, keep_key, &key);
+        position = table_scan(database_table(database, walk->slot), position, keep_key, &key);
     }
     ck_assert_str_ne(key.text, "");
     return key;

@@ -173,19 +173,19 @@ static void check_database(const struct fixture *fixture, uint32_t index) {
     ck_assert_uint_eq(database->volatile_keys, volatile_keys);
     uint32_t group_keys = 0;
     for (uint32_t i = 0; i < SLOT_COUNT; i++) {
-        REQUIRE(database->slots[i].element_count == counts[i]);
-        REQUIRE((database->non_empty[i / 64] >> i % 64 & 1) == (counts[i] != 0));
-        if (database->expiries != NULL) {
-            REQUIRE(database->expiries[i].volatile_count == volatile_counts[i]);
-            REQUIRE(database->expiries[i].earliest_ms <= earliest[i]);
-            REQUIRE(volatile_counts[i] != 0 ||
-                    database->expiries[i].earliest_ms == STORE_NO_EARLIEST);
-        } else {
-            REQUIRE(volatile_counts[i] == 0);
+        const struct table *table = database_table(database, i);
+        const struct slot_expiry *expiry = database_expiry(database, i);
+        REQUIRE((table == NULL ? 0 : table->element_count) == counts[i]);
+        REQUIRE((database_next_slot(database, i) == i) == (counts[i] != 0));
+        REQUIRE(database_volatile_keys(database, i) == volatile_counts[i]);
+        if (expiry != NULL) {
+            REQUIRE(expiry->earliest_ms <= earliest[i]);
+            REQUIRE(volatile_counts[i] != 0 || expiry->earliest_ms == STORE_NO_EARLIEST);
         }
         group_keys += counts[i];
         if (i % STORE_GROUP_SLOTS == STORE_GROUP_SLOTS - 1 || i == SLOT_COUNT - 1) {
-            REQUIRE(database->group_keys[i / STORE_GROUP_SLOTS] == group_keys);
+            REQUIRE(database->groups == NULL ||
+                    database->groups->keys[i / STORE_GROUP_SLOTS] == group_keys);
             group_keys = 0;
         }
     }
@@ -228,6 +228,7 @@ START_TEST(store_counts_stay_true_whatever_comes_and_goes) {
             }
             if (i % 500 == 0) {
                 check(fixture);
+                store_trim_databases(fixture->store);
             }
             if (i % 7000 == 6999) {
                 store_flush(fixture->store, 1);
