@@ -3,7 +3,6 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
-#include "base/units.h"
 #include "core/store/open_reads.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/fetching.h"
@@ -177,9 +176,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
         cutting_step(worker);
     }
     if (worker->cron_is_due) {
-        if (worker->cron_runs % (MS_PER_SECOND / HOUSEKEEPING_PERIOD_MS) == 0) {
-            store_trim_databases(worker_store(worker));
-        }
+        store_trim_databases(worker_store(worker));
         removal_publish(worker);
         if (worker->node->cluster != NULL) {
             databases_look(worker);

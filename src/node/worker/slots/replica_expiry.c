@@ -78,6 +78,7 @@ void replica_expiry_step(struct worker *worker,
         store_tick(names, worker->now_ms);
         worker->work.buckets +=
             expiry_step(names, worker->now_ms, TICK_EXPIRE_BUCKETS_MAX, name_is_due, &step).units;
+        store_trim_databases(names);
     }
 }
 
