@@ -84,9 +84,9 @@ struct looks {
 
 /* Fetches the header of the key's slot, whose store is usable, and notes its table. */
 static inline void look_at_slot(const struct node *node, struct look look, struct looks *looks) {
+    node_slot_prefetch(node, look.slot);
     const struct table *table = store_table(keyspace_store(node->keyspace, look.slot),
                                             look.connection->database, look.slot);
-    node_slot_prefetch(node, look.slot);
     if (table == NULL) {
         return;
     }
