@@ -208,7 +208,8 @@ START_TEST(scripts_do_not_outrun_eviction) {
 }
 END_TEST
 
-/* Sets `keys` keys in each of the first `databases` databases, and gives a hash an expiring field. */
+/* Sets `keys` keys in each of the first `databases` databases, and gives a hash an expiring
+ * field. */
 static void fill_databases(redisContext *client, int databases, int keys) {
     char command[384];
     snprintf(command, sizeof(command),

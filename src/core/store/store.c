@@ -158,7 +158,9 @@ static bool should_be_dense(const struct store *store, uint32_t database_index) 
     }
     const bool is_only = store->dense_count == is_dense && database_index < store->database_count;
     const uint64_t slots_per_key = is_dense ? SPARSE_SLOTS_PER_KEY : DENSE_SLOTS_PER_KEY;
-    return is_only || database->keys * slots_per_key >= store->slot_count;
+    /* With a common hash tag, any number of keys needs only one table. */
+    const bool is_spread = is_dense || database->sparse_count > STORE_GROUP_SLOTS;
+    return is_only || (is_spread && database->keys * slots_per_key >= store->slot_count);
 }
 
 /* Gives the database the form that suits its keys. The sparse form gets 50% of spare capacity, and
@@ -233,7 +235,8 @@ uint32_t store_trim_database(struct store *store, uint32_t database_index) {
 void store_trim_databases(struct store *store) {
     const uint32_t end = store_incoming(store, store->database_count);
     for (uint32_t i = 0, work = 0; i < end && work < STORE_TRIM_SLOTS_MAX; i++) {
-        work += store_trim_database(store, i);
+        store->trim_next = store->trim_next < end ? store->trim_next : 0;
+        work += store_trim_database(store, store->trim_next++);
     }
 }
 

@@ -40,6 +40,7 @@
 
 /* A value with more elements than this is freed by the graveyard. */
 #define STORE_FREE_AT_ONCE_MAX 64
+/* The work of one store_trim_databases(), in slots. */
 #define STORE_TRIM_SLOTS_MAX 32768
 /* A block from this size on is freed by the background thread: the allocator gives its pages back
  * at once, which takes time. Smaller ones it keeps for a while, which takes less than a message. */
@@ -119,7 +120,8 @@ struct store {
     int64_t expiry_earliest_ms; /* of all databases: no entry expires before */
     struct expiry_pace paces[EXPIRY_WALKS];
     struct expiry_walk walks[EXPIRY_WALKS];
-    uint32_t dense_count;                /* databases in the dense form: database.h */
+    uint32_t dense_count; /* databases in the dense form: database.h */
+    uint32_t trim_next;   /* the database that store_trim_databases() continues with */
     struct eviction_pool *eviction_pool; /* NULL until the first eviction */
     struct adaptive *adaptive;           /* NULL under other policies: adaptive/adaptive.h */
     struct rebase *rebase;               /* NULL if the policy has never been adaptive */
@@ -245,8 +247,8 @@ void store_note_producers(struct store *store, uint32_t database, uint16_t slot,
 
 /* Drops all keys of a database; they go to the graveyard. Answers how many there were. */
 uint64_t store_flush(struct store *store, uint32_t database);
-/* Fits the memory and the form of a database to its keys, and frees the database if it is empty.
- * This changes no data. Returns the work that it did, in slots. */
+/* Fits the memory and the form of a database to its keys, and frees an empty database that no long
+ * read uses. This changes no data. Returns the work that it did, in slots. */
 uint32_t store_trim_database(struct store *store, uint32_t database);
 /* Does the same for all databases, or until it has done about STORE_TRIM_SLOTS_MAX of work. */
 void store_trim_databases(struct store *store);

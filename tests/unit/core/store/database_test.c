@@ -176,13 +176,18 @@ START_TEST(only_one_database_is_dense_before_its_keys_pay_for_that) {
 }
 END_TEST
 
-/* A shard of a large cluster has few slots, which can hold any number of keys. */
-START_TEST(a_database_with_many_keys_in_few_slots_becomes_dense) {
+/* A shard of a large cluster has a few hundred slots, which can hold any number of keys. */
+START_TEST(a_database_with_many_keys_becomes_dense_unless_they_share_a_hash_tag) {
     struct store_fixture fixture;
     open_many(&fixture);
     put_keys(&fixture, 0, 100, LATER_MS);
     for (unsigned i = 0; i < SLOTS; i++) {
         store_fixture_put(&fixture, 1, fixture_key("{tag}", i).text, ENTRY_NO_EXPIRY);
+    }
+    store_trim_databases(fixture.store);
+    ck_assert(!database_is_dense(fixture.store->databases[1]));
+    for (unsigned i = 0; i < 2 * STORE_GROUP_SLOTS; i++) {
+        store_fixture_put(&fixture, 1, key_of(1, i).text, ENTRY_NO_EXPIRY);
     }
     store_trim_databases(fixture.store);
     ck_assert(database_is_dense(fixture.store->databases[1]));
@@ -354,7 +359,7 @@ int main(void) {
         the_memory_of_a_database_follows_its_keys_up_and_down,
         a_database_whose_keys_come_and_go_stays_small_without_trimming,
         only_one_database_is_dense_before_its_keys_pay_for_that,
-        a_database_with_many_keys_in_few_slots_becomes_dense,
+        a_database_with_many_keys_becomes_dense_unless_they_share_a_hash_tag,
         trimming_does_a_bounded_work_and_reaches_every_database,
         a_busy_database_keeps_no_small_one_from_expiring,
         a_walk_survives_the_loss_of_its_table,
