@@ -4,8 +4,8 @@
  *
  *  1. No approved restart and no plan of the balancer evicts keys, unless it was announced. The
  *     balancer never evicts keys under a volatile policy, and never fills a disk.
- *  2. After a crash, a replica that is too small is promoted only if it has more of the WAL than the
- *     others, or if all are too small. A shard always gets a new primary.
+ *  2. After a crash, a replica that is too small is promoted only if it has more of the WAL than
+ *     the others, or if all are too small. A shard always gets a new primary.
  *  3. Following the printed advice ends each finding: a warning of /health/stoppable, and a plan
  *     that is on hold.
  *

@@ -12,8 +12,8 @@
 
 /* Startup has loaded the data, and nothing has been evicted yet. Under a stop. */
 void memory_warning_after_load(struct node *node);
-/* The worker is about to evict a key. Records that, and warns if many keys must follow, or if the node is evicting
- * what its primary has sent, as during a full sync. */
+/* The worker is about to evict a key. Records that, and warns if many keys must follow, or if the
+ * node is evicting what its primary has sent, as during a full sync. */
 void memory_warning_before_eviction(const struct worker *worker);
 /* A slot migration is about to bring this much data. Warns if the node will evict keys for it. */
 void memory_warning_before_arrival(const struct worker *worker, uint64_t bytes);

@@ -55,7 +55,9 @@ static const struct member_node *find_successor(const struct member *member) {
 
 /* Whether the node would lose data that this node keeps. */
 static bool is_too_small(const struct member *member, const struct member_node *node) {
-    return capacity_is_worse(&node->pulse.capacity, &member_self(member)->pulse.capacity);
+    const struct capacity *own = &member_self(member)->pulse.capacity;
+    const struct capacity capacity = fitness_capacity_of(node, own->usage.used_bytes);
+    return capacity_is_worse(&capacity, own);
 }
 
 bool member_stop_is_worth_waiting(const struct member *member, const struct member_node *ready,
@@ -75,9 +77,11 @@ static bool spares_eviction(const struct member *member, uint16_t me) {
         return successor != NULL && is_too_small(member, successor);
     }
     MEMBER_FOR_MATES(member, i) {
-        if (!map->nodes[i].no_failover && !map_is_remote_copy(map, i) &&
+        const struct member_node *node = node_at(member, i);
+        if (node != NULL && node->is_heard && member_disk_of(node) == MEMBER_DISK_WRITES &&
+            !map->nodes[i].no_failover && !map_is_remote_copy(map, i) &&
             !has_copy(member, &map->nodes[i]) &&
-            member_stop_is_worth_waiting(member, successor, node_at(member, i))) {
+            member_stop_is_worth_waiting(member, successor, node)) {
             return true;
         }
     }
@@ -88,9 +92,12 @@ uint64_t member_stop_shortage_bytes(const struct member *member) {
     const struct member_node *successor =
         member->role == MEMBER_PRIMARY && member_shard(member) != NULL ? find_successor(member)
                                                                        : NULL;
-    return successor != NULL && is_too_small(member, successor)
-               ? capacity_loss_bytes(&successor->pulse.capacity)
-               : 0;
+    if (successor == NULL || !is_too_small(member, successor)) {
+        return 0;
+    }
+    const struct capacity capacity =
+        fitness_capacity_of(successor, member->replication.usage.used_bytes);
+    return capacity_loss_bytes(&capacity);
 }
 
 /* Returns what the shard of node ME would lose without that node. A loss counts only if waiting

@@ -6,8 +6,9 @@
 /* Longer host names are cut, so that the advice fits in the report. */
 #define ADDRESS_BYTES 96
 
-/* The data that a shard receives. */
+/* The data that a shard has, and the data that it receives. */
 struct arrival {
+    uint64_t held_bytes;
     uint64_t memory_bytes;
     uint64_t disk_bytes; /* uncompressed */
 };
@@ -40,16 +41,15 @@ static void sum_arrivals(const struct balance_schedule *schedule,
                          const struct balance_problem *problem, const struct map *map,
                          const struct capacity *capacities, struct arrival *arrivals) {
     static const struct capacity uncompressed;
-    uint64_t held_bytes[MAP_NODES_MAX] = {0};
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         if (problem->slots[slot].holder != MAP_NOBODY) {
-            held_bytes[problem->slots[slot].holder] += problem->slots[slot].bytes;
+            arrivals[problem->slots[slot].holder].held_bytes += problem->slots[slot].bytes;
         }
     }
     for (uint32_t i = 0; i < schedule->slot_count; i++) {
         const struct scheduled_slot *slot = &schedule->slots[i];
         const struct capacity source = {
-            .usage = {.used_bytes = held_bytes[slot->source],
+            .usage = {.used_bytes = arrivals[slot->source].held_bytes,
                       .saved_bytes =
                           capacities[map->shards[slot->source].primary].usage.saved_bytes}};
         const struct capacity *target = &capacities[map->shards[slot->target].primary];
@@ -72,8 +72,11 @@ struct balance_fit balance_fit_of(const struct balance_schedule *schedule,
         }
         const uint16_t primary = map->shards[shard].primary;
         const uint16_t small_disk = find_small_disk(map, shard, capacities, arrivals[shard]);
+        /* The usage of an earlier version is unknown, so its own slots count as added. */
+        const uint64_t unknown_bytes =
+            capacities[primary].usage.used_bytes == 0 ? arrivals[shard].held_bytes : 0;
         const struct capacity_verdict verdict =
-            capacity_judge(&capacities[primary], arrivals[shard].memory_bytes);
+            capacity_judge(&capacities[primary], unknown_bytes + arrivals[shard].memory_bytes);
         fit.must_wait = verdict.is_harmful || small_disk != MAP_NOBODY;
         if (small_disk != MAP_NOBODY) {
             (void)snprintf(fit.text, sizeof(fit.text),

@@ -19,14 +19,13 @@
 /* The largest size of a report without its list of moves. */
 #define REPORT_HEAD_BYTES (32 + BALANCE_SENTENCE_BYTES)
 
-#define BALANCER_LACKS_CAPACITY "The plan is on hold because "
-
 _Static_assert(sizeof(BALANCER_AWAITS_DECISION) <= BALANCE_SENTENCE_BYTES, "it is one sentence");
 
 struct balancer {
     struct balance_settings settings;
     enum balance_state state;
     char sentence[BALANCE_SENTENCE_BYTES];
+    bool lacks_capacity; /* the sentence says so */
     uint32_t uneven_periods;
     uint32_t missing_periods;
     uint32_t pause_periods;                                   /* that are left */
@@ -47,6 +46,7 @@ enter(struct balancer *balancer, enum balance_state state, const char *format, .
     vsnprintf(balancer->sentence, sizeof(balancer->sentence), format, arguments);
     va_end(arguments);
     balancer->state = state;
+    balancer->lacks_capacity = false;
     if (state != BALANCE_IS_SUGGESTED && state != BALANCE_IS_MOVING) {
         balancer->schedule.slot_count = 0;
         balancer->begun_count = 0;
@@ -167,8 +167,8 @@ static void wait_for_shard(struct balancer *balancer, const struct map *map, uin
             : "enough replicas for its write-quorum");
 }
 
-/* Chooses the slots that are to move, by their mean loads. Waits if a target lacks the capacity, and
- * otherwise announces any eviction. */
+/* Chooses the slots that are to move, by their mean loads. Waits if a target lacks the capacity,
+ * and otherwise announces any eviction. */
 static void plan(struct balancer *balancer, const struct map *map,
                  const struct capacity *capacities) {
     struct balance_schedule *schedule = &balancer->schedule;
@@ -190,7 +190,8 @@ static void plan(struct balancer *balancer, const struct map *map,
     }
     const struct balance_fit fit = balance_fit_of(schedule, &balancer->problem, map, capacities);
     if (fit.must_wait) {
-        enter(balancer, BALANCE_IS_WAITING, BALANCER_LACKS_CAPACITY "%s", fit.text);
+        enter(balancer, BALANCE_IS_WAITING, "The plan is on hold because %s", fit.text);
+        balancer->lacks_capacity = true;
         return;
     }
     bool is_auto = balancer->settings.mode == BALANCE_AUTO;
@@ -243,7 +244,7 @@ static void judge(struct balancer *balancer, const struct map *map,
     } else if (++balancer->uneven_periods >= BALANCER_UNEVEN_PERIODS) {
         plan(balancer, map, capacities);
     } else if (balancer->state == BALANCE_IS_EVEN ||
-               (balancer->state == BALANCE_IS_WAITING && !balancer_lacks_capacity(balancer))) {
+               (balancer->state == BALANCE_IS_WAITING && !balancer->lacks_capacity)) {
         enter(balancer, BALANCE_IS_WAITING,
               "The shards appear unbalanced; measuring again to confirm");
     }
@@ -353,8 +354,7 @@ enum balance_state balancer_state(const struct balancer *balancer) {
 }
 
 bool balancer_lacks_capacity(const struct balancer *balancer) {
-    return strncmp(balancer->sentence, BALANCER_LACKS_CAPACITY, strlen(BALANCER_LACKS_CAPACITY)) ==
-           0;
+    return balancer->lacks_capacity;
 }
 
 const char *balancer_sentence(const struct balancer *balancer) {

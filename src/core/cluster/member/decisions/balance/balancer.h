@@ -13,8 +13,8 @@
  *  3. No move begins while `moves_max` are running. Its moves' rates add up to at most `rate_max`.
  *  4. A slot that was moved stays for BALANCER_REST_PERIODS, unless shards or weights change.
  *  5. A barred shard gets no slots. It keeps its own slots, unless its weight is 0.
- *  6. No plan is suggested or begun that the capacity rule (core/store/capacity.h) finds harmful for
- *     a target, or that exceeds the free disk space of a node in a target's shard.
+ *  6. No plan is suggested or begun that the capacity rule (core/store/capacity.h) finds harmful
+ *     for a target, or that exceeds the free disk space of a node in a target's shard.
  *
  * Nothing of this is in the group's state. A new leader waits for the running moves, and measures
  * anew.

@@ -7,6 +7,7 @@
 #include "core/cluster/member/decisions/config/member_scripts.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
+#include "core/cluster/member/safety/fitness.h"
 #include "core/store/features.h"
 
 /* A report counts for so many periods, and for the time in which a node fails. */
@@ -159,7 +160,7 @@ static void look(struct member *member) {
         const struct map *map = member->state.map;
         struct capacity *capacities = memory_alloc_zeroed(map->nodes_count * sizeof(*capacities));
         for (uint16_t i = 0; i < map->nodes_count; i++) {
-            capacities[i] = member_node_at(member, i)->pulse.capacity;
+            capacities[i] = fitness_capacity_of(member_node_at(member, i), 0);
         }
         balancer_look(member->balance->balancer, map, capacities);
         memory_free(capacities);
