@@ -293,7 +293,7 @@ struct copies_question {
     struct shutdown_copies copies;
 };
 
-/* Records that the WAL could not write for lack of space were never acknowledged. Under a stop. */
+/* This node has not acknowledged the records that its WAL lacks the space for. Under a stop. */
 static void answer_copies_question(void *context) {
     struct copies_question *question = context;
     const struct node *node = &question->server->node;
@@ -344,8 +344,8 @@ static bool end(struct server *server, const struct shutdown_step *step,
                         server->options->server.dbfilename);
         }
         if (step->lacks_snapshot) {
-            log_warning("Exiting without a final snapshot. No data is lost, because this "
-                        "replica's append-only log or its primary has all of it.");
+            log_warning("Exiting without a final snapshot. This replica's append-only log or its "
+                        "primary has every write that this replica has acknowledged.");
         }
         return true;
     }

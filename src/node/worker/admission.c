@@ -350,10 +350,8 @@ static bool is_suspended(const struct worker *worker, const struct connection *c
 
 /* Whether the connection's write quorum needs a replica that has space only for deletions. */
 static bool replicas_lack_space(const struct node *node, const struct connection *connection) {
-    const uint32_t chosen = quorum_gate_choice(connection).members;
-    const uint32_t members = chosen != 0 ? chosen : quorum_gate_members(node);
-    return members > 1 && quorum_is_primary(&node->quorum) &&
-           quorum_lacks_space(&node->quorum, members - 1);
+    const uint32_t members = quorum_gate_members_of(connection);
+    return members > 1 && quorum_lacks_space(&node->quorum, members - 1);
 }
 
 bool admission_has_replicas(const struct node *node) {

@@ -110,9 +110,7 @@ uint32_t quorum_gate_members(const struct node *node) {
                                                                     : members;
 }
 
-/* W as it is now; the replies of a replica, and those of a Sentinel port, wait for no other
- * node. */
-static uint32_t members_of(const struct connection *connection) {
+uint32_t quorum_gate_members_of(const struct connection *connection) {
     const struct node *node = connection->home->node;
     const struct quorum_gate *gate = connection->quorum;
     if (!quorum_is_primary(&node->quorum) || connection->face == FACE_SENTINEL) {
@@ -313,7 +311,7 @@ void quorum_gate_mark(const struct worker *worker, struct connection *connection
     struct held_reply mark = {
         .end = reply_mark_here(&connection->reply),
         .position = connection->gate,
-        .members = shows_data ? members_of(connection) : 1,
+        .members = shows_data ? quorum_gate_members_of(connection) : 1,
         .readers = is_read(flags) ? gate->choice.readers : 1,
         .leased_slot = NOT_LEASED,
         .is_open = (flags & CONNECTION_FOLLOWS) != 0,

@@ -57,6 +57,9 @@ struct quorum_choice {
 /* Returns W, as the options say or the cluster has promised. A released stand-in has no data, so
  * its W is 1. */
 uint32_t quorum_gate_members(const struct node *node);
+/* Returns the connection's current W. The replies of a replica, and those of a Sentinel port, wait
+ * for no other node. */
+uint32_t quorum_gate_members_of(const struct connection *connection);
 
 /* What the connection asks for. */
 struct quorum_choice quorum_gate_choice(const struct connection *connection);
