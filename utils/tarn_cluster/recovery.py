@@ -339,7 +339,7 @@ class RecoveryRun(Run):
     def _lower_options(self, guide: Node, plan: RecoveryPlan) -> None:
         """Runs `config set`. A node that cannot save the change is reported there, and serves all the same."""
         words = [word for option, (_, new) in plan.options.items() for word in (option, str(new))]
-        args = {**vars(self.args), "node": guide.address, "action": "set", "words": words, "yes": True}
+        args = {**vars(self.args), "node": guide.address, "action": "set", "words": words, "yes": True, "force": False}
         settings = SettingsRun(argparse.Namespace(**args), self.console, self.access)
         for option, (old, _) in plan.options.items():
             # A new override must be removed later, or it would keep hiding the configuration files.
