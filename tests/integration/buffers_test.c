@@ -422,6 +422,118 @@ START_TEST(commands_decompress_no_more_than_the_cgroup_limit_allows) {
 }
 END_TEST
 
+#define PAGES 4000 /* of 40 kB, more than the limit of the mock cgroup */
+#define COMPRESSING "--maxmemory 60mb --value-compression yes " NO_WAL
+#define SPILLING "--maxmemory 60mb --cold-size-max 1gb --save \"\" --appendfsync no"
+
+/* Runs these commands for each of `count` pages, in a transaction between two increments. Returns
+ * the reply of EXEC, or NULL if the client is disconnected. */
+static redisReply *exec_for_pages(const struct server *server, const char *const commands[2],
+                                  int count) {
+    redisContext *client = server_connect(server);
+    int sent = 4;
+    redisAppendCommand(client, "MULTI");
+    redisAppendCommand(client, "INCR before");
+    for (int i = 0; i < 2; i++) {
+        for (int page = 0; commands[i] != NULL && page < count; page++, sent++) {
+            redisAppendCommand(client, commands[i], page);
+        }
+    }
+    redisAppendCommand(client, "INCR after");
+    redisAppendCommand(client, "EXEC");
+    void *reply = NULL;
+    for (; sent > 0; sent--) {
+        freeReplyObject(reply);
+        reply = NULL;
+        if (redisGetReply(client, &reply) != REDIS_OK) {
+            break;
+        }
+    }
+    redisFree(client);
+    return reply;
+}
+
+static const struct {
+    const char *options;
+    const char *commands[2];
+    int count;
+} greedy_transactions[] = {
+    {"--workers 1 " COMPRESSING, {"GET page:%d"}, PAGES},
+    {"--workers 3 " COMPRESSING, {"MGET none page:%d none"}, PAGES},
+    {"--workers 3 " SPILLING, {"GET page:%d"}, PAGES},
+    /* The reads fit, but the writes then displace the values that the reply refers to. */
+    {"--workers 1 " COMPRESSING, {"GET page:%d", "APPEND page:%d x"}, PAGES / 3},
+};
+
+START_TEST(a_huge_transaction_stays_within_the_cgroup_limit_and_makes_all_its_writes) {
+    if (server_is_sanitized()) {
+        unit_skip("a sanitizer needs more memory");
+        return;
+    }
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_SELF, "0::/pod\n"});
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/pod/memory.max", "115343360\n"});
+    struct server server =
+        server_start(greedy_transactions[_i].options, "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    char bitop[16 * PAGES] = "BITOP OR all";
+    for (int i = 0; i < PAGES; i++) {
+        freeReplyObject(redisCommand(client, "SETRANGE page:%d 39999 x", i));
+        snprintf(bitop + strlen(bitop), sizeof(bitop) - strlen(bitop), " page:%d", i);
+    }
+    redisReply *reply = exec_for_pages(&server, greedy_transactions[_i].commands, 100);
+    ck_assert(reply != NULL && reply->type == REDIS_REPLY_ARRAY);
+    for (size_t i = 0; i < reply->elements; i++) {
+        ck_assert_int_ne(reply->element[i]->type, REDIS_REPLY_ERROR);
+    }
+    freeReplyObject(reply);
+
+    freeReplyObject(
+        exec_for_pages(&server, greedy_transactions[_i].commands, greedy_transactions[_i].count));
+    EXPECT(client, "[2 2]", "MGET before after");
+    reply = redisCommand(client, bitop, NULL);
+    ck_assert(reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "OOM ", 4) == 0);
+    freeReplyObject(reply);
+    expect_peak(&server, 110 * MIB + status_bytes(&server, "RssFile:"));
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
+START_TEST(only_references_that_keep_memory_alive_can_exhaust_it) {
+    if (server_is_sanitized()) {
+        unit_skip("a sanitizer needs more memory");
+        return;
+    }
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_SELF, "0::/pod\n"});
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/pod/memory.max", "104857600\n"});
+    struct server server = server_start("--workers 1", NO_WAL, "--control-group-root", root, NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, ":1000000", "SETRANGE page 999999 x");
+    redisReply *reply = exec_for_pages(&server, (const char *[]){"GET page", NULL}, 120);
+    ck_assert(reply != NULL && reply->elements == 122 && reply->element[120]->len == 1000000);
+    freeReplyObject(reply);
+
+    /* Each write copies the value, because the reply refers to it. */
+    EXPECT(client, "+OK", "MULTI");
+    for (int i = 0; i < 120; i++) {
+        EXPECT(client, "+QUEUED", "GET page");
+        EXPECT(client, "+QUEUED", "APPEND page x");
+    }
+    expect_no_reply(client, "EXEC");
+    client = server_connect(&server);
+    EXPECT(client, ":1000120", "STRLEN page");
+    expect_peak(&server, 100 * MIB + status_bytes(&server, "RssFile:"));
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
 START_TEST(a_limited_address_space_does_not_end_the_server) {
     if (server_is_sanitized()) {
         unit_skip("a sanitizer cannot run with little address space");
@@ -677,6 +789,7 @@ int main(void) {
         a_script_in_an_aof_runs_in_full_despite_a_lack_of_memory,
         requests_and_unread_replies_stay_within_the_cgroup_limit,
         commands_decompress_no_more_than_the_cgroup_limit_allows,
+        only_references_that_keep_memory_alive_can_exhaust_it,
         a_limited_address_space_does_not_end_the_server,
         freed_addresses_are_returned_if_they_are_limited,
         a_transaction_leaves_memory_to_read_its_log_records_back,
@@ -687,5 +800,12 @@ int main(void) {
         published_messages_evict_no_keys,
         a_lack_of_memory_closes_the_bus_link_to_a_stopped_node,
     };
-    return unit_run(unit_suite("buffers", tests, UNIT_COUNT(tests)));
+    Suite *suite = unit_suite("buffers", tests, UNIT_COUNT(tests));
+    TCase *tcase = tcase_create("transactions");
+    tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+    tcase_add_loop_test(tcase,
+                        a_huge_transaction_stays_within_the_cgroup_limit_and_makes_all_its_writes,
+                        0, UNIT_COUNT(greedy_transactions));
+    suite_add_tcase(suite, tcase);
+    return unit_run(suite);
 }

@@ -6,6 +6,9 @@
 
 #define REPLY_BLOCKS_CAPACITY_MIN 4
 #define VERBATIM_EXTENSION_BYTES 3
+/* A reply leaves this fraction of the size of its blocks available, up to a maximum. */
+#define BLOCKS_MARGIN_PART 8
+#define BLOCKS_MARGIN_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
 void reply_init(struct reply *reply, int protocol) {
     ASSERT(protocol == 2 || protocol == 3);
@@ -39,6 +42,7 @@ void reply_refuse(struct reply *reply, struct reply_mark mark) {
     reply_rewind(reply, mark);
     reply_error(reply,
                 "OOM The reply is too large for the available memory. Request less data at once");
+    reply->checked_bytes += reply->buffer.length - mark.at; /* The error must not cut the reply. */
 }
 
 void reply_cut(struct reply *reply) {
@@ -48,14 +52,40 @@ void reply_cut(struct reply *reply) {
     }
 }
 
+void reply_resume(struct reply *reply) {
+    ASSERT(reply->is_cut);
+    reply->is_cut = false;
+    reply->has_new_blocks = false;
+    reply->checked_bytes = headroom_next_check(reply->buffer.length + reply->private_bytes);
+}
+
+/* Whether the reply may go on referring to blocks. A reference is free only while the key keeps the
+ * block: the value may have been decompressed or read from disk for this reply, or be overwritten
+ * next. Such blocks are resident already and are never copied, so only further growth must fit. */
+static bool has_memory_for_blocks(const struct reply *reply) {
+    const size_t part = reply->blocks_bytes / BLOCKS_MARGIN_PART;
+    return reply->blocks_bytes <= HEADROOM_SMALL_BYTES ||
+           reply->checked_bytes >= REPLY_NEVER_CHECKED ||
+           headroom_has_pages(HEADROOM_SMALL_BYTES +
+                              (part < BLOCKS_MARGIN_BYTES_MAX ? part : BLOCKS_MARGIN_BYTES_MAX));
+}
+
+/* Only a check that succeeds allows further growth. Otherwise each refused command of a transaction
+ * would let the next ones add to the reply unchecked. */
 bool reply_check_limits(struct reply *reply) {
     if (reply->is_cut) {
         return true;
     }
     const bool is_over = reply->bytes_max != 0 && reply_bytes(reply) >= reply->bytes_max;
-    reply->is_cut = is_over || !reply_has_memory_for(reply, 0);
+    const size_t bytes = reply->buffer.length + reply->private_bytes;
+    const bool has_new_text = bytes >= reply->checked_bytes + REPLY_UNCHECKED_BYTES;
+    reply->is_cut = is_over || (has_new_text && !reply_has_memory_for(reply, 0)) ||
+                    (reply->has_new_blocks && !has_memory_for_blocks(reply));
     reply->cut_bytes = is_over ? reply->bytes_max : reply_bytes(reply);
-    reply->checked_bytes = headroom_next_check(reply->buffer.length + reply->private_bytes);
+    if (!reply->is_cut) {
+        reply->has_new_blocks = false;
+        reply->checked_bytes = has_new_text ? headroom_next_check(bytes) : reply->checked_bytes;
+    }
     return reply->is_cut;
 }
 
@@ -157,7 +187,10 @@ static void push_block(struct reply *reply, struct reply_block item) {
         reply->blocks_capacity = capacity;
     }
     reply->blocks[reply->blocks_count++] = item;
+    const size_t before = reply->blocks_bytes;
     reply->blocks_bytes += item.length;
+    reply->has_new_blocks |=
+        before / REPLY_UNCHECKED_BLOCK_BYTES != reply->blocks_bytes / REPLY_UNCHECKED_BLOCK_BYTES;
 }
 
 void reply_bulk_block(struct reply *reply, struct block *block, size_t offset, size_t length) {
@@ -365,7 +398,9 @@ void reply_rewind(struct reply *reply, struct reply_mark mark) {
     }
     if (UNLIKELY(reply->is_cut) && reply_bytes(reply) < reply->cut_bytes) {
         reply->is_cut = false;
-        reply->checked_bytes = reply->buffer.length + reply->private_bytes;
+        reply->has_new_blocks = false;
+        const size_t bytes = reply->buffer.length + reply->private_bytes;
+        reply->checked_bytes = bytes < reply->checked_bytes ? bytes : reply->checked_bytes;
         buffer_shrink(&reply->buffer); /* Its unused capacity would count toward maxmemory. */
     }
 }

@@ -23,6 +23,10 @@
 
 /* A reply may grow by this much without a check of the available memory. */
 #define REPLY_UNCHECKED_BYTES ((size_t)256 * 1024)
+/* The same for the blocks that it refers to. */
+#define REPLY_UNCHECKED_BLOCK_BYTES ((size_t)2 * 1024 * 1024)
+/* As reply.checked_bytes, this value turns both checks off. */
+#define REPLY_NEVER_CHECKED (SIZE_MAX / 2)
 
 struct reply_block {
     size_t at;           /* bytes of the buffer that go out before it */
@@ -39,6 +43,7 @@ struct reply {
     size_t blocks_bytes;  /* sum of the lengths */
     int protocol;         /* 2 or 3 */
     bool is_cut;          /* elements were left out: the reply must not be sent */
+    bool has_new_blocks;  /* blocks_bytes has grown enough for another check of the memory */
     size_t bytes_max;     /* a larger reply is never sent: see reply_is_full(); 0: no limit */
     size_t memory_max;    /* likewise, for reply_own_bytes() */
     size_t private_bytes; /* of blocks_bytes, those of blocks that were made for this reply */
@@ -74,6 +79,8 @@ void reply_refuse(struct reply *reply, struct reply_mark mark);
 
 /* Marks the reply as cut, until its latest content is rewound. */
 void reply_cut(struct reply *reply);
+/* Lets a cut reply grow as if it had just passed a check. The caller must cut it again. */
+void reply_resume(struct reply *reply);
 
 /* The slow half of reply_is_full(). */
 bool reply_check_limits(struct reply *reply);
@@ -82,7 +89,7 @@ bool reply_check_limits(struct reply *reply);
  * marked as cut, and is never sent. A command asks before each element that it writes, and omits
  * the rest, so the count that it wrote before need not be right. */
 static inline bool reply_is_full(struct reply *reply) {
-    if (LIKELY(!reply->is_cut &&
+    if (LIKELY(!reply->is_cut && !reply->has_new_blocks &&
                reply->buffer.length + reply->private_bytes <
                    reply->checked_bytes + REPLY_UNCHECKED_BYTES &&
                (reply->bytes_max == 0 || reply_bytes(reply) < reply->bytes_max))) {

@@ -54,6 +54,7 @@ static inline bool result_reply_lacks_memory(const struct call *call) {
 static inline void result_reply_keep(struct reply *reply) {
     const size_t bytes = reply->buffer.length + reply->private_bytes;
     reply->checked_bytes = bytes > reply->checked_bytes ? bytes : reply->checked_bytes;
+    reply->has_new_blocks = false;
 }
 
 #endif

@@ -70,7 +70,7 @@ void imported_script_call(struct script_run *run, const struct queued_command *c
         .sees_all_databases = true,
     };
     /* The script succeeded at its source. A refused reply would silently drop its later writes. */
-    call.reply->checked_bytes = SIZE_MAX / 2;
+    call.reply->checked_bytes = REPLY_NEVER_CHECKED;
     struct crash_context context;
     crash_context_enter(&context, crash_details_nested, command);
     row->run(&call);

@@ -354,7 +354,9 @@ void machine_run(struct machine *machine, struct script_run *run) {
     connection->reply.memory_max = 0;
     /* In a transaction whose reply has been cut, the script must still see whole replies. */
     const bool was_cut = connection->reply.is_cut;
-    connection->reply.is_cut = false;
+    if (UNLIKELY(was_cut)) {
+        reply_resume(&connection->reply);
+    }
     run->mark = reply_mark_here(&connection->reply);
     machine->run = run;
     connection->flags |= CONNECTION_IN_SCRIPT;

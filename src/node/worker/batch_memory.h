@@ -18,6 +18,7 @@
 /* Begins the checks for a request. The records of earlier requests do not use up its allowance. */
 static inline void batch_memory_begin(struct worker *worker) {
     worker->batch_allowed_bytes = oplog_batch_bytes(&worker->batch) + HEADROOM_SMALL_BYTES;
+    worker->expanded_bytes = 0;
 }
 
 /* Raises the allowance by the arguments of a transaction's writes and scripts, so that only larger

@@ -425,7 +425,8 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
     notes_watch_group(worker);
     struct crash_context context;
     crash_context_enter(&context, crash_details_nested, queued);
-    if (LIKELY(!worker->may_expand) || expansion_admit(worker, connection, queued)) {
+    if (LIKELY(!worker->may_expand && !worker->may_fetch) ||
+        expansion_admit(worker, connection, queued)) {
         run(worker, connection, queued, NULL);
     }
     crash_context_leave(&context);
@@ -930,12 +931,14 @@ __attribute__((noinline)) static bool prepare_values(struct worker *worker,
                                                      enum dispatch_outcome *outcome) {
     const struct request_list *list = connection->requests;
     const struct queued_command command = command_of(connection, &list->items[list->next]);
-    *outcome = worker->may_fetch ? fetching_prepare(worker, connection, is_stopped) : DISPATCH_DONE;
+    bool is_cold = false;
+    *outcome = worker->may_fetch ? fetching_prepare(worker, connection, is_stopped, &is_cold)
+                                 : DISPATCH_DONE;
     return *outcome == DISPATCH_DONE &&
-           (!worker->may_expand || expansion_admit(worker, connection, &command));
+           ((!worker->may_expand && !is_cold) || expansion_admit(worker, connection, &command));
 }
 
-/* Whether the next request can run without reading the disk, and its compressed values fit in
+/* Whether the next request can run without reading the disk, and its cold values fit in
  * memory. If not, *outcome says how the request waits, or that it was refused. Comes after
  * make_room(), which may compress or spill. */
 static inline bool has_values(struct worker *worker, struct connection *connection, bool is_stopped,

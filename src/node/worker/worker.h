@@ -156,26 +156,27 @@ struct worker {
     struct list closing;   /* by link */
     struct list leaving[KEYSPACE_STORES_MAX]; /* to be sent to that worker */
     bool has_leaving;
-    struct list stopping;          /* to wait for a stop, once the tick is appended */
-    struct list gated;             /* by write_link: output that waits for the log: gate.h */
-    bool gated_may_go;             /* some of them: the tick had no writes left for them */
-    struct list held;              /* requests that wait for a gate, for room in log or image */
-    enum wait_cause hold_cause;    /* of the request that was last told to wait */
-    atomic_uint keys_reads;        /* unfinished KEYS of its own connections: long_reads.h */
-    struct list quorum_gates;      /* whose replies wait for others: quorum_gate.h */
-    bool is_late;                  /* a command took long since the clock was read */
-    bool evicts_on;                /* memory is short, and the next tick shall evict more */
-    uint64_t memory_ceiling;       /* while evictions go on: commands may take no more */
-    int64_t clients_due_bytes;     /* memory_thread_bytes() at which clients are measured early */
-    int64_t clients_step_bytes;    /* the growth between two such measurements */
-    bool may_hold;                 /* log or image may have no room in this tick */
-    bool may_expand;               /* the node has had compressed values lately: cold/expansion.h */
-    bool may_fetch;                /* the node had cold values at the tick's begin */
-    bool log_has_failed;           /* at the tick's begin: nothing new can be appended for now */
-    bool private_may_refuse;       /* admission_may_refuse() */
-    struct oplog_batch batch;      /* effects that are not appended yet */
-    size_t batch_allowed_bytes;    /* for batch_memory.h; 0 while the checks are off */
-    bool batch_is_refused;         /* a memory check of the current request has failed */
+    struct list stopping;       /* to wait for a stop, once the tick is appended */
+    struct list gated;          /* by write_link: output that waits for the log: gate.h */
+    bool gated_may_go;          /* some of them: the tick had no writes left for them */
+    struct list held;           /* requests that wait for a gate, for room in log or image */
+    enum wait_cause hold_cause; /* of the request that was last told to wait */
+    atomic_uint keys_reads;     /* unfinished KEYS of its own connections: long_reads.h */
+    struct list quorum_gates;   /* whose replies wait for others: quorum_gate.h */
+    bool is_late;               /* a command took long since the clock was read */
+    bool evicts_on;             /* memory is short, and the next tick shall evict more */
+    uint64_t memory_ceiling;    /* while evictions go on: commands may take no more */
+    int64_t clients_due_bytes;  /* memory_thread_bytes() at which clients are measured early */
+    int64_t clients_step_bytes; /* the growth between two such measurements */
+    bool may_hold;              /* log or image may have no room in this tick */
+    bool may_expand;            /* the node has had compressed values lately: cold/expansion.h */
+    bool may_fetch;             /* the node had cold values at the tick's begin */
+    bool log_has_failed;        /* at the tick's begin: nothing new can be appended for now */
+    bool private_may_refuse;    /* admission_may_refuse() */
+    struct oplog_batch batch;   /* effects that are not appended yet */
+    size_t batch_allowed_bytes; /* for batch_memory.h; 0 while the checks are off */
+    size_t expanded_bytes; /* by the running script or EXEC, since cold/expansion.c has checked */
+    bool batch_is_refused; /* a memory check of the current request has failed */
     uint16_t changed_slots[SLOTS]; /* by those effects */
     uint32_t changed_count;
     bool has_changed_all;          /* by an effect of node scope */

@@ -1,4 +1,4 @@
-/* Expansion: protects a node from commands that turn compressed values into much more memory.
+/* Expansion: protects a node from commands that turn cold values into much more memory.
  *
  * Thread: the worker that runs the command.
  */
@@ -8,9 +8,9 @@
 #include "node/worker/dispatch.h"
 
 /* Before a command runs. Returns false, with an error reply, if the process cannot hold all the
- * values that the command would decompress. Also declares a large output as transit memory
- * (connection/transit.h): it can exceed all the compressed data, so counting it could evict every
- * key. */
+ * values that the command would decompress or read from disk. With compression, also declares a
+ * large output as transit memory (connection/transit.h): it can exceed all the compressed data, so
+ * counting it could evict every key. */
 bool expansion_admit(struct worker *worker, struct connection *connection,
                      const struct queued_command *command);
 

@@ -1,6 +1,8 @@
 #include "node/worker/cold/fetching.h"
 
+#include "base/headroom.h"
 #include "core/commands/value_needs.h"
+#include "core/store/cold/cold_space.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/databases.h"
@@ -61,6 +63,12 @@ static bool warm_fetched(struct call_environment *environment, const struct plac
     return fetch != NULL &&
            (cold_batch_warm(fetch->batch, place) ||
             (fetch->supplement != NULL && cold_batch_warm(fetch->supplement, place)));
+}
+
+bool fetching_has_value(const struct worker *worker, const struct store *store,
+                        const struct entry *entry) {
+    const struct cold_record record = cold_record_of(store, entry);
+    return fetch_find(running_fetch(worker), &record) != NULL;
 }
 
 /* ---- the search for cold values ---- */
@@ -196,6 +204,15 @@ bool fetching_is_needed(struct worker *worker, const struct call *call) {
 
 static void fetch_done(struct worker *worker, void *context);
 
+/* Whether the available memory holds the batch and the values that are warmed from it. The batches
+ * that other workers are reading may not be resident yet. */
+static bool batch_fits(const struct worker *worker, const struct cold_batch *batch) {
+    const size_t bytes = cold_batch_bytes(batch);
+    return bytes <= HEADROOM_SMALL_BYTES ||
+           headroom_has_pages(2 * bytes +
+                              cold_figure(&node_cold(worker->node)->figures.batch_bytes));
+}
+
 /* Has the fetch's last batch read. */
 static void fetch_start(struct worker *worker, struct fetch *fetch) {
     list_push_back(&worker->fetching->reading, &fetch->link);
@@ -203,11 +220,26 @@ static void fetch_start(struct worker *worker, struct fetch *fetch) {
     cold_batch_start(worker, fetch_last_batch(fetch), fetch_done, fetch);
 }
 
-/* Starts the queued fetches in their order, as far as the worker's budget allows. */
+/* Ends the wait of the fetch's connection, or frees the fetch if the connection is gone. */
+static void fetch_resume(struct worker *worker, struct fetch *fetch) {
+    if (fetch->connection == NULL) {
+        fetch_free(fetch);
+    } else {
+        mail_send(worker, fetch->connection, worker->index);
+    }
+}
+
+/* Starts the queued fetches in their order, as far as the worker's budget allows. A batch that no
+ * longer fits in memory stays unread. */
 static void start_queued(struct worker *worker) {
     struct fetching *fetching = worker->fetching;
     while (!list_is_empty(&fetching->queued) && fetching->reading_bytes < FETCHING_WORKER_BYTES) {
-        fetch_start(worker, LIST_ENTRY(list_pop_front(&fetching->queued), struct fetch, link));
+        struct fetch *fetch = LIST_ENTRY(list_pop_front(&fetching->queued), struct fetch, link);
+        if (batch_fits(worker, fetch_last_batch(fetch))) {
+            fetch_start(worker, fetch);
+        } else {
+            fetch_resume(worker, fetch);
+        }
     }
 }
 
@@ -216,11 +248,7 @@ static void fetch_done(struct worker *worker, void *context) {
     struct fetch *fetch = context;
     list_remove(&fetch->link);
     worker->fetching->reading_bytes -= cold_batch_bytes(fetch_last_batch(fetch));
-    if (fetch->connection == NULL) {
-        fetch_free(fetch);
-    } else {
-        mail_send(worker, fetch->connection, worker->index);
-    }
+    fetch_resume(worker, fetch);
     start_queued(worker);
 }
 
@@ -246,11 +274,11 @@ static void park(struct worker *worker, struct fetch *fetch) {
     if (is_at_home(worker, connection)) {
         connection_mark_output(connection);
     }
-    if (cold_batch_bytes(fetch_last_batch(fetch)) <= FETCHING_SMALL_BYTES_MAX) {
+    if (cold_batch_bytes(fetch_last_batch(fetch)) <= FETCHING_SMALL_BYTES_MAX ||
+        worker->fetching->reading_bytes < FETCHING_WORKER_BYTES) {
         fetch_start(worker, fetch);
     } else {
         list_push_back(&worker->fetching->queued, &fetch->link);
-        start_queued(worker);
     }
 }
 
@@ -276,7 +304,8 @@ fetch_begin(struct worker *worker, struct connection *connection, bool is_stoppe
                             .batch = cold_batch_new(),
                             .database = connection->database};
     search_request(&search, connection, request);
-    if (cold_batch_bytes(search.batch) == 0) { /* Making room has evicted the key. */
+    /* Making room may have evicted the key. Without a batch, the worker reads value by value. */
+    if (cold_batch_bytes(search.batch) == 0 || !batch_fits(worker, search.batch)) {
         cold_batch_free(search.batch);
         return DISPATCH_DONE;
     }
@@ -293,14 +322,16 @@ fetch_begin(struct worker *worker, struct connection *connection, bool is_stoppe
 }
 
 enum dispatch_outcome fetching_prepare(struct worker *worker, struct connection *connection,
-                                       bool is_stopped) {
+                                       bool is_stopped, bool *is_cold) {
     const struct request_list *list = connection->requests;
     if (list->fetch != NULL && list->fetch->held_index == list->next) {
+        *is_cold = true;
         return DISPATCH_DONE;
     }
     struct search search = {
         .worker = worker, .fetch = list->fetch, .database = connection->database};
     search_request(&search, connection, &list->items[list->next]);
+    *is_cold = search.is_over;
     return search.is_over ? fetch_begin(worker, connection, is_stopped) : DISPATCH_DONE;
 }
 

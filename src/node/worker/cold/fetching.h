@@ -31,9 +31,13 @@ void fetching_begin_tick(struct worker *worker);
 /* For the connection's next request, which is admitted and has its stores. Answers
  *   DISPATCH_DONE    the request can run now
  *   DISPATCH_HOLD    the request needs cold values, and has to wait for room in memory first
- *   DISPATCH_FETCH   the connection is parked, and becomes runnable when the values are read */
+ *   DISPATCH_FETCH   the connection is parked, and becomes runnable when the values are read
+ * Sets *is_cold if the request needs values that an earlier request has not fetched for it. */
 enum dispatch_outcome fetching_prepare(struct worker *worker, struct connection *connection,
-                                       bool is_stopped);
+                                       bool is_stopped, bool *is_cold);
+/* Whether the running connection has fetched the value of this entry, which is on disk. */
+bool fetching_has_value(const struct worker *worker, const struct store *store,
+                        const struct entry *entry);
 /* For a command in steps: whether call.first_key needs a read. The key's store is usable. */
 bool fetching_is_needed(struct worker *worker, const struct call *call);
 

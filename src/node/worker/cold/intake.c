@@ -143,9 +143,10 @@ void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes) 
 }
 
 /* The last command's growth is tolerated, so a loop over one large value reads that value once. */
-void intake_bound_group(const struct worker *worker) {
+void intake_bound_group(struct worker *worker) {
     const struct node *node = worker->node;
     const int64_t growth = publish(node, worker->locks.usable);
+    worker->expanded_bytes += growth > 0 ? (size_t)growth : 0;
     if (growth > 0 &&
         node_is_over_memory_by(node, GROUP_SLACK_BYTES + spilling_margin(node) + growth)) {
         free_bytes(node, worker->locks.usable, 2 * growth);

@@ -29,7 +29,7 @@ void intake_wait(const struct node *node);
 void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes);
 /* intake_bound() after a command of a script or of EXEC, if node_can_shrink(). One script
  * may use more values than memory holds. */
-void intake_bound_group(const struct worker *worker);
+void intake_bound_group(struct worker *worker);
 /* For replay.prepare, if node_compresses(). A small log record can create or decompress a large
  * value. The context is the node. */
 void intake_prepare_effect(void *context, const struct effect_record *record);

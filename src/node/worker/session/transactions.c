@@ -9,6 +9,9 @@
 #include "node/worker/dispatch.h"
 #include "node/worker/pubsub/returned_messages.h"
 
+/* A reply with many blocks is checked at least once in so many commands. */
+#define COMMANDS_PER_CHECK 32
+
 /* ---- what EXEC needs ---- */
 
 /* Adds what one queued command needs. */
@@ -214,6 +217,41 @@ static bool admit_queued(struct session *session, const struct queued_command *q
     return true;
 }
 
+/* What is needed to limit the blocks in the reply of a running transaction. */
+struct reply_watch {
+    struct reply_mark elements; /* the end of the array's header */
+    int64_t thread_bytes;       /* memory_thread_bytes() at the last check */
+    uint32_t commands;          /* since the last check */
+    bool is_discarded;
+};
+
+/* Checks a reply with many blocks after a queued command. Memory can run out although the reply
+ * does not grow: later commands displace or overwrite the values that it refers to. The reply is
+ * then cut, and releases its blocks at once, so that the remaining writes can run. */
+static void check_blocks(struct session *session, struct reply_watch *watch) {
+    struct reply *reply = session->reply;
+    const int64_t bytes = memory_thread_bytes(&session->worker->memory);
+    if (++watch->commands >= COMMANDS_PER_CHECK ||
+        bytes - watch->thread_bytes >= (int64_t)REPLY_UNCHECKED_BLOCK_BYTES) {
+        watch->commands = 0;
+        watch->thread_bytes = bytes;
+        reply->has_new_blocks = true;
+    }
+    if (reply_is_full(reply)) {
+        reply_rewind(reply, watch->elements);
+        reply_cut(reply);
+        session->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+        watch->is_discarded = true;
+    }
+}
+
+/* Whether the command only reads data, so that it need not run if its reply is discarded. */
+static bool only_reads(const struct queued_command *queued) {
+    const struct command *row = queued->command->command;
+    return row->session == NULL &&
+           (row->flags & (COMMAND_READONLY | COMMAND_MAY_REPLICATE)) == COMMAND_READONLY;
+}
+
 /* As in Redis, CLIENT REPLY holds from the queued command that it is on: EXEC's header and the
  * replies before it have been given. Nor is there a reply behind that of a command that has killed
  * the connection, or has filled its output. */
@@ -221,6 +259,8 @@ static void run_queue(struct session *session, const struct transaction *transac
     struct connection *connection = session->connection;
     struct reply_mark mark = reply_mark_here(session->reply);
     reply_array(session->reply, transaction->commands_count);
+    struct reply_watch watch = {.elements = reply_mark_here(session->reply),
+                                .thread_bytes = memory_thread_bytes(&session->worker->memory)};
     struct reply_mark answered = {.at = 0};
     struct span messages = buffer_span(&transaction->messages);
     bool was_killed = false;
@@ -240,6 +280,8 @@ static void run_queue(struct session *session, const struct transaction *transac
             answered = reply_skip(transaction->answers, begin);
             reply_append_part(session->reply, transaction->answers, begin, answered);
             returned_messages_pass(session->worker, session->connection, &messages, i + 1);
+        } else if (UNLIKELY(watch.is_discarded) && only_reads(queued)) {
+            continue;
         } else if (transaction->is_part || admit_queued(session, queued)) {
             dispatch_queued(session->worker, connection, queued);
             if (UNLIKELY(session->reply->is_cut) && !transaction->is_part) {
@@ -252,6 +294,11 @@ static void run_queue(struct session *session, const struct transaction *transac
                     .ran_on_primary = session_node(session)->cluster->is_primary};
                 info_saves_correct(transaction->saves, &command, session->reply);
             }
+        }
+        if (UNLIKELY(session->reply->blocks_bytes > HEADROOM_SMALL_BYTES) &&
+            session->reply->blocks_count > watch.elements.blocks_count && !was_killed) {
+            check_blocks(session, &watch);
+            mark = watch.is_discarded ? watch.elements : mark;
         }
         connection_check_reply(session->worker, connection);
     }
