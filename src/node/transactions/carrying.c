@@ -661,9 +661,26 @@ static bool make_parts(struct carrying *carrying) {
     return is_loaded;
 }
 
+/* Whether the available memory holds two more copies of the answers to the last look, and one of
+ * the earlier views: an answer is kept as a view, and all views are loaded into the scratch. */
+static bool has_memory_for_answers(const struct carrying *carrying) {
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < carrying->plan->parts_count; i++) {
+        bytes += 2 * reply_bytes(&carrying->plan->parts[i].answers);
+    }
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        bytes += fetch_at(carrying, i)->effects.length;
+    }
+    return headroom_has_pages(bytes);
+}
+
 enum carrying_outcome carrying_step(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
     if (carrying->has_looked) {
+        if (!has_memory_for_answers(carrying)) {
+            plan->error = NO_MEMORY;
+            return CARRYING_REFUSES;
+        }
         if (!take_answers(carrying)) {
             plan->error = CARRIAGE_TOO_LARGE;
             return CARRYING_REFUSES;
