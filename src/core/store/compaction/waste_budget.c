@@ -19,6 +19,10 @@ static const struct allowance between_reviews = {4, 3 * MIB};
 static const struct allowance free_pages = {10, 8 * MIB};
 /* Buffers and scripts fragment the allocator too, and a sweep cannot move them. */
 static const struct allowance allocator_ignored = {5, 2 * MIB};
+/* Large client buffers can grow by much in one request. A fraction of their size, up to this
+ * allowance, is kept free for that at the expense of during_pass. */
+static const struct allowance buffer_bursts = {30, 2 * MIB};
+#define BURST_PART 4
 
 static uint64_t allowed(struct allowance allowance, uint64_t data_bytes) {
     return data_bytes / 1000 * allowance.thousandths + allowance.bytes;
@@ -31,6 +35,10 @@ static struct allowance scaled(struct allowance allowance, const struct waste_fi
 
 static uint64_t larger(uint64_t one, uint64_t other) {
     return one > other ? one : other;
+}
+
+static uint64_t smaller(uint64_t one, uint64_t other) {
+    return one < other ? one : other;
 }
 
 static uint64_t excess(uint64_t bytes, uint64_t limit) {
@@ -46,6 +54,16 @@ static double price_of(uint64_t waste, uint64_t headroom) {
     return 5 * share * share * share * share / (double)headroom;
 }
 
+/* Returns the memory that the data may occupy without a payment. With maxmemory, the memory of
+ * recently deleted keys is not available as far as other counted memory has taken its place. */
+static uint64_t entitled_of(const struct waste_figures *figures) {
+    const uint64_t recent =
+        figures->maxmemory == 0
+            ? figures->recently_used
+            : excess(larger(figures->maxmemory, figures->recently_used), figures->counted);
+    return larger(figures->used, recent);
+}
+
 struct waste_budget waste_budget_of(const struct waste_figures *figures) {
     const uint64_t limit = larger(figures->maxmemory, figures->used);
     const uint64_t unused =
@@ -57,9 +75,13 @@ struct waste_budget waste_budget_of(const struct waste_figures *figures) {
     const uint64_t allocator_waste = excess(
         figures->allocator_waste, allowed(scaled(allocator_ignored, figures), figures->used));
     const uint64_t footprint = excess(figures->held, figures->slab_overhead) + allocator_waste;
-    const uint64_t entitled = larger(excess(figures->maxmemory, figures->counted),
-                                     larger(figures->used, figures->recently_used));
-    const uint64_t overhead = figures->slab_overhead + figures->metadata;
+    const uint64_t entitled = entitled_of(figures);
+    const uint64_t overflow =
+        figures->maxmemory == 0 ? 0 : excess(figures->used + figures->counted, limit);
+    const uint64_t burst = figures->maxmemory == 0 ? 0
+                                                   : smaller(figures->counted / BURST_PART,
+                                                             allowed(buffer_bursts, limit));
+    const uint64_t overhead = figures->slab_overhead + figures->metadata + overflow + burst;
     const uint64_t headroom = larger(excess(allowed(scaled(during_pass, figures), limit), overhead),
                                      allowed(during_pass_min, limit));
     return (struct waste_budget){

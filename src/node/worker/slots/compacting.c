@@ -36,7 +36,7 @@ struct lane {
 struct compacting {
     bool is_drill;
     uint32_t lane_count;
-    atomic_uint_least64_t grown_bytes;    /* allocated by all stores so far */
+    atomic_uint_least64_t grown_bytes;    /* by all stores and counted buffers so far */
     atomic_uint_least64_t reviewed_bytes; /* grown_bytes when all stores were last reviewed */
     atomic_uint_least64_t requests;
     atomic_bool is_releasing; /* `releaser` has a job */
@@ -49,6 +49,7 @@ struct compacting {
     _Atomic double passes_per_byte;
     _Atomic double allocator_waste;
     atomic_bool must_release;
+    uint64_t counted_bytes; /* waste_figures.counted at the last charge, or its low since then */
     uint64_t buffers_peak_bytes;
     int64_t buffers_peak_ms;
     uint64_t recently_used_bytes;
@@ -108,6 +109,23 @@ static uint64_t note_buffers(struct compacting *compacting, uint64_t bytes) {
     return compacting->buffers_peak_bytes - bytes;
 }
 
+/* Charges the growth of the counted memory outside the stores, such as client buffers, like that of
+ * the data. In a full cache it displaces keys, but cannot reuse their slabs. Every worker pays in
+ * its next tick. */
+static void charge_buffers(const struct node *node, uint64_t counted_bytes) {
+    struct compacting *compacting = node->compacting;
+    if (counted_bytes < compacting->counted_bytes) {
+        compacting->counted_bytes = counted_bytes;
+    } else if (counted_bytes - compacting->counted_bytes >= COMPACTING_GROWTH_BYTES) {
+        atomic_fetch_add(&compacting->grown_bytes, counted_bytes - compacting->counted_bytes);
+        compacting->counted_bytes = counted_bytes;
+        for (uint32_t i = 0;
+             atomic_load(&compacting->passes_per_byte) > 0 && i < node->worker_count; i++) {
+            worker_ask_chores(node->workers[i]);
+        }
+    }
+}
+
 void compacting_note_totals(const struct node *node, const struct memory_totals *totals) {
     struct compacting *compacting = node->compacting;
     if (compacting == NULL || atomic_exchange(&compacting->is_noting, true)) {
@@ -130,8 +148,10 @@ void compacting_note_totals(const struct node *node, const struct memory_totals 
     figures.recently_used =
         waste_budget_recent_use(&figures, (uint64_t)(compacting->noted_ms - last_ms));
     compacting->recently_used_bytes = figures.recently_used;
-    figures.resting_buffers = note_buffers(
-        compacting, totals->allocated > figures.held ? totals->allocated - figures.held : 0);
+    /* The pages of counted buffers may not rest: new data takes their share of maxmemory. */
+    const uint64_t limited = figures.held + (figures.maxmemory == 0 ? 0 : figures.counted);
+    figures.resting_buffers =
+        note_buffers(compacting, totals->allocated > limited ? totals->allocated - limited : 0);
     for (uint32_t i = 0; i < compacting->lane_count; i++) {
         figures.slab_overhead += atomic_load(&compacting->lanes[i].overhead_bytes);
     }
@@ -148,6 +168,9 @@ void compacting_note_totals(const struct node *node, const struct memory_totals 
     atomic_store(&compacting->passes_per_byte, budget.passes_per_byte);
     atomic_store(&compacting->allocator_waste, budget.allocator_waste);
     atomic_store(&compacting->must_release, budget.releases_pages);
+    if (figures.maxmemory != 0) {
+        charge_buffers(node, figures.counted);
+    }
     atomic_store(&compacting->is_noting, false);
 }
 

@@ -3,7 +3,7 @@
  *
  * A store with waste gets a few steps from its own worker in each millisecond. In addition, a
  * worker whose writes allocate memory takes steps in every such store, because memory can grow in
- * one store while the waste is in another.
+ * one store while the waste is in another. The growth of client buffers is charged to all stores.
  *
  * node.compacting is NULL in tests without a server. No function may be called inside a data
  * command.

@@ -329,6 +329,16 @@ START_TEST(writes_do_not_pay_for_a_recent_mass_deletion) {
 }
 END_TEST
 
+START_TEST(keys_that_buffers_have_displaced_are_no_mass_deletion) {
+    const struct waste_figures figures = {.maxmemory = 1000 * MIB,
+                                          .used = 880 * MIB,
+                                          .held = 1000 * MIB,
+                                          .recently_used = 1000 * MIB,
+                                          .counted = 120 * MIB};
+    ck_assert(waste_budget_of(&figures).passes_per_byte * 100 * MIB > 1);
+}
+END_TEST
+
 START_TEST(writes_that_pay_nothing_do_not_stop_a_run) {
     run("SET key value");
     const double waste = 3.0 * (double)MIB / (double)store->heap.used_bytes;
@@ -357,6 +367,7 @@ int main(void) {
         writes_free_deleted_values_as_fast_as_they_allocate,
         the_budget_is_tight_only_near_the_limit,
         writes_do_not_pay_for_a_recent_mass_deletion,
+        keys_that_buffers_have_displaced_are_no_mass_deletion,
         writes_that_pay_nothing_do_not_stop_a_run,
         a_pass_is_paid_for_before_the_waste_reaches_the_bound,
     };
