@@ -246,6 +246,135 @@ START_TEST(debug_reload_frees_the_old_data_first) {
 }
 END_TEST
 
+/* ---- client buffers ---- */
+
+#define CACHE_BYTES (128 * MIB)
+#define CACHE_BOUND_BYTES (CACHE_BYTES * 115 / 100 + 32 * MIB)
+#define VALUE_BYTES 1000
+#define CLIENTS 12
+
+/* Writes keys with this prefix until they would fill maxmemory, or are refused. */
+static void cache_fill(redisContext *client, const char *prefix) {
+    for (long long first = 0; first < CACHE_BYTES / VALUE_BYTES; first += 500) {
+        freeReplyObject(redisCommand(client, "EVAL %s 0 %s %lld",
+                                     "local v = ('v'):rep(1000) for i = ARGV[2], ARGV[2] + 499 do "
+                                     "redis.call('SET', ARGV[1] .. i, v) end",
+                                     prefix, first));
+    }
+}
+
+static struct server cache_start(const char *options) {
+    struct server server = server_start(options, NO_FILES, "--maxmemory 128mb", NULL);
+    redisContext *client = server_connect(&server);
+    cache_fill(client, "key:");
+    redisFree(client);
+    return server;
+}
+
+/* Sends the text so many times, or until the server disconnects the client. */
+static void send_repeated(const redisContext *client, const char *text, int count) {
+    const size_t length = strlen(text);
+    const size_t total = length * (size_t)count;
+    char *bytes = malloc(total + 1);
+    for (size_t at = 0; at < total; at += length) {
+        memcpy(bytes + at, text, length + 1);
+    }
+    (void)send(client->fd, bytes, total, MSG_NOSIGNAL);
+    free(bytes);
+}
+
+#define LRU "--maxmemory-policy allkeys-lru"
+
+static const struct {
+    const char *options;
+    const char *listen;
+    int messages;
+    bool disconnects;
+} listeners[] = {
+    {"--workers 1 " LRU, "SUBSCRIBE news", 9500, false},
+    {"--workers 1 " LRU, "MONITOR", 9500, false},
+    {"--workers 3 " LRU " --maxmemory-clients 50%", "SUBSCRIBE news", 17000, true},
+    /* The buffers outgrow all the data. */
+    {"--workers 3 " LRU, "SUBSCRIBE news", 17000, true},
+    {"--workers 3", "SUBSCRIBE news", 17000, true},
+    {"--workers 1", "MONITOR", 17000, true},
+};
+
+START_TEST(clients_that_do_not_read_their_pushes_stay_within_the_bound) {
+    struct server server = cache_start(listeners[_i].options);
+    redisContext *stalled[CLIENTS];
+    for (int i = 0; i < CLIENTS; i++) {
+        stalled[i] = server_connect(&server);
+        (void)client_ask(stalled[i], listeners[_i].listen);
+    }
+    redisContext *client = server_connect(&server);
+    char publish[VALUE_BYTES + 32];
+    snprintf(publish, sizeof(publish), "PUBLISH news %0*d\r\n", VALUE_BYTES, 0);
+    client_send(client, "CLIENT REPLY OFF");
+    send_repeated(client, publish, listeners[_i].messages);
+    EXPECT(client, "+OK", "CLIENT REPLY ON");
+    ck_assert_int_eq(info(client, "evicted_clients") > 0, listeners[_i].disconnects);
+    for (int i = 0; i < CLIENTS; i++) {
+        redisFree(stalled[i]);
+    }
+    cache_fill(client, "next:"); /* New data must not come on top of the buffers' free pages. */
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(a_pipeline_waits_for_its_client_if_no_key_can_be_evicted) {
+    enum { REQUESTS = 100 };
+    struct server server = cache_start(server_worker_options[_i]);
+    redisContext *client = server_connect(&server);
+    redisContext *stalled = server_connect(&server);
+    redisContext *reader = server_connect(&server);
+    for (int i = 0; i < REQUESTS; i++) {
+        redisAppendCommand(reader, "EVAL_RO %s 0", "return redis.call('GET', 'key:1'):rep(1000)");
+    }
+    for (int i = 0; i < REQUESTS; i++) {
+        void *reply = NULL;
+        ck_assert_int_eq(redisGetReply(reader, &reply), REDIS_OK);
+        ck_assert_uint_eq(((redisReply *)reply)->len, (size_t)1000 * VALUE_BYTES);
+        freeReplyObject(reply);
+    }
+    send_repeated(stalled, "EVAL_RO \"return ('x'):rep(1e5)\" 0\r\n", 1000);
+    expect_info(client, "evicted_clients", 1);
+    EXPECT(reader, "+PONG", "PING");
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    redisFree(stalled);
+    redisFree(reader);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+static const char *const request_heads[] = {"MULTI\r\n", "*2\r\n$4\r\nECHO\r\n$9000000\r\n"};
+
+START_TEST(unfinished_requests_stay_within_the_bound_but_a_single_one_completes) {
+    struct server server = cache_start("--workers 1");
+    char echo[VALUE_BYTES + 32];
+    snprintf(echo, sizeof(echo), "ECHO %0*d\r\n", VALUE_BYTES, 0);
+    redisContext *senders[CLIENTS];
+    for (int i = 0; i < CLIENTS; i++) {
+        senders[i] = server_connect(&server);
+        send_repeated(senders[i], request_heads[_i], 1);
+        send_repeated(senders[i], echo, 6000);
+    }
+    redisContext *client = server_connect(&server);
+    ck_assert_int_gt(info(client, "evicted_clients"), 0);
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    for (int i = 0; i < CLIENTS; i++) {
+        redisFree(senders[i]);
+    }
+    expect_info(client, "connected_clients", 1);
+    ck_assert_str_eq(client_ask_with(client, "EXISTS", 30 * MIB).bytes, ":0");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("resident_memory");
     TCase *tcase = tcase_create("resident_memory");
@@ -264,6 +393,15 @@ int main(void) {
         tcase_add_test(tcase, debug_reload_frees_the_old_data_first);
         tcase_add_test(tcase, many_workers_return_their_empty_slabs);
         tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);
+        suite_add_tcase(suite, tcase);
+        tcase = tcase_create("clients");
+        tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+        tcase_add_loop_test(tcase, clients_that_do_not_read_their_pushes_stay_within_the_bound, 0,
+                            UNIT_COUNT(listeners));
+        tcase_add_loop_test(tcase, a_pipeline_waits_for_its_client_if_no_key_can_be_evicted, 0, 2);
+        tcase_add_loop_test(tcase,
+                            unfinished_requests_stay_within_the_bound_but_a_single_one_completes, 0,
+                            UNIT_COUNT(request_heads));
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

@@ -11,6 +11,7 @@
 #include "node/worker/client_counts.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/compressing.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/feature_admission.h"
 #include "node/worker/gate.h"
@@ -926,8 +927,11 @@ enum admission admission_at_maxmemory(struct worker *worker, struct connection *
     }
     const unsigned flags = refusal_flags_of(worker, connection, request);
     if ((flags & COMMAND_DENY_OOM) == 0) {
+        /* A message can be copied to many subscribers, so publishers must not outrun eviction. */
+        const bool may_publish = (flags & COMMAND_MAY_REPLICATE) != 0 && !request->is_step;
         const bool waits = room == REMOVAL_ROOM_COMES &&
-                           script_needs_room(worker->node, connection, request, flags);
+                           (script_needs_room(worker->node, connection, request, flags) ||
+                            (may_publish && overflow_urgent_bytes(worker->node) > 0));
         return waits ? held_for(worker, WAIT_FOR_MEMORY) : ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {

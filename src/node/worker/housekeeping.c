@@ -9,6 +9,7 @@
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/databases.h"
 #include "node/worker/hot/hot_keys.h"
@@ -191,7 +192,10 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
 void housekeeping_tick(struct worker *worker) {
     worker_publish_memory(worker);
     if (!worker->cron_is_due) {
-        client_eviction_check(worker);
+        if (UNLIKELY(client_eviction_is_due(worker))) {
+            client_eviction_step(worker);
+            overflow_review(worker, true);
+        }
         return;
     }
     worker->cron_is_due = false;
@@ -203,7 +207,9 @@ void housekeeping_tick(struct worker *worker) {
         listeners_resume(worker->listeners);
     }
     notices_settle_losses(worker);
+    const bool has_grown = client_eviction_is_due(worker);
     client_eviction_step(worker);
+    overflow_review(worker, has_grown);
     hot_keys_cron(worker);
     if (worker->node->release_script_memory != NULL) {
         worker->node->release_script_memory(worker);

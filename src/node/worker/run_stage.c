@@ -3,6 +3,7 @@
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/crash_details.h"
 #include "node/worker/dispatch.h"
@@ -86,12 +87,15 @@ static bool may_write(const struct worker *worker, const struct connection *conn
 }
 
 /* Whether the request, which uses these stores, has to wait. Clients that wait for a ready key come
- * first, and may need a stop. A write waits for room in the log or in an image. If the answer is
- * true, worker.hold_cause says why. */
+ * first, and may need a stop. A write waits for room in the log or in an image. Any request may
+ * wait for its client to read. If the answer is true, worker.hold_cause says why. */
 static bool must_hold(struct worker *worker, struct connection *connection, struct request *request,
                       uint64_t stores) {
     if (!serving_step(worker)) {
         worker->hold_cause = WAIT_FOR_STORE;
+        return true;
+    }
+    if (UNLIKELY(worker->overflows) && overflow_holds(worker, connection)) {
         return true;
     }
     if (!may_write(worker, connection, request)) {

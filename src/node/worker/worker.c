@@ -185,7 +185,8 @@ static void release_stage(struct worker *worker) {
     bool is_full = state->log != NULL && oplog_is_full(state->log);
     worker->log_has_failed =
         state->log != NULL && state->log_gates && (is_full || oplog_error(state->log) != 0);
-    worker->may_hold = worker_has_cut(worker) || is_full || serving_is_due(worker) ||
+    worker->may_hold = worker_has_cut(worker) || is_full || worker->overflows ||
+                       serving_is_due(worker) ||
                        atomic_load_explicit(&worker->awaits_chunk, memory_order_relaxed);
     admission_refresh(worker);
     gate_open_step(worker);

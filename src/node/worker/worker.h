@@ -168,6 +168,8 @@ struct worker {
     uint64_t memory_ceiling;    /* while evictions go on: commands may take no more */
     int64_t clients_due_bytes;  /* memory_thread_bytes() at which clients are measured early */
     int64_t clients_step_bytes; /* the growth between two such measurements */
+    size_t pushed_bytes;        /* for client_eviction_note_pushes() */
+    bool overflows;             /* at the last review: connection/overflow.h */
     bool may_hold;              /* log or image may have no room in this tick */
     bool may_expand;            /* the node has had compressed values lately: cold/expansion.h */
     bool may_fetch;             /* the node had cold values at the tick's begin */
@@ -267,6 +269,7 @@ struct worker {
     uint64_t written_bytes;
     uint64_t reads; /* from sockets */
     uint64_t writes;
+    atomic_bool has_large_buffers; /* its clients may have: connection/overflow.c */
     /* For client_eviction.h, published where maxmemory-clients sets a limit. */
     atomic_uint_least64_t connections_bytes; /* of all connections that are at home */
     atomic_uint_least64_t evictable_bytes;   /* of the largest that may be evicted */

@@ -3,12 +3,16 @@
 #include "base/headroom.h"
 #include "core/store/store_options.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/overflow.h"
 
 #define STEPS_PER_LIMIT 4
 /* Keeps the cost of measuring many connections small against the work that allocated the bytes. */
 #define STEP_BYTES_PER_CONNECTION ((uint64_t)1024)
 /* A lack of memory does not disconnect ordinary clients, however many there are. */
 #define EMERGENCY_VICTIM_BYTES_MIN ((size_t)256 * 1024)
+/* While less than this is available, large replies are limited to the same size together. They could
+ * otherwise take more than is left before they reach the limit for all buffers. */
+#define CRITICAL_BYTES ((size_t)8 * 1024 * 1024)
 
 uint64_t client_memory_limit(const struct node *node) {
     int64_t limit = node->options->maxmemory_clients;
@@ -43,20 +47,41 @@ static void victims_offer(struct victims *victims, const struct victim *offered)
     items[place] = *offered;
 }
 
+/* Returns the memory of the connection, in which large replies count `reply_weight` times. */
+static size_t weigh(const struct connection *connection, size_t reply_weight) {
+    const size_t bytes = connection_memory_bytes(connection);
+    if (reply_weight <= 1 || bytes < EMERGENCY_VICTIM_BYTES_MIN) {
+        return bytes;
+    }
+    const size_t replies = reply_memory_bytes(&connection->reply) +
+                           connection_pieces_memory(connection) +
+                           connection->remote.arriving_bytes + connection->remote.operation_bytes;
+    return bytes + (reply_weight - 1) * replies;
+}
+
 /* Looks at each connection that is at home, once. Answers the bytes that all of them take. */
-static uint64_t measure(const struct worker *worker, struct victims *victims) {
+static uint64_t measure(const struct worker *worker, size_t reply_weight, struct victims *victims) {
     uint64_t sum = 0;
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
         if (connection->is_away) {
             continue;
         }
-        struct victim victim = {.connection = connection,
-                                .bytes = connection_memory_bytes(connection)};
+        struct victim victim = {.connection = connection, .bytes = weigh(connection, reply_weight)};
         sum += victim.bytes;
         if ((connection->flags & CONNECTION_NO_EVICT) == 0) {
             victims_offer(victims, &victim);
         }
+    }
+    return sum;
+}
+
+/* Returns the memory of the connections that will be freed at the end of the tick. */
+static uint64_t closing_bytes(const struct worker *worker) {
+    uint64_t sum = 0;
+    LIST_FOR_EACH(link, &worker->closing) {
+        const struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        sum += connection->is_away ? 0 : connection_memory_bytes(connection);
     }
     return sum;
 }
@@ -89,39 +114,59 @@ void client_evict(struct connection *connection) {
     }
 }
 
+/* Returns the limit for all clients now, or 0: maxmemory-clients, unless memory is running out. */
+static uint64_t current_limit(const struct node *node) {
+    const uint64_t limit = client_memory_limit(node);
+    return (limit == 0 || limit > CLIENT_EMERGENCY_BYTES) && !headroom_fits(CLIENT_EMERGENCY_BYTES)
+               ? CLIENT_EMERGENCY_BYTES
+               : limit;
+}
+
 /* Sets how much the worker may allocate before it measures again. */
 static void schedule(struct worker *worker, uint64_t limit) {
-    const uint64_t basis =
-        limit == 0 || limit > CLIENT_EMERGENCY_BYTES ? CLIENT_EMERGENCY_BYTES : limit;
+    const uint64_t allowance = overflow_allowance(worker->node);
+    uint64_t basis = allowance < CLIENT_EMERGENCY_BYTES ? allowance : CLIENT_EMERGENCY_BYTES;
+    basis = limit != 0 && limit < basis ? limit : basis;
+    basis = limit != client_memory_limit(worker->node) ? CRITICAL_BYTES : basis;
     worker->clients_step_bytes = (int64_t)(basis / STEPS_PER_LIMIT / worker->node->worker_count +
                                            worker->connections_count * STEP_BYTES_PER_CONNECTION);
     worker->clients_due_bytes = memory_thread_bytes(&worker->memory) + worker->clients_step_bytes;
 }
 
-void client_eviction_step(struct worker *worker) {
-    uint64_t limit = client_memory_limit(worker->node);
-    if ((limit == 0 || limit > CLIENT_EMERGENCY_BYTES) && !headroom_fits(CLIENT_EMERGENCY_BYTES)) {
-        limit = CLIENT_EMERGENCY_BYTES;
-    }
-    schedule(worker, limit);
+/* Closes the worker's largest connections while all clients together exceed the limit. */
+static void enforce(struct worker *worker, uint64_t limit) {
+    worker->pushed_bytes = 0;
     if (limit == 0) {
         publish(worker, 0, 0);
         return;
     }
     struct victims victims = {.count = 0};
-    uint64_t sum = measure(worker, &victims);
+    const size_t reply_weight = headroom_has_pages(CRITICAL_BYTES) ? 1 : limit / CRITICAL_BYTES;
+    const bool is_emergency = limit != client_memory_limit(worker->node);
+    uint64_t sum =
+        measure(worker, reply_weight, &victims) + (is_emergency ? closing_bytes(worker) : 0);
     for (uint32_t i = 0; i < victims.count; i++) {
         const struct victim *largest = &victims.items[i];
         publish(worker, sum, largest->bytes);
         if (!is_my_turn(worker, limit)) {
             return;
         }
-        if (limit != client_memory_limit(worker->node) &&
-            largest->bytes < EMERGENCY_VICTIM_BYTES_MIN) {
+        if (is_emergency && largest->bytes < EMERGENCY_VICTIM_BYTES_MIN) {
             break;
         }
         client_evict(largest->connection);
         sum -= largest->bytes;
     }
     publish(worker, sum, 0); /* What else there is, the next period measures. */
+}
+
+void client_eviction_check_pushes(struct worker *worker) {
+    enforce(worker, current_limit(worker->node));
+    overflow_check_pushes(worker);
+}
+
+void client_eviction_step(struct worker *worker) {
+    const uint64_t limit = current_limit(worker->node);
+    schedule(worker, limit);
+    enforce(worker, limit);
 }

@@ -84,6 +84,7 @@ static void put_aside(struct connection *connection) {
     reply->memory_max = piece->reply.memory_max;
     list_push_back(&connection->pieces, &piece->link);
     connection->pieces_count++;
+    atomic_store_explicit(&connection->home->has_large_buffers, true, memory_order_relaxed);
     connection->pieces_bytes += reply_bytes(&piece->reply);
     if (connection->quorum != NULL) {
         quorum_gate_emptied(connection);

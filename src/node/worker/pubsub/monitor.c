@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "core/execute/secrets.h"
+#include "node/worker/connection/client_eviction.h"
 #include "node/worker/pubsub/notices.h"
 
 /* ---- telling ---- */
@@ -81,6 +82,7 @@ void monitor_feed_at_front(const struct connection *connection, uint32_t databas
 }
 
 void monitor_deliver(struct worker *worker, struct span line) {
+    size_t bytes = 0;
     LIST_FOR_EACH(link, &worker->monitors) {
         struct connection *connection = LIST_ENTRY(link, struct connection, monitor_link);
         if (connection->is_mute || !connection_takes_pushes(connection)) {
@@ -94,7 +96,9 @@ void monitor_deliver(struct worker *worker, struct span line) {
         buffer_append_span(buffer, line);
         buffer_append(buffer, "\r\n", 2);
         connection_pushed(connection);
+        bytes += line.length;
     }
+    client_eviction_note_pushes(worker, bytes);
 }
 
 void monitor_close_all(struct worker *worker) {

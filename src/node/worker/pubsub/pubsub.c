@@ -461,6 +461,7 @@ struct message {
     struct block *block; /* of the text, when it is to be shared and somebody gets it */
     unsigned deaf_faces; /* bits of enum client_face: such connections do not get it */
     bool has_forms;      /* it has been written into pubsub.forms */
+    size_t copied_bytes; /* the memory that it has taken in the subscribers' output */
 };
 
 static void write_text(struct reply *form, struct message *message) {
@@ -469,6 +470,7 @@ static void write_text(struct reply *form, struct message *message) {
         if (message->block != NULL) {
             memcpy(message->block->bytes, message->text.bytes, message->text.length);
             message->block->length = message->text.length;
+            message->copied_bytes += message->text.length;
         }
     }
     if (message->block != NULL) {
@@ -508,6 +510,7 @@ static size_t push_to_topic(struct pubsub *pubsub, const struct topic *topic,
             write_form(&pubsub->forms[i], topic, message);
         }
         reply_append(reply, &pubsub->forms[i]);
+        message->copied_bytes += pubsub->forms[i].buffer.length;
         connection_pushed(connection);
     }
     return topic->clients_count;
@@ -523,8 +526,10 @@ static void release_forms(struct pubsub *pubsub) {
     }
 }
 
-/* Pushes a message to the subscribers of these topics. Returns how many got it. */
-static size_t deliver(struct pubsub *pubsub, enum pubsub_kind kind, struct message message) {
+/* Pushes a message to the subscribers of these topics, which are the worker's. Returns how many got
+ * it. */
+static size_t deliver(struct worker *worker, struct pubsub *pubsub, enum pubsub_kind kind,
+                      struct message message) {
     const struct span channel = message.channel;
     size_t receivers = 0;
     const struct topic *topic = topic_find(pubsub, kind, channel);
@@ -542,6 +547,7 @@ static size_t deliver(struct pubsub *pubsub, enum pubsub_kind kind, struct messa
     if (message.has_forms) {
         release_forms(pubsub);
         block_release(message.block);
+        client_eviction_note_pushes(worker, message.copied_bytes);
     }
     return receivers;
 }
@@ -550,22 +556,21 @@ void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span cha
                              struct span text) {
     struct pubsub *pubsub = worker->pubsub->sentinels[is_tls];
     if (pubsub != NULL) {
-        deliver(pubsub, PUBSUB_CHANNEL, (struct message){.channel = channel, .text = text});
+        deliver(worker, pubsub, PUBSUB_CHANNEL, (struct message){.channel = channel, .text = text});
     }
 }
 
 size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
                       struct span text) {
-    client_eviction_check(worker); /* One tick can copy many messages to many subscribers. */
     return deliver(
-        worker->pubsub, kind,
+        worker, worker->pubsub, kind,
         (struct message){.channel = channel, .text = text, .deaf_faces = 1U << FACE_TUNNEL});
 }
 
 void pubsub_deliver_event(struct worker *worker, struct span channel, struct span text,
                           bool is_logged) {
     const unsigned deaf_faces = is_logged ? 1U << FACE_TUNNEL | 1U << FACE_STANDALONE : 0;
-    deliver(worker->pubsub, PUBSUB_CHANNEL,
+    deliver(worker, worker->pubsub, PUBSUB_CHANNEL,
             (struct message){.channel = channel, .text = text, .deaf_faces = deaf_faces});
 }
 

@@ -11,6 +11,7 @@
 #include "core/store/shadow_cache.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/memory_warning.h"
@@ -22,6 +23,9 @@
 #define TENACITY_LINEAR_MAX 10
 /* Keys up to this length are copied without an allocation. */
 #define SHORT_KEY_BYTES 256
+/* What one tick may evict while buffers outgrow the ordinary pace of eviction. */
+#define URGENT_BYTES_MAX ((uint64_t)2 * 1024 * 1024)
+#define URGENT_EVICTIONS_MAX 16384
 
 /* ---- latency ---- */
 
@@ -303,7 +307,14 @@ static bool spares_keys(const struct node *node) {
 struct eviction_run {
     int64_t excess_bytes; /* memory may exceed the limit by this much; it can be negative */
     uint32_t steps_left;
+    uint64_t urgent_goal_bytes; /* above this counted memory, the tick may evict more; 0: never */
 };
+
+/* Whether the run may exceed the ordinary evictions of a tick. */
+static bool is_urgent(const struct worker *worker, const struct eviction_run *run) {
+    return run->urgent_goal_bytes != 0 && worker->work.evictions < URGENT_EVICTIONS_MAX &&
+           node_counted_memory(worker->node) > run->urgent_goal_bytes;
+}
 
 enum run_outcome {
     RUN_DONE,      /* the goal is reached, or the budget is spent */
@@ -319,7 +330,7 @@ static enum run_outcome evict_some(struct worker *worker, struct worker *owner,
     const uint32_t stores = worker->node->worker_count;
     const uint64_t tick_max = tick_evictions_max(store->options);
     while (removal_is_short_by(worker, run->excess_bytes) && !spares_keys(worker->node)) {
-        if (worker->work.evictions >= tick_max) {
+        if (worker->work.evictions >= tick_max && !is_urgent(worker, run)) {
             worker->evicts_on = true;
             return RUN_DONE;
         }
@@ -406,6 +417,18 @@ static bool leaves_eviction(const struct worker *worker) {
     return node_is_led(node) && (node->options->replica_ignore_maxmemory || may_lead_again);
 }
 
+enum removal_means removal_means_of(const struct worker *worker) {
+    const struct node *node = worker->node;
+    if (spares_keys(node)) {
+        return REMOVAL_BY_SHRINKING;
+    }
+    const bool has_offer = atomic_load(&worker->eviction_best) != EVICTION_OFFER_NONE ||
+                           victim_store_best_other(worker) != EVICTION_OFFER_NONE;
+    return has_offer && !worker->is_paused && !worker->log_has_failed && !leaves_eviction(worker)
+               ? REMOVAL_BY_EVICTING
+               : REMOVAL_IMPOSSIBLE;
+}
+
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
  * again, so a cache refuses no write for a short pin. */
 static int64_t slack_for_pins(const struct worker *worker) {
@@ -487,6 +510,14 @@ void removal_note_keys(struct worker *worker) {
     }
 }
 
+/* Returns eviction_run.urgent_goal_bytes for this tick. */
+static uint64_t urgent_goal(const struct node *node) {
+    const uint64_t counted = node_counted_memory(node);
+    const uint64_t urgent = overflow_urgent_bytes(node);
+    const uint64_t bytes = urgent < URGENT_BYTES_MAX ? urgent : URGENT_BYTES_MAX;
+    return bytes == 0 || bytes > counted ? 0 : counted - bytes;
+}
+
 void removal_evict_step(struct worker *worker) {
     const struct store_options *options = worker->node->store_options;
     if (LIKELY(options->maxmemory == 0) || worker->is_paused || leaves_eviction(worker)) {
@@ -496,7 +527,9 @@ void removal_evict_step(struct worker *worker) {
     bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
     if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes)) {
-        evict(worker, (struct eviction_run){.excess_bytes = bytes, .steps_left = UINT32_MAX});
+        evict(worker, (struct eviction_run){.excess_bytes = bytes,
+                                            .steps_left = UINT32_MAX,
+                                            .urgent_goal_bytes = urgent_goal(worker->node)});
     } else {
         worker->memory_ceiling = UINT64_MAX;
     }

@@ -1,0 +1,231 @@
+#include "node/worker/connection/overflow.h"
+
+#include "node/worker/connection/client_eviction.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/tracking/trackers.h"
+
+#include <stdlib.h>
+
+/* No event announces that the output has shrunk, or that another worker has freed memory. */
+#define RETRY_MS 1
+/* While each worker's clients have less, their growth needs no measurement of its own. */
+#define LARGE_BUFFERS_BYTES ((size_t)1024 * 1024)
+
+/* Returns maxmemory, or the size of the data if that is larger. */
+static uint64_t limit_of(const struct node *node) {
+    const uint64_t maxmemory = (uint64_t)node->store_options->maxmemory;
+    const uint64_t data_bytes = node_heap_bytes(node);
+    return data_bytes > maxmemory ? data_bytes : maxmemory;
+}
+
+uint64_t overflow_allowance(const struct node *node) {
+    return node->store_options->maxmemory == 0
+               ? UINT64_MAX
+               : limit_of(node) / OVERFLOW_ALLOWANCE_PART + OVERFLOW_ALLOWANCE_BYTES;
+}
+
+/* Returns how far the overflow exceeds `bytes`, or 0. */
+static uint64_t overflow_above(const struct node *node, uint64_t bytes) {
+    const uint64_t counted = node_counted_memory(node);
+    const uint64_t limit = limit_of(node);
+    return counted > limit && counted - limit > bytes ? counted - limit - bytes : 0;
+}
+
+uint64_t overflow_urgent_bytes(const struct node *node) {
+    return overflow_above(node, overflow_allowance(node) / 4);
+}
+
+/* Returns how far the overflow exceeds the allowance, or 0. */
+static uint64_t excess_of(const struct node *node) {
+    return overflow_above(node, overflow_allowance(node));
+}
+
+/* Whether the rules apply to a connection of this worker now. */
+static bool is_subject(const struct connection *connection) {
+    return !connection->is_away && (connection->flags & CONNECTION_NO_EVICT) == 0 &&
+           connection->face != FACE_TUNNEL && connection->remote.transit_bound == 0;
+}
+
+/* The output of a gather, and output that forwarding holds, leaves only after the next request. */
+bool overflow_holds(struct worker *worker, struct connection *connection) {
+    if (connection->home != worker || !is_subject(connection) ||
+        connection->gather.store_count != 0 || connection->remote.holds_output ||
+        connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN ||
+        excess_of(worker->node) == 0) {
+        return false;
+    }
+    /* Many libraries send a whole pipeline before they read, and would otherwise stall. */
+    const uint64_t input_bytes_max = overflow_allowance(worker->node) / 2;
+    if (excess_of(worker->node) < input_bytes_max) {
+        (void)connection_buffer_input(connection, input_bytes_max);
+    }
+    worker->hold_cause = WAIT_FOR_MEMORY;
+    deadlines_add(worker, deadline_us_in(RETRY_MS));
+    return true;
+}
+
+/* ---- disconnecting ---- */
+
+/* Why a client may be disconnected. */
+enum fault {
+    FAULT_NONE,
+    FAULT_STALLED, /* the server has waited for it for OVERFLOW_STALL_MS */
+    FAULT_BEHIND,  /* its socket is full, and no hold can stop its pushes */
+    FAULT_SENDING, /* it is in the middle of a large request or transaction */
+};
+
+struct suspect {
+    struct connection *connection;
+    size_t bytes;
+    enum fault fault;
+};
+
+/* Whether other clients can make the connection's output grow without limit. */
+static bool gets_pushes(const struct connection *connection) {
+    return connection_class(connection) == CLIENT_CLASS_PUBSUB ||
+           (connection->flags & CONNECTION_MONITOR) != 0 ||
+           (connection->tracker != NULL && (connection->tracker->modes & TRACKER_BCAST) != 0);
+}
+
+/* Judges a connection that takes `bytes` of memory. */
+static enum fault fault_of(const struct connection *connection, size_t bytes,
+                           enum removal_means means) {
+    const enum connection_state state = connection_state(connection);
+    const bool is_large = bytes >= OVERFLOW_CLIENT_BYTES_MIN;
+    const bool is_sending =
+        (connection->large != NULL || connection->input_length > connection->parsed ||
+         connection_in_multi(connection)) &&
+        (state == CONNECTION_IDLE || state == CONNECTION_READABLE) &&
+        connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN;
+    const bool is_awaited = !connection->is_writable || (is_sending && state == CONNECTION_IDLE);
+    if (is_large && is_awaited &&
+        connection->home->steady_ms - connection->last_active_ms >= OVERFLOW_STALL_MS) {
+        return FAULT_STALLED;
+    }
+    if (!connection->is_writable && gets_pushes(connection)) {
+        return FAULT_BEHIND;
+    }
+    /* Compression and tiered storage will make room for the request. */
+    return is_large && is_sending && means == REMOVAL_IMPOSSIBLE ? FAULT_SENDING : FAULT_NONE;
+}
+
+/* Orders suspects by descending size. */
+static int compare_suspects(const void *one, const void *other) {
+    const size_t one_bytes = ((const struct suspect *)one)->bytes;
+    const size_t other_bytes = ((const struct suspect *)other)->bytes;
+    return (one_bytes < other_bytes) - (one_bytes > other_bytes);
+}
+
+/* Fills `suspects`, which has space for all connections of the worker, with the largest first.
+ * Leaves out the largest request, so that a single one can have any size. Returns their number. */
+static size_t find_suspects(const struct worker *worker, enum removal_means means,
+                            struct suspect *suspects) {
+    size_t count = 0;
+    struct suspect spared = {.connection = NULL};
+    LIST_FOR_EACH(link, &worker->connections) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        if (!is_subject(connection)) {
+            continue;
+        }
+        const size_t bytes = connection_memory_bytes(connection);
+        struct suspect suspect = {connection, bytes, fault_of(connection, bytes, means)};
+        if (suspect.fault == FAULT_SENDING && bytes > spared.bytes) {
+            const struct suspect smaller = spared;
+            spared = suspect;
+            suspect = smaller;
+        }
+        if (suspect.fault != FAULT_NONE) {
+            suspects[count++] = suspect;
+        }
+    }
+    qsort(suspects, count, sizeof(*suspects), compare_suspects);
+    return count;
+}
+
+/* Disconnects clients that take `bytes` together. The overflow may have another cause, such as one
+ * large reply, so clients that have not stalled keep the worker's share of half the allowance. */
+static void disconnect(struct worker *worker, enum removal_means means, uint64_t bytes) {
+    const uint64_t kept_bytes = overflow_allowance(worker->node) / 2 / worker->node->worker_count;
+    struct suspect *suspects = memory_alloc(worker->connections_count * sizeof(*suspects));
+    const size_t count = find_suspects(worker, means, suspects);
+    uint64_t left_bytes = 0;
+    for (size_t i = 0; i < count; i++) {
+        left_bytes += suspects[i].bytes;
+    }
+    uint64_t freed_bytes = 0;
+    for (size_t i = 0; i < count && freed_bytes < bytes; i++) {
+        if (suspects[i].fault == FAULT_STALLED || left_bytes > kept_bytes) {
+            client_evict(suspects[i].connection);
+            freed_bytes += suspects[i].bytes;
+            left_bytes -= suspects[i].bytes;
+        }
+    }
+    memory_free(suspects);
+}
+
+/* Renews worker.has_large_buffers. */
+static void note_buffers(struct worker *worker) {
+    size_t bytes = 0;
+    for (const struct list *link = worker->connections.next;
+         link != &worker->connections && bytes < LARGE_BUFFERS_BYTES; link = link->next) {
+        const struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        bytes += connection->is_away ? 0 : connection_memory_bytes(connection);
+    }
+    atomic_store(&worker->has_large_buffers, bytes >= LARGE_BUFFERS_BYTES);
+}
+
+/* Whether client buffers can explain a worker's allocations, which are mostly log records
+ * otherwise. Any worker's clients can: a write may replace a value that their replies refer to. */
+static bool has_large_buffers(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (atomic_load(&node->workers[i]->has_large_buffers)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Measuring here also starts eviction and compaction, which would otherwise learn of the growth
+ * only at the end of the period. */
+void overflow_review(struct worker *worker, bool has_grown) {
+    struct node *node = worker->node;
+    if (node->store_options->maxmemory == 0) {
+        worker->overflows = false;
+        return;
+    }
+    if (has_grown || atomic_load(&worker->has_large_buffers)) {
+        note_buffers(worker);
+    }
+    if ((has_grown && has_large_buffers(node)) || excess_of(node) > 0) {
+        node_refresh_memory(node);
+        if (node_is_over_memory(node)) {
+            worker_ask_chores(worker);
+        }
+    }
+    const uint64_t excess = excess_of(node);
+    worker->overflows = overflow_urgent_bytes(node) > 0;
+    if (excess > 0) {
+        const enum removal_means means = removal_means_of(worker);
+        if (means != REMOVAL_BY_EVICTING) {
+            disconnect(worker, means, excess);
+        }
+    }
+}
+
+/* The growth since the last step of client eviction has not been measured yet. */
+void overflow_check_pushes(struct worker *worker) {
+    const struct node *node = worker->node;
+    const int64_t growth = memory_thread_bytes(&worker->memory) -
+                           (worker->clients_due_bytes - worker->clients_step_bytes);
+    if (node->store_options->maxmemory == 0 || growth <= worker->clients_step_bytes) {
+        return;
+    }
+    const enum removal_means means = removal_means_of(worker);
+    const uint64_t bytes = node_counted_memory(node) + (uint64_t)growth;
+    const uint64_t bytes_max =
+        limit_of(node) + overflow_allowance(node) * (means == REMOVAL_BY_EVICTING ? 2 : 1);
+    if (bytes > bytes_max) {
+        disconnect(worker, means, bytes - bytes_max);
+    }
+}

@@ -1,0 +1,51 @@
+/* Overflow: keeps client buffers within the bound on resident memory (docs/memory.md), whether or
+ * not maxmemory-clients is set.
+ *
+ * The overflow is the counted memory beyond maxmemory, or beyond the data if that is larger. It
+ * arises while buffers grow faster than keys are evicted, and stays if no key can be evicted.
+ *
+ *   OVERFLOW ABOVE        REACTION
+ *   a quarter allowance   each tick evicts more keys, and publishers wait for that
+ *   the allowance         a pipeline waits until its client has read the earlier replies
+ *   the allowance, and    clients are disconnected, the largest first: those that have stalled,
+ *   no key to evict       those that fall behind their pushes, and those that send a large request
+ *                         while the worker receives a larger one
+ *
+ * A client that only sends requests and keeps reading its replies stays connected. Connections
+ * with CLIENT NO-EVICT, tunnels, and connections whose buffers do not count (transit.h) are left
+ * alone.
+ *
+ * Thread: the worker's, unless a function says otherwise.
+ */
+#ifndef TARN_WORKER_OVERFLOW_H
+#define TARN_WORKER_OVERFLOW_H
+
+#include "node/worker/worker.h"
+
+/* The allowance is this fraction of maxmemory or of the data, plus a constant. */
+#define OVERFLOW_ALLOWANCE_PART 20
+#define OVERFLOW_ALLOWANCE_BYTES ((uint64_t)8 * 1024 * 1024)
+/* A client with less memory is not held, nor disconnected unless it falls behind its pushes. */
+#define OVERFLOW_CLIENT_BYTES_MIN ((size_t)256 * 1024)
+/* A client has stalled once the server has waited this long for it to read or send. */
+#define OVERFLOW_STALL_MS 2000
+
+/* Returns the tolerated overflow in bytes, or UINT64_MAX without maxmemory. Any thread. */
+uint64_t overflow_allowance(const struct node *node);
+/* Returns the part of the overflow that exceeds a quarter of the allowance. Any thread. */
+uint64_t overflow_urgent_bytes(const struct node *node);
+
+/* Sets worker.overflows, and disconnects clients if necessary. Called at the end of a tick: once a
+ * period, and with has_grown when the worker has allocated a fraction of the allowance. */
+void overflow_review(struct worker *worker, bool has_grown);
+/* The same for a burst of pushes within one tick, from a script, a transaction or another worker's
+ * backlog. No key is evicted meanwhile, so slow clients are disconnected at twice the allowance
+ * even in a cache. May be called inside a command, and for another worker under a stop. */
+void overflow_check_pushes(struct worker *worker);
+
+/* Whether the connection's next request must wait for the client to read. If so, sets
+ * worker.hold_cause and arranges the next try. May read more input, which moves the arguments of
+ * the parsed requests. */
+bool overflow_holds(struct worker *worker, struct connection *connection);
+
+#endif
