@@ -88,8 +88,8 @@ static bool all_count_voters(const struct world *world, size_t voters) {
     return true;
 }
 
-/* As many voters run as possible, and all nodes know their number. No place has most of the votes; one that is alone is with a
- * primary that has slots, if one is left. */
+/* As many voters run as possible, and all nodes know their number. No place has most of the votes;
+ * one that is alone is with a primary that has slots, if one is left. */
 static bool votes_stand_well(const struct world *world, const struct node *leader) {
     size_t votes[PLACES] = {0};
     size_t count = 0;
