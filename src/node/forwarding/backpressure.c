@@ -72,7 +72,7 @@ static void buffer_input(struct connection *connection) {
     if (connection->is_reading) {
         return;
     }
-    if (connection_buffer_input(connection, BACKPRESSURE_INPUT_BYTES)) {
+    if (connection_buffer_input(connection, BACKPRESSURE_INPUT_BYTES, true)) {
         connection_resume_reading(connection);
     } else {
         connection->forwarder->backpressure.is_lifted = true;

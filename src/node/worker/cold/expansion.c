@@ -52,7 +52,7 @@ static bool add_key(void *context, struct span key) {
 
 /* Whether a read in a script or transaction may warm no value at all. Such a request can warm any
  * number of values. They displace others, but that frees nothing while unread replies refer to
- * those. Writes go on, so that a transaction takes effect as a whole. */
+ * those. A write is refused only if its own values do not fit. */
 static bool is_exhausted(struct worker *worker, const struct connection *connection,
                          const struct command *row) {
     if (LIKELY(worker->expanded_bytes < GROUP_CHECK_BYTES) ||
@@ -82,7 +82,10 @@ bool expansion_admit(struct worker *worker, struct connection *connection,
     value_needs_visit(command->command->command, command->args, command->args_count, add_key,
                       &expansion);
     const size_t bytes = expansion.compressed_bytes;
-    const size_t margin_bytes = MARGIN_VALUES * expansion.largest_bytes;
+    /* A refused write would leave its script or transaction incomplete, so it needs no margin. */
+    const bool is_part_of_write = (connection->flags & CONNECTION_IN_GROUP) != 0 &&
+                                  (command->command->command->flags & COMMAND_READONLY) == 0;
+    const size_t margin_bytes = is_part_of_write ? 0 : MARGIN_VALUES * expansion.largest_bytes;
     const size_t total_bytes = bytes + expansion.disk_bytes + expansion.read_bytes +
                                (margin_bytes < MARGIN_BYTES_MAX ? margin_bytes : MARGIN_BYTES_MAX);
     if (refuses_all ? total_bytes > 0 : !headroom_fits(total_bytes)) {

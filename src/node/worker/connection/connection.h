@@ -367,8 +367,9 @@ void connection_requests_done(struct connection *connection);
 void connection_shrink_input(struct connection *connection);
 /* Reads from the socket into the input buffer while parsed requests are still waiting to run.
  * Returns false if no more can be buffered: the buffer holds `bytes_max`, the input has ended or is
- * invalid, or a large argument is being received. Call this on the connection's home worker. */
-bool connection_buffer_input(struct connection *connection, size_t bytes_max);
+ * invalid, or a large argument is being received. With `is_transit`, the buffer of a forwarded
+ * client does not count toward maxmemory. Call this on the connection's home worker. */
+bool connection_buffer_input(struct connection *connection, size_t bytes_max, bool is_transit);
 /* Writes what there is, within the tick's budget. */
 void connection_write(struct connection *connection);
 /* The connection has output: queue it for the write stage. At home. */

@@ -706,7 +706,7 @@ void connection_extend_requests(struct connection *connection, size_t input_byte
         parse_extension(connection, total_bytes);
     }
     if (connection->requests->count == count && may_extend(connection) &&
-        connection_buffer_input(connection, input_bytes_max)) {
+        connection_buffer_input(connection, input_bytes_max, true)) {
         parse_extension(connection, total_bytes);
     }
 }
@@ -777,14 +777,16 @@ void connection_shrink_input(struct connection *connection) {
     input_move(connection, connection->input, length);
 }
 
-bool connection_buffer_input(struct connection *connection, size_t bytes_max) {
+bool connection_buffer_input(struct connection *connection, size_t bytes_max, bool is_transit) {
     const size_t length = connection->input_length;
     if (connection->input == NULL || connection->large != NULL || length >= bytes_max ||
         (connection->flags & CONNECTION_PARSE_FAILED) != 0) {
         return false;
     }
     if (length == connection->input_capacity) {
-        transit_declare(connection, 2 * length);
+        if (is_transit) {
+            transit_declare(connection, 2 * length);
+        }
         input_move(connection, connection->input, 2 * length < bytes_max ? 2 * length : bytes_max);
     }
     const struct network_result result = transport_read(
@@ -794,6 +796,7 @@ bool connection_buffer_input(struct connection *connection, size_t bytes_max) {
     }
     connection->input_length += result.bytes;
     connection->flags |= CONNECTION_INPUT_LEFT;
+    connection->last_active_ms = connection->home->steady_ms;
     count_read(connection, result.bytes);
     return true;
 }

@@ -11,6 +11,8 @@
 #define RETRY_MS 1
 /* While each worker's clients have less, their growth needs no measurement of its own. */
 #define LARGE_BUFFERS_BYTES ((size_t)1024 * 1024)
+/* Of a held client. The parser moves all buffered input once for each large value in it. */
+#define INPUT_BYTES_MAX ((uint64_t)8 * 1024 * 1024)
 
 /* Returns maxmemory, or the size of the data if that is larger. */
 static uint64_t limit_of(const struct node *node) {
@@ -58,7 +60,9 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
     /* Many libraries send a whole pipeline before they read, and would otherwise stall. */
     const uint64_t input_bytes_max = overflow_allowance(worker->node) / 2;
     if (excess_of(worker->node) < input_bytes_max) {
-        (void)connection_buffer_input(connection, input_bytes_max);
+        (void)connection_buffer_input(
+            connection, input_bytes_max < INPUT_BYTES_MAX ? input_bytes_max : INPUT_BYTES_MAX,
+            false);
     }
     worker->hold_cause = WAIT_FOR_MEMORY;
     deadlines_add(worker, deadline_us_in(RETRY_MS));

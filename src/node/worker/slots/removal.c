@@ -424,9 +424,8 @@ enum removal_means removal_means_of(const struct worker *worker) {
     }
     const bool has_offer = atomic_load(&worker->eviction_best) != EVICTION_OFFER_NONE ||
                            victim_store_best_other(worker) != EVICTION_OFFER_NONE;
-    return has_offer && !worker->is_paused && !worker->log_has_failed && !leaves_eviction(worker)
-               ? REMOVAL_BY_EVICTING
-               : REMOVAL_IMPOSSIBLE;
+    return has_offer && !worker->is_paused && !leaves_eviction(worker) ? REMOVAL_BY_EVICTING
+                                                                       : REMOVAL_IMPOSSIBLE;
 }
 
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
