@@ -420,9 +420,11 @@ START_TEST(writes_since_an_override_stay_and_those_of_the_old_cluster_can_be_rep
     node_expect_soon(&nodes[1], "+OK", "CLUSTER OVERRIDE");
     node_expect_soon(&nodes[1], "+OK", "SET both new");
     ask_node(&nodes[1], "+OK", "SET since 1");
+    server_pause(&nodes[1]); /* The old node serves only until it reaches the recovered one. */
     node_restart(&nodes[0], NODE);
     node_expect_soon(&nodes[0], "+OK", "SET both alone");
     ask_node(&nodes[0], "+OK", "SET lost alone");
+    server_resume(&nodes[1]);
     node_expect_soon(&nodes[0], "The cluster was re-created", "INFO cluster");
     node_meet(&nodes[0], &nodes[1]);
     node_expect_soon(&nodes[0], "master_link_status:up", "INFO replication");
