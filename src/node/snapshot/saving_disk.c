@@ -20,6 +20,7 @@
 #include "base/logger.h"
 #include "core/oplog/divergence.h"
 #include "node/snapshot/log_folder.h"
+#include "node/worker/cold/cold_status.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -230,7 +231,11 @@ bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_m
     uint64_t used = sum_without_window(saving, disk->log_bytes);
     /* However little it lets go, it is all that can be done. */
     bool is_last_resort = disk->is_full || used >= part(disk->max, PARTS_REFUSED);
-    if (is_last_resort && grown > 0 && !saving_rests(saving, now_ms)) {
+    /* A snapshot keeps the keys that were deleted while it ran, so the next one is smaller. */
+    const bool may_help =
+        grown > 0 ||
+        saving_step_has_less(&saving->step, cold_status_data_bytes(&saving->server->node));
+    if (is_last_resort && may_help && !saving_rests(saving, now_ms)) {
         return true;
     }
     return used >= part(disk->max, PARTS_SNAPSHOT) && grown >= part(disk->max, 1);
