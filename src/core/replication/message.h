@@ -241,12 +241,12 @@ struct message_save {
 enum space_level {
     SPACE_ENOUGH = 0,
     SPACE_SHORT = 1,     /* it needs deletions, and logs all records in its reserve */
-    SPACE_EXHAUSTED = 2, /* it has stopped reading, and no snapshot of its data fits */
+    SPACE_EXHAUSTED = 2, /* no snapshot of its data fits, and no more deletions arrive */
 };
 
 struct message_space {
     enum space_level level;
-    uint64_t data_bytes; /* when the level was reached */
+    uint64_t data_bytes; /* the most since its shortage began */
 };
 
 /* ---- writing: each appends a message; seed is the link's ---- */

@@ -703,6 +703,9 @@ void saving_cron(struct saving *saving) {
                       saving_rules_refuse_writes(&saving->step, saving_options(saving)));
     node_set_flag(node, NODE_REFUSES_FOR_ROOM, saving->step.failed_bytes != 0);
     node_set_flag(node, NODE_SNAPSHOT_HAS_FAILED, saving->step.has_failed);
+    node_set_flag(node, NODE_DATA_EXCEEDS_DISK,
+                  saving->step.failed_bytes != 0 &&
+                      !saving_step_is_less(figures.store_bytes, saving->step.failed_bytes));
     mutex_unlock(&saving->mutex);
     if (job != SAVING_JOBS) {
         saving_request(saving, job);

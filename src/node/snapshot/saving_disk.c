@@ -233,8 +233,8 @@ bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_m
     bool is_last_resort = disk->is_full || used >= part(disk->max, PARTS_REFUSED);
     /* A snapshot keeps the keys that were deleted while it ran, so the next one is smaller. */
     const bool may_help =
-        grown > 0 ||
-        saving_step_has_less(&saving->step, cold_status_data_bytes(&saving->server->node));
+        grown > 0 || saving_step_is_less(cold_status_data_bytes(&saving->server->node),
+                                         saving->step.started_bytes);
     if (is_last_resort && may_help && !saving_rests(saving, now_ms)) {
         return true;
     }

@@ -348,12 +348,12 @@ enum saving_job saving_step_job(const struct saving_step *step) {
     return step->running == SAVING_JOBS && step->queued > 0 ? step->queue[0] : step->running;
 }
 
-bool saving_step_has_less(const struct saving_step *step, uint64_t store_bytes) {
-    return store_bytes < step->started_bytes - step->started_bytes / 16;
+bool saving_step_is_less(uint64_t store_bytes, uint64_t earlier_bytes) {
+    return store_bytes < earlier_bytes - earlier_bytes / 16;
 }
 
 bool saving_step_rests(const struct saving_step *step, uint64_t store_bytes, int64_t now_ms) {
-    const bool is_less = step->failed_bytes != 0 && saving_step_has_less(step, store_bytes);
+    const bool is_less = saving_step_is_less(store_bytes, step->failed_bytes);
     return now_ms - step->tried_ms < (is_less ? SAVING_RETRY_LESS_MS : SAVING_RETRY_MS);
 }
 

@@ -184,8 +184,8 @@ void saving_step_done(struct saving_step *step, const struct saving_action *acti
 /* Whether whoever writes the snapshot is to end where it is. */
 bool saving_step_gives_up(const struct saving_step *step);
 bool saving_step_is_done(const struct saving_step *step, uint64_t number, bool *has_failed);
-/* Whether the data is clearly smaller than when the last snapshot began. */
-bool saving_step_has_less(const struct saving_step *step, uint64_t store_bytes);
+/* Whether the data is clearly smaller than it was at an earlier snapshot. */
+bool saving_step_is_less(uint64_t store_bytes, uint64_t earlier_bytes);
 /* Whether a job that has failed did so for lack of disk space. */
 bool saving_step_has_lacked_space(const struct saving_step *step, uint64_t number);
 /* A SAVING_SNAPSHOT runs, is about to, or its RDB file is being made. */

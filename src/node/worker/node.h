@@ -164,11 +164,12 @@ enum node_flag {
     NODE_AWAITS_USERS = 1 << 7,     /* no leader has confirmed its users yet: likewise */
     NODE_DISK_IS_FULL = 1 << 8,     /* log/reserve is not whole */
     NODE_SNAPSHOT_HAS_FAILED = 1 << 9, /* the last one, of any kind */
+    NODE_DATA_EXCEEDS_DISK = 1 << 10,  /* that snapshot lacked space, and the data is as large */
 };
 /* These flags refuse nothing alone, only together with NODE_REFUSES_WRITES or on a replica. */
 #define NODE_FLAGS_OF_DETAIL                                                                       \
     (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE |              \
-     NODE_DISK_IS_FULL | NODE_SNAPSHOT_HAS_FAILED)
+     NODE_DISK_IS_FULL | NODE_SNAPSHOT_HAS_FAILED | NODE_DATA_EXCEEDS_DISK)
 
 /* Rule 4: counters, and figures that one thread publishes for all. Any thread, at any time. */
 struct node_counters {

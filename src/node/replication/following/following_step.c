@@ -96,8 +96,12 @@ bool following_step_reads(const struct following_room *room) {
 enum space_level following_step_space(struct following_step *step,
                                       const struct following_room *room, int64_t now_ms) {
     /* A sync does not cure snapshots that fail for another reason. */
-    const bool is_stopped = needs_deletions(room) && !has_disk_space(room) &&
-                            (room->is_disk_full || room->snapshot_lacked_space);
+    const bool cannot_read =
+        !has_disk_space(room) && (room->is_disk_full || room->snapshot_lacked_space);
+    const bool is_stopped = needs_deletions(room) && (cannot_read || room->data_exceeds_disk);
+    if (!needs_deletions(room) || room->is_incomplete || room->data_bytes > step->peak_bytes) {
+        step->peak_bytes = room->data_bytes;
+    }
     if (!step->is_stopped || step->stopped_at != room->written) {
         step->stopped_ms = now_ms;
         step->stopped_at = room->written;

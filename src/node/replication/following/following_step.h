@@ -14,7 +14,8 @@
  * help, and they arrive in the WAL. So the replica reads on, and tells its primary:
  *
  *   ENOUGH -> SHORT      the disk is full, or a snapshot has failed at log-size-max
- *   SHORT -> EXHAUSTED   it has not been able to read for FOLLOWING_EXHAUSTED_MS
+ *   SHORT -> EXHAUSTED   for FOLLOWING_EXHAUSTED_MS, it has not been able to read; or it has
+ *                        received nothing, and its data does not fit beside the old snapshot
  *   any -> ENOUGH        a snapshot or the operator has freed space
  *
  * feeding_step.h says what the primary does about it.
@@ -50,6 +51,7 @@ struct following_step {
     bool is_stopped;     /* for lack of disk space ... */
     int64_t stopped_ms;  /* ... since then ... */
     uint64_t stopped_at; /* ... at this WAL offset */
+    uint64_t peak_bytes; /* the most data since the shortage or the last sync began */
 };
 
 void following_step_init(struct following_step *step);
@@ -114,7 +116,9 @@ struct following_room {
     bool has_reserve;     /* the space for deletions is not used up */
     bool has_snapshot_failed;
     bool snapshot_lacked_space;
-    uint64_t written; /* WAL offset */
+    bool data_exceeds_disk; /* no data has been deleted since that snapshot began */
+    uint64_t written;       /* WAL offset */
+    uint64_t data_bytes;
 };
 /* True: the node reads from the link. Otherwise the data waits in the socket. */
 bool following_step_reads(const struct following_room *room);

@@ -65,6 +65,7 @@ static struct following_room room_of(const struct primary_link *link) {
                        oplog_end_position(state->log) < atomic_load(&node->deletions_end),
         .has_snapshot_failed = node_has_flag(node, NODE_SNAPSHOT_HAS_FAILED),
         .snapshot_lacked_space = node_has_flag(node, NODE_REFUSES_FOR_ROOM),
+        .data_exceeds_disk = node_has_flag(node, NODE_DATA_EXCEEDS_DISK),
         .written = state->log == NULL ? 0 : oplog_written_position(state->log),
     };
 }
@@ -206,12 +207,13 @@ static uint64_t unstored_bytes(const struct node *node) {
 
 /* Tells the primary whether this node lacks disk space. */
 static void announce_space(struct primary_link *link) {
-    const struct following_room room = room_of(link);
+    struct following_room room = room_of(link);
+    if (room.is_disk_full || room.is_at_max) {
+        room.data_bytes = unstored_bytes(&link->replicator->server->node);
+    }
     struct message_space space = {
         .level = following_step_space(&link->step, &room, link->replicator->now_ms)};
-    if (space.level != SPACE_ENOUGH) {
-        space.data_bytes = unstored_bytes(&link->replicator->server->node);
-    }
+    space.data_bytes = link->step.peak_bytes;
     follower_announce_space(link->follower, &link->stream.out, &space);
 }
 

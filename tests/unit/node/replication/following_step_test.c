@@ -197,8 +197,29 @@ START_TEST(a_replica_is_exhausted_after_a_time_without_progress_for_lack_of_spac
 }
 END_TEST
 
+START_TEST(a_replica_is_exhausted_if_the_remaining_data_does_not_fit_beside_its_snapshot) {
+    struct following_step step;
+    following_step_init(&step);
+    struct following_room room = {
+        .stage = FOLLOWER_LOG, .is_disk_full = true, .has_reserve = true, .data_bytes = 1000};
+    following_step_space(&step, &room, NOW_MS);
+    room.data_bytes = 400;
+    int64_t now_ms = NOW_MS + FOLLOWING_EXHAUSTED_MS;
+    ck_assert_int_eq(following_step_space(&step, &room, now_ms), SPACE_SHORT);
+    room.data_exceeds_disk = true;
+    following_step_space(&step, &room, now_ms);
+    now_ms += FOLLOWING_EXHAUSTED_MS;
+    ck_assert_int_eq(following_step_space(&step, &room, now_ms), SPACE_EXHAUSTED);
+    ck_assert_uint_eq(step.peak_bytes, 1000);
+    room.is_incomplete = true; /* Another sync needs further deletions. */
+    following_step_space(&step, &room, now_ms);
+    ck_assert_uint_eq(step.peak_bytes, 400);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        a_replica_is_exhausted_if_the_remaining_data_does_not_fit_beside_its_snapshot,
         the_links_to_replicas_end_when_the_node_follows_another_primary,
         a_link_to_the_primary_before_counts_no_longer,
         another_primary_is_connected_to_at_once,
