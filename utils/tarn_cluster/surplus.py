@@ -4,8 +4,21 @@ from __future__ import annotations
 
 from typing import List
 
-from .cluster import Cluster
-from .placement import Safety, reassignments, safety_of
+from .capacity import capacity_is_worse, capacity_of
+from .cluster import Cluster, local_nodes
+from .node import Node
+from .placement import Safety, reassignments, safety_of, syncing_replicas
+from .writability import disk_problem
+
+
+def _is_removable(cluster: Cluster, node: Node) -> bool:
+    """Whether the shard's other members are in sync, can write, and hold the data as well as this replica. The server names a
+    surplus replica by its zone and host alone."""
+    shard = next(shard for shard in cluster.shards if node in shard)
+    syncing = syncing_replicas(cluster)
+    return all(other not in syncing and not other.problem and not disk_problem(other)
+               and not capacity_is_worse(capacity_of(other), capacity_of(node))
+               for other in local_nodes(shard) if other is not node)
 
 
 def surplus_advice(cluster: Cluster, safety: Safety) -> str:
@@ -15,7 +28,7 @@ def surplus_advice(cluster: Cluster, safety: Safety) -> str:
         return ""
     if safety.stand_in:
         return f"wait until the cluster releases the stand-in {node.address}, which needs all other nodes of the shard in sync"
-    return cluster.suggest("remove", node.address)
+    return cluster.suggest("remove", node.address) if _is_removable(cluster, node) else ""
 
 
 def surplus_notes(cluster: Cluster) -> List[str]:
@@ -30,7 +43,7 @@ def surplus_notes(cluster: Cluster) -> List[str]:
         primary = cluster.nodes[primary_id].address
         if safety.stand_in:
             notes.append(f"Note: the cluster will release the stand-in {safety.stand_in.address} from the shard of {primary}.")
-        elif safety.surplus:
+        elif safety.surplus and _is_removable(cluster, safety.surplus):
             notes.append(f"Note: the shard of {primary} has more nodes than cluster-copies. Unless this is intended: "
                          + cluster.suggest("remove", safety.surplus.address))
     return notes
