@@ -143,7 +143,8 @@ static void join(struct member *member, const struct survey *survey, bool is_lis
         wait_for_silent(member, survey->silent);
     } else if (!is_listed) {
         wait_for(member, "cluster-peers to list this node. Every entry leads to another node. To "
-                         "join their cluster without an entry, use tarn-cluster add");
+                         "join their cluster without an entry, restart this node with "
+                         "cluster-enabled yes instead of cluster-peers, and use tarn-cluster add");
     } else if (node->contact->status.condition == PEER_JOINING) {
         wait_for(member,
                  "peer %s to finish joining its cluster. If that cluster is gone, restart that "
