@@ -90,7 +90,8 @@ class Plans(unittest.TestCase):
                 ({"tarn_compression_saved_bytes": 50 * MIB}, {}, 10, "refuses"),
                 ({"tarn_compression_saved_bytes": 50 * MIB}, COMPRESSING, 10, "passes"),
                 ({}, {"maxmemory": 0, "tarn_memory_limit": 100 * MIB}, 60, "warns"),
-                ({}, {"aof_enabled": 1, "tarn_disk_free_bytes": 0}, 10, "warns"),
+                ({}, {"aof_enabled": 1, "tarn_disk_free_bytes": 0}, 10, "refuses"),
+                ({}, {"aof_enabled": 1, "tarn_disk_free_bytes": 0, "tarn_undo_disk_bytes": 1 << 30}, 10, "warns"),
                 ({}, {"aof_enabled": 1, "tarn_disk_free_bytes": -1}, 10, "passes"),
                 ({}, {"aof_enabled": 0, "tarn_disk_free_bytes": 0}, 10, "passes")):
             with self.subTest(source=source, target=target, used_mib=used_mib):

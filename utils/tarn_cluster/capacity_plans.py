@@ -1,7 +1,7 @@
 """Applies the capacity rule to planned steps: slot migrations, new replicas, failovers and changes of options.
 
 A step that exceeds a node's capacity is announced with its size. It also needs --force if the estimate is certain and the
-rule calls it harmful. For noeviction, that holds only for a slot migration, which would otherwise fail halfway.
+rule calls it harmful. For noeviction and for disks, that holds only for a slot migration, which would otherwise fail halfway.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ class Shortage(NamedTuple):
     node: Node
     text: str
     needs_force: bool = False
+    is_of_disk: bool = False
 
 
 class Arrival(NamedTuple):
@@ -47,7 +48,11 @@ def announce(shortages: Sequence[Shortage], say: Callable[[str], None], is_force
     cannot evict would stop its writes, so that is never recommended."""
     for shortage in shortages:
         say(f"Warning: {shortage.text}.")
-    nodes = [shortage.node for shortage in shortages if shortage.needs_force]
+    nodes = [shortage.node for shortage in shortages if shortage.needs_force and not shortage.is_of_disk]
+    disks = [shortage.node for shortage in shortages if shortage.needs_force and shortage.is_of_disk]
+    if disks and not is_forced:
+        raise NodeError(f"the data does not fit on the disk of {named(node.address for node in disks)}, so {outcome}. "
+                        "Free up disk space there, or delete keys first.")
     if nodes and not is_forced:
         evicts = all(capacity_of(node).policy != Policy.REJECTS for node in nodes)
         raise NodeError(f"the data does not fit in the memory of {named(node.address for node in nodes)}, so {outcome}. {remedy}"
@@ -124,22 +129,26 @@ def _of_memory(node: Node, capacity: Capacity, verdict: Verdict, is_exact: bool,
     if verdict.fit == Fit.FITS:
         return []
     is_certain = is_exact and node.is_tarn and verdict.fit == Fit.EXCEEDED
+    means = ["compress well"] * capacity.compresses + ["can move to tiered storage"] * (capacity.cold_free_bytes > 0)
     subject = f"after a failover, the replica {node.address}" if as_replica else str(node.address)
     text = (f"{subject} {'would' if is_certain else 'may'} {capacity_consequence(capacity)}"
-            + (" unless its values compress well" if capacity.compresses and verdict.fit == Fit.UNCERTAIN else "")
+            + (f" unless its values {' or '.join(means)}" if means and verdict.fit == Fit.UNCERTAIN else "")
             + f": {_amount_text(capacity, verdict.excess_bytes)}")
     return [Shortage(node, text, is_certain and verdict.is_harmful and not as_replica)]
 
 
-def _of_machine(node: Node, capacity: Capacity, added_bytes: int, written_bytes: int) -> Iterator[Shortage]:
-    """Yields the shortages of disk space, and of memory in the cgroup of a node without maxmemory."""
+def _of_machine(node: Node, capacity: Capacity, added_bytes: int, written_bytes: int,
+                is_exact: bool = False) -> Iterator[Shortage]:
+    """Yields the shortages of disk space, and of memory in the cgroup of a node without maxmemory. An exact size needs --force
+    if it exceeds even the space that the node can free by shortening its undo window."""
     cgroup = replace(capacity, limit_bytes=0 if capacity.limit_bytes else node.number("tarn_memory_limit"))
     if capacity_judge(cgroup, added_bytes).fit != Fit.FITS:
         yield Shortage(node, f"the kernel may kill {node.address}: it needs about {size_text(cgroup.used_bytes + added_bytes)}, "
                              f"has no maxmemory, and its cgroup allows {size_text(cgroup.limit_bytes)}")
     if capacity_lacks_disk(capacity, written_bytes):
         yield Shortage(node, f"{node.address} may run out of disk space: it receives about {size_text(written_bytes)}, and "
-                             f"{size_text(capacity.free_disk_bytes)} is free")
+                             f"{size_text(capacity.free_disk_bytes)} is free",
+                       is_exact and capacity_lacks_disk(capacity, written_bytes - node.number("tarn_undo_disk_bytes")), True)
 
 
 def _only_evictions_need_force(shortages: Iterable[Shortage]) -> List[Shortage]:
@@ -208,7 +217,7 @@ def move_shortages(cluster: Cluster, arrivals: Mapping[str, Sequence[Arrival]]) 
                 added += missing_bytes(capacity_of(node), capacity_of(primary))
                 if not of_primary or is_smaller(capacity, capacity_of(primary)):
                     found += _of_memory(node, capacity, capacity_judge(capacity, added), is_exact, as_replica=True)
-            found += _of_machine(node, capacity, added, _arriving_bytes(parts, Capacity()))
+            found += _of_machine(node, capacity, added, _arriving_bytes(parts, Capacity()), is_exact)
     return found
 
 

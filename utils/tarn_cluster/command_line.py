@@ -73,7 +73,7 @@ def add_plan_options(parser: Parser) -> None:
 def add_force_option(parser: Parser) -> None:
     """Adds the option that overrides the capacity rule."""
     parser.add_argument("--force", action="store_true",
-                        help="continue even if data clearly does not fit in a node's memory, which evicts keys or stops writes")
+                        help="continue even if data clearly does not fit in a node's memory or disk, which evicts keys or stops writes")
 
 
 def agreed(args: argparse.Namespace) -> bool:

@@ -586,7 +586,7 @@ class Run:
         are already running, so these alone cause none."""
         arrivals = capacity_plans.arrivals_of(cluster, [*self._begun, *moves], self._sizes)
         targets = {move.target for move in (*self._half_moved, *moves)}
-        shortages = [shortage._replace(needs_force=shortage.needs_force and shortage.node.id in targets)
+        shortages = [shortage._replace(needs_force=shortage.needs_force and (shortage.node.primary_id or shortage.node.id) in targets)
                      for shortage in capacity_plans.move_shortages(cluster, arrivals)]
         self._lacks_space = bool(shortages)
         # `config set` does not reach a node that has yet to join.
