@@ -62,7 +62,7 @@ class Surplus(advice.Scenarios):
                                             f"Note: .* more nodes than cluster-copies.* remove {spare} ") or True)
         small = next(node for node in self.machines if node is not spare and node.info("role") == "slave")
         small.ask("CONFIG", "SET", "maxmemory", 1)
-        self.assertNotIn(" remove ", self.tool("check", "--node", spare))
+        self.assertNotIn(" remove ", self.tool("check", "--node", primary, status=1))
         small.ask("CONFIG", "SET", "maxmemory", 0)
         spare.ask("CONFIG", "SET", "availability-zone", "a")
         self.follow("remove")
