@@ -392,6 +392,7 @@ void reply_rewind(struct reply *reply, struct reply_mark mark) {
     ASSERT(mark.at <= reply->buffer.length);
     ASSERT(mark.blocks_count <= reply->blocks_count);
     release_blocks_from(reply, mark.blocks_count);
+    const size_t dropped_bytes = reply->buffer.length - mark.at;
     reply->buffer.length = mark.at;
     if (reply->private_bytes > reply->blocks_bytes) {
         reply->private_bytes = reply->blocks_bytes;
@@ -401,7 +402,11 @@ void reply_rewind(struct reply *reply, struct reply_mark mark) {
         reply->has_new_blocks = false;
         const size_t bytes = reply->buffer.length + reply->private_bytes;
         reply->checked_bytes = bytes < reply->checked_bytes ? bytes : reply->checked_bytes;
-        buffer_shrink(&reply->buffer); /* Its unused capacity would count toward maxmemory. */
+        /* Unused capacity counts toward maxmemory. But shrinking can copy the rest, which must not
+         * happen for each refused command of a long transaction. */
+        if (dropped_bytes >= mark.at / 2) {
+            buffer_shrink(&reply->buffer);
+        }
     }
 }
 

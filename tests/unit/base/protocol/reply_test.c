@@ -381,8 +381,27 @@ START_TEST(reply_appends_another_reply_with_its_blocks) {
 }
 END_TEST
 
+START_TEST(refusing_a_small_part_of_a_large_reply_keeps_its_buffer) {
+    struct reply reply;
+    reply_init(&reply, 2);
+    while (reply.buffer.length < 100000) {
+        reply_ok(&reply);
+    }
+    buffer_reserve(&reply.buffer, 50000);
+    const size_t capacity = reply.buffer.capacity;
+    const struct reply_mark mark = reply_mark_here(&reply);
+    reply_ok(&reply);
+    reply_cut(&reply);
+    reply_refuse(&reply, mark);
+    ck_assert(!reply.is_cut);
+    ck_assert_uint_eq(reply.buffer.capacity, capacity);
+    reply_free(&reply);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        refusing_a_small_part_of_a_large_reply_keeps_its_buffer,
         reply_writes_status_lines,
         reply_writes_errors_on_one_line,
         reply_writes_integers_of_every_length,
