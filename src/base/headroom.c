@@ -24,6 +24,10 @@ void headroom_set_limits(const struct headroom_limits *limits) {
     atomic_store(&address_limit, limits->address_bytes);
 }
 
+uint64_t headroom_resident_limit(void) {
+    return atomic_load(&resident_limit);
+}
+
 /* Reads the memory usage of the process in bytes. Without /proc or a free file descriptor, the
  * allocator's statistics are used. */
 static void read_usage(uint64_t usage[USAGE_FIELDS]) {

@@ -23,6 +23,8 @@ struct headroom_limits {
 };
 
 void headroom_set_limits(const struct headroom_limits *limits);
+/* Returns the current headroom_limits.resident_bytes. */
+uint64_t headroom_resident_limit(void);
 
 /* Whether the process can take this much more memory, and keep a reserve for small allocations. */
 bool headroom_fits(size_t bytes);
