@@ -9,6 +9,10 @@
 #define ROUNDS 200
 #define LIMIT 50
 #define KEYS 3000 /* more than one tick invalidates */
+#define NAMES_PER_BATCH 32
+#define LONG_NAME_BYTES 2000
+#define NAMES_PER_MIB 512 /* long names, including the table's overhead */
+#define MAXMEMORY "--maxmemory 32mb"
 
 struct writer {
     redisContext *client;
@@ -166,6 +170,95 @@ START_TEST(keys_beyond_the_limit_are_invalidated) {
     redisFree(reader);
     redisFree(admin);
     server_stop(&server);
+}
+END_TEST
+
+/* Reads missing keys whose names take `mib` MiB, and checks that each key is either still tracked or
+ * was invalidated. The server tracks no other keys. Returns the MiB that are still tracked. */
+static long long read_long_names(redisContext *reader, redisContext *admin, int mib) {
+    char command[LONG_NAME_BYTES + 8];
+    int invalidations = 0;
+    for (int batch = 0; batch < mib * NAMES_PER_MIB; batch += NAMES_PER_BATCH) {
+        for (int i = 0; i < NAMES_PER_BATCH; i++) {
+            snprintf(command, sizeof(command), "GET %0*d", LONG_NAME_BYTES, batch + i);
+            client_send(reader, command);
+        }
+        for (int replies = 0; replies < NAMES_PER_BATCH;) {
+            const bool is_push = client_read(reader).bytes[0] == '>';
+            invalidations += is_push;
+            replies += !is_push;
+        }
+    }
+    /* Housekeeping may still invalidate keys. */
+    eventually_int((invalidations += count_invalidations(reader)) +
+                       info(admin, "tracking_total_keys"),
+                   ==, (long long)mib * NAMES_PER_MIB);
+    return info(admin, "tracking_total_keys") / NAMES_PER_MIB;
+}
+
+/* Writes about `mib` MiB of data. */
+static void write_data(redisContext *writer, int mib) {
+    for (int i = 0; i < mib * 16; i++) {
+        char command[64];
+        snprintf(command, sizeof(command), "SETRANGE data:%d 65000 x", i);
+        EXPECT(writer, ":65001", command);
+    }
+}
+
+START_TEST(tracked_keys_take_at_most_half_of_maxmemory) {
+    struct server server =
+        server_start(server_worker_options[_i], MAXMEMORY, "--maxmemory-policy allkeys-lru", NULL);
+    redisContext *admin = server_connect(&server);
+    redisContext *reader = tracking_connect(&server, "CLIENT TRACKING on");
+    write_data(admin, 4);
+    ck_assert_int_eq(read_long_names(reader, admin, 12), 12);
+    redisFree(reader);
+    expect_info(admin, "tracking_total_keys", 0);
+    reader = tracking_connect(&server, "CLIENT TRACKING on");
+    ck_assert_int_le(read_long_names(reader, admin, 40), 16);
+    ck_assert_int_eq(info(admin, "evicted_keys"), 0);
+    redisFree(reader);
+    redisFree(admin);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(tracked_keys_take_only_an_allowance_of_a_full_node) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *admin = server_connect(&server);
+    redisContext *reader = tracking_connect(&server, "CLIENT TRACKING on");
+    write_data(admin, 32);
+    EXPECT(admin, "+OK", "CONFIG SET maxmemory 32mb maxmemory-policy noeviction");
+    const long long kept_mib = read_long_names(reader, admin, 12);
+    ck_assert_int_ge(kept_mib, 3);
+    ck_assert_int_le(kept_mib, 5);
+    redisFree(reader);
+    redisFree(admin);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(a_replica_invalidates_tracked_keys_when_its_data_needs_the_memory) {
+    struct server servers[2] = {
+        server_start(NULL),
+        server_start(server_worker_options[_i], MAXMEMORY, "--maxmemory-policy allkeys-lru", NULL)};
+    redisContext *primary = server_connect(&servers[0]);
+    redisContext *replica = server_connect(&servers[1]);
+    follow(replica, servers[0].port);
+    wait_for_link(replica, true);
+    redisContext *reader = tracking_connect(&servers[1], "CLIENT TRACKING on");
+    ck_assert_int_eq(read_long_names(reader, replica, 8), 8);
+    write_data(primary, 34);
+    eventually_int(info(replica, "tracking_total_keys"), <, 6LL * NAMES_PER_MIB);
+    int invalidations = 0;
+    eventually_int((invalidations += count_invalidations(reader)) +
+                       info(replica, "tracking_total_keys"),
+                   ==, 8LL * NAMES_PER_MIB);
+    redisFree(reader);
+    redisFree(replica);
+    redisFree(primary);
+    server_stop(&servers[1]);
+    server_stop(&servers[0]);
 }
 END_TEST
 
@@ -343,6 +436,9 @@ int main(void) {
         commands_that_wait_hold_back_no_invalidation_and_leave_nothing_stale,
         a_blocked_write_invalidates_after_its_reply_unless_noloop_is_set,
         keys_beyond_the_limit_are_invalidated,
+        tracked_keys_take_at_most_half_of_maxmemory,
+        tracked_keys_take_only_an_allowance_of_a_full_node,
+        a_replica_invalidates_tracked_keys_when_its_data_needs_the_memory,
         readers_that_have_closed_are_forgotten,
         a_replica_invalidates_what_its_copy_and_its_log_change,
         invalidations_need_no_quorum,

@@ -44,13 +44,14 @@ struct tracker {
     struct list closed_link;
 };
 
-/* One worker's part. Other threads touch only the atomic field. */
+/* One worker's part. Other threads touch only the atomic fields. */
 struct tracking_home {
     struct tracked_wait *wait; /* of the blocked command that the worker is running, or NULL */
     _Alignas(CACHE_LINE_BYTES) struct list closed; /* trackers to be freed, by closed_link */
     struct list broadcasters;    /* trackers with BCAST whose receivers are at home here */
     struct buffer changes;       /* keys that they are still to be told of: broadcast.c */
     atomic_bool has_changed_all; /* they are to drop everything */
+    atomic_size_t table_bytes;   /* of the tracked keys in the worker's store, as last published */
 };
 
 struct trackers {

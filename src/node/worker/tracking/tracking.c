@@ -1,10 +1,12 @@
 #include "node/worker/tracking/tracking.h"
 
 #include "base/hash/hash.h"
+#include "base/headroom.h"
 #include "base/varint.h"
 #include "core/commands/effect_codec.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/notices.h"
+#include "node/worker/slots/removal.h"
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/invalidation.h"
 
@@ -12,6 +14,10 @@
  * than twice the open trackers is invalidated, which clears them out. */
 #define SPARE_READERS 64
 #define FLUSH_KEYS_MAX 64 /* tracked keys of a store that a flush frees at once */
+/* Tracked keys may take this fraction of the node's heaps, plus a constant, even if memory is full.
+ * The bound on resident memory must cover that in addition to the allowance of overflow.h. */
+#define TABLE_ALLOWANCE_PART 40
+#define TABLE_ALLOWANCE_BYTES ((uint64_t)4 * 1024 * 1024)
 
 /* ---- one key ---- */
 
@@ -96,6 +102,8 @@ static void effect_changed(struct worker *worker, const struct place *place,
     }
 }
 
+/* ---- limits of the table ---- */
+
 /* The node has more than tracking-table-max-keys, and this store has more than its share. */
 static bool has_too_many(const struct node *node, const struct store *store) {
     const struct keyspace *keyspace = node->keyspace;
@@ -110,12 +118,65 @@ static bool has_too_many(const struct node *node, const struct store *store) {
     return count > max;
 }
 
+/* Makes the sizes of a locked store and of its tracked keys visible to takes_too_much(). One script
+ * or transaction can fill several stores before its tick publishes them. */
+static void publish_sizes(const struct node *node, const struct store *store) {
+    struct worker *owner = node->workers[node->keyspace->owners[store->slot_first]];
+    worker_publish_heap(owner);
+    atomic_store_explicit(&tracking_home_of(owner)->table_bytes, store->tracked.heap_bytes,
+                          memory_order_relaxed);
+}
+
+/* Returns the memory that data and tracked keys share: maxmemory, or else three quarters of the
+ * memory that the process may use. */
+static uint64_t memory_limit_of(const struct node *node) {
+    const uint64_t maxmemory = (uint64_t)node->store_options->maxmemory;
+    return maxmemory != 0 ? maxmemory : headroom_resident_limit() / 4 * 3;
+}
+
+/* Whether the store must forget tracked keys to free memory. That is so if it has more than its
+ * share of the allowance, and the node's tracked keys either take over half of the memory limit, or
+ * exceed it together with the data. `awaits_eviction` leaves the second case to eviction. */
+static bool takes_too_much(const struct node *node, const struct store *store,
+                           bool awaits_eviction) {
+    const uint64_t scaled_bytes = (uint64_t)store->tracked.heap_bytes * node->worker_count;
+    if (LIKELY(scaled_bytes <= TABLE_ALLOWANCE_BYTES)) {
+        return false;
+    }
+    const uint64_t limit = memory_limit_of(node);
+    const uint64_t heap_bytes = node_heap_bytes(node);
+    const uint64_t allowance = heap_bytes / TABLE_ALLOWANCE_PART + TABLE_ALLOWANCE_BYTES;
+    if (limit == 0 || scaled_bytes <= allowance) {
+        return false;
+    }
+    uint64_t table_bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        table_bytes += atomic_load_explicit(&tracking_home_of(node->workers[i])->table_bytes,
+                                            memory_order_relaxed);
+    }
+    return table_bytes > limit / 2 || (!awaits_eviction && heap_bytes > limit + allowance);
+}
+
+/* Takes back what a read has added to the table since it had `bytes_before`, as far as memory
+ * requires. Reads do not wait for eviction, and could otherwise outrun it. */
+static void limit_growth(struct worker *worker, struct store *store, size_t bytes_before) {
+    while (store->tracked.heap_bytes > bytes_before && tracked_keys_count(&store->tracked) > 0) {
+        publish_sizes(worker->node, store);
+        if (LIKELY(!takes_too_much(worker->node, store, false))) {
+            return;
+        }
+        invalidate(worker, store, tracked_keys_take_any(store), 0);
+    }
+}
+
 /* ---- calls ---- */
 
-/* Notes the reader of a key. If there is no memory for that, the reader is told at once. */
+/* Notes the reader of a key, and keeps the table within its limits. If there is no memory for the
+ * note, the reader is told at once. */
 static void call_has_read(void *context, const struct call *call, const struct place *place) {
     struct worker *worker = context;
     struct store *store = place->store;
+    const size_t bytes_before = store->tracked.heap_bytes;
     const uint32_t readers = tracked_keys_add(place, call->reader);
     if (UNLIKELY(readers == 0)) {
         invalidation_send(worker, place->key, &call->reader, 1);
@@ -126,6 +187,7 @@ static void call_has_read(void *context, const struct call *call, const struct p
     } else if (UNLIKELY(has_too_many(worker->node, store))) {
         invalidate(worker, store, tracked_keys_take_any(store), 0);
     }
+    limit_growth(worker, store, bytes_before);
 }
 
 /* Implements tracking_flushed(). The ID is that of invalidation_push_flush(). */
@@ -243,13 +305,15 @@ void tracking_send_postponed(struct worker *worker, struct tracked_wait *wait) {
 
 /* ---- changes that no call makes ---- */
 
-/* Invalidates keys of lost slots, then keys beyond the limit, as many as a tick may. The
+/* Invalidates keys of lost slots, then keys beyond the limits, as many as a tick may. The
  * store's housekeeping goes on with the rest. */
 static void shed_keys(struct worker *worker, struct store *store) {
     const struct node *node = worker->node;
+    const bool evicts = removal_means_of(worker) == REMOVAL_BY_EVICTING;
     for (int i = 0; i < TICK_TRACKED_KEYS_MAX; i++) {
+        publish_sizes(node, store);
         struct tracked_key *key = tracked_keys_take_lost(store);
-        if (key == NULL && has_too_many(node, store)) {
+        if (key == NULL && (has_too_many(node, store) || takes_too_much(node, store, evicts))) {
             key = tracked_keys_take_any(store);
         }
         if (key == NULL) {

@@ -23,8 +23,8 @@
 #include "core/store/slot_set.h"
 #include "node/worker/tracking/trackers.h"
 
-/* Keys of one store that a tick invalidates for the limit or for lost slots, and keys that it frees
- * after a flush. */
+/* Keys of one store that a tick invalidates for the limits or for lost slots, and keys that it
+ * frees after a flush. */
 #define TICK_TRACKED_KEYS_MAX 1024
 
 struct effect_record;
@@ -111,7 +111,7 @@ void tracking_flushed(const struct node *node);
 /* Pushes all invalidations that are due at this worker. A tick calls it after it has read requests,
  * before it writes replies, and after its housekeeping. */
 void tracking_deliver(struct worker *worker);
-/* Housekeeping of a store that the worker holds: the limit of keys, and lost slots. */
+/* Housekeeping of a store that the worker holds: the limits of the table, and lost slots. */
 void tracking_step(struct worker *worker, struct store *store);
 
 #endif
