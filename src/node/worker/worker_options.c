@@ -310,7 +310,9 @@ static const struct option rows[] = {
         .max = INT64_MAX,
         .default_text = "1000000",
         .help = "Maximum number of keys tracked for client-side caching. Above it, the server "
-                "sends invalidations for some keys and stops tracking them; 0 means no limit.",
+                "sends invalidations for some keys and stops tracking them; 0 means no limit. "
+                "The server also does so if tracked keys take over half of maxmemory, or if memory "
+                "is full. Without maxmemory, 75% of the container's or machine's memory applies.",
     },
     {
         .name = "cluster-forward-timeout",
