@@ -1,9 +1,12 @@
 #include "node/worker/tracking/invalidation.h"
 
+#include "base/headroom.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
 
 #define NULL_OF_RESP3 "_\r\n"
+/* The available memory is checked whenever a client's buffer passes a multiple of this size. */
+#define HEADROOM_STEP_BYTES ((size_t)1024 * 1024)
 
 /* The keys of one message. If it has neither form, the client is to drop everything. */
 struct message {
@@ -14,12 +17,14 @@ struct message {
 };
 
 /* Writes the message as a push in RESP3 and to a tunnel, and as a message of a channel in RESP2. A
- * client of RESP2 can take it only while it is subscribed, to whichever channel. */
+ * client of RESP2 can take it only while it is subscribed, to whichever channel. One script can
+ * cause any number of messages, so a client is disconnected once its buffer could not be copied. */
 static void push_keys(struct connection *connection, bool is_redirected,
                       const struct message *message) {
     static const char push_head[] = ">2\r\n$10\r\ninvalidate\r\n";
     static const char message_head[] = "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n";
     struct reply *reply = connection_push_reply(connection);
+    const size_t steps_before = reply->buffer.length / HEADROOM_STEP_BYTES;
     const bool is_push = reply->protocol == 3 || connection->face == FACE_TUNNEL;
     if (message->flush_id != 0 && connection->face == FACE_TUNNEL) {
         buffer_format(&reply->buffer, TUNNEL_FLUSH "%lld\r\n", (long long)message->flush_id);
@@ -43,7 +48,12 @@ static void push_keys(struct connection *connection, bool is_redirected,
     } else {
         reply_null(reply);
     }
-    connection_pushed(connection);
+    if (UNLIKELY(reply->buffer.length / HEADROOM_STEP_BYTES != steps_before) &&
+        !headroom_fits(reply->buffer.length)) {
+        connection_close_over_output(connection);
+    } else {
+        connection_pushed(connection);
+    }
 }
 
 /* Tells a client that its REDIRECT target has closed. RESP2 has no way to say so. */
