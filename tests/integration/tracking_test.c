@@ -1,6 +1,11 @@
 /* Client tracking where Tarn promises more than Redis, or where time and threads matter.
  * redis-compat/scripts/tracking.txt has what both do alike. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* nftw */
+#endif
+
 #include "tests/integration/tracking.h"
+#include "tests/unit/mock_groups.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -9,7 +14,7 @@
 #define ROUNDS 200
 #define LIMIT 50
 #define KEYS 3000 /* more than one tick invalidates */
-#define NAMES_PER_BATCH 32
+#define NAMES_PER_BATCH 8
 #define LONG_NAME_BYTES 2000
 #define NAMES_PER_MIB 512 /* long names, including the table's overhead */
 #define MAXMEMORY "--maxmemory 32mb"
@@ -262,6 +267,48 @@ START_TEST(a_replica_invalidates_tracked_keys_when_its_data_needs_the_memory) {
 }
 END_TEST
 
+START_TEST(a_small_container_limits_tracked_keys_and_the_invalidations_of_a_script) {
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    mock_groups_write(root, (struct mock_file){MOCK_SELF, "0::/\n"});
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/memory.max", "67108864\n"});
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/memory.swap.max", "0\n"});
+    struct server server =
+        server_start(server_worker_options[_i], "--control-group-root", root, NULL);
+    redisContext *admin = server_connect(&server);
+    redisContext *reader = tracking_connect(&server, "CLIENT TRACKING on");
+    ck_assert_int_le(read_long_names(reader, admin, 32), 24);
+    client_send(reader, "EVAL for\ti=1,2e4\tdo\tredis.call('get',('x'):rep(4e3)..i)end 0");
+    expect_info(admin, "client_output_buffer_limit_disconnections", 1);
+    redisFree(reader);
+    redisFree(admin);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
+START_TEST(a_redirect_target_that_does_not_read_is_disconnected_from_a_full_node) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *reader = server_connect(&server);
+    redisContext *target = tracking_connect(&server, "CLIENT TRACKING off");
+    write_data(reader, 8);
+    EXPECT(reader, "+OK", "CONFIG SET maxmemory 8mb maxmemory-policy noeviction");
+    char command[LONG_NAME_BYTES + 8];
+    snprintf(command, sizeof(command), "CLIENT TRACKING on REDIRECT %ld",
+             strtol(client_ask(target, "CLIENT ID").bytes + 1, NULL, 10));
+    EXPECT(reader, "+OK", command);
+    for (int i = 0; i < 40 * NAMES_PER_MIB; i++) {
+        snprintf(command, sizeof(command), "GET %0*d", LONG_NAME_BYTES, i);
+        EXPECT(reader, "nil", command);
+    }
+    /* A wait would also accept the later disconnection of any client that has stalled. */
+    ck_assert_int_eq(info(reader, "evicted_clients"), 1);
+    redisFree(target);
+    redisFree(reader);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(readers_that_have_closed_are_forgotten) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *admin = server_connect(&server);
@@ -439,6 +486,8 @@ int main(void) {
         tracked_keys_take_at_most_half_of_maxmemory,
         tracked_keys_take_only_an_allowance_of_a_full_node,
         a_replica_invalidates_tracked_keys_when_its_data_needs_the_memory,
+        a_small_container_limits_tracked_keys_and_the_invalidations_of_a_script,
+        a_redirect_target_that_does_not_read_is_disconnected_from_a_full_node,
         readers_that_have_closed_are_forgotten,
         a_replica_invalidates_what_its_copy_and_its_log_change,
         invalidations_need_no_quorum,

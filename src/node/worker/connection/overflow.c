@@ -87,9 +87,10 @@ struct suspect {
 
 /* Whether other clients can make the connection's output grow without limit. */
 static bool gets_pushes(const struct connection *connection) {
+    const struct tracker *tracker = connection->tracker;
     return connection_class(connection) == CLIENT_CLASS_PUBSUB ||
            (connection->flags & CONNECTION_MONITOR) != 0 ||
-           (connection->tracker != NULL && (connection->tracker->modes & TRACKER_BCAST) != 0);
+           (tracker != NULL && ((tracker->modes & TRACKER_BCAST) != 0 || tracker->is_target));
 }
 
 /* Judges a connection that takes `bytes` of memory. */

@@ -31,6 +31,7 @@ struct tracker {
     const struct user *_Atomic user;       /* the connection's, valid while is_on */
     bool sees_one_server;                  /* as the connection does */
     bool is_tunnel;                        /* so INFO does not count it as a client */
+    bool is_target;                        /* a client has named it in REDIRECT */
     atomic_bool is_on;
     atomic_bool is_broken; /* an invalidation has found that its REDIRECT target has closed */
     unsigned modes;        /* enum tracker_mode */

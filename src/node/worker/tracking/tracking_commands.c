@@ -192,6 +192,9 @@ bool tracking_switch_on(struct connection *connection, const struct tracking_pla
     tracker->modes = plan->modes;
     tracker->author_id = plan->author_id == 0 ? tracker->id : plan->author_id;
     tracker->redirect_id = plan->target == NULL ? 0 : tracker_of(plan->target)->id;
+    if (plan->target != NULL) {
+        tracker_of(plan->target)->is_target = true;
+    }
     atomic_store(&tracker->is_broken, false);
     atomic_store(&tracker->is_on, true);
     broadcast_enlist(tracker);
