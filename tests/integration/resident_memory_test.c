@@ -350,6 +350,37 @@ START_TEST(a_pipeline_waits_for_its_client_if_no_key_can_be_evicted) {
 }
 END_TEST
 
+/* The input exceeds what is buffered for a held client, and what the sockets hold. */
+START_TEST(pipelines_that_are_sent_before_any_reply_is_read_complete) {
+    enum { REQUESTS = 30000 };
+    struct server server = cache_start(server_worker_options[_i]);
+    const pid_t child = fork();
+    ck_assert_int_ge(child, 0);
+    redisContext *sender = server_connect(&server);
+    char echo[VALUE_BYTES + 32];
+    snprintf(echo, sizeof(echo), "ECHO %0*d\r\n", VALUE_BYTES, 0);
+    send_repeated(sender, echo, REQUESTS);
+    int replies = 0;
+    for (void *reply; replies < REQUESTS && redisGetReply(sender, &reply) == REDIS_OK; replies++) {
+        freeReplyObject(reply);
+    }
+    if (child == 0) {
+        _exit(replies != REQUESTS);
+    }
+    ck_assert_int_eq(replies, REQUESTS);
+    int status = -1;
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert_int_eq(status, 0);
+
+    redisContext *stalled = server_connect(&server);
+    send_repeated(stalled, echo, REQUESTS);
+    expect_info(sender, "evicted_clients", 1);
+    redisFree(stalled);
+    redisFree(sender);
+    server_stop(&server);
+}
+END_TEST
+
 static const char *const request_heads[] = {"MULTI\r\n", "*2\r\n$4\r\nECHO\r\n$9000000\r\n"};
 
 START_TEST(unfinished_requests_stay_within_the_bound_but_a_single_one_completes) {
@@ -399,6 +430,7 @@ int main(void) {
         tcase_add_loop_test(tcase, clients_that_do_not_read_their_pushes_stay_within_the_bound, 0,
                             UNIT_COUNT(listeners));
         tcase_add_loop_test(tcase, a_pipeline_waits_for_its_client_if_no_key_can_be_evicted, 0, 2);
+        tcase_add_loop_test(tcase, pipelines_that_are_sent_before_any_reply_is_read_complete, 0, 2);
         tcase_add_loop_test(tcase,
                             unfinished_requests_stay_within_the_bound_but_a_single_one_completes, 0,
                             UNIT_COUNT(request_heads));

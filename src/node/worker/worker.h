@@ -169,6 +169,8 @@ struct worker {
     int64_t clients_due_bytes;  /* memory_thread_bytes() at which clients are measured early */
     int64_t clients_step_bytes; /* the growth between two such measurements */
     size_t pushed_bytes;        /* for client_eviction_note_pushes() */
+    uint64_t sender_id;         /* the held client that may send on, or 0: connection/overflow.h */
+    atomic_size_t spared_bytes; /* the largest unfinished request during an overflow, or 0 */
     bool overflows;             /* at the last review: connection/overflow.h */
     bool may_hold;              /* log or image may have no room in this tick */
     bool may_expand;            /* the node has had compressed values lately: cold/expansion.h */

@@ -49,20 +49,59 @@ static bool is_subject(const struct connection *connection) {
            connection->face != FACE_TUNNEL && connection->remote.transit_bound == 0;
 }
 
+/* ---- holding ---- */
+
+/* Buffers the input of a held client, because many libraries send a whole pipeline before they
+ * read. If that is impossible, the worker's clients become its sender in turn. Returns whether this
+ * client is the sender, and can only send on if its requests run. */
+static bool take_input(struct worker *worker, struct connection *connection) {
+    const uint64_t half = overflow_allowance(worker->node) / 2;
+    const uint64_t bytes_max = half < INPUT_BYTES_MAX ? half : INPUT_BYTES_MAX;
+    const bool is_full = connection->input_length >= bytes_max || connection->large != NULL;
+    if (!is_full && (connection->input_length < OVERFLOW_CLIENT_BYTES_MIN ||
+                     worker->sender_id == connection->id || excess_of(worker->node) < half)) {
+        if (connection_buffer_input(connection, bytes_max, false)) {
+            connection_resume_reading(connection);
+        }
+        return false;
+    }
+    if (connection->is_reading) {
+        return false; /* A held connection stops watching its socket when input arrives. */
+    }
+    /* The client waits for the server, so it has not stalled. */
+    connection->last_active_ms = worker->steady_ms;
+    if (worker->sender_id == 0) {
+        worker->sender_id = connection->id;
+    }
+    return is_full && worker->sender_id == connection->id;
+}
+
+/* Ends the sender's turn once it has read its replies, or has left. */
+static void review_sender(struct worker *worker) {
+    LIST_FOR_EACH(link, &worker->connections) {
+        const struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        if (connection->id == worker->sender_id &&
+            (connection->is_away ||
+             connection_output_bytes(connection) >= OVERFLOW_CLIENT_BYTES_MIN)) {
+            return;
+        }
+    }
+    worker->sender_id = 0;
+}
+
 /* The output of a gather, and output that forwarding holds, leaves only after the next request. */
 bool overflow_holds(struct worker *worker, struct connection *connection) {
     if (connection->home != worker || !is_subject(connection) ||
-        connection->gather.store_count != 0 || connection->remote.holds_output ||
-        connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN ||
-        excess_of(worker->node) == 0) {
+        connection->gather.store_count != 0 || connection->remote.holds_output) {
         return false;
     }
-    /* Many libraries send a whole pipeline before they read, and would otherwise stall. */
-    const uint64_t input_bytes_max = overflow_allowance(worker->node) / 2;
-    if (excess_of(worker->node) < input_bytes_max) {
-        (void)connection_buffer_input(
-            connection, input_bytes_max < INPUT_BYTES_MAX ? input_bytes_max : INPUT_BYTES_MAX,
-            false);
+    if (connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN ||
+        excess_of(worker->node) == 0) {
+        worker->sender_id = worker->sender_id == connection->id ? 0 : worker->sender_id;
+        return false;
+    }
+    if (take_input(worker, connection)) {
+        return false;
     }
     worker->hold_cause = WAIT_FOR_MEMORY;
     deadlines_add(worker, deadline_us_in(RETRY_MS));
@@ -195,6 +234,9 @@ static bool has_large_buffers(const struct node *node) {
  * only at the end of the period. */
 void overflow_review(struct worker *worker, bool has_grown) {
     struct node *node = worker->node;
+    if (worker->sender_id != 0) {
+        review_sender(worker);
+    }
     if (node->store_options->maxmemory == 0) {
         worker->overflows = false;
         return;

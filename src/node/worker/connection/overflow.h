@@ -11,6 +11,10 @@
  *   no key to evict       those that fall behind their pushes, and those that send a large request
  *                         while the worker receives a larger one
  *
+ * A client may send a whole pipeline before it reads. Its input is buffered while it is held. If no
+ * more fits, the hold is lifted for one client per worker, the sender, and the others wait for their
+ * turn. The sender's replies exceed the bound like a single large reply.
+ *
  * A client that only sends requests and keeps reading its replies stays connected. Connections
  * with CLIENT NO-EVICT, tunnels, and connections whose buffers do not count (transit.h) are left
  * alone.
