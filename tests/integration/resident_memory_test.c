@@ -1,6 +1,10 @@
 /* The bound on resident memory while sizes change, and the commands that show compaction. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* nftw */
+#endif
 #include "tests/integration/process.h"
 #include "tests/integration/replicas.h"
+#include "tests/unit/mock_groups.h"
 
 #define MIB (1024LL * 1024)
 #define DATA_BYTES (80 * MIB)
@@ -324,6 +328,109 @@ START_TEST(clients_that_do_not_read_their_pushes_stay_within_the_bound) {
 }
 END_TEST
 
+#define CROWD_MAX 800
+
+/* Connects clients that send one command and then stop reading. */
+static void crowd_connect(const struct server *server, redisContext **crowd, int count,
+                          const char *command) {
+    for (int i = 0; i < count; i++) {
+        crowd[i] = server_connect(server);
+        (void)client_ask(crowd[i], "HELLO 3");
+        client_send(crowd[i], command);
+        char byte;
+        ck_assert_int_eq(recv(crowd[i]->fd, &byte, 1, 0), 1);
+    }
+}
+
+static void crowd_free(redisContext **crowd, int count) {
+    for (int i = 0; i < count; i++) {
+        redisFree(crowd[i]);
+    }
+}
+
+/* A script that runs `runs` times, and causes pushes to `receivers` clients. */
+struct flood {
+    const char *options;
+    const char *listen;
+    int receivers;
+    const char *script;
+    int runs;
+};
+
+static void flood_run(const struct server *server, const struct flood *flood) {
+    redisContext *crowd[CROWD_MAX];
+    crowd_connect(server, crowd, flood->receivers, flood->listen);
+    redisContext *client = server_connect(server);
+    char request[256];
+    snprintf(request, sizeof(request), "EVAL \"%s\" 0\r\n", flood->script);
+    client_send(client, "CLIENT REPLY OFF");
+    send_repeated(client, request, flood->runs);
+    EXPECT(client, "+OK", "CLIENT REPLY ON");
+    ck_assert_int_gt(info(client, "evicted_clients"), 0);
+    redisFree(client);
+    crowd_free(crowd, flood->receivers);
+}
+
+#define PUBLISH_4_KB "redis.call('PUBLISH', 'news', ('m'):rep(4000))"
+#define CHANGE_LONG_KEY                                                                            \
+    "local k = ('k'):rep(800) .. i redis.pcall('SET', k, 1) redis.call('DEL', k)"
+
+#define CGROUP_BYTES (2 * CACHE_BYTES)
+
+/* Starts a full cache in a mock cgroup, whose directory the caller removes. */
+static struct server confined_cache_start(const char *options, char root[UNIT_FOLDER_BYTES]) {
+    char text[UNIT_FOLDER_BYTES + 128];
+    unit_folder_make(root);
+    snprintf(text, sizeof(text), "%lld\n", CGROUP_BYTES);
+    mock_groups_write(root, (struct mock_file){MOCK_SELF, "0::/pod\n"});
+    mock_groups_write(root, (struct mock_file){MOCK_V2 "/pod/memory.max", text});
+    snprintf(text, sizeof(text), "%s --control-group-root %s", options, root);
+    return cache_start(text);
+}
+
+static const struct flood bursts[] = {
+    {"--workers 2 " LRU, "SUBSCRIBE news", 100, "for i = 1, 2000 do " PUBLISH_4_KB " end", 1},
+    {"--workers 1", "SUBSCRIBE news", CROWD_MAX, "for i = 1, 200 do " PUBLISH_4_KB " end", 1},
+    {"--workers 1 " LRU, "CLIENT TRACKING ON BCAST", 100,
+     "for i = 1, 4000 do " CHANGE_LONG_KEY " end", 1},
+};
+
+START_TEST(the_pushes_of_one_script_stay_within_the_cgroup_limit) {
+    char root[UNIT_FOLDER_BYTES];
+    struct server server = confined_cache_start(bursts[_i].options, root);
+    flood_run(&server, &bursts[_i]);
+    ck_assert_int_le(peak_bytes(&server), CGROUP_BYTES);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
+/* Requests that need all stores at the same time end up in one stop. */
+START_TEST(unread_replies_of_several_workers_stay_within_the_cgroup_limit) {
+    enum { READERS = 300, KEYS = 1500 };
+    char root[UNIT_FOLDER_BYTES];
+    struct server server = confined_cache_start("--workers 4", root);
+    char request[KEYS * 16] = "MGET";
+    size_t length = strlen(request);
+    for (int i = 0; i < KEYS; i++) {
+        length += (size_t)snprintf(request + length, sizeof(request) - length, " key:%d", i);
+    }
+    snprintf(request + length, sizeof(request) - length, "\r\n");
+    redisContext *crowd[READERS];
+    crowd_connect(&server, crowd, READERS, "PING");
+    for (int i = 0; i < READERS; i++) {
+        send_repeated(crowd[i], request, 4);
+    }
+    redisContext *client = server_connect(&server);
+    eventually_int(info(client, "evicted_clients"), >, READERS / 4);
+    ck_assert_int_le(peak_bytes(&server), CGROUP_BYTES);
+    crowd_free(crowd, READERS);
+    redisFree(client);
+    server_stop(&server);
+    mock_groups_remove(root);
+}
+END_TEST
+
 START_TEST(a_pipeline_waits_for_its_client_if_no_key_can_be_evicted) {
     enum { REQUESTS = 100 };
     struct server server = cache_start(server_worker_options[_i]);
@@ -434,6 +541,12 @@ int main(void) {
         tcase_add_loop_test(tcase,
                             unfinished_requests_stay_within_the_bound_but_a_single_one_completes, 0,
                             UNIT_COUNT(request_heads));
+        suite_add_tcase(suite, tcase);
+        tcase = tcase_create("crowds");
+        tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+        tcase_add_loop_test(tcase, the_pushes_of_one_script_stay_within_the_cgroup_limit, 0,
+                            UNIT_COUNT(bursts));
+        tcase_add_test(tcase, unread_replies_of_several_workers_stay_within_the_cgroup_limit);
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

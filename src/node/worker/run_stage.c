@@ -3,6 +3,7 @@
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
+#include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/crash_details.h"
@@ -317,8 +318,9 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
     tracking_catch_up(connection);
     worker->running = connection;
     const bool must_wait =
-        may_write(worker, connection, request) &&
-        cutting_holds(connection->home, connection, request, worker->locks.usable);
+        client_eviction_is_urgent(worker) ||
+        (may_write(worker, connection, request) &&
+         cutting_holds(connection->home, connection, request, worker->locks.usable));
     const enum dispatch_outcome outcome =
         must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);
     worker->running = NULL;
@@ -336,7 +338,7 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
         return;
     }
     /* A CLIENT PAUSE that was served by this same stop holds it, a key is held since, an image has
-     * no room for it, or it is to be forwarded now: it waits at home. */
+     * no room for it, memory is running out, or it is to be forwarded now: it waits at home. */
     if (outcome != DISPATCH_SUSPEND && outcome != DISPATCH_HOLD) {
         ASSERT(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK);
         list->next++;

@@ -4,12 +4,15 @@
 #include "core/store/store_options.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/tracking/trackers.h"
 
 #define STEPS_PER_LIMIT 4
 /* Keeps the cost of measuring many connections small against the work that allocated the bytes. */
 #define STEP_BYTES_PER_CONNECTION ((uint64_t)1024)
 /* A lack of memory does not disconnect ordinary clients, however many there are. */
 #define EMERGENCY_VICTIM_BYTES_MIN ((size_t)256 * 1024)
+/* While memory is running out, a worker waits only for a victim that is this many times larger. */
+#define EMERGENCY_TURN_RATIO 8
 /* While less than this is available, large replies are limited to the same size together. They could
  * otherwise take more than is left before they reach the limit for all buffers. */
 #define CRITICAL_BYTES ((size_t)8 * 1024 * 1024)
@@ -21,6 +24,13 @@ uint64_t client_memory_limit(const struct node *node) {
     }
     /* Percent of maxmemory; without that there is nothing to take a part of. */
     return (uint64_t)node->store_options->maxmemory / 100 * (uint64_t)-limit;
+}
+
+bool client_gets_pushes(const struct connection *connection) {
+    const struct tracker *tracker = connection->tracker;
+    return connection_class(connection) == CLIENT_CLASS_PUBSUB ||
+           (connection->flags & CONNECTION_MONITOR) != 0 ||
+           (tracker != NULL && ((tracker->modes & TRACKER_BCAST) != 0 || tracker->is_target));
 }
 
 struct victim {
@@ -59,8 +69,17 @@ static size_t weigh(const struct connection *connection, size_t reply_weight) {
     return bytes + (reply_weight - 1) * replies;
 }
 
-/* Looks at each connection that is at home, once. Answers the bytes that all of them take. */
-static uint64_t measure(const struct worker *worker, size_t reply_weight, struct victims *victims) {
+/* Whether a lack of memory leaves the connection alone. A burst of pushes fills all receivers
+ * alike, so each of them can be small. */
+static bool is_harmless(const struct victim *victim) {
+    return victim->bytes < EMERGENCY_VICTIM_BYTES_MIN &&
+           (connection_output_bytes(victim->connection) < CONNECTION_OUTPUT_CHECK_BYTES ||
+            !client_gets_pushes(victim->connection));
+}
+
+/* Collects victims among the connections at home. Returns the memory of all these connections. */
+static uint64_t measure(const struct worker *worker, bool is_emergency, size_t reply_weight,
+                        struct victims *victims) {
     uint64_t sum = 0;
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
@@ -69,7 +88,8 @@ static uint64_t measure(const struct worker *worker, size_t reply_weight, struct
         }
         struct victim victim = {.connection = connection, .bytes = weigh(connection, reply_weight)};
         sum += victim.bytes;
-        if ((connection->flags & CONNECTION_NO_EVICT) == 0) {
+        if ((connection->flags & CONNECTION_NO_EVICT) == 0 &&
+            !(is_emergency && is_harmless(&victim))) {
             victims_offer(victims, &victim);
         }
     }
@@ -91,10 +111,14 @@ static void publish(struct worker *worker, uint64_t sum, size_t largest) {
     atomic_store_explicit(&worker->evictable_bytes, largest, memory_order_relaxed);
 }
 
-/* Over the limit, and nobody else has a larger connection to close. */
-static bool is_my_turn(const struct worker *worker, uint64_t limit) {
+/* Whether the node is over the limit, and no other worker has a larger connection to close. That
+ * worker may be idle for a period, which in an emergency is too long for one above its share. */
+static bool is_my_turn(const struct worker *worker, uint64_t limit, bool is_emergency) {
     const struct node *node = worker->node;
     uint64_t own = atomic_load_explicit(&worker->evictable_bytes, memory_order_relaxed);
+    if (is_emergency && atomic_load(&worker->connections_bytes) > limit / node->worker_count) {
+        own *= EMERGENCY_TURN_RATIO;
+    }
     uint64_t sum = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *other = node->workers[i];
@@ -143,21 +167,23 @@ static void enforce(struct worker *worker, uint64_t limit) {
     struct victims victims = {.count = 0};
     const size_t reply_weight = headroom_has_pages(CRITICAL_BYTES) ? 1 : limit / CRITICAL_BYTES;
     const bool is_emergency = limit != client_memory_limit(worker->node);
-    uint64_t sum =
-        measure(worker, reply_weight, &victims) + (is_emergency ? closing_bytes(worker) : 0);
+    uint64_t sum = measure(worker, is_emergency, reply_weight, &victims) +
+                   (is_emergency ? closing_bytes(worker) : 0);
     for (uint32_t i = 0; i < victims.count; i++) {
         const struct victim *largest = &victims.items[i];
         publish(worker, sum, largest->bytes);
-        if (!is_my_turn(worker, limit)) {
+        if (!is_my_turn(worker, limit, is_emergency)) {
             return;
         }
-        if (is_emergency && largest->bytes < EMERGENCY_VICTIM_BYTES_MIN) {
-            break;
-        }
         client_evict(largest->connection);
+        connection_drop_output(largest->connection);
         sum -= largest->bytes;
     }
     publish(worker, sum, 0); /* What else there is, the next period measures. */
+}
+
+bool client_eviction_is_urgent(struct worker *worker) {
+    return client_eviction_is_due(worker) && !headroom_fits(CLIENT_EMERGENCY_BYTES);
 }
 
 void client_eviction_check_pushes(struct worker *worker) {

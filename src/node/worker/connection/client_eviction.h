@@ -21,21 +21,40 @@
 
 /* Bytes that maxmemory-clients allows; 0: there is no limit. */
 uint64_t client_memory_limit(const struct node *node);
+/* Whether other clients can make the connection's output grow without limit. At home. */
+bool client_gets_pushes(const struct connection *connection);
 /* Once a period, or when it is due: measures, and closes what is too much. */
 void client_eviction_step(struct worker *worker);
 /* Closes the connection, logs it and counts it as evicted. At home. */
 void client_evict(struct connection *connection);
 
-/* Whether the worker has allocated enough since the last step for an early one. */
+/* Whether the worker has allocated enough since the last step for an early one. Freed memory also
+ * calls for a step while other workers compare their requests with one of this worker. */
 static inline bool client_eviction_is_due(struct worker *worker) {
     const int64_t bytes = memory_thread_bytes(&worker->memory);
     if (UNLIKELY(bytes > worker->clients_due_bytes)) {
         return true;
     }
     if (bytes + worker->clients_step_bytes < worker->clients_due_bytes) {
-        worker->clients_due_bytes = bytes + worker->clients_step_bytes;
+        const int64_t due_bytes = bytes + worker->clients_step_bytes;
+        if (UNLIKELY(atomic_load_explicit(&worker->spared_bytes, memory_order_relaxed) != 0)) {
+            return worker->clients_due_bytes - due_bytes >= (int64_t)OUTPUT_PIECE_BYTES_MIN;
+        }
+        worker->clients_due_bytes = due_bytes;
     }
     return false;
+}
+
+/* Whether a step is due while memory is running out. One stop can run the requests of many clients,
+ * which cannot be closed before they are at home, so the remaining requests must then wait. */
+bool client_eviction_is_urgent(struct worker *worker);
+
+/* Counts the reply of a connection that has come home, since another thread has allocated it. */
+static inline void client_eviction_note_arrival(const struct connection *connection) {
+    const size_t bytes = connection->reply.buffer.length;
+    if (UNLIKELY(bytes >= OUTPUT_PIECE_BYTES_MIN)) {
+        connection->home->clients_due_bytes -= (int64_t)bytes;
+    }
 }
 
 /* The slow half of client_eviction_note_pushes(). */
@@ -48,6 +67,15 @@ static inline void client_eviction_note_pushes(struct worker *worker, size_t byt
     worker->pushed_bytes += bytes;
     if (UNLIKELY(worker->pushed_bytes > (size_t)worker->clients_step_bytes)) {
         client_eviction_check_pushes(worker);
+    }
+}
+
+/* Counts the copy if a push has made the buffer grow from `old_capacity`. In a burst, the buffers of
+ * all receivers grow at the same message, so the limits must also apply between two receivers. */
+static inline void client_eviction_note_growth(struct worker *worker, const struct buffer *buffer,
+                                               size_t old_capacity) {
+    if (UNLIKELY(buffer->capacity != old_capacity)) {
+        client_eviction_note_pushes(worker, old_capacity);
     }
 }
 

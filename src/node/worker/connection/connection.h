@@ -490,6 +490,9 @@ static inline void connection_check_reply(const struct worker *worker,
 }
 /* Closes it, wherever it is, with a line in the log, and counts it as such. Home's thread. */
 void connection_close_over_output(struct connection *connection);
+/* Frees the output of a closing connection before the tick ends, unless a request or a gate may
+ * refer to it. A burst of pushes can then reuse the memory. Home's thread. */
+void connection_drop_output(struct connection *connection);
 /* Bytes of memory that the connection takes, buffers included. */
 size_t connection_memory_bytes(const struct connection *connection);
 

@@ -379,6 +379,7 @@ void connection_leave(struct connection *connection) {
 
 void connection_arrived(struct connection *connection) {
     connection->is_away = false;
+    client_eviction_note_arrival(connection);
     atomic_store_explicit(&connection->has_missed_push, false, memory_order_relaxed);
     connection_take_deferred(connection);
     connection_mark_output(connection);
@@ -474,4 +475,16 @@ void connection_close_over_output(struct connection *connection) {
     }
     atomic_fetch_add(&connection->home->node->counters.clients_over_output, 1);
     connection_close(connection);
+}
+
+void connection_drop_output(struct connection *connection) {
+    ASSERT(connection->closes);
+    if (is_busy(connection) || connection_state(connection) != CONNECTION_IDLE ||
+        connection->quorum != NULL || connection->face == FACE_TUNNEL) {
+        return;
+    }
+    connection_pieces_free(connection);
+    reply_free(&connection->reply);
+    forget_sent(connection);
+    connection->passed_bytes = 0;
 }

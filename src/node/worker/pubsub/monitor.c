@@ -89,6 +89,7 @@ void monitor_deliver(struct worker *worker, struct span line) {
             continue;
         }
         struct buffer *buffer = &connection_push_reply(connection)->buffer;
+        const size_t capacity = buffer->capacity;
         if (connection->face == FACE_TUNNEL) {
             buffer_append_string(buffer, TUNNEL_RAN);
         }
@@ -96,6 +97,7 @@ void monitor_deliver(struct worker *worker, struct span line) {
         buffer_append_span(buffer, line);
         buffer_append(buffer, "\r\n", 2);
         connection_pushed(connection);
+        client_eviction_note_growth(worker, buffer, capacity);
         bytes += line.length;
     }
     client_eviction_note_pushes(worker, bytes);

@@ -509,9 +509,11 @@ static size_t push_to_topic(struct pubsub *pubsub, const struct topic *topic,
             message->has_forms = true;
             write_form(&pubsub->forms[i], topic, message);
         }
+        const size_t capacity = reply->buffer.capacity;
         reply_append(reply, &pubsub->forms[i]);
         message->copied_bytes += pubsub->forms[i].buffer.length;
         connection_pushed(connection);
+        client_eviction_note_growth(pubsub->worker, &reply->buffer, capacity);
     }
     return topic->clients_count;
 }

@@ -1,6 +1,7 @@
 #include "node/worker/tracking/invalidation.h"
 
 #include "base/headroom.h"
+#include "node/worker/connection/client_eviction.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
 
@@ -24,7 +25,8 @@ static void push_keys(struct connection *connection, bool is_redirected,
     static const char push_head[] = ">2\r\n$10\r\ninvalidate\r\n";
     static const char message_head[] = "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n";
     struct reply *reply = connection_push_reply(connection);
-    const size_t steps_before = reply->buffer.length / HEADROOM_STEP_BYTES;
+    const size_t length = reply->buffer.length;
+    const size_t capacity = reply->buffer.capacity;
     const bool is_push = reply->protocol == 3 || connection->face == FACE_TUNNEL;
     if (message->flush_id != 0 && connection->face == FACE_TUNNEL) {
         buffer_format(&reply->buffer, TUNNEL_FLUSH "%lld\r\n", (long long)message->flush_id);
@@ -48,12 +50,15 @@ static void push_keys(struct connection *connection, bool is_redirected,
     } else {
         reply_null(reply);
     }
-    if (UNLIKELY(reply->buffer.length / HEADROOM_STEP_BYTES != steps_before) &&
+    if (UNLIKELY(reply->buffer.length / HEADROOM_STEP_BYTES != length / HEADROOM_STEP_BYTES) &&
         !headroom_fits(reply->buffer.length)) {
         connection_close_over_output(connection);
     } else {
         connection_pushed(connection);
     }
+    const size_t bytes = reply->buffer.length - length;
+    client_eviction_note_growth(connection->home, &reply->buffer, capacity);
+    client_eviction_note_pushes(connection->home, bytes);
 }
 
 /* Tells a client that its REDIRECT target has closed. RESP2 has no way to say so. */
