@@ -375,6 +375,21 @@ static void flood_run(const struct server *server, const struct flood *flood) {
 #define CHANGE_LONG_KEY                                                                            \
     "local k = ('k'):rep(800) .. i redis.pcall('SET', k, 1) redis.call('DEL', k)"
 
+static const struct flood floods[] = {
+    {"--workers 1", "SUBSCRIBE news", 100, PUBLISH_4_KB, 2000},
+    {"--workers 1 " LRU, "SUBSCRIBE news", 100, PUBLISH_4_KB, 2000},
+    {"--workers 1 " LRU, "CLIENT TRACKING ON BCAST", 20,
+     "for i = 1, 300 do " CHANGE_LONG_KEY " end", 100},
+};
+
+START_TEST(writers_do_not_outrun_the_output_of_their_pushes) {
+    struct server server = cache_start(floods[_i].options);
+    flood_run(&server, &floods[_i]);
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    server_stop(&server);
+}
+END_TEST
+
 #define CGROUP_BYTES (2 * CACHE_BYTES)
 
 /* Starts a full cache in a mock cgroup, whose directory the caller removes. */
@@ -513,6 +528,23 @@ START_TEST(unfinished_requests_stay_within_the_bound_but_a_single_one_completes)
 }
 END_TEST
 
+START_TEST(only_one_unfinished_transaction_is_spared_among_all_workers) {
+    struct server server = cache_start("--workers 4");
+    char echo[VALUE_BYTES + 32];
+    snprintf(echo, sizeof(echo), "ECHO %0*d\r\n", VALUE_BYTES, 0);
+    redisContext *senders[CLIENTS];
+    crowd_connect(&server, senders, CLIENTS, "MULTI");
+    for (int round = 0; round < 100; round++) {
+        for (int i = 0; i < CLIENTS; i++) {
+            send_repeated(senders[i], echo, 200);
+        }
+    }
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    crowd_free(senders, CLIENTS);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("resident_memory");
     TCase *tcase = tcase_create("resident_memory");
@@ -541,9 +573,12 @@ int main(void) {
         tcase_add_loop_test(tcase,
                             unfinished_requests_stay_within_the_bound_but_a_single_one_completes, 0,
                             UNIT_COUNT(request_heads));
+        tcase_add_test(tcase, only_one_unfinished_transaction_is_spared_among_all_workers);
         suite_add_tcase(suite, tcase);
         tcase = tcase_create("crowds");
         tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+        tcase_add_loop_test(tcase, writers_do_not_outrun_the_output_of_their_pushes, 0,
+                            UNIT_COUNT(floods));
         tcase_add_loop_test(tcase, the_pushes_of_one_script_stay_within_the_cgroup_limit, 0,
                             UNIT_COUNT(bursts));
         tcase_add_test(tcase, unread_replies_of_several_workers_stay_within_the_cgroup_limit);

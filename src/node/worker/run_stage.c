@@ -102,6 +102,9 @@ static bool must_hold(struct worker *worker, struct connection *connection, stru
     if (!may_write(worker, connection, request)) {
         return false;
     }
+    if (UNLIKELY(worker->overflows) && overflow_holds_writes(worker, connection)) {
+        return true;
+    }
     if (node_state(worker->node)->log != NULL && log_is_full(worker->node)) {
         atomic_store(&worker->awaits_log, true);
         worker->writes_held += !request->is_late;

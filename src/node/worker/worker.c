@@ -11,6 +11,7 @@
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/crash_details.h"
 #include "node/worker/deadlines.h"
@@ -224,7 +225,7 @@ __attribute__((always_inline)) static inline void write_queue(struct worker *wor
                    connection_output_bytes(connection) <= CONNECTION_WRITE_BYTES_MAX)) {
             worker->urgent_tick = worker->ticks;
         }
-        if (worker_has_no_writes_left(worker)) {
+        if (worker_has_no_writes_left(worker) && !overflow_hurries(connection)) {
             list_insert_before(last_skipped->next, link);
             last_skipped = link;
             continue;

@@ -13,8 +13,8 @@
 #define EMERGENCY_VICTIM_BYTES_MIN ((size_t)256 * 1024)
 /* While memory is running out, a worker waits only for a victim that is this many times larger. */
 #define EMERGENCY_TURN_RATIO 8
-/* While less than this is available, large replies are limited to the same size together. They could
- * otherwise take more than is left before they reach the limit for all buffers. */
+/* While less than this is available, large replies are limited to the same size together. They
+ * could otherwise take more than is left before they reach the limit for all buffers. */
 #define CRITICAL_BYTES ((size_t)8 * 1024 * 1024)
 
 uint64_t client_memory_limit(const struct node *node) {

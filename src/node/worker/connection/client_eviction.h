@@ -70,8 +70,9 @@ static inline void client_eviction_note_pushes(struct worker *worker, size_t byt
     }
 }
 
-/* Counts the copy if a push has made the buffer grow from `old_capacity`. In a burst, the buffers of
- * all receivers grow at the same message, so the limits must also apply between two receivers. */
+/* Counts the copy if a push has made the buffer grow from `old_capacity`. In a burst, the buffers
+ * of all receivers grow at the same message, so the limits must also apply between two
+ * receivers. */
 static inline void client_eviction_note_growth(struct worker *worker, const struct buffer *buffer,
                                                size_t old_capacity) {
     if (UNLIKELY(buffer->capacity != old_capacity)) {

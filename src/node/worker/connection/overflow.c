@@ -3,7 +3,6 @@
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/slots/removal.h"
-#include "node/worker/tracking/trackers.h"
 
 #include <stdlib.h>
 
@@ -108,6 +107,34 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
     return true;
 }
 
+bool overflow_hurries(const struct connection *connection) {
+    return connection->home->overflows && connection->is_writable &&
+           client_gets_pushes(connection) &&
+           connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES;
+}
+
+bool overflow_awaits_writes(const struct worker *worker) {
+    LIST_FOR_EACH(link, &worker->writable) {
+        const struct connection *receiver = LIST_ENTRY(link, struct connection, write_link);
+        if (!receiver->is_away && !receiver->closes && receiver->passed_bytes > 0 &&
+            overflow_hurries(receiver)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Each receiver either catches up or fills its socket, so the wait is short. */
+bool overflow_holds_writes(struct worker *worker, const struct connection *connection) {
+    if (connection->face == FACE_TUNNEL || connection->gather.store_count != 0 ||
+        !overflow_awaits_writes(worker)) {
+        return false;
+    }
+    worker->hold_cause = WAIT_FOR_MEMORY;
+    deadlines_add(worker, deadline_us_in(RETRY_MS));
+    return true;
+}
+
 /* ---- disconnecting ---- */
 
 /* Why a client may be disconnected. */
@@ -124,14 +151,6 @@ struct suspect {
     enum fault fault;
 };
 
-/* Whether other clients can make the connection's output grow without limit. */
-static bool gets_pushes(const struct connection *connection) {
-    const struct tracker *tracker = connection->tracker;
-    return connection_class(connection) == CLIENT_CLASS_PUBSUB ||
-           (connection->flags & CONNECTION_MONITOR) != 0 ||
-           (tracker != NULL && ((tracker->modes & TRACKER_BCAST) != 0 || tracker->is_target));
-}
-
 /* Judges a connection that takes `bytes` of memory. */
 static enum fault fault_of(const struct connection *connection, size_t bytes,
                            enum removal_means means) {
@@ -147,7 +166,7 @@ static enum fault fault_of(const struct connection *connection, size_t bytes,
         connection->home->steady_ms - connection->last_active_ms >= OVERFLOW_STALL_MS) {
         return FAULT_STALLED;
     }
-    if (!connection->is_writable && gets_pushes(connection)) {
+    if (!connection->is_writable && client_gets_pushes(connection)) {
         return FAULT_BEHIND;
     }
     /* Compression and tiered storage will make room for the request. */
@@ -161,9 +180,21 @@ static int compare_suspects(const void *one, const void *other) {
     return (one_bytes < other_bytes) - (one_bytes > other_bytes);
 }
 
+/* Whether another worker receives a request of more than `bytes`. The lower index wins a tie. */
+static bool is_surpassed(const struct worker *worker, size_t bytes) {
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        const size_t other = atomic_load(&worker->node->workers[i]->spared_bytes);
+        if (i < worker->index ? other >= bytes : i > worker->index && other > bytes) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Fills `suspects`, which has space for all connections of the worker, with the largest first.
- * Leaves out the largest request, so that a single one can have any size. Returns their number. */
-static size_t find_suspects(const struct worker *worker, enum removal_means means,
+ * Leaves out the node's largest request, so that a single one can have any size. Returns their
+ * number. */
+static size_t find_suspects(struct worker *worker, enum removal_means means,
                             struct suspect *suspects) {
     size_t count = 0;
     struct suspect spared = {.connection = NULL};
@@ -183,6 +214,11 @@ static size_t find_suspects(const struct worker *worker, enum removal_means mean
             suspects[count++] = suspect;
         }
     }
+    if (spared.connection != NULL && is_surpassed(worker, spared.bytes)) {
+        suspects[count++] = spared;
+        spared.bytes = 0;
+    }
+    atomic_store(&worker->spared_bytes, spared.bytes);
     qsort(suspects, count, sizeof(*suspects), compare_suspects);
     return count;
 }
@@ -201,6 +237,7 @@ static void disconnect(struct worker *worker, enum removal_means means, uint64_t
     for (size_t i = 0; i < count && freed_bytes < bytes; i++) {
         if (suspects[i].fault == FAULT_STALLED || left_bytes > kept_bytes) {
             client_evict(suspects[i].connection);
+            connection_drop_output(suspects[i].connection);
             freed_bytes += suspects[i].bytes;
             left_bytes -= suspects[i].bytes;
         }
@@ -239,6 +276,7 @@ void overflow_review(struct worker *worker, bool has_grown) {
     }
     if (node->store_options->maxmemory == 0) {
         worker->overflows = false;
+        atomic_store(&worker->spared_bytes, 0);
         return;
     }
     if (has_grown || atomic_load(&worker->has_large_buffers)) {
@@ -252,11 +290,11 @@ void overflow_review(struct worker *worker, bool has_grown) {
     }
     const uint64_t excess = excess_of(node);
     worker->overflows = overflow_urgent_bytes(node) > 0;
-    if (excess > 0) {
-        const enum removal_means means = removal_means_of(worker);
-        if (means != REMOVAL_BY_EVICTING) {
-            disconnect(worker, means, excess);
-        }
+    const enum removal_means means = excess > 0 ? removal_means_of(worker) : REMOVAL_BY_EVICTING;
+    if (means != REMOVAL_BY_EVICTING) {
+        disconnect(worker, means, excess);
+    } else {
+        atomic_store(&worker->spared_bytes, 0);
     }
 }
 
@@ -273,6 +311,8 @@ void overflow_check_pushes(struct worker *worker) {
     const uint64_t bytes_max =
         limit_of(node) + overflow_allowance(node) * (means == REMOVAL_BY_EVICTING ? 2 : 1);
     if (bytes > bytes_max) {
-        disconnect(worker, means, bytes - bytes_max);
+        /* In a cache, any remainder would evict keys, whose events can refill the buffers. */
+        disconnect(worker, means,
+                   bytes - (means == REMOVAL_BY_EVICTING ? limit_of(node) : bytes_max));
     }
 }

@@ -5,15 +5,16 @@
  * arises while buffers grow faster than keys are evicted, and stays if no key can be evicted.
  *
  *   OVERFLOW ABOVE        REACTION
- *   a quarter allowance   each tick evicts more keys, and publishers wait for that
+ *   a quarter allowance   each tick evicts more keys, and publishers wait for that; writers and
+ *                         publishers also wait until earlier pushes have been written
  *   the allowance         a pipeline waits until its client has read the earlier replies
  *   the allowance, and    clients are disconnected, the largest first: those that have stalled,
  *   no key to evict       those that fall behind their pushes, and those that send a large request
- *                         while the worker receives a larger one
+ *                         while the node receives a larger one
  *
  * A client may send a whole pipeline before it reads. Its input is buffered while it is held. If no
- * more fits, the hold is lifted for one client per worker, the sender, and the others wait for their
- * turn. The sender's replies exceed the bound like a single large reply.
+ * more fits, the hold is lifted for one client per worker, the sender, and the others wait for
+ * their turn. The sender's replies exceed the bound like a single large reply.
  *
  * A client that only sends requests and keeps reading its replies stays connected. Connections
  * with CLIENT NO-EVICT, tunnels, and connections whose buffers do not count (transit.h) are left
@@ -51,5 +52,15 @@ void overflow_check_pushes(struct worker *worker);
  * worker.hold_cause and arranges the next try. May read more input, which moves the arguments of
  * the parsed requests. */
 bool overflow_holds(struct worker *worker, struct connection *connection);
+/* Whether the connection, which is at home, has pushes that must be written despite the tick's
+ * limits. Only a full socket shows that the client is slow. */
+bool overflow_hurries(const struct connection *connection);
+/* Whether the last write has left output in such a connection. Eviction then keeps its normal pace,
+ * because each evicted key may cause further pushes. */
+bool overflow_awaits_writes(const struct worker *worker);
+/* Whether a request that may write or publish must wait, because earlier pushes of this worker have
+ * not been offered to their sockets yet. Called while worker.overflows is set. If so, sets
+ * worker.hold_cause and arranges the next try. */
+bool overflow_holds_writes(struct worker *worker, const struct connection *connection);
 
 #endif

@@ -510,11 +510,12 @@ void removal_note_keys(struct worker *worker) {
 }
 
 /* Returns eviction_run.urgent_goal_bytes for this tick. */
-static uint64_t urgent_goal(const struct node *node) {
+static uint64_t urgent_goal(const struct worker *worker) {
+    const struct node *node = worker->node;
     const uint64_t counted = node_counted_memory(node);
     const uint64_t urgent = overflow_urgent_bytes(node);
     const uint64_t bytes = urgent < URGENT_BYTES_MAX ? urgent : URGENT_BYTES_MAX;
-    return bytes == 0 || bytes > counted ? 0 : counted - bytes;
+    return bytes == 0 || bytes > counted || overflow_awaits_writes(worker) ? 0 : counted - bytes;
 }
 
 void removal_evict_step(struct worker *worker) {
@@ -528,7 +529,7 @@ void removal_evict_step(struct worker *worker) {
     if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes)) {
         evict(worker, (struct eviction_run){.excess_bytes = bytes,
                                             .steps_left = UINT32_MAX,
-                                            .urgent_goal_bytes = urgent_goal(worker->node)});
+                                            .urgent_goal_bytes = urgent_goal(worker)});
     } else {
         worker->memory_ceiling = UINT64_MAX;
     }
