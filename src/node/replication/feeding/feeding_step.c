@@ -67,7 +67,7 @@ uint64_t feeding_step_release(struct feeding_hold *hold, struct feeding_offsets 
 
 bool feeding_step_is_resyncing(enum feed_stage stage, const struct feed_figures *figures) {
     const bool is_sync = figures->mode == PLAN_RESET || figures->mode == PLAN_CHANGED;
-    return is_sync && figures->applied == 0 &&
+    return is_sync && figures->written == 0 &&
            (stage == FEED_WANT || figures->space.level != SPACE_EXHAUSTED);
 }
 

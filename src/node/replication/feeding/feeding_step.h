@@ -91,7 +91,8 @@ struct feeding_offsets {
 uint64_t feeding_step_release(struct feeding_hold *hold, struct feeding_offsets offsets,
                               int64_t now_ms);
 
-/* Whether the replica has discarded its WAL for a sync, and is still able to finish that. */
+/* Whether the replica has discarded its WAL for a sync, has not saved the new data yet, and is
+ * still able to do so. */
 bool feeding_step_is_resyncing(enum feed_stage stage, const struct feed_figures *figures);
 
 struct feeding_space {

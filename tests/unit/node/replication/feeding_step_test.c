@@ -271,6 +271,8 @@ START_TEST(a_sync_that_cannot_finish_does_not_delay_other_replicas) {
     ck_assert(feeding_step_is_resyncing(FEED_WANT, &figures));
     ck_assert(!feeding_step_is_resyncing(FEED_LOG, &figures));
     figures = (struct feed_figures){.mode = PLAN_RESET, .applied = 1};
+    ck_assert(feeding_step_is_resyncing(FEED_LOG, &figures)); /* Its data is only in memory. */
+    figures.written = 1;
     ck_assert(!feeding_step_is_resyncing(FEED_LOG, &figures));
 }
 END_TEST
