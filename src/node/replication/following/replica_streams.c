@@ -59,8 +59,7 @@ static struct following_room room_of(const struct primary_link *link) {
         .is_at_max = node_log_is_at_max(node),
         .is_incomplete = node_has_flag(node, NODE_IS_INCOMPLETE),
         .is_disk_full = node_has_flag(node, NODE_DISK_IS_FULL),
-        .log_lacks_space =
-            state->log != NULL && oplog_error(state->log) != 0 && oplog_lacks_room(state->log),
+        .log_lacks_space = state->log != NULL && oplog_lacks_room(state->log),
         .has_reserve = state->log != NULL &&
                        oplog_end_position(state->log) < atomic_load(&node->deletions_end),
         .has_snapshot_failed = node_has_flag(node, NODE_SNAPSHOT_HAS_FAILED),
