@@ -234,7 +234,7 @@ bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_m
     /* A snapshot keeps the keys that were deleted while it ran, so the next one is smaller. */
     const bool may_help =
         grown > 0 || saving_step_is_less(cold_status_data_bytes(&saving->server->node),
-                                         saving->step.started_bytes);
+                                         saving->step.saved_bytes);
     if (is_last_resort && may_help && !saving_rests(saving, now_ms)) {
         return true;
     }

@@ -125,6 +125,7 @@ static void snapshot_end(struct saving_step *step, bool is_done, int64_t now_ms)
     if (is_done && step->is_for_start) { /* A copy lets nothing of the log go. */
         uint64_t covered = step->new_end > step->last_end ? step->new_end - step->last_end : 0;
         step->rewritten_bytes = is_save ? 0 : step->rewritten_bytes + covered;
+        step->saved_bytes = step->started_bytes;
         step->raw_bytes = step->new_raw_bytes;
         step->file_bytes = step->new_file_bytes;
         step->last_ended_ms = now_ms;

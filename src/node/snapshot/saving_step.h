@@ -145,6 +145,7 @@ struct saving_step {
     uint64_t failed_bytes;    /* ... if it failed for want of room, else 0 */
     uint64_t kept_from;       /* where the snapshot that a start finds goes on */
     uint64_t last_end;        /* the log up to here is in the last good snapshot */
+    uint64_t saved_bytes;     /* started_bytes of that snapshot */
     uint64_t raw_bytes;       /* of the data in it, not compressed */
     uint64_t file_bytes;      /* of that snapshot's file; 0: none was taken since the start */
     int64_t last_ended_ms;    /* when that snapshot was complete */

@@ -110,6 +110,22 @@ START_TEST(data_that_is_not_whole_replaces_no_snapshot) {
 }
 END_TEST
 
+START_TEST(only_a_snapshot_that_replaces_the_last_one_changes_the_saved_size) {
+    struct bench bench = bench_new(SAVING_LOG_KEPT);
+    bench.facts.store_bytes = 1600;
+    saving_step_ask(&bench.step, SAVING_REWRITE);
+    run(&bench);
+    ck_assert_uint_eq(bench.step.saved_bytes, 1600);
+    bench.facts.store_bytes = 100;
+    saving_step_ask(&bench.step, SAVING_COPY);
+    run(&bench);
+    bench.fails = SAVING_TAKE_SNAPSHOT;
+    saving_step_ask(&bench.step, SAVING_REWRITE);
+    run(&bench);
+    ck_assert_uint_eq(bench.step.saved_bytes, 1600);
+}
+END_TEST
+
 START_TEST(a_snapshot_is_given_up_when_slots_are_copied_anew) {
     struct bench bench = bench_new(SAVING_LOG_NONE);
     bench.is_copied_anew = true;
@@ -315,6 +331,7 @@ int main(void) {
     const TTest *tests[] = {
         a_snapshot_without_a_log_has_one_of_its_own,
         data_that_is_not_whole_replaces_no_snapshot,
+        only_a_snapshot_that_replaces_the_last_one_changes_the_saved_size,
         a_snapshot_is_given_up_when_slots_are_copied_anew,
         a_log_is_changed_before_jobs_that_wait_and_not_within_one,
         a_log_goes_off_once_a_snapshot_has_all_of_it,
