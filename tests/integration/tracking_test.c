@@ -178,8 +178,8 @@ START_TEST(keys_beyond_the_limit_are_invalidated) {
 }
 END_TEST
 
-/* Reads missing keys whose names take `mib` MiB, and checks that each key is either still tracked or
- * was invalidated. The server tracks no other keys. Returns the MiB that are still tracked. */
+/* Reads missing keys whose names take `mib` MiB, and checks that each key is either still tracked
+ * or was invalidated. The server tracks no other keys. Returns the MiB that are still tracked. */
 static long long read_long_names(redisContext *reader, redisContext *admin, int mib) {
     char command[LONG_NAME_BYTES + 8];
     int invalidations = 0;

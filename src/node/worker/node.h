@@ -163,7 +163,7 @@ enum node_flag {
     NODE_LACKS_USERS = 1 << 6,      /* it has not joined its cluster: startup_logins.h */
     NODE_AWAITS_USERS = 1 << 7,     /* no leader has confirmed its users yet: likewise */
     NODE_DISK_IS_FULL = 1 << 8,     /* log/reserve is not whole */
-    NODE_SNAPSHOT_HAS_FAILED = 1 << 9, /* the last one, of any kind */
+    NODE_SNAPSHOT_HAS_FAILED = 1 << 9, /* the last save or rewrite */
     NODE_DATA_EXCEEDS_DISK = 1 << 10,  /* that snapshot lacked space, and the data is as large */
 };
 /* These flags refuse nothing alone, only together with NODE_REFUSES_WRITES or on a replica. */
