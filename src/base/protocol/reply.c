@@ -70,8 +70,8 @@ static bool has_memory_for_blocks(const struct reply *reply) {
                               (part < BLOCKS_MARGIN_BYTES_MAX ? part : BLOCKS_MARGIN_BYTES_MAX));
 }
 
-/* Only a check that succeeds allows further growth. Otherwise each refused command of a transaction
- * would let the next ones add to the reply unchecked. */
+/* Cuts the reply if it exceeds its limit or the available memory. Only a successful check postpones
+ * the next one, so a transaction cannot grow its reply unchecked after a refused command. */
 bool reply_check_limits(struct reply *reply) {
     if (reply->is_cut) {
         return true;

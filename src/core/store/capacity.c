@@ -13,7 +13,7 @@ static uint64_t stored_bytes(const struct capacity *node) {
     return node->usage.used_bytes + node->usage.cold_bytes;
 }
 
-/* A node that evicted keys earlier, and has free memory again, does not count. */
+/* Whether the node has evicted keys since startup, and is still near maxmemory. */
 static bool is_evicting(const struct capacity *node) {
     const uint64_t limit = node->options.limit_bytes;
     return node->usage.has_evicted && node->usage.used_bytes >= limit - limit / TOLERANCE_PART;

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What a node does at maxmemory. Permanent. */
+/* A node's behavior at maxmemory. The values are sent on the cluster bus, and must not change. */
 enum capacity_policy {
     CAPACITY_REJECTS,
     CAPACITY_EVICTS_VOLATILE, /* keys with a TTL, which are often sessions rather than a cache */

@@ -293,7 +293,8 @@ struct copies_question {
     struct shutdown_copies copies;
 };
 
-/* This node has not acknowledged the records that its WAL lacks the space for. Under a stop. */
+/* Collects the facts for shutdown_step_loses_nothing(). A WAL that lacks disk space still counts,
+ * because this node has not acknowledged the unwritten records. Under a stop. */
 static void answer_copies_question(void *context) {
     struct copies_question *question = context;
     const struct node *node = &question->server->node;

@@ -11,7 +11,7 @@
  * The last eighth is for the segment that is made ahead: none is larger. Commands that delete go on
  * for another eighth, and so does a replica whose snapshot has failed (following_step.h). Both
  * bounds are positions of the log, so a worker looks at no clock and no file; worker 0 sets them
- * anew with each cron. A full disk counts as the maximum (saving_reserve.c).
+ * again in each period. A full disk counts as the maximum (saving_reserve.c).
  */
 #include "node/snapshot/saving_parts.h"
 

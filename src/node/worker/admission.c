@@ -512,7 +512,8 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
         if (is_refused) {
             admission_reject(worker, connection, entry, NO_REPLICAS);
         } else if (is_write && error != 0 && !is_only_queued(connection, entry)) {
-            /* A repeated deletion changes nothing, but its reply acknowledges the first one. */
+            /* The reply must wait for the WAL even if this deletion changes nothing, because an
+             * earlier deletion of the same keys may not have been logged yet. */
             connection->flags |= CONNECTION_HAS_WRITTEN;
         }
         return is_refused;

@@ -271,7 +271,7 @@ struct worker {
     uint64_t written_bytes;
     uint64_t reads; /* from sockets */
     uint64_t writes;
-    atomic_bool has_large_buffers; /* its clients may have: connection/overflow.c */
+    atomic_bool has_large_buffers; /* its clients use much memory: connection/overflow.c */
     /* For client_eviction.h, published where maxmemory-clients sets a limit. */
     atomic_uint_least64_t connections_bytes; /* of all connections that are at home */
     atomic_uint_least64_t evictable_bytes;   /* of the largest that may be evicted */

@@ -143,8 +143,8 @@ struct cut_place {
 void cut_swap_tables(struct cut *cut, const struct cut_place *one, const struct cut_place *other);
 void cut_find_moved_table(struct cut *cut, const struct database *database);
 
-/* An element of this hash is about to change, come or go. This hook and the next three also tell
- * the store's long reads. */
+/* Call before a key with this hash code is changed, added or removed, so that a running snapshot
+ * can save its old state. This hook and the next three also notify the store's long reads. */
 static inline void cut_before_change(const struct store *store, uint32_t database, uint16_t slot,
                                      uint64_t hash) {
     if (UNLIKELY(store->open_cut != NULL)) {

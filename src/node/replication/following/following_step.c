@@ -73,7 +73,8 @@ void following_step_end_pause(struct following_step *step, int64_t now_ms) {
     step->retry_at_ms = now_ms;
 }
 
-/* While snapshots succeed, a replica at log-size-max only waits for the next one. */
+/* Whether only deleting data can free disk space on the replica. At log-size-max, a snapshot does
+ * that as long as snapshots succeed. */
 static bool needs_deletions(const struct following_room *room) {
     return room->is_disk_full || (room->is_at_max && room->has_snapshot_failed);
 }

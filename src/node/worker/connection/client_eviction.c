@@ -138,7 +138,8 @@ void client_evict(struct connection *connection) {
     }
 }
 
-/* Returns the limit for all clients now, or 0: maxmemory-clients, unless memory is running out. */
+/* Returns the limit on the memory of all clients, or 0 if there is none. The limit is
+ * maxmemory-clients, but at most CLIENT_EMERGENCY_BYTES while less than that is available. */
 static uint64_t current_limit(const struct node *node) {
     const uint64_t limit = client_memory_limit(node);
     return (limit == 0 || limit > CLIENT_EMERGENCY_BYTES) && !headroom_fits(CLIENT_EMERGENCY_BYTES)

@@ -217,7 +217,7 @@ static bool admit_queued(struct session *session, const struct queued_command *q
     return true;
 }
 
-/* What is needed to limit the blocks in the reply of a running transaction. */
+/* The state of check_blocks(), which limits the memory of the values in a transaction's reply. */
 struct reply_watch {
     struct reply_mark elements; /* the end of the array's header */
     int64_t thread_bytes;       /* memory_thread_bytes() at the last check */

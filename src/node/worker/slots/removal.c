@@ -23,7 +23,7 @@
 #define TENACITY_LINEAR_MAX 10
 /* Keys up to this length are copied without an allocation. */
 #define SHORT_KEY_BYTES 256
-/* What one tick may evict while buffers outgrow the ordinary pace of eviction. */
+/* Limits on the evictions of one tick while client buffers grow faster than keys are evicted. */
 #define URGENT_BYTES_MAX ((uint64_t)2 * 1024 * 1024)
 #define URGENT_EVICTIONS_MAX 16384
 

@@ -65,7 +65,7 @@ enum removal_means {
     REMOVAL_IMPOSSIBLE,
 };
 
-/* Returns how the node would free memory now. Needs no store. */
+/* Returns how the node would free memory now. The caller need not hold the lock of a store. */
 enum removal_means removal_means_of(const struct worker *worker);
 
 /* Whether the node uses more than maxmemory and so many bytes, which may be negative. */

@@ -293,7 +293,8 @@ static void lead(struct member *member) {
     if (changes.length > 0) {
         member_lead_changes(member, &changes);
     } else if (member->placement->planner.unrecorded_count > 0) {
-        /* The level prevents a downgrade, so it is agreed only for the first stand-in. */
+        /* This feature level keeps earlier versions out of the cluster, so the leader proposes it
+         * only when a stand-in must be recorded. */
         member_features_propose(member, FEATURES_REPAIRS);
     }
 }
