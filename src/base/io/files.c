@@ -17,14 +17,19 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define READ_BYTES ((size_t)64 * 1024)
+#define READ_BYTES_MIN ((size_t)2 * 1024)
+#define READ_BYTES_MAX ((size_t)64 * 1024)
 
+/* Appends the rest of the file. The reads start small, because the buffer of a worker that reads a
+ * small file counts toward maxmemory. */
 static enum file_status read_to_end(int fd, size_t length_max, struct buffer *content) {
     size_t length_before = content->length;
     for (;;) {
-        char *room = buffer_reserve(content, READ_BYTES);
+        const size_t bytes =
+            content->length - length_before < READ_BYTES_MAX ? READ_BYTES_MIN : READ_BYTES_MAX;
+        char *room = buffer_reserve(content, bytes);
         disk_watch_begin(0);
-        ssize_t count = read(fd, room, READ_BYTES);
+        ssize_t count = read(fd, room, bytes);
         disk_watch_end();
         if (count == -1 && errno == EINTR) {
             continue;

@@ -131,17 +131,20 @@ static uint64_t without_transit(const struct node *node, uint64_t measured, uint
 
 /* With the mutex. Other threads free images and log buffers meanwhile. What the allocator has still
  * counted must not seem to be data: that would evict keys. So the server's own bytes are read
- * before and after the allocator's figures, and the higher number is left out. */
+ * before and after the allocator's figures, and the higher number is left out. Chunks of an image
+ * can be both allocated and freed between these two readings, so they are added to the second. */
 static void measure_memory(struct node *node) {
     ASSERT_HELD(&node->memory_mutex);
     int64_t begin_us = clock_monotonic_us();
     int64_t thread = thread_bytes(node);
     uint64_t held = node_heap_held_bytes(node);
     uint64_t transit_before = transit_bound(node);
+    uint64_t freed_before = atomic_load(&node->counters.cutting_freed_bytes);
     uint64_t own_before = own_bytes_of_workers(node);
     struct memory_totals totals;
     memory_totals_read(&totals);
     uint64_t own_after = own_bytes_of_workers(node);
+    own_after += atomic_load(&node->counters.cutting_freed_bytes) - freed_before;
     uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
     uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
     atomic_store_explicit(&node->counters.memory_other_bytes, other, memory_order_relaxed);

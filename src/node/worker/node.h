@@ -216,6 +216,7 @@ struct node_counters {
     atomic_bool has_evicted;                   /* a key, since startup */
     atomic_uint_least64_t compression_ceiling; /* cold/compressing.h */
     atomic_uint_least64_t cutting_bytes;       /* of images, until they are stored or sent */
+    atomic_uint_least64_t cutting_freed_bytes; /* of those, freed since startup */
     /* An upper bound on the bytes that forwarded requests and replies occupy: transit.h. */
     atomic_uint_least64_t transit_bound;
     atomic_uint_least64_t former_log_bytes; /* of a replaced log, until it is closed */

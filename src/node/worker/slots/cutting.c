@@ -13,8 +13,10 @@ static void count_memory(struct node *node, size_t bytes) {
     atomic_fetch_add_explicit(&node->counters.cutting_bytes, bytes, memory_order_relaxed);
 }
 
+/* The opposite, after the memory has been freed. */
 static void uncount_memory(struct node *node, size_t bytes) {
-    atomic_fetch_sub_explicit(&node->counters.cutting_bytes, bytes, memory_order_relaxed);
+    atomic_fetch_add(&node->counters.cutting_freed_bytes, bytes);
+    atomic_fetch_sub(&node->counters.cutting_bytes, bytes);
 }
 
 /* ---- the worker's side ---- */
@@ -394,9 +396,10 @@ void cutting_turn_give(struct cutting_turn *turn) {
     mutex_unlock(&turn->mutex);
 }
 
+/* The struct is large, so it is declared as image memory before the allocator counts it. */
 static struct cutting *cutting_new(const struct cutting_plan *plan) {
+    count_memory(plan->node, sizeof(struct cutting));
     struct cutting *cutting = memory_alloc_zeroed(sizeof(*cutting));
-    count_memory(plan->node, sizeof(*cutting));
     cutting->plan = *plan;
     cutting->node = plan->node;
     cutting->working = plan->node->worker_count;
@@ -554,14 +557,15 @@ void cutting_end(struct cutting *cutting) {
 }
 
 void cutting_free(struct cutting *cutting) {
+    struct node *node = cutting->node;
     for (struct list *link; (link = list_pop_front(&cutting->chunks)) != NULL;) {
         struct image_chunk *chunk = LIST_ENTRY(link, struct image_chunk, link);
         cutting_stored(cutting, image_chunk_bytes(chunk));
-        cutting_chunk_free(cutting->node, chunk);
+        cutting_chunk_free(node, chunk);
     }
     memory_free(cutting->posts);
     mutex_destroy(&cutting->mutex);
     pthread_cond_destroy(&cutting->changed);
-    uncount_memory(cutting->node, sizeof(*cutting));
     memory_free(cutting);
+    uncount_memory(node, sizeof(struct cutting));
 }
