@@ -177,7 +177,7 @@ struct oplog {
     atomic_int sync; /* enum oplog_sync */
     atomic_int error;
     atomic_bool shares_disk; /* oplog_share_disk() */
-    int write_error;
+    atomic_int write_error;
     int sync_error;
     bool expects_room;   /* oplog_expect_room() */
     bool awaits_room;    /* so write_error is not told yet */

@@ -575,11 +575,8 @@ void oplog_expect_room(struct oplog *oplog, bool is_expected) {
     mutex_unlock(&oplog->mutex);
 }
 
-bool oplog_lacks_room(struct oplog *oplog) {
-    mutex_lock(&oplog->mutex);
-    bool lacks_room = file_lacks_room(oplog->write_error);
-    mutex_unlock(&oplog->mutex);
-    return lacks_room;
+bool oplog_lacks_room(const struct oplog *oplog) {
+    return file_lacks_room(atomic_load(&oplog->write_error));
 }
 
 bool oplog_is_full(const struct oplog *oplog) {

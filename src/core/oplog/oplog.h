@@ -182,7 +182,7 @@ int oplog_error(const struct oplog *oplog);
  * OPLOG_ROOM_TRIES times before oplog_error() tells of it. Replies wait meanwhile. Any thread. */
 void oplog_expect_room(struct oplog *oplog, bool is_expected);
 /* The last write lacked room, whether oplog_error() tells of it or not. Any thread. */
-bool oplog_lacks_room(struct oplog *oplog);
+bool oplog_lacks_room(const struct oplog *oplog);
 /* Whoever wants to append must wait; progress() tells when it is over. Any thread, cheap. */
 bool oplog_is_full(const struct oplog *oplog);
 /* Makes oplog_is_full() return true once the log's end reaches the position; 0 removes the limit.
