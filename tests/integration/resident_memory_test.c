@@ -6,6 +6,8 @@
 #include "tests/integration/replicas.h"
 #include "tests/unit/mock_groups.h"
 
+#include <poll.h>
+
 #define MIB (1024LL * 1024)
 #define DATA_BYTES (80 * MIB)
 #define PIPELINE_BYTES (64 * 1024)
@@ -420,11 +422,14 @@ START_TEST(the_pushes_of_one_script_stay_within_the_cgroup_limit) {
 }
 END_TEST
 
-/* Requests that need all stores at the same time end up in one stop. */
+/* Requests that need all stores at the same time end up in one stop. Without maxmemory, only the
+ * available memory limits their replies. */
 START_TEST(unread_replies_of_several_workers_stay_within_the_cgroup_limit) {
     enum { READERS = 300, KEYS = 1500 };
     char root[UNIT_FOLDER_BYTES];
     struct server server = confined_cache_start("--workers 4", root);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
     char request[KEYS * 16] = "MGET";
     size_t length = strlen(request);
     for (int i = 0; i < KEYS; i++) {
@@ -436,7 +441,6 @@ START_TEST(unread_replies_of_several_workers_stay_within_the_cgroup_limit) {
     for (int i = 0; i < READERS; i++) {
         send_repeated(crowd[i], request, 4);
     }
-    redisContext *client = server_connect(&server);
     eventually_int(info(client, "evicted_clients"), >, READERS / 4);
     ck_assert_int_le(peak_bytes(&server), CGROUP_BYTES);
     crowd_free(crowd, READERS);
@@ -468,6 +472,85 @@ START_TEST(a_pipeline_waits_for_its_client_if_no_key_can_be_evicted) {
     redisFree(stalled);
     redisFree(reader);
     redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+#define LARGE_ITEMS 6000
+#define LARGE_READERS 16
+
+/* Requests that return LARGE_ITEMS values, and short ones with the same command. */
+static const struct {
+    const char *workers;
+    const char *head;
+    const char *item; /* is repeated */
+    const char *tail;
+    const char *small;
+} large_reads[] = {
+    {"--workers 1", "MGET", " key:1", "\r\n", "MGET key:1 key:2"},
+    {"--workers 3", "LRANGE list 0 -1", "", "\r\n", "LRANGE list 0 1"},
+    {"--workers 3", "MULTI\r\nDBSIZE\r\n", "GET key:1\r\n", "EXEC\r\n", "MGET key:1 key:2"},
+    {"--workers 1", "EVAL_RO \"return redis.call('LRANGE', 'list', 0, -1)\" 0", "", "\r\n",
+     "LRANGE list 0 1"},
+};
+
+/* Starts a full server, on which each client of the crowd has sent one large read. */
+static struct server large_reads_start(int kind, redisContext **crowd) {
+    struct server server =
+        server_start(large_reads[kind].workers, NO_FILES, "--maxmemory 128mb", NULL);
+    redisContext *client = server_connect(&server);
+    load_run(client, (struct load){"redis.call('RPUSH', 'list', v)", LARGE_ITEMS, VALUE_BYTES,
+                                   .is_first = true});
+    cache_fill(client, "key:");
+    redisFree(client);
+    crowd_connect(&server, crowd, LARGE_READERS, "SELECT 0");
+    for (int i = 0; i < LARGE_READERS; i++) {
+        send_repeated(crowd[i], large_reads[kind].head, 1);
+        send_repeated(crowd[i], large_reads[kind].item, LARGE_ITEMS);
+        send_repeated(crowd[i], large_reads[kind].tail, 1);
+    }
+    return server;
+}
+
+START_TEST(unread_large_replies_stay_within_the_bound_and_delay_no_small_one) {
+    redisContext *crowd[LARGE_READERS];
+    struct server server = large_reads_start(_i, crowd);
+    redisContext *client = server_connect(&server);
+    redisReply *reply = redisCommand(client, large_reads[_i].small);
+    ck_assert_uint_eq(reply->elements, 2);
+    freeReplyObject(reply);
+    ck_assert_int_lt(info(client, "evicted_clients"), LARGE_READERS / 2);
+    eventually_int(info(client, "evicted_clients"), >=, LARGE_READERS / 2);
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    crowd_free(crowd, LARGE_READERS);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(clients_that_read_their_large_replies_all_get_them) {
+    redisContext *crowd[LARGE_READERS];
+    struct server server = large_reads_start(_i, crowd);
+    struct pollfd sockets[LARGE_READERS];
+    long long received[LARGE_READERS] = {0};
+    for (int i = 0; i < LARGE_READERS; i++) {
+        sockets[i] = (struct pollfd){.fd = crowd[i]->fd, .events = POLLIN};
+    }
+    for (int done = 0; done < LARGE_READERS;) {
+        ck_assert_int_gt(poll(sockets, LARGE_READERS, -1), 0);
+        for (int i = 0; i < LARGE_READERS; i++) {
+            char bytes[16 * 1024];
+            if (sockets[i].revents != 0) {
+                const ssize_t count = recv(sockets[i].fd, bytes, sizeof(bytes), 0);
+                ck_assert_int_gt(count, 0);
+                const bool was_done = received[i] >= (long long)LARGE_ITEMS * VALUE_BYTES;
+                received[i] += count;
+                done += !was_done && received[i] >= (long long)LARGE_ITEMS * VALUE_BYTES;
+            }
+        }
+    }
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    crowd_free(crowd, LARGE_READERS);
     server_stop(&server);
 }
 END_TEST
@@ -582,6 +665,10 @@ int main(void) {
         tcase_add_loop_test(tcase, the_pushes_of_one_script_stay_within_the_cgroup_limit, 0,
                             UNIT_COUNT(bursts));
         tcase_add_test(tcase, unread_replies_of_several_workers_stay_within_the_cgroup_limit);
+        tcase_add_loop_test(tcase,
+                            unread_large_replies_stay_within_the_bound_and_delay_no_small_one, 0,
+                            UNIT_COUNT(large_reads));
+        tcase_add_loop_test(tcase, clients_that_read_their_large_replies_all_get_them, 0, 3);
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

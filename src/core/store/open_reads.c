@@ -42,6 +42,12 @@ void open_reads_step(struct store *store) {
     read_at(link)->step(read_at(link), SIZE_MAX);
 }
 
+void open_reads_step_oldest(struct store *store) {
+    ASSERT(!list_is_empty(&store->reads));
+    struct open_read *read = read_at(store->reads.next);
+    read->step(read, SIZE_MAX);
+}
+
 bool open_reads_use(const struct store *store, const struct table *fields) {
     LIST_FOR_EACH(link, &store->reads) {
         if (read_at(link)->fields == fields) {

@@ -57,6 +57,8 @@ static inline bool open_reads_exist(const struct store *store) {
 
 /* Takes a step of the read whose turn it is. There must be one. */
 void open_reads_step(struct store *store);
+/* The same, but the read keeps its turn until it has ended. */
+void open_reads_step_oldest(struct store *store);
 /* Whether a read refers to this table of a collection. */
 bool open_reads_use(const struct store *store, const struct table *fields);
 /* Whether a read refers to this database. */

@@ -11,6 +11,8 @@
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/connection/large_replies.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/crash_details.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/hot_keys.h"
@@ -85,7 +87,7 @@ static void note_duration(struct worker *worker, const struct connection *connec
 }
 
 /* Tells COMMANDLOG of a request and its reply, if one of them is large. A threshold of -1 is the
- * largest one here. */
+ * largest one here. A large reply also takes its turn. */
 static inline void note_sizes(struct worker *worker, const struct connection *connection,
                               const struct queued_command *command, size_t request_bytes,
                               size_t written_bytes) {
@@ -99,6 +101,9 @@ static inline void note_sizes(struct worker *worker, const struct connection *co
         written_bytes != 0) {
         slow_log_note(node, connection, command, redacted_of(worker, command),
                       (struct slow_cost){SLOW_LARGE_REPLY, (int64_t)written_bytes});
+    }
+    if (UNLIKELY(written_bytes >= OVERFLOW_CLIENT_BYTES_MIN)) {
+        large_replies_begin_turn(connection, command->command);
     }
 }
 
@@ -693,7 +698,7 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
         connection->commands--;
         return DISPATCH_HOLD;
     }
-    environment->read_limits = &long_reads_limits;
+    environment->read_limits = worker->overflows ? &long_reads_tight_limits : &long_reads_limits;
     if ((flags & COMMAND_BLOCKING) != 0) {
         outcome = run_waiting(worker, connection, command);
     } else if ((flags & COMMAND_GATHERS) != 0) {

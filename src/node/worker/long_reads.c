@@ -4,6 +4,7 @@
 #include "base/io/clock.h"
 #include "core/store/open_reads.h"
 #include "node/worker/blocking.h"
+#include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/crash_details.h"
 #include "node/worker/deadlines.h"
@@ -19,6 +20,12 @@
 /* The sizes are just below size classes of the allocator, because the last element exceeds them. */
 const struct read_limits long_reads_limits = {
     .at_once = {.elements = 4096, .bytes = (size_t)496 * 1024},
+    .step = {.elements = 1024, .bytes = (size_t)60 * 1024},
+    .clock_us = clock_monotonic_us,
+};
+
+const struct read_limits long_reads_tight_limits = {
+    .at_once = {.elements = 4096, .bytes = (size_t)60 * 1024},
     .step = {.elements = 1024, .bytes = (size_t)60 * 1024},
     .clock_us = clock_monotonic_us,
 };
@@ -143,14 +150,18 @@ void long_reads_schedule(const struct worker *worker) {
 
 void long_reads_step(struct worker *worker) {
     struct store *store = worker_store(worker);
-    if (store->reads_are_paused) {
+    if (store->reads_are_paused || large_replies_pause_reads(worker)) {
         return;
     }
     const int64_t end_us = clock_monotonic_us() + TICK_US;
     struct crash_context context;
     crash_context_enter(&context, crash_details_long_reads, worker->node);
     do {
-        open_reads_step(store);
+        if (worker->overflows) {
+            open_reads_step_oldest(store);
+        } else {
+            open_reads_step(store);
+        }
     } while (open_reads_exist(store) && clock_monotonic_us() < end_us);
     crash_context_leave(&context);
     if (open_reads_exist(store)) {

@@ -7,6 +7,8 @@
  *  3. Each worker advances the reads in its own store in turn, for a fixed time in each tick.
  *  4. Statistics and SLOWLOG count the command at its end, with the time of all its steps.
  *  5. Only a few KEYS commands of each worker's connections are open at once. Others wait to begin.
+ *  6. During an overflow (connection/overflow.h), each store advances only its oldest read, and all
+ *     reads may pause (connection/large_replies.h).
  */
 #ifndef TARN_WORKER_LONG_READS_H
 #define TARN_WORKER_LONG_READS_H
@@ -15,6 +17,8 @@
 #include "node/worker/worker.h"
 
 extern const struct read_limits long_reads_limits;
+/* The limits during an overflow, in which any number of reads can wait with what they have read. */
+extern const struct read_limits long_reads_tight_limits;
 
 /* Whether the connection's next request must be held under rule 5. If so, schedules its retry. */
 bool long_reads_hold(struct worker *worker, struct connection *connection);

@@ -171,6 +171,13 @@ enum node_flag {
     (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE |              \
      NODE_DISK_IS_FULL | NODE_SNAPSHOT_HAS_FAILED | NODE_DATA_EXCEEDS_DISK)
 
+/* Whose large reply the node waits for: connection/large_replies.h. */
+struct reply_turn {
+    atomic_uint_least64_t connection_id;           /* or 0 */
+    atomic_int_least64_t end_us;                   /* on the monotonic clock */
+    _Atomic(const struct command_entry *) command; /* of the newest large reply, or NULL */
+};
+
 /* Rule 4: counters, and figures that one thread publishes for all. Any thread, at any time. */
 struct node_counters {
     atomic_uint lock_waiters; /* workers that wait for the end of another one's group: locks.h */
@@ -217,6 +224,8 @@ struct node_counters {
     atomic_uint_least64_t compression_ceiling; /* cold/compressing.h */
     atomic_uint_least64_t cutting_bytes;       /* of images, until they are stored or sent */
     atomic_uint_least64_t cutting_freed_bytes; /* of those, freed since startup */
+    struct reply_turn reply_turn;
+    atomic_int_least64_t stall_ms; /* steady_ms when a stalled client was last disconnected */
     /* An upper bound on the bytes that forwarded requests and replies occupy: transit.h. */
     atomic_uint_least64_t transit_bound;
     atomic_uint_least64_t former_log_bytes; /* of a replaced log, until it is closed */

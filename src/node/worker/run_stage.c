@@ -4,6 +4,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/crash_details.h"
@@ -96,7 +97,8 @@ static bool must_hold(struct worker *worker, struct connection *connection, stru
         worker->hold_cause = WAIT_FOR_STORE;
         return true;
     }
-    if (UNLIKELY(worker->overflows) && overflow_holds(worker, connection)) {
+    if (UNLIKELY(worker->overflows) &&
+        (overflow_holds(worker, connection) || large_replies_hold(worker, connection, request))) {
         return true;
     }
     if (!may_write(worker, connection, request)) {
@@ -321,7 +323,7 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
     tracking_catch_up(connection);
     worker->running = connection;
     const bool must_wait =
-        client_eviction_is_urgent(worker) ||
+        client_eviction_is_urgent(worker) || large_replies_hold(worker, connection, request) ||
         (may_write(worker, connection, request) &&
          cutting_holds(connection->home, connection, request, worker->locks.usable));
     const enum dispatch_outcome outcome =

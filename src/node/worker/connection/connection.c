@@ -6,6 +6,7 @@
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 #include "node/worker/client_counts.h"
+#include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
@@ -100,6 +101,7 @@ void connection_close(struct connection *connection) {
     struct worker *home = connection->home;
     connection->closes = true;
     blocking_abandon(connection);
+    large_replies_end_turn(connection);
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;

@@ -5,6 +5,8 @@
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/large_replies.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/overload.h"
@@ -276,6 +278,11 @@ void connection_write(struct connection *connection) {
     connection->home->work.written_bytes += result.bytes;
     schedule_charge_bytes(&connection->account, result.bytes,
                           transport_is_tls(&connection->transport));
+    const size_t sent = connection->sent_bytes + result.bytes;
+    if (UNLIKELY(sent >= OVERFLOW_CLIENT_BYTES_MIN) &&
+        sent == reply_bytes(first_output(connection))) {
+        large_replies_end_turn(connection); /* The buffer is freed only as a whole. */
+    }
     if (LIKELY(result.bytes == left)) {
         output_finished(connection);
         return;

@@ -6,8 +6,9 @@
 
 #include <stdlib.h>
 
-/* No event announces that the output has shrunk, or that another worker has freed memory. */
-#define RETRY_MS 1
+/* Replaces OVERFLOW_STALL_MS while clients stall one after another. Each of them would otherwise
+ * take a whole turn (large_replies.h). */
+#define REPEATED_STALL_MS 200
 /* While each worker's clients have less, their growth needs no measurement of its own. */
 #define LARGE_BUFFERS_BYTES ((size_t)1024 * 1024)
 /* Of a held client. The parser moves all buffered input once for each large value in it. */
@@ -42,13 +43,36 @@ static uint64_t excess_of(const struct node *node) {
     return overflow_above(node, overflow_allowance(node));
 }
 
+/* Returns what the worker has allocated since its last step of client eviction. */
+static uint64_t unmeasured_bytes(const struct worker *worker) {
+    const int64_t bytes = memory_thread_bytes(&worker->memory) -
+                          (worker->clients_due_bytes - worker->clients_step_bytes);
+    return bytes > 0 ? (uint64_t)bytes : 0;
+}
+
+bool overflow_may_exceed_allowance(struct worker *worker) {
+    const struct node *node = worker->node;
+    const uint64_t growth = unmeasured_bytes(worker);
+    return node->store_options->maxmemory != 0 &&
+           node_counted_memory(node) + growth > limit_of(node) + overflow_allowance(node);
+}
+
+bool overflow_applies_to(const struct connection *connection) {
+    return (connection->flags & CONNECTION_NO_EVICT) == 0 && connection->face != FACE_TUNNEL &&
+           connection->remote.transit_bound == 0;
+}
+
 /* Whether the rules apply to a connection of this worker now. */
 static bool is_subject(const struct connection *connection) {
-    return !connection->is_away && (connection->flags & CONNECTION_NO_EVICT) == 0 &&
-           connection->face != FACE_TUNNEL && connection->remote.transit_bound == 0;
+    return !connection->is_away && overflow_applies_to(connection);
 }
 
 /* ---- holding ---- */
+
+void overflow_retry_soon(struct worker *worker) {
+    worker->hold_cause = WAIT_FOR_MEMORY;
+    deadlines_add(worker, deadline_us_in(OVERFLOW_RETRY_MS));
+}
 
 /* Buffers the input of a held client, because many libraries send a whole pipeline before they
  * read. If that is impossible, the worker's clients become its sender in turn. Returns whether this
@@ -102,8 +126,7 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
     if (take_input(worker, connection)) {
         return false;
     }
-    worker->hold_cause = WAIT_FOR_MEMORY;
-    deadlines_add(worker, deadline_us_in(RETRY_MS));
+    overflow_retry_soon(worker);
     return true;
 }
 
@@ -130,8 +153,7 @@ bool overflow_holds_writes(struct worker *worker, const struct connection *conne
         !overflow_awaits_writes(worker)) {
         return false;
     }
-    worker->hold_cause = WAIT_FOR_MEMORY;
-    deadlines_add(worker, deadline_us_in(RETRY_MS));
+    overflow_retry_soon(worker);
     return true;
 }
 
@@ -151,6 +173,14 @@ struct suspect {
     enum fault fault;
 };
 
+/* Returns after how long a wait for the client it has stalled. */
+static int64_t stall_ms_of(const struct connection *connection) {
+    const struct worker *home = connection->home;
+    const bool is_repeated =
+        home->steady_ms - atomic_load(&home->node->counters.stall_ms) < OVERFLOW_STALL_MS;
+    return is_repeated && !connection->is_writable ? REPEATED_STALL_MS : OVERFLOW_STALL_MS;
+}
+
 /* Judges a connection that takes `bytes` of memory. */
 static enum fault fault_of(const struct connection *connection, size_t bytes,
                            enum removal_means means) {
@@ -163,7 +193,7 @@ static enum fault fault_of(const struct connection *connection, size_t bytes,
         connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN;
     const bool is_awaited = !connection->is_writable || (is_sending && state == CONNECTION_IDLE);
     if (is_large && is_awaited &&
-        connection->home->steady_ms - connection->last_active_ms >= OVERFLOW_STALL_MS) {
+        connection->home->steady_ms - connection->last_active_ms >= stall_ms_of(connection)) {
         return FAULT_STALLED;
     }
     if (!connection->is_writable && client_gets_pushes(connection)) {
@@ -236,6 +266,9 @@ static void disconnect(struct worker *worker, enum removal_means means, uint64_t
     uint64_t freed_bytes = 0;
     for (size_t i = 0; i < count && freed_bytes < bytes; i++) {
         if (suspects[i].fault == FAULT_STALLED || left_bytes > kept_bytes) {
+            if (suspects[i].fault == FAULT_STALLED) {
+                atomic_store(&worker->node->counters.stall_ms, worker->steady_ms);
+            }
             client_evict(suspects[i].connection);
             connection_drop_output(suspects[i].connection);
             freed_bytes += suspects[i].bytes;
@@ -298,16 +331,14 @@ void overflow_review(struct worker *worker, bool has_grown) {
     }
 }
 
-/* The growth since the last step of client eviction has not been measured yet. */
 void overflow_check_pushes(struct worker *worker) {
     const struct node *node = worker->node;
-    const int64_t growth = memory_thread_bytes(&worker->memory) -
-                           (worker->clients_due_bytes - worker->clients_step_bytes);
-    if (node->store_options->maxmemory == 0 || growth <= worker->clients_step_bytes) {
+    const uint64_t growth = unmeasured_bytes(worker);
+    if (node->store_options->maxmemory == 0 || growth <= (uint64_t)worker->clients_step_bytes) {
         return;
     }
     const enum removal_means means = removal_means_of(worker);
-    const uint64_t bytes = node_counted_memory(node) + (uint64_t)growth;
+    const uint64_t bytes = node_counted_memory(node) + growth;
     const uint64_t bytes_max =
         limit_of(node) + overflow_allowance(node) * (means == REMOVAL_BY_EVICTING ? 2 : 1);
     if (bytes > bytes_max) {

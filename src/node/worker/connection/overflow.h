@@ -7,7 +7,8 @@
  *   OVERFLOW ABOVE        REACTION
  *   a quarter allowance   each tick evicts more keys, and publishers wait for that; writers and
  *                         publishers also wait until earlier pushes have been written
- *   the allowance         a pipeline waits until its client has read the earlier replies
+ *   the allowance         a pipeline waits until its client has read the earlier replies, and
+ *                         large replies are built one at a time (large_replies.h)
  *   the allowance, and    clients are disconnected, the largest first: those that have stalled,
  *   no key to evict       those that fall behind their pushes, and those that send a large request
  *                         while the node receives a larger one
@@ -34,11 +35,18 @@
 #define OVERFLOW_CLIENT_BYTES_MIN ((size_t)256 * 1024)
 /* A client has stalled once the server has waited this long for it to read or send. */
 #define OVERFLOW_STALL_MS 2000
+/* No event announces that the output has shrunk, or that another worker has freed memory. */
+#define OVERFLOW_RETRY_MS 1
 
 /* Returns the tolerated overflow in bytes, or UINT64_MAX without maxmemory. Any thread. */
 uint64_t overflow_allowance(const struct node *node);
 /* Returns the part of the overflow that exceeds a quarter of the allowance. Any thread. */
 uint64_t overflow_urgent_bytes(const struct node *node);
+/* Whether the overflow exceeds the allowance, including what the worker has allocated since its
+ * last review. */
+bool overflow_may_exceed_allowance(struct worker *worker);
+/* Whether the rules apply to the connection. */
+bool overflow_applies_to(const struct connection *connection);
 
 /* Sets worker.overflows, and disconnects clients if necessary. Called at the end of a tick: once a
  * period, and with has_grown when the worker has allocated a fraction of the allowance. */
@@ -48,6 +56,8 @@ void overflow_review(struct worker *worker, bool has_grown);
  * even in a cache. May be called inside a command, and for another worker under a stop. */
 void overflow_check_pushes(struct worker *worker);
 
+/* Sets worker.hold_cause for a request that waits for memory, and arranges its next try. */
+void overflow_retry_soon(struct worker *worker);
 /* Whether the connection's next request must wait for the client to read. If so, sets
  * worker.hold_cause and arranges the next try. May read more input, which moves the arguments of
  * the parsed requests. */
