@@ -85,6 +85,10 @@ static bool fits(size_t bytes, uint64_t address_max) {
     const uint64_t mapped = minus(usage[USAGE_MAPPED], totals.retained + freed);
     if (bytes > left_of(address_max, mapped) / ADDRESSES_PER_BYTE ||
         bytes > left_of(resident_max, minus(anonymous, freed))) {
+        /* The buffers of clients that are disconnected for this shortage must not stay resident. */
+        if (!has_pages && totals.dirty > HEADROOM_SMALL_BYTES) {
+            memory_purge();
+        }
         return false;
     }
     const uint64_t unpurged = minus(usage[USAGE_MAPPED], totals.retained);

@@ -479,7 +479,7 @@ END_TEST
 #define LARGE_ITEMS 6000
 #define LARGE_READERS 16
 
-/* Requests that return LARGE_ITEMS values, and short ones with the same command. */
+/* Requests that return LARGE_ITEMS values, and similar ones that return two. */
 static const struct {
     const char *workers;
     const char *head;
@@ -490,8 +490,9 @@ static const struct {
     {"--workers 1", "MGET", " key:1", "\r\n", "MGET key:1 key:2"},
     {"--workers 3", "LRANGE list 0 -1", "", "\r\n", "LRANGE list 0 1"},
     {"--workers 3", "MULTI\r\nDBSIZE\r\n", "GET key:1\r\n", "EXEC\r\n", "MGET key:1 key:2"},
+    {"--workers 1", "MULTI\r\nLRANGE list 0 -1\r\n", "", "EXEC\r\n", "LRANGE list 0 1"},
     {"--workers 1", "EVAL_RO \"return redis.call('LRANGE', 'list', 0, -1)\" 0", "", "\r\n",
-     "LRANGE list 0 1"},
+     "EVAL_RO return{1,2} 0"},
 };
 
 /* Starts a full server, on which each client of the crowd has sent one large read. */
@@ -668,7 +669,7 @@ int main(void) {
         tcase_add_loop_test(tcase,
                             unread_large_replies_stay_within_the_bound_and_delay_no_small_one, 0,
                             UNIT_COUNT(large_reads));
-        tcase_add_loop_test(tcase, clients_that_read_their_large_replies_all_get_them, 0, 3);
+        tcase_add_loop_test(tcase, clients_that_read_their_large_replies_all_get_them, 0, 4);
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

@@ -490,6 +490,13 @@ bool network_peer_has_left(int fd) {
     return poll(&socket, 1, 0) == 1;
 }
 
+bool network_has_sent_within(int fd, int64_t period_ms) {
+    struct tcp_info state;
+    socklen_t length = sizeof(state);
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &state, &length) == 0 &&
+           state.tcpi_last_data_sent < period_ms;
+}
+
 void network_close(int fd) {
     close(fd);
 }

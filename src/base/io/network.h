@@ -106,6 +106,10 @@ int network_wait(int fd, short events, int timeout_ms);
  * before wait to be read. */
 bool network_peer_has_left(int fd);
 
+/* Whether the kernel has sent data on this TCP connection within the last `period_ms`. This shows
+ * a slow reader, whose socket becomes writable only after much of its buffer has been sent. */
+bool network_has_sent_within(int fd, int64_t period_ms);
+
 void network_close(int fd);
 
 /* Options of a connection. All answer 0 or an errno; a unix socket answers 0 and has none of

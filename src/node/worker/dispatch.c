@@ -87,7 +87,7 @@ static void note_duration(struct worker *worker, const struct connection *connec
 }
 
 /* Tells COMMANDLOG of a request and its reply, if one of them is large. A threshold of -1 is the
- * largest one here. A large reply also takes its turn. */
+ * largest one here. Also tells large_replies.h. */
 static inline void note_sizes(struct worker *worker, const struct connection *connection,
                               const struct queued_command *command, size_t request_bytes,
                               size_t written_bytes) {
@@ -103,7 +103,7 @@ static inline void note_sizes(struct worker *worker, const struct connection *co
                       (struct slow_cost){SLOW_LARGE_REPLY, (int64_t)written_bytes});
     }
     if (UNLIKELY(written_bytes >= OVERFLOW_CLIENT_BYTES_MIN)) {
-        large_replies_begin_turn(connection, command->command);
+        large_replies_note(connection, command);
     }
 }
 
@@ -698,7 +698,8 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
         connection->commands--;
         return DISPATCH_HOLD;
     }
-    environment->read_limits = worker->overflows ? &long_reads_tight_limits : &long_reads_limits;
+    environment->read_limits =
+        UNLIKELY(worker->overflows) ? long_reads_overflow_limits(connection) : &long_reads_limits;
     if ((flags & COMMAND_BLOCKING) != 0) {
         outcome = run_waiting(worker, connection, command);
     } else if ((flags & COMMAND_GATHERS) != 0) {

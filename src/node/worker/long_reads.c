@@ -5,6 +5,7 @@
 #include "core/store/open_reads.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/large_replies.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/crash_details.h"
 #include "node/worker/deadlines.h"
@@ -24,11 +25,20 @@ const struct read_limits long_reads_limits = {
     .clock_us = clock_monotonic_us,
 };
 
-const struct read_limits long_reads_tight_limits = {
+/* A read waits with what it has read at once. During an overflow, only so many get the normal
+ * limits. */
+#define NORMAL_READS_MAX 16
+static const struct read_limits tight_limits = {
     .at_once = {.elements = 4096, .bytes = (size_t)60 * 1024},
     .step = {.elements = 1024, .bytes = (size_t)60 * 1024},
     .clock_us = clock_monotonic_us,
 };
+
+const struct read_limits *long_reads_overflow_limits(const struct connection *connection) {
+    const bool is_crowded =
+        atomic_load(&connection->home->node->counters.long_reads) >= NORMAL_READS_MAX;
+    return is_crowded && overflow_applies_to(connection) ? &tight_limits : &long_reads_limits;
+}
 
 struct waiting_read {
     struct blocked blocked;
@@ -97,6 +107,7 @@ static void release(struct blocked *blocked) {
     uint32_t key;
     waiting->connection->long_read = NULL;
     long_read_release(waiting->read);
+    atomic_fetch_sub(&waiting->connection->home->node->counters.long_reads, 1);
     if (is_keys(blocked->command.command)) {
         const unsigned count = atomic_fetch_sub(&waiting->connection->home->keys_reads, 1);
         ASSERT(count > 0);
@@ -131,6 +142,7 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
     if (is_keys(command->command)) {
         atomic_fetch_add(&connection->home->keys_reads, 1);
     }
+    atomic_fetch_add(&worker->node->counters.long_reads, 1);
     long_read_detach(waiting->read, &connection->reply, mark,
                      (struct read_waker){.wake = wake,
                                          .context = connection->home->loop,

@@ -17,8 +17,8 @@
 #include "node/worker/worker.h"
 
 extern const struct read_limits long_reads_limits;
-/* The limits during an overflow, in which any number of reads can wait with what they have read. */
-extern const struct read_limits long_reads_tight_limits;
+/* Returns the limits for the connection's read during an overflow. */
+const struct read_limits *long_reads_overflow_limits(const struct connection *connection);
 
 /* Whether the connection's next request must be held under rule 5. If so, schedules its retry. */
 bool long_reads_hold(struct worker *worker, struct connection *connection);

@@ -148,8 +148,10 @@ static void measure_memory(struct node *node) {
     uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
     uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
     atomic_store_explicit(&node->counters.memory_other_bytes, other, memory_order_relaxed);
-    atomic_store_explicit(&node->counters.memory_counted_bytes,
-                          without_transit(node, other > own ? other - own : 0, transit_before),
+    uint64_t measured = other > own ? other - own : 0;
+    uint64_t counted = without_transit(node, measured, transit_before);
+    atomic_store_explicit(&node->counters.memory_counted_bytes, counted, memory_order_relaxed);
+    atomic_store_explicit(&node->counters.memory_transit_bytes, measured - counted,
                           memory_order_relaxed);
     compacting_note_totals(node, &totals);
     /* Last, since these two make others believe the figures. */

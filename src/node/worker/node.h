@@ -171,11 +171,18 @@ enum node_flag {
     (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE |              \
      NODE_DISK_IS_FULL | NODE_SNAPSHOT_HAS_FAILED | NODE_DATA_EXCEEDS_DISK)
 
-/* Whose large reply the node waits for: connection/large_replies.h. */
-struct reply_turn {
-    atomic_uint_least64_t connection_id;           /* or 0 */
-    atomic_int_least64_t end_us;                   /* on the monotonic clock */
-    _Atomic(const struct command_entry *) command; /* of the newest large reply, or NULL */
+#define NODE_LARGE_KINDS 61
+
+/* The state of connection/large_replies.h. */
+struct large_replies {
+    atomic_uint_least64_t awaited_id;    /* of the connection whose reply is awaited, or 0 */
+    atomic_uint_least64_t awaited_bytes; /* of that reply */
+    atomic_int_least64_t end_us;         /* of the wait, on the monotonic clock */
+    /* A hash table of the kinds of requests that have had a large reply, with its size. */
+    struct {
+        atomic_uint_least64_t hash;
+        atomic_uint_least64_t bytes;
+    } kinds[NODE_LARGE_KINDS];
 };
 
 /* Rule 4: counters, and figures that one thread publishes for all. Any thread, at any time. */
@@ -214,6 +221,7 @@ struct node_counters {
     /* Of node_measure_memory(). The stores' heaps are not part of these bytes. */
     atomic_uint_least64_t memory_other_bytes;    /* in use */
     atomic_uint_least64_t memory_counted_bytes;  /* of that, what maxmemory limits */
+    atomic_uint_least64_t memory_transit_bytes;  /* and what transit.h has exempted */
     atomic_int_least64_t memory_measured_us;     /* when, by the monotonic clock, and ... */
     atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
     /* The warning that the data exceeds maxmemory is suppressed until this time. Index 1 is for a
@@ -224,8 +232,9 @@ struct node_counters {
     atomic_uint_least64_t compression_ceiling; /* cold/compressing.h */
     atomic_uint_least64_t cutting_bytes;       /* of images, until they are stored or sent */
     atomic_uint_least64_t cutting_freed_bytes; /* of those, freed since startup */
-    struct reply_turn reply_turn;
-    atomic_int_least64_t stall_ms; /* steady_ms when a stalled client was last disconnected */
+    struct large_replies large_replies;
+    atomic_uint long_reads;             /* connections that wait for one: long_reads.h */
+    atomic_int_least64_t last_stall_ms; /* steady_ms when a stalled client was disconnected */
     /* An upper bound on the bytes that forwarded requests and replies occupy: transit.h. */
     atomic_uint_least64_t transit_bound;
     atomic_uint_least64_t former_log_bytes; /* of a replaced log, until it is closed */

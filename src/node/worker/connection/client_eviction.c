@@ -77,13 +77,15 @@ static bool is_harmless(const struct victim *victim) {
             !client_gets_pushes(victim->connection));
 }
 
-/* Collects victims among the connections at home. Returns the memory of all these connections. */
+/* Collects victims among the connections at home. Returns the memory of all these connections. In
+ * an emergency, which spares small connections, the sum includes those that are away. */
 static uint64_t measure(const struct worker *worker, bool is_emergency, size_t reply_weight,
                         struct victims *victims) {
     uint64_t sum = 0;
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
         if (connection->is_away) {
+            sum += is_emergency ? connection->away_bytes : 0;
             continue;
         }
         struct victim victim = {.connection = connection, .bytes = weigh(connection, reply_weight)};
@@ -194,6 +196,7 @@ void client_eviction_check_pushes(struct worker *worker) {
 
 void client_eviction_step(struct worker *worker) {
     const uint64_t limit = current_limit(worker->node);
+    worker->lacks_memory = limit != client_memory_limit(worker->node);
     schedule(worker, limit);
     enforce(worker, limit);
 }

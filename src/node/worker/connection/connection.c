@@ -101,7 +101,7 @@ void connection_close(struct connection *connection) {
     struct worker *home = connection->home;
     connection->closes = true;
     blocking_abandon(connection);
-    large_replies_end_turn(connection);
+    large_replies_end_wait(connection);
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;

@@ -254,6 +254,7 @@ struct connection {
     atomic_bool
         has_missed_push; /* a push was deferred since it left home; any worker may read this */
     enum client_class away_class; /* when it left: only home sees its subscriptions */
+    size_t away_bytes;            /* its memory when it left, if it had much output; else 0 */
     uint8_t told;  /* how often the loop has told of input that waits to be read; 0: none does */
     uint32_t turn; /* requests parsed since others had their turn */
     uint64_t id;
@@ -314,6 +315,7 @@ struct connection {
     int64_t last_active_ms;
     uint64_t read_bytes;
     uint64_t written_bytes;
+    uint32_t exec_commands; /* of its last transaction: large_replies.h */
     struct remote_client remote;
     struct delay delay; /* how long the next request has waited, and its timeout: delays.h */
 

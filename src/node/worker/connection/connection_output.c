@@ -281,7 +281,7 @@ void connection_write(struct connection *connection) {
     const size_t sent = connection->sent_bytes + result.bytes;
     if (UNLIKELY(sent >= OVERFLOW_CLIENT_BYTES_MIN) &&
         sent == reply_bytes(first_output(connection))) {
-        large_replies_end_turn(connection); /* The buffer is freed only as a whole. */
+        large_replies_end_wait(connection); /* The buffer is freed only as a whole. */
     }
     if (LIKELY(result.bytes == left)) {
         output_finished(connection);
@@ -380,6 +380,9 @@ void connection_take_deferred(struct connection *connection) {
 void connection_leave(struct connection *connection) {
     connection->account.was_heavy =
         schedule_classify(&connection->home->schedule, &connection->account, 0);
+    connection->away_bytes = connection_output_bytes(connection) < CONNECTION_OUTPUT_CHECK_BYTES
+                                 ? 0
+                                 : connection_memory_bytes(connection);
     connection->is_away = true;
     connection->away_class = connection_class(connection);
 }

@@ -1,14 +1,17 @@
 #include "node/worker/connection/overflow.h"
 
 #include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/slots/removal.h"
 
 #include <stdlib.h>
 
 /* Replaces OVERFLOW_STALL_MS while clients stall one after another. Each of them would otherwise
- * take a whole turn (large_replies.h). */
-#define REPEATED_STALL_MS 200
+ * delay the next large reply that long (large_replies.h). */
+#define REPEATED_STALL_MS 500
+/* The first reactions begin at this fraction of the allowance. */
+#define URGENT_PART 4
 /* While each worker's clients have less, their growth needs no measurement of its own. */
 #define LARGE_BUFFERS_BYTES ((size_t)1024 * 1024)
 /* Of a held client. The parser moves all buffered input once for each large value in it. */
@@ -27,20 +30,26 @@ uint64_t overflow_allowance(const struct node *node) {
                : limit_of(node) / OVERFLOW_ALLOWANCE_PART + OVERFLOW_ALLOWANCE_BYTES;
 }
 
-/* Returns how far the overflow exceeds `bytes`, or 0. */
-static uint64_t overflow_above(const struct node *node, uint64_t bytes) {
-    const uint64_t counted = node_counted_memory(node);
+/* Returns the counted memory, plus the replies that compression keeps from being counted. */
+static uint64_t used_bytes_of(const struct node *node) {
+    return node_counted_memory(node) +
+           (transit_covers_clients(node) ? atomic_load(&node->counters.memory_transit_bytes) : 0);
+}
+
+/* Returns how far `used_bytes` exceeds the limit and this part of the allowance, or 0. */
+static uint64_t excess_over(const struct node *node, uint64_t used_bytes, uint64_t part) {
     const uint64_t limit = limit_of(node);
-    return counted > limit && counted - limit > bytes ? counted - limit - bytes : 0;
+    const uint64_t bytes = overflow_allowance(node) / part;
+    return used_bytes > limit && used_bytes - limit > bytes ? used_bytes - limit - bytes : 0;
 }
 
 uint64_t overflow_urgent_bytes(const struct node *node) {
-    return overflow_above(node, overflow_allowance(node) / 4);
+    return excess_over(node, node_counted_memory(node), URGENT_PART);
 }
 
 /* Returns how far the overflow exceeds the allowance, or 0. */
 static uint64_t excess_of(const struct node *node) {
-    return overflow_above(node, overflow_allowance(node));
+    return excess_over(node, used_bytes_of(node), 1);
 }
 
 /* Returns what the worker has allocated since its last step of client eviction. */
@@ -50,16 +59,14 @@ static uint64_t unmeasured_bytes(const struct worker *worker) {
     return bytes > 0 ? (uint64_t)bytes : 0;
 }
 
-bool overflow_may_exceed_allowance(struct worker *worker) {
+bool overflow_may_exceed_allowance(const struct worker *worker) {
     const struct node *node = worker->node;
-    const uint64_t growth = unmeasured_bytes(worker);
-    return node->store_options->maxmemory != 0 &&
-           node_counted_memory(node) + growth > limit_of(node) + overflow_allowance(node);
+    return excess_over(node, used_bytes_of(node) + unmeasured_bytes(worker), 1) > 0;
 }
 
 bool overflow_applies_to(const struct connection *connection) {
     return (connection->flags & CONNECTION_NO_EVICT) == 0 && connection->face != FACE_TUNNEL &&
-           connection->remote.transit_bound == 0;
+           (connection->remote.transit_bound == 0 || !connection_sees_one_server(connection));
 }
 
 /* Whether the rules apply to a connection of this worker now. */
@@ -119,7 +126,7 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
         return false;
     }
     if (connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN ||
-        excess_of(worker->node) == 0) {
+        (excess_of(worker->node) == 0 && !worker->lacks_memory)) {
         worker->sender_id = worker->sender_id == connection->id ? 0 : worker->sender_id;
         return false;
     }
@@ -173,12 +180,17 @@ struct suspect {
     enum fault fault;
 };
 
-/* Returns after how long a wait for the client it has stalled. */
-static int64_t stall_ms_of(const struct connection *connection) {
+/* Whether the client, for which the server waits, has neither read nor sent for too long. */
+static bool has_stalled(const struct connection *connection) {
     const struct worker *home = connection->home;
+    const int64_t idle_ms = home->steady_ms - connection->last_active_ms;
+    if (connection->is_writable) {
+        return idle_ms >= OVERFLOW_STALL_MS;
+    }
     const bool is_repeated =
-        home->steady_ms - atomic_load(&home->node->counters.stall_ms) < OVERFLOW_STALL_MS;
-    return is_repeated && !connection->is_writable ? REPEATED_STALL_MS : OVERFLOW_STALL_MS;
+        home->steady_ms - atomic_load(&home->node->counters.last_stall_ms) < OVERFLOW_STALL_MS;
+    const int64_t limit_ms = is_repeated ? REPEATED_STALL_MS : OVERFLOW_STALL_MS;
+    return idle_ms >= limit_ms && !network_has_sent_within(connection->transport.fd, limit_ms);
 }
 
 /* Judges a connection that takes `bytes` of memory. */
@@ -192,8 +204,7 @@ static enum fault fault_of(const struct connection *connection, size_t bytes,
         (state == CONNECTION_IDLE || state == CONNECTION_READABLE) &&
         connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN;
     const bool is_awaited = !connection->is_writable || (is_sending && state == CONNECTION_IDLE);
-    if (is_large && is_awaited &&
-        connection->home->steady_ms - connection->last_active_ms >= stall_ms_of(connection)) {
+    if (is_large && is_awaited && has_stalled(connection)) {
         return FAULT_STALLED;
     }
     if (!connection->is_writable && client_gets_pushes(connection)) {
@@ -267,7 +278,7 @@ static void disconnect(struct worker *worker, enum removal_means means, uint64_t
     for (size_t i = 0; i < count && freed_bytes < bytes; i++) {
         if (suspects[i].fault == FAULT_STALLED || left_bytes > kept_bytes) {
             if (suspects[i].fault == FAULT_STALLED) {
-                atomic_store(&worker->node->counters.stall_ms, worker->steady_ms);
+                atomic_store(&worker->node->counters.last_stall_ms, worker->steady_ms);
             }
             client_evict(suspects[i].connection);
             connection_drop_output(suspects[i].connection);
@@ -300,6 +311,13 @@ static bool has_large_buffers(const struct node *node) {
     return false;
 }
 
+/* Returns what can end an excess. No key is evicted or refused for replies that are not counted. */
+static enum removal_means means_against_excess(const struct worker *worker) {
+    const struct node *node = worker->node;
+    return excess_over(node, node_counted_memory(node), 1) > 0 ? removal_means_of(worker)
+                                                               : REMOVAL_BY_SHRINKING;
+}
+
 /* Measuring here also starts eviction and compaction, which would otherwise learn of the growth
  * only at the end of the period. */
 void overflow_review(struct worker *worker, bool has_grown) {
@@ -308,7 +326,7 @@ void overflow_review(struct worker *worker, bool has_grown) {
         review_sender(worker);
     }
     if (node->store_options->maxmemory == 0) {
-        worker->overflows = false;
+        worker->overflows = worker->lacks_memory;
         atomic_store(&worker->spared_bytes, 0);
         return;
     }
@@ -322,8 +340,10 @@ void overflow_review(struct worker *worker, bool has_grown) {
         }
     }
     const uint64_t excess = excess_of(node);
-    worker->overflows = overflow_urgent_bytes(node) > 0;
-    const enum removal_means means = excess > 0 ? removal_means_of(worker) : REMOVAL_BY_EVICTING;
+    worker->overflows =
+        excess_over(node, used_bytes_of(node), URGENT_PART) > 0 || worker->lacks_memory;
+    const enum removal_means means =
+        excess > 0 ? means_against_excess(worker) : REMOVAL_BY_EVICTING;
     if (means != REMOVAL_BY_EVICTING) {
         disconnect(worker, means, excess);
     } else {

@@ -3,6 +3,7 @@
  *
  * The overflow is the counted memory beyond maxmemory, or beyond the data if that is larger. It
  * arises while buffers grow faster than keys are evicted, and stays if no key can be evicted.
+ * With value compression, it includes the large replies that are not counted (transit.h).
  *
  *   OVERFLOW ABOVE        REACTION
  *   a quarter allowance   each tick evicts more keys, and publishers wait for that; writers and
@@ -13,13 +14,16 @@
  *   no key to evict       those that fall behind their pushes, and those that send a large request
  *                         while the node receives a larger one
  *
+ * Pipelines and publishers also wait while the process runs out of memory (client_eviction.h). A
+ * connection can only be disconnected at home, and a pipeline would otherwise keep it away.
+ *
  * A client may send a whole pipeline before it reads. Its input is buffered while it is held. If no
  * more fits, the hold is lifted for one client per worker, the sender, and the others wait for
  * their turn. The sender's replies exceed the bound like a single large reply.
  *
  * A client that only sends requests and keeps reading its replies stays connected. Connections
- * with CLIENT NO-EVICT, tunnels, and connections whose buffers do not count (transit.h) are left
- * alone.
+ * with CLIENT NO-EVICT, tunnels, and clients of the standalone port with buffers in transit are
+ * left alone.
  *
  * Thread: the worker's, unless a function says otherwise.
  */
@@ -40,11 +44,11 @@
 
 /* Returns the tolerated overflow in bytes, or UINT64_MAX without maxmemory. Any thread. */
 uint64_t overflow_allowance(const struct node *node);
-/* Returns the part of the overflow that exceeds a quarter of the allowance. Any thread. */
+/* Returns the counted part of the overflow that exceeds a quarter of the allowance. Any thread. */
 uint64_t overflow_urgent_bytes(const struct node *node);
 /* Whether the overflow exceeds the allowance, including what the worker has allocated since its
  * last review. */
-bool overflow_may_exceed_allowance(struct worker *worker);
+bool overflow_may_exceed_allowance(const struct worker *worker);
 /* Whether the rules apply to the connection. */
 bool overflow_applies_to(const struct connection *connection);
 

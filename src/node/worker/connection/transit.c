@@ -61,11 +61,13 @@ void transit_declare(struct connection *connection, size_t more_bytes) {
     }
 }
 
+bool transit_covers_clients(const struct node *node) {
+    return node->store_options->maxmemory != 0 &&
+           (node->store_options->value_compression || compressing_hidden_bytes(node) > 0);
+}
+
 bool transit_covers_replies(const struct connection *connection) {
-    const struct node *node = connection->home->node;
-    return connection->face == FACE_TUNNEL ||
-           (node->store_options->maxmemory != 0 &&
-            (node->store_options->value_compression || compressing_hidden_bytes(node) > 0));
+    return connection->face == FACE_TUNNEL || transit_covers_clients(connection->home->node);
 }
 
 void transit_review(struct connection *connection) {

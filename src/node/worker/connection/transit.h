@@ -23,6 +23,8 @@
 void transit_declare(struct connection *connection, size_t more_bytes);
 /* The same for any connection. */
 void transit_declare_any(struct connection *connection, size_t more_bytes);
+/* Whether the large replies of all clients are transit memory, because of value compression. */
+bool transit_covers_clients(const struct node *node);
 /* Whether the connection's large replies are transit memory. */
 bool transit_covers_replies(const struct connection *connection);
 /* Lowers the bound to what the connection still holds. Called about once a second. */

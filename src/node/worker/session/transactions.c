@@ -358,6 +358,7 @@ static void exec_command(struct session *session) {
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
     } else {
+        connection->exec_commands = transaction->commands_count;
         run_checked(session, transaction);
     }
     transaction_drop(session->worker, connection);

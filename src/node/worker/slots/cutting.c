@@ -13,7 +13,7 @@ static void count_memory(struct node *node, size_t bytes) {
     atomic_fetch_add_explicit(&node->counters.cutting_bytes, bytes, memory_order_relaxed);
 }
 
-/* The opposite, after the memory has been freed. */
+/* Ends the counting of image memory that has been freed. */
 static void uncount_memory(struct node *node, size_t bytes) {
     atomic_fetch_add(&node->counters.cutting_freed_bytes, bytes);
     atomic_fetch_sub(&node->counters.cutting_bytes, bytes);
