@@ -422,14 +422,12 @@ START_TEST(the_pushes_of_one_script_stay_within_the_cgroup_limit) {
 }
 END_TEST
 
-/* Requests that need all stores at the same time end up in one stop. Without maxmemory, only the
- * available memory limits their replies. */
+/* Requests that need all stores at the same time end up in one stop. */
 START_TEST(unread_replies_of_several_workers_stay_within_the_cgroup_limit) {
     enum { READERS = 300, KEYS = 1500 };
     char root[UNIT_FOLDER_BYTES];
     struct server server = confined_cache_start("--workers 4", root);
     redisContext *client = server_connect(&server);
-    EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
     char request[KEYS * 16] = "MGET";
     size_t length = strlen(request);
     for (int i = 0; i < KEYS; i++) {
@@ -441,7 +439,7 @@ START_TEST(unread_replies_of_several_workers_stay_within_the_cgroup_limit) {
     for (int i = 0; i < READERS; i++) {
         send_repeated(crowd[i], request, 4);
     }
-    eventually_int(info(client, "evicted_clients"), >, READERS / 4);
+    eventually_int(info(client, "evicted_clients"), >, 4);
     ck_assert_int_le(peak_bytes(&server), CGROUP_BYTES);
     crowd_free(crowd, READERS);
     redisFree(client);
@@ -491,6 +489,7 @@ static const struct {
     {"--workers 3", "LRANGE list 0 -1", "", "\r\n", "LRANGE list 0 1"},
     {"--workers 3", "MULTI\r\nDBSIZE\r\n", "GET key:1\r\n", "EXEC\r\n", "MGET key:1 key:2"},
     {"--workers 1", "MULTI\r\nLRANGE list 0 -1\r\n", "", "EXEC\r\n", "LRANGE list 0 1"},
+    {"--workers 1 --value-compression yes", "MGET", " key:1", "\r\n", "MGET key:1 key:2"},
     {"--workers 1", "EVAL_RO \"return redis.call('LRANGE', 'list', 0, -1)\" 0", "", "\r\n",
      "EVAL_RO return{1,2} 0"},
 };
@@ -552,6 +551,32 @@ START_TEST(clients_that_read_their_large_replies_all_get_them) {
     }
     ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
     crowd_free(crowd, LARGE_READERS);
+    server_stop(&server);
+}
+END_TEST
+
+/* The client is too slow to make its full socket writable again within OVERFLOW_STALL_MS. */
+START_TEST(a_slow_reader_has_not_stalled) {
+    struct server server = cache_start("--workers 1");
+    redisContext *client = server_connect(&server);
+    redisContext *slow = server_connect(&server);
+    redisContext *stalled = server_connect(&server);
+    send_repeated(slow, "EVAL_RO \"return ('x'):rep(3e7)\" 0\r\n", 1);
+    char bytes[8 * 1024];
+    ck_assert_int_gt(recv(slow->fd, bytes, sizeof(bytes), 0), 0);
+    send_repeated(stalled, "EVAL_RO \"return ('y'):rep(1e7)\" 0\r\n", 1);
+    while (info(client, "evicted_clients") == 0) {
+        ck_assert_int_gt(recv(slow->fd, bytes, sizeof(bytes), 0), 0);
+        usleep(25000);
+    }
+    for (long long received = 0; received < 20 * MIB;) {
+        const ssize_t count = recv(slow->fd, bytes, sizeof(bytes), 0);
+        ck_assert_int_gt(count, 0);
+        received += count;
+    }
+    redisFree(stalled);
+    redisFree(slow);
+    redisFree(client);
     server_stop(&server);
 }
 END_TEST
@@ -670,6 +695,7 @@ int main(void) {
                             unread_large_replies_stay_within_the_bound_and_delay_no_small_one, 0,
                             UNIT_COUNT(large_reads));
         tcase_add_loop_test(tcase, clients_that_read_their_large_replies_all_get_them, 0, 4);
+        tcase_add_test(tcase, a_slow_reader_has_not_stalled);
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

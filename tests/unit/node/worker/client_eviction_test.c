@@ -1,5 +1,6 @@
 #include "node/worker/connection/client_eviction.h"
 
+#include "base/headroom.h"
 #include "tests/unit/node/worker/workers.h"
 
 /* A client whose last request is not complete takes at least its input's room. */
@@ -100,6 +101,28 @@ START_TEST(the_worker_with_the_largest_connection_closes_it) {
 }
 END_TEST
 
+START_TEST(connections_that_are_away_count_while_memory_runs_out) {
+    static const char text[CONNECTION_OUTPUT_CHECK_BYTES];
+    struct workers *workers = workers_new(1);
+    struct peer away = peer_new(workers, 0);
+    struct peer large = peer_new(workers, 0);
+    workers_settle(workers);
+    away.connection->remote.operation_bytes = CLIENT_EMERGENCY_BYTES;
+    large.connection->remote.operation_bytes = CLIENT_EMERGENCY_BYTES / 16;
+    reply_bulk(&away.connection->reply, span_of(text, sizeof(text)));
+    connection_leave(away.connection);
+    headroom_set_limits(&(struct headroom_limits){.resident_bytes = 1});
+    client_eviction_step(workers_at(workers, 0));
+    headroom_set_limits(&(struct headroom_limits){0});
+    ck_assert(workers_at(workers, 0)->lacks_memory);
+    ck_assert(large.connection->closes);
+    connection_arrived(away.connection);
+    workers_free(workers);
+    close(away.fd);
+    close(large.fd);
+}
+END_TEST
+
 START_TEST(subscriptions_and_watched_keys_count_until_they_are_given_up) {
     static const struct {
         const char *take;
@@ -158,6 +181,7 @@ int main(void) {
         only_the_largest_go_and_no_more_than_must,
         a_client_that_refuses_eviction_counts_but_stays,
         the_worker_with_the_largest_connection_closes_it,
+        connections_that_are_away_count_while_memory_runs_out,
         subscriptions_and_watched_keys_count_until_they_are_given_up,
         without_a_limit_nothing_is_measured,
     };
