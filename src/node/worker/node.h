@@ -177,6 +177,7 @@ enum node_flag {
 struct large_replies {
     atomic_uint_least64_t awaited_id;    /* of the connection whose reply is awaited, or 0 */
     atomic_uint_least64_t awaited_bytes; /* of that reply */
+    atomic_uint_least64_t smaller_bytes; /* of the large replies that have passed it */
     atomic_int_least64_t end_us;         /* of the wait, on the monotonic clock */
     /* A hash table of the kinds of requests that have had a large reply, with its size. */
     struct {

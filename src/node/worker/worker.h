@@ -171,7 +171,6 @@ struct worker {
     size_t pushed_bytes;        /* for client_eviction_note_pushes() */
     uint64_t sender_id;         /* the held client that may send on, or 0: connection/overflow.h */
     atomic_size_t spared_bytes; /* the largest unfinished request during an overflow, or 0 */
-    bool lacks_memory;          /* at the last step: connection/client_eviction.h */
     bool overflows;             /* at the last review: connection/overflow.h */
     bool may_hold;              /* log or image may have no room in this tick */
     bool may_expand;            /* the node has had compressed values lately: cold/expansion.h */

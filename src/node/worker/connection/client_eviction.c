@@ -196,7 +196,6 @@ void client_eviction_check_pushes(struct worker *worker) {
 
 void client_eviction_step(struct worker *worker) {
     const uint64_t limit = current_limit(worker->node);
-    worker->lacks_memory = limit != client_memory_limit(worker->node);
     schedule(worker, limit);
     enforce(worker, limit);
 }

@@ -22,9 +22,11 @@ static uint64_t kind_of(const struct queued_command *command, uint32_t items) {
     return (is_script && command->args_count > 1 ? crc64_add(hash, command->args[1]) : hash) | 1;
 }
 
-/* Whether a reply of this size waits for the awaited one, and can take its place. */
+/* Whether a reply of this size waits for the awaited one, and can take its place. Smaller replies
+ * add up, so that a crowd of them cannot pass beside a very large one. */
 static bool is_comparable(const struct large_replies *state, uint64_t bytes) {
-    return bytes >= atomic_load(&state->awaited_bytes) / COMPARABLE_PART;
+    return bytes + atomic_load(&state->smaller_bytes) >=
+           atomic_load(&state->awaited_bytes) / COMPARABLE_PART;
 }
 
 /* Whether a large reply is awaited, whatever the state of memory. */
@@ -49,7 +51,10 @@ void large_replies_note(const struct connection *connection, const struct queued
     if (!is_awaited(state) || is_comparable(state, bytes)) {
         atomic_store(&state->awaited_bytes, bytes);
         atomic_store(&state->end_us, clock_monotonic_us() + (int64_t)OVERFLOW_STALL_MS * US_PER_MS);
+        atomic_store(&state->smaller_bytes, 0);
         atomic_store(&state->awaited_id, connection->id);
+    } else {
+        atomic_fetch_add(&state->smaller_bytes, bytes);
     }
 }
 

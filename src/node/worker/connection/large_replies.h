@@ -5,8 +5,8 @@
  *  1. The node waits until the newest large reply has been sent, or its client has left. It waits
  *     for at most OVERFLOW_STALL_MS per reply, so that a slow reader cannot block the others.
  *  2. Meanwhile, long reads pause. So do requests of a kind that has had a reply of comparable size
- *     before. A kind is a command or script, and the number of its arguments or queued commands
- *     within a factor of two. Other requests never wait.
+ *     before. A kind is a command or script, and for a long request its number of arguments or
+ *     queued commands, within a factor of two. Other requests never wait.
  *
  * Races between workers can only admit one more reply, or make a wait last its full time.
  *

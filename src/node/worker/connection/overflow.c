@@ -66,7 +66,8 @@ bool overflow_may_exceed_allowance(const struct worker *worker) {
 
 bool overflow_applies_to(const struct connection *connection) {
     return (connection->flags & CONNECTION_NO_EVICT) == 0 && connection->face != FACE_TUNNEL &&
-           (connection->remote.transit_bound == 0 || !connection_sees_one_server(connection));
+           (connection->remote.transit_bound == 0 ||
+            transit_covers_clients(connection->home->node));
 }
 
 /* Whether the rules apply to a connection of this worker now. */
@@ -126,7 +127,7 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
         return false;
     }
     if (connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN ||
-        (excess_of(worker->node) == 0 && !worker->lacks_memory)) {
+        excess_of(worker->node) == 0) {
         worker->sender_id = worker->sender_id == connection->id ? 0 : worker->sender_id;
         return false;
     }
@@ -326,7 +327,7 @@ void overflow_review(struct worker *worker, bool has_grown) {
         review_sender(worker);
     }
     if (node->store_options->maxmemory == 0) {
-        worker->overflows = worker->lacks_memory;
+        worker->overflows = false;
         atomic_store(&worker->spared_bytes, 0);
         return;
     }
@@ -340,8 +341,7 @@ void overflow_review(struct worker *worker, bool has_grown) {
         }
     }
     const uint64_t excess = excess_of(node);
-    worker->overflows =
-        excess_over(node, used_bytes_of(node), URGENT_PART) > 0 || worker->lacks_memory;
+    worker->overflows = excess_over(node, used_bytes_of(node), URGENT_PART) > 0;
     const enum removal_means means =
         excess > 0 ? means_against_excess(worker) : REMOVAL_BY_EVICTING;
     if (means != REMOVAL_BY_EVICTING) {

@@ -14,16 +14,13 @@
  *   no key to evict       those that fall behind their pushes, and those that send a large request
  *                         while the node receives a larger one
  *
- * Pipelines and publishers also wait while the process runs out of memory (client_eviction.h). A
- * connection can only be disconnected at home, and a pipeline would otherwise keep it away.
- *
  * A client may send a whole pipeline before it reads. Its input is buffered while it is held. If no
  * more fits, the hold is lifted for one client per worker, the sender, and the others wait for
  * their turn. The sender's replies exceed the bound like a single large reply.
  *
  * A client that only sends requests and keeps reading its replies stays connected. Connections
- * with CLIENT NO-EVICT, tunnels, and clients of the standalone port with buffers in transit are
- * left alone.
+ * with CLIENT NO-EVICT, tunnels, and connections whose buffers are outside the overflow are left
+ * alone.
  *
  * Thread: the worker's, unless a function says otherwise.
  */

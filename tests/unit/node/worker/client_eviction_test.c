@@ -114,7 +114,6 @@ START_TEST(connections_that_are_away_count_while_memory_runs_out) {
     headroom_set_limits(&(struct headroom_limits){.resident_bytes = 1});
     client_eviction_step(workers_at(workers, 0));
     headroom_set_limits(&(struct headroom_limits){0});
-    ck_assert(workers_at(workers, 0)->lacks_memory);
     ck_assert(large.connection->closes);
     connection_arrived(away.connection);
     workers_free(workers);
