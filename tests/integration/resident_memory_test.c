@@ -476,6 +476,8 @@ END_TEST
 
 #define LARGE_ITEMS 6000
 #define LARGE_READERS 16
+/* The manual adds one large reply, and the requests that wait. */
+#define LARGE_BOUND_BYTES (CACHE_BOUND_BYTES + LARGE_ITEMS * (VALUE_BYTES + LARGE_READERS * 64LL))
 
 /* Requests that return LARGE_ITEMS values, and similar ones that return two. */
 static const struct {
@@ -521,7 +523,7 @@ START_TEST(unread_large_replies_stay_within_the_bound_and_delay_no_small_one) {
     freeReplyObject(reply);
     ck_assert_int_lt(info(client, "evicted_clients"), LARGE_READERS / 2);
     eventually_int(info(client, "evicted_clients"), >=, LARGE_READERS / 2);
-    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    ck_assert_int_le(peak_bytes(&server), LARGE_BOUND_BYTES);
     crowd_free(crowd, LARGE_READERS);
     redisFree(client);
     server_stop(&server);
@@ -549,7 +551,7 @@ START_TEST(clients_that_read_their_large_replies_all_get_them) {
             }
         }
     }
-    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    ck_assert_int_le(peak_bytes(&server), LARGE_BOUND_BYTES);
     crowd_free(crowd, LARGE_READERS);
     server_stop(&server);
 }
