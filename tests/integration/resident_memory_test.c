@@ -475,9 +475,10 @@ START_TEST(a_pipeline_waits_for_its_client_if_no_key_can_be_evicted) {
 END_TEST
 
 #define LARGE_ITEMS 6000
-#define LARGE_READERS 16
-/* The manual adds one large reply, and the requests that wait. */
-#define LARGE_BOUND_BYTES (CACHE_BOUND_BYTES + LARGE_ITEMS * (VALUE_BYTES + LARGE_READERS * 64LL))
+#define LARGE_READERS 20
+/* The manual adds one large reply, which is copied as it grows, and the requests that wait. */
+#define LARGE_BOUND_BYTES                                                                          \
+    (CACHE_BOUND_BYTES + LARGE_ITEMS * (2 * VALUE_BYTES + LARGE_READERS * 64LL))
 
 /* Requests that return LARGE_ITEMS values, and similar ones that return two. */
 static const struct {
@@ -521,8 +522,8 @@ START_TEST(unread_large_replies_stay_within_the_bound_and_delay_no_small_one) {
     redisReply *reply = redisCommand(client, large_reads[_i].small);
     ck_assert_uint_eq(reply->elements, 2);
     freeReplyObject(reply);
-    ck_assert_int_lt(info(client, "evicted_clients"), LARGE_READERS / 2);
-    eventually_int(info(client, "evicted_clients"), >=, LARGE_READERS / 2);
+    ck_assert_int_lt(info(client, "evicted_clients"), LARGE_READERS / 3);
+    eventually_int(info(client, "evicted_clients"), >=, LARGE_READERS / 3);
     ck_assert_int_le(peak_bytes(&server), LARGE_BOUND_BYTES);
     crowd_free(crowd, LARGE_READERS);
     redisFree(client);

@@ -119,6 +119,10 @@ static int64_t thread_bytes(const struct node *node) {
     return bytes;
 }
 
+int64_t node_unmeasured_bytes(const struct node *node) {
+    return thread_bytes(node) - atomic_load(&node->counters.memory_measured_thread);
+}
+
 /* Returns how much of the measured memory counts toward maxmemory. Growth since the last
  * measurement is left out as far as memory in transit can explain it. */
 static uint64_t without_transit(const struct node *node, uint64_t measured, uint64_t bound_before) {

@@ -480,5 +480,8 @@ void node_measure_memory(struct node *node);
 /* Has it measured unless the last figure is still good. Before a decision against a client or a
  * key, which a figure of the past must not cause. */
 void node_refresh_memory(struct node *node);
+/* Returns the workers' net allocations since the last measurement, as far as they have published
+ * them. Any thread. */
+int64_t node_unmeasured_bytes(const struct node *node);
 
 #endif

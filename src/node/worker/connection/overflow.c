@@ -52,16 +52,11 @@ static uint64_t excess_of(const struct node *node) {
     return excess_over(node, used_bytes_of(node), 1);
 }
 
-/* Returns what the worker has allocated since its last step of client eviction. */
-static uint64_t unmeasured_bytes(const struct worker *worker) {
-    const int64_t bytes = memory_thread_bytes(&worker->memory) -
-                          (worker->clients_due_bytes - worker->clients_step_bytes);
-    return bytes > 0 ? (uint64_t)bytes : 0;
-}
-
 bool overflow_may_exceed_allowance(const struct worker *worker) {
     const struct node *node = worker->node;
-    return excess_over(node, used_bytes_of(node) + unmeasured_bytes(worker), 1) > 0;
+    const int64_t growth = node_unmeasured_bytes(node) + memory_thread_bytes(&worker->memory) -
+                           atomic_load(&worker->thread_bytes);
+    return excess_over(node, used_bytes_of(node) + (growth > 0 ? (uint64_t)growth : 0), 1) > 0;
 }
 
 bool overflow_applies_to(const struct connection *connection) {
@@ -351,14 +346,16 @@ void overflow_review(struct worker *worker, bool has_grown) {
     }
 }
 
+/* The growth since the last step of client eviction has not been measured yet. */
 void overflow_check_pushes(struct worker *worker) {
     const struct node *node = worker->node;
-    const uint64_t growth = unmeasured_bytes(worker);
-    if (node->store_options->maxmemory == 0 || growth <= (uint64_t)worker->clients_step_bytes) {
+    const int64_t growth = memory_thread_bytes(&worker->memory) -
+                           (worker->clients_due_bytes - worker->clients_step_bytes);
+    if (node->store_options->maxmemory == 0 || growth <= worker->clients_step_bytes) {
         return;
     }
     const enum removal_means means = removal_means_of(worker);
-    const uint64_t bytes = node_counted_memory(node) + growth;
+    const uint64_t bytes = node_counted_memory(node) + (uint64_t)growth;
     const uint64_t bytes_max =
         limit_of(node) + overflow_allowance(node) * (means == REMOVAL_BY_EVICTING ? 2 : 1);
     if (bytes > bytes_max) {

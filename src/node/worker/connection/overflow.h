@@ -43,8 +43,8 @@
 uint64_t overflow_allowance(const struct node *node);
 /* Returns the counted part of the overflow that exceeds a quarter of the allowance. Any thread. */
 uint64_t overflow_urgent_bytes(const struct node *node);
-/* Whether the overflow exceeds the allowance, including what the worker has allocated since its
- * last review. */
+/* Whether the overflow exceeds the allowance, including what the workers have allocated since the
+ * last measurement. */
 bool overflow_may_exceed_allowance(const struct worker *worker);
 /* Whether the rules apply to the connection. */
 bool overflow_applies_to(const struct connection *connection);
