@@ -180,7 +180,7 @@ class Documents(unittest.TestCase):
         self.assertEqual(promtool("check", "rules", ALERTS), "")
 
     def test_each_alert_fires_for_its_trouble_and_for_no_other(self) -> None:
-        self.assertEqual(set(TROUBLES), set(re.findall(r"- alert: (\w+)", read(ALERTS))))
+        self.assertEqual({*TROUBLES, "TarnBackupMissing"}, set(re.findall(r"- alert: (\w+)", read(ALERTS))))
         series = series_of("healthy", HEALTHY)
         series += series_of("guarded", {**HEALTHY, "redis_memory_max_bytes": "1500+0",
                                         "tarn_memory_limit_used_bytes": "1700+0"})
@@ -205,6 +205,22 @@ class Documents(unittest.TestCase):
         with tempfile.NamedTemporaryFile("w", prefix="tarn-test-") as file:
             json.dump({"rule_files": [ALERTS], "tests": [{"interval": "1m", "input_series": series,
                                                           "promql_expr_test": [firing]}]}, file)
+            file.flush()
+            self.assertEqual(promtool("test", "rules", file.name), "")
+
+    def test_an_alert_fires_if_no_scheduled_backup_has_ever_succeeded(self) -> None:
+        """This takes a day, so the rules are evaluated less often. One node of each job has missed all reports."""
+        due, success = "tarn_backup_due_timestamp_seconds", "tarn_backup_last_success_timestamp_seconds"
+        jobs = {"never ran": [], "always fails": [due], "only manual": [success], "works": [due, success]}
+        names = [f'{name}{{job="{job}",instance="1",backups="scheduled"}}' for job, metrics in jobs.items() for name in metrics]
+        names += [f'up{{job="{job}",instance="2",backups="scheduled"}}' for job in jobs] + ['up{job="cache"}']
+        checks = [{"expr": 'count by (job) (ALERTS{alertname="TarnBackupMissing",alertstate="firing"})', "eval_time": time,
+                   "exp_samples": [{"labels": f'{{job="{job}"}}', "value": 1} for job in firing]}
+                  for time, firing in (("25h", []), ("27h", list(jobs)[:-1]))]
+        series = [{"series": name, "values": "1x27"} for name in names]
+        with tempfile.NamedTemporaryFile("w", prefix="tarn-test-") as file:
+            json.dump({"rule_files": [ALERTS], "evaluation_interval": "1h",
+                       "tests": [{"interval": "1h", "input_series": series, "promql_expr_test": checks}]}, file)
             file.flush()
             self.assertEqual(promtool("test", "rules", file.name), "")
 

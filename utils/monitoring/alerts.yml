@@ -163,6 +163,14 @@ groups:
         annotations:
           summary: "The last snapshot has failed."
           description: "On {{ $labels.instance }}. See TarnSnapshotFailed in docs/operations.md."
+      - alert: TarnBackupMissing
+        expr: "up{backups=\"scheduled\"} unless on (job) (tarn_backup_due_timestamp_seconds and tarn_backup_last_success_timestamp_seconds)"
+        for: 26h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Backups are scheduled, but none has ever succeeded."
+          description: "On {{ $labels.instance }}. See TarnBackupMissing in docs/operations.md."
       - alert: TarnBackupOverdue
         expr: "tarn_backup_due_timestamp_seconds < time() unless on (job) tarn_backup_due_timestamp_seconds >= time()"
         for: 5m

@@ -1,6 +1,7 @@
 """The chart passes helm lint, and renders valid objects."""
 
 import base64
+import copy
 import hashlib
 import json
 import os
@@ -19,6 +20,15 @@ from kubernetes_test import check
 EVERYTHING = Path(__file__).with_name("everything.yaml")
 
 
+def without_recent_fields(item: Any) -> Any:
+    """Removes the fields that are newer than Debian's schema. In releases.py, the API server checks them."""
+    if item["kind"] == "CronJob":
+        item = copy.deepcopy(item)
+        item["spec"].pop("timeZone", None)
+        item["spec"]["jobTemplate"]["spec"].pop("podFailurePolicy", None)
+    return item
+
+
 class Templates(unittest.TestCase):
 
     def setUp(self) -> None:
@@ -32,7 +42,7 @@ class Templates(unittest.TestCase):
             name = f"{item['kind']}/{item['metadata']['name']}"
             self.assertNotIn(name, found)
             if "coreos" not in item["apiVersion"]:
-                check(item, f"V1{item['kind']}", name)
+                check(without_recent_fields(item), f"V1{item['kind']}", name)
             found[name] = item
         return found
 
@@ -153,6 +163,42 @@ class Templates(unittest.TestCase):
     def test_a_hung_backup_ends_before_the_next_daily_one(self) -> None:
         job = self.render("--set", "backup.enabled=true")["CronJob/tarn-backup"]["spec"]["jobTemplate"]["spec"]
         self.assertLess(job["activeDeadlineSeconds"], 24 * 3600)
+
+    def test_the_default_schedule_is_in_utc_and_others_keep_their_time_zone(self) -> None:
+        for values, zone in {"keep=1": "Etc/UTC", "timeZone=null": "Etc/UTC", "schedule=0 5 * * *": None,
+                             "timeZone=Europe/Paris": "Europe/Paris"}.items():
+            found = self.render("--set", f"backup.enabled=true,backup.{values}")
+            self.assertEqual(found["CronJob/tarn-backup"]["spec"].get("timeZone"), zone, values)
+
+    def test_earlier_kubernetes_gets_no_unknown_fields_and_no_retries(self) -> None:
+        item = self.render("--set", "backup.enabled=true", "--kube-version", "v1.24.9-eks-1")["CronJob/tarn-backup"]
+        self.assertEqual(item, without_recent_fields(item))
+        self.assertEqual(item["spec"]["jobTemplate"]["spec"]["backoffLimit"], 0)
+
+    def test_an_alert_fires_if_no_scheduled_backup_has_ever_succeeded(self) -> None:
+        due, success = "tarn_backup_due_timestamp_seconds", "tarn_backup_last_success_timestamp_seconds"
+        ours = 'namespace="shop",service="tarn-headless",job="tarn-headless",instance="tarn-0"'
+        # The values, the metrics of a pod, and the hour after which the alert fires.
+        for values, metrics, hour in (
+                ("enabled=true", [], 26), ("enabled=true,backup.alertAfterHours=2", [], 2),
+                ("enabled=true,backup.alertAfterHours=null", [f"{due}{{{ours}}}"], 26),
+                ("enabled=true", [f"{success}{{{ours}}}", f'{due}{{namespace="other"}}', f'{success}{{namespace="other"}}'], 26),
+                ("enabled=true", [f"{due}{{{ours}}}", f"{success}{{{ours}}}"], None),
+                ("enabled=true", [f'tarn_build_info{{{ours},version="0.3.0"}}'], None),
+                ("enabled=true,backup.alertAfterHours=0", [], None), ("enabled=false", [], None)):
+            found = self.render("--set", f"metrics.prometheusRule.enabled=true,backup.{values}")
+            rules = [rule for rule in found["PrometheusRule/tarn"]["spec"]["groups"][0]["rules"] if "Backup" in rule["alert"]]
+            (self.work / "rules.yml").write_text(json.dumps({"groups": [{"name": "tarn", "rules": rules}]}))
+            series = [{"series": name, "values": "999999x1800"} for name in metrics]
+            series.append({"series": f"up{{{ours}}}", "values": "1x60 stale _x10 1x1800"})      # The pod is replaced.
+            firing = [{"labels": '{alertname="TarnBackupMissing",namespace="shop"}', "value": 1}]
+            checks = [{"expr": 'count by (alertname, namespace) (ALERTS{alertstate="firing"})', "eval_time": f"{minute:.0f}m",
+                       "exp_samples": samples}
+                      for minute, samples in ([(hour * 60 - 5, []), (hour * 60 + 5, firing)] if hour else [(27 * 60, [])])]
+            (self.work / "test.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [
+                {"interval": "1m", "input_series": series, "promql_expr_test": checks}]}))
+            done = subprocess.run(["promtool", "test", "rules", self.work / "test.yml"], capture_output=True, text=True, check=False)
+            self.assertEqual(done.returncode, 0, f"{values} {metrics}: {done.stdout}{done.stderr}")
 
     def test_backups_to_a_url_need_no_volume(self) -> None:
         found = self.render("--set", "backup.enabled=true,backup.url=s3://bucket/a b/,backup.existingSecret=keys,backup.keep=0",

@@ -164,6 +164,9 @@ backup:
   # Run tarn-cluster backup in a CronJob.
   enabled: false
   schedule: "0 3 * * *"
+  # Time zone of the schedule, such as Europe/Paris. Kubernetes skips a time that daylight saving time omits.
+  # If empty, the default schedule is in UTC, and any other one is in the time zone of kube-controller-manager.
+  timeZone: ""
   # Number of complete backups to keep. 0 keeps all.
   keep: 7
   # Upload to this location, such as s3://bucket/path, instead of a volume.
@@ -174,7 +177,8 @@ backup:
   extraEnvVars: []
   # Cancel a Job after this time, so that it cannot block later backups. Adapt it to the schedule. 0 sets no deadline.
   activeDeadlineSeconds: 82800
-  # Raise TarnBackupOverdue if no backup succeeds for this long. Adapt it to the schedule. 0 turns the alert off.
+  # Raise TarnBackupOverdue if no backup succeeds for this long. Before the first success, metrics.prometheusRule raises
+  # TarnBackupMissing. Adapt it to the schedule. 0 turns both alerts off.
   alertAfterHours: 26
   # Additional arguments of tarn-cluster backup, such as [--at, now].
   extraFlags: []

@@ -464,7 +464,13 @@ const struct metric metric_table[] = {
                CRITICAL, "The last snapshot has failed."}},
     {GAUGE("tarn_backup_last_success_timestamp_seconds",
            "Unix time of the last successful tarn-cluster backup, if any."),
-     .field = "tarn_backup_last_success_time"},
+     .field = "tarn_backup_last_success_time",
+     /* Only a run of the tool sets the due time. Before that, only the operator's target label
+      * shows that backups are expected. A manual backup sets no due time. */
+     .alert = {"TarnBackupMissing",
+               "up{backups=\"scheduled\"} unless on (job) (tarn_backup_due_timestamp_seconds "
+               "and tarn_backup_last_success_timestamp_seconds)",
+               "26h", WARNING, "Backups are scheduled, but none has ever succeeded."}},
     {GAUGE("tarn_backup_age_seconds",
            "Time since the last successful tarn-cluster backup, if any."),
      .field = "tarn_backup_age_seconds"},

@@ -1,5 +1,6 @@
 #!/bin/sh
 # Takes a backup. Only if that succeeds, deletes all but the newest KEEP backups.
+# If only the deletion fails, the exit code is 1, which the Job does not retry.
 #
 #   backup.sh LOCATION KEEP|all ALERT_HOURS [ARGUMENT OF tarn-cluster backup]...
 set -eu
@@ -21,4 +22,4 @@ mkdir -p "$location"
 cd "$location"
 rm -rf ./????-??-??T??????Z.partial
 tarn-cluster backup "$(date -u +%Y-%m-%dT%H%M%SZ)" "$@"
-[ "$keep" = all ] || printf '%s\0' ./????-??-??T??????Z | head -z -n "-$keep" | xargs -0 rm -rf
+[ "$keep" = all ] || printf '%s\0' ./????-??-??T??????Z | head -z -n "-$keep" | xargs -0 rm -rf || exit 1

@@ -62,7 +62,8 @@ storageClassName: {{ eq . "-" | ternary "" . | quote }}
 {{- end }}
 {{- end }}
 
-{{/* The pod template of a Job. Takes a dict: root, name and args, and optionally env, envSecret, resources, claim and isHook.
+{{/* The pod template of a Job. Takes a dict: root, name and args, and optionally env, envSecret, resources, claim,
+     needsScripts and isHook. needsScripts mounts the chart's ConfigMap at /config.
      A hook runs before the release's Secrets are created, so it must be able to start without them. */}}
 {{- define "tarn.jobPod" -}}
 {{- $values := .root.Values }}
@@ -102,8 +103,10 @@ spec:
         {{- if $values.tls.enabled }}
         - {name: tls, mountPath: /tls, readOnly: true}
         {{- end }}
-        {{- if .claim }}
+        {{- if .needsScripts }}
         - {name: config, mountPath: /config, readOnly: true}
+        {{- end }}
+        {{- if .claim }}
         - {name: backup, mountPath: /backup}
         {{- end }}
   volumes:
@@ -121,8 +124,10 @@ spec:
         {{- include "tarn.tlsVolumeSource" .root | nindent 8 }}
         optional: {{ .isHook | default false }}
     {{- end }}
-    {{- if .claim }}
+    {{- if .needsScripts }}
     - {name: config, configMap: {name: {{ include "tarn.fullname" .root | quote }}}}
+    {{- end }}
+    {{- if .claim }}
     - {name: backup, persistentVolumeClaim: {claimName: {{ quote .claim }}}}
     {{- end }}
 {{- end }}

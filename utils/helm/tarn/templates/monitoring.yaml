@@ -36,8 +36,17 @@ spec:
 {{- if .Values.metrics.prometheusRule.enabled }}
 {{- /* Each metric is restricted to this release. Otherwise, two releases would raise every alert twice. */}}
 {{- $scoped := printf `${1}{namespace="%s",service="%s-headless"}` .Release.Namespace (include "tarn.fullname" .) }}
+{{- $backupSeconds := .Values.backup.enabled | ternary (dig "alertAfterHours" 26 .Values.backup) 0 | mulf 3600 | ceil | int }}
 {{- $rules := (first (.Files.Get "files/alerts.yml" | fromYaml).groups).rules }}
 {{- range $rules }}
+  {{- if and (eq .alert "TarnBackupMissing") $backupSeconds }}
+    {{- /* The values show that backups are expected, so no target label is needed. The alert belongs to the release,
+           so that replacing pods does not restart its timer. Images before 0.4.0 have no backup metrics. */}}
+    {{- $_ := set . "expr" `absent(tarn_backup_due_timestamp_seconds and tarn_backup_last_success_timestamp_seconds) unless on () tarn_build_info{version=~"0[.][0-3][.].*"}` }}
+    {{- $_ := set . "for" (printf "%ds" $backupSeconds) }}
+    {{- $_ := merge .labels (dict "namespace" $.Release.Namespace "service" (print (include "tarn.fullname" $) "-headless")) }}
+    {{- $_ := set .annotations "description" (replace "On {{ $labels.instance }}" (printf "In CronJob %s-backup" (include "tarn.fullname" $)) .annotations.description) }}
+  {{- end }}
   {{- $_ := set . "expr" (regexReplaceAll `\b(up|tarn_\w+|redis_\w+)\b` .expr $scoped | replace "}{" ",") }}
 {{- end }}
 ---
