@@ -30,7 +30,7 @@ PACKAGES = {
     "monitoring": "servers cluster monitoring tls",
     "applications": "servers clients cluster applications",
     "page": "page",
-    "package": "release cli cluster kubernetes manual monitoring servers tls",
+    "package": "release cli cluster kubernetes manual monitoring servers storage tls",
 }
 PACKAGES_DEFAULT = "servers clients cluster release tls"
 # This estimate only makes builds start before the short checks.

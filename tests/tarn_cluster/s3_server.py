@@ -27,12 +27,12 @@ LARGE_BYTES = 1 << 20
 class Proxy:
     """Applies `fault`, which is "hang" or "cut", to each connection that has carried LARGE_BYTES in one direction."""
 
-    def __init__(self, target_port: int) -> None:
+    def __init__(self, target_port: int, address: str = "127.0.0.1") -> None:
         self.fault = ""
         self.has_struck = threading.Event()
         self.is_released = threading.Event()    # cuts the hanging connections
         self._target = ("127.0.0.1", target_port)
-        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._listener = socket.create_server((address, 0))
         self.port: int = self._listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -69,17 +69,19 @@ def isolate_rclone(test: unittest.TestCase, variables: Dict[str, str]) -> None:
     test.addCleanup(patch.stop)
 
 
-def start_s3(test: unittest.TestCase, directory: Path) -> Proxy:
-    """Starts SeaweedFS with the bucket "bucket". s3:// then leads through the proxy, and the remote "direct" does not."""
+def start_s3(test: unittest.TestCase, directory: Path, address: str = "127.0.0.1") -> Proxy:
+    """Starts SeaweedFS with the bucket "bucket". s3:// then leads through the proxy, and the remote "direct" does not.
+
+    The proxy listens on `address`, which a test with its own network can set for its pods."""
     found = subprocess.check_output([f"{TOP}/tests/with-server", PACKAGE, "PROGRAM", "printenv", "PROGRAM"], text=True).strip()
     if "skipped:" in found:
         test.skipTest(f"SeaweedFS is not available: {found.rpartition(': ')[2]}")
     ports = {f"{part}.port{kind}": port_pick() for part in PARTS for kind in ("", ".grpc")}
-    proxy = Proxy(ports["s3.port"])
+    proxy = Proxy(ports["s3.port"], address)
     direct = {"TYPE": "s3", "PROVIDER": "Other", "ACCESS_KEY_ID": KEY, "SECRET_ACCESS_KEY": SECRET,
               "ENDPOINT": f"http://127.0.0.1:{ports['s3.port']}"}
     isolate_rclone(test, {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_EC2_METADATA_DISABLED": "true",
-                          "AWS_ENDPOINT_URL": f"http://127.0.0.1:{proxy.port}", "RCLONE_LOW_LEVEL_RETRIES": "1",
+                          "AWS_ENDPOINT_URL": f"http://{address}:{proxy.port}", "RCLONE_LOW_LEVEL_RETRIES": "1",
                           **{f"RCLONE_CONFIG_DIRECT_{name}": value for name, value in direct.items()}})
     directory.mkdir()
     (directory / "s3.json").write_text(json.dumps({"identities": [

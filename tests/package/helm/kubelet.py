@@ -7,7 +7,6 @@ import base64
 import http.client
 import json
 import os
-import re
 import signal
 import threading
 import time
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from control_plane import BRIDGE_ADDRESS, TOP, ControlPlane
+from pod_runner import PodRunner
 from pods import Container, Engine, shell
 
 MACHINES = 3
@@ -45,15 +45,15 @@ class HostEngine(Engine):
         self.names[name] = address
 
 
-class Kubelet(threading.Thread):
+class Kubelet(PodRunner, threading.Thread):
     """Runs the pods of the current namespace. A container that exits is not restarted."""
 
     def __init__(self, api: ControlPlane, engine: HostEngine) -> None:
-        super().__init__(daemon=True)
-        self.api, self.engine = api, engine
+        PodRunner.__init__(self, engine)
+        threading.Thread.__init__(self, daemon=True)
+        self.api = api
         self.unschedulable: set[str] = set()
         self.neighbors = 1                              # consecutive pods that share a machine
-        self.containers: dict[str, Container] = {}      # the latest of each pod name
         self.endpoints: dict[str, list[str]] = {}       # the addresses of each Service
         self.done = threading.Event()
         self._statuses: dict[str, Any] = {}             # by the UID of each started pod
@@ -69,11 +69,6 @@ class Kubelet(threading.Thread):
             self._publish_names()
         for name in self.containers:
             self.signal(name, signal.SIGKILL)
-
-    def signal(self, name: str, number: int) -> None:
-        """Signals the pod's process, if it is still running."""
-        with suppress(ValueError, ProcessLookupError):
-            os.kill(int(self.containers[name].first_process()), number)
 
     def claim(self, name: str) -> Path | None:
         """Binds a claim at its first use, and returns its directory."""
@@ -101,51 +96,8 @@ class Kubelet(threading.Thread):
                 index = int(pod["metadata"]["labels"].get("apps.kubernetes.io/pod-index", 0))
                 machine = f"machine-{index // self.neighbors % MACHINES}"
                 self.api.request("POST", f"pods/{name}/binding", {"metadata": {"name": name}, "target": {"name": machine}})
-        elif uid not in self._statuses:
-            self._start(pod)
-
-    def _start(self, pod: Any) -> None:
-        name, spec = pod["metadata"]["name"], pod["spec"]
-        container = spec["containers"][0]
-        volumes = {volume["name"]: self._volume(pod, volume) for volume in spec["volumes"]}
-        if all(volumes.values()):
-            env = {row["name"]: value for row in container["env"] if (value := self._variable(pod, row)) is not None}
-            args = [re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], word) for word in container.get("args", [])]
-            mounts = [(volumes[mount["name"]], mount["mountPath"]) for mount in container["volumeMounts"]]
-            self.containers[name] = Container(self.engine, name, args, env, spec["securityContext"]["runAsUser"],
-                                              container.get("command", ()), mounts)
-            self._statuses[pod["metadata"]["uid"]] = {}
-
-    def _variable(self, pod: Any, row: Any) -> str | None:
-        if "value" in row:
-            return row["value"]
-        (kind, source), = row["valueFrom"].items()
-        if kind == "fieldRef":
-            part, field, label = re.fullmatch(r"(\w+)\.(\w+)(?:\['(.*)'\])?", source["fieldPath"]).groups()
-            return pod[part][field].get(label, "") if label else pod[part][field]
-        data = self.data("secrets" if kind == "secretKeyRef" else "configmaps", source["name"])
-        return None if source.get("optional") and source["key"] not in data else data[source["key"]].decode()
-
-    def _volume(self, pod: Any, volume: Any) -> Path | None:
-        """Returns the volume's directory, or None if a source is missing."""
-        directory = (self.claim(volume["persistentVolumeClaim"]["claimName"]) if "persistentVolumeClaim" in volume
-                     else self.engine.work / f"{pod['metadata']['uid']}-{volume['name']}")
-        if not directory:
-            return None
-        directory.mkdir(exist_ok=True)
-        if "emptyDir" in volume or "persistentVolumeClaim" in volume:
-            os.chown(directory, 0, pod["spec"]["securityContext"]["fsGroup"])
-            directory.chmod(0o2770)
-            return directory
-        for entry in volume.get("projected", {}).get("sources", [volume]):
-            source = entry.get("secret") or entry["configMap"]
-            data = self.data("secrets" if "secret" in entry else "configmaps", source.get("name") or source["secretName"])
-            for item in source.get("items", [{"key": key, "path": key} for key in data]):
-                if item["key"] in data:
-                    (directory / item["path"]).write_bytes(data[item["key"]])
-                elif not source.get("optional"):
-                    return None
-        return directory
+        elif uid not in self._statuses and self.start_pod(pod):
+            self._statuses[uid] = {}
 
     def _terminate(self, pod: Any, container: Container) -> None:
         if lifecycle := pod["spec"]["containers"][0].get("lifecycle"):
@@ -155,6 +107,7 @@ class Kubelet(threading.Thread):
             self.signal(pod["metadata"]["name"], signal.SIGTERM)
 
     def _report(self, pod: Any) -> None:
+        """Updates the pod's status. A Job's podFailurePolicy needs the exit code."""
         name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
         address, code = self.engine.names[name], self.containers[name].outer.poll()
         is_ready = code is None and passes_readiness(address, pod["spec"]["containers"][0])
@@ -162,8 +115,9 @@ class Kubelet(threading.Thread):
         if status != self._statuses[uid]:
             self._statuses[uid] = status
             now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+            exits = [] if code is None else [{"name": pod["spec"]["containers"][0]["name"], "state": {"terminated": {"exitCode": code}}}]
             self.api.request("PATCH", f"pods/{name}/status", {"metadata": {"uid": uid}, "status": {
-                "phase": status["phase"], "podIP": address, "podIPs": [{"ip": address}],
+                "phase": status["phase"], "podIP": address, "podIPs": [{"ip": address}], "containerStatuses": exits,
                 "conditions": [{"type": "Ready", "status": status["ready"], "lastTransitionTime": now}]}})
 
     def _publish_names(self) -> None:

@@ -338,6 +338,21 @@ class Releases(unittest.TestCase):
             self.upgrade(architecture="replication")
         self.assertIn(b"value", self.backups(1)[0].read_bytes())
 
+    def test_lifecycle_of_a_backup_job_that_is_retried_only_until_it_has_stored_a_backup(self) -> None:
+        def exit_codes() -> list[int]:
+            return sorted(map(int, self.kubectl("get", "pods", "-l", "job-name=second", "-o", "jsonpath={..exitCode}").split()))
+
+        self.upgrade(architecture="standalone", backup={"enabled": True, "keep": 1})
+        old = self.backups(1)[0].parent
+        old.chmod(0o500)
+        self.take_down(0)
+        self.kubectl("create", "job", "second", "--from=cronjob/tarn-backup")
+        wait("an attempt has failed", exit_codes)
+        self.kubelet.unschedulable.clear()
+        self.kubectl("wait", "--for=condition=failed", "--timeout=3m", "job/second")
+        self.assertEqual(exit_codes()[:2], [1, os.EX_UNAVAILABLE])
+        self.assertEqual(len(list(old.parent.glob("*/cluster.json"))), 2)
+
     def test_example_applies_over_its_released_version_and_keeps_the_last_copy(self) -> None:
         released = subprocess.run(["git", "-C", TOP, "show", RELEASED_EXAMPLE], capture_output=True, text=True, check=False)
         if released.returncode:
