@@ -2,16 +2,18 @@
 
     chart.py WORK      WORK: the directory of utils/package-test
 
-The virtual machine runs the kubelet, containerd, kube-proxy and the pods. The control plane, the scheduler, CoreDNS and
-the client run outside the emulator. Volumes are local directories.
+The virtual machine runs the kubelet, containerd, kube-proxy and the pods. The control plane, the scheduler, CoreDNS,
+an S3 server and the client run outside the emulator. Volumes are local directories.
 """
 
 import json
 import sys
+import unittest
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from bucket import SECRET, Bucket
 from control_plane import CONTROLLERS, PORT, ControlPlane
 from machine import GUEST_ADDRESS, HOST_ADDRESS, PASSWORD, PATIENCE_SECONDS, Machine, Writer, connect, step, wait
 from pods import shell
@@ -107,6 +109,12 @@ class Cluster:
                      "--wait", "--wait-for-jobs", TIMEOUT, stdin=json.dumps(VALUES))
         self.kubectl("rollout", "status", "statefulset/tarn", TIMEOUT)
 
+    def run_backup(self, name: str) -> None:
+        """Runs the CronJob once, as the Job `name`. Its first attempt must succeed."""
+        self.kubectl("create", "job", name, "--from=cronjob/tarn-backup")
+        wait("an attempt has ended", lambda: self.kubectl("get", "job", name, "-o", "jsonpath={.status.succeeded}{.status.failed}"))
+        assert not self.kubectl("get", "pods", "--field-selector=status.phase=Failed"), "a Job needed a second attempt"
+
     def pods(self) -> dict[str, Any]:
         """Returns the status of each server's pod."""
         items = self.api.request("GET", "pods?labelSelector=statefulset.kubernetes.io/pod-name")["items"]
@@ -165,10 +173,21 @@ def add_shard(cluster: Cluster) -> None:
 
 def back_up(cluster: Cluster) -> None:
     step("the backup Job saves both shards")
-    cluster.kubectl("create", "job", "backup", "--from=cronjob/tarn-backup")
-    cluster.kubectl("wait", TIMEOUT, "--for=condition=complete", "job/backup")
+    cluster.run_backup("backup")
     cluster.machine.expect("2", 'ls "$(dirname /volumes/*/tarn/*/cluster.json)"/*.rdb | wc -l')
-    assert not cluster.kubectl("get", "pods", "--field-selector=status.phase=Failed"), "a Job needed a second attempt"
+
+
+def back_up_to_s3(cluster: Cluster) -> None:
+    step("with backup.url, the backup Job uploads both shards to an S3 server")
+    with ExitStack() as cleanup:
+        owner = unittest.TestCase()
+        cleanup.callback(owner.doCleanups)
+        bucket = Bucket(owner, cluster.machine.work / "s3", HOST_ADDRESS)
+        cluster.create("v1", "Secret", SECRET, stringData=bucket.keys)
+        cluster.deploy("current", "--reuse-values", f"--set-json=backup={json.dumps(bucket.values)}")
+        cluster.run_backup("backup-s3")
+        files = bucket.files()
+        assert [file.name for file in files] == ["cluster.json", "config.json", "shard-1.rdb", "shard-2.rdb"], files
 
 
 def cut_power(cluster: Cluster) -> None:
@@ -197,7 +216,7 @@ def main() -> None:
         cluster = Cluster(machine, cleanup)
         writer = install(cluster)
         with writer.writing():
-            for change in (upgrade, lose_volume, add_shard, back_up, cut_power, delete_all_pods):
+            for change in (upgrade, lose_volume, add_shard, back_up, back_up_to_s3, cut_power, delete_all_pods):
                 machine.run(KEEP_LOGS)
                 change(cluster)
                 writer.wait_for_writes(10)
