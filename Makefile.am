@@ -204,6 +204,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/backup_session.py utils/tarn_cluster/backup_status.py \
 	utils/tarn_cluster/backup_survivors.py utils/tarn_cluster/cancellation.py \
 	utils/tarn_cluster/rclone.py utils/tarn_cluster/restore_download.py utils/tarn_cluster/storage.py \
+	utils/tarn_cluster/retry.py utils/tarn_cluster/s3_options.py \
 	utils/tarn_cluster/restore_config.py utils/tarn_cluster/restore_probe.py \
 	utils/tarn_cluster/rdb_batches.py utils/tarn_cluster/restore_by_batches.py \
 	utils/tarn_cluster/restore_by_server.py utils/tarn_cluster/source_types.py \

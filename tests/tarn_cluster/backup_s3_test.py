@@ -4,6 +4,7 @@ import os
 import re
 import signal
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 from typing import List
 from unittest import mock
@@ -12,7 +13,9 @@ from advice import PATIENCE_SECONDS
 from compat.server import REDIS_SERVER
 from restore_test import REFUSED
 from s3_server import Proxy, rclone, start_s3
+from tarn_cluster.rdb import FileError
 from tarn_cluster.restore_by_batches import BatchRestore
+from tarn_cluster.storage import RemoteStorage
 from undo_test import TOP, Tools
 
 SERIES = "s3://bucket/tarn"
@@ -29,6 +32,10 @@ class S3(Tools):
 
     def test_a_lost_cluster_is_restored_despite_interrupted_transfers(self) -> None:
         proxy = start_s3(self, Path(self.folder, "s3"))
+        for name in "RETRY_SECONDS", "DELAY_SECONDS_MIN":
+            patch = mock.patch(f"tarn_cluster.retry.{name}", 0)
+            patch.start()
+            self.addCleanup(patch.stop)
         self.create(2)
         self.write({b"large": os.urandom(6 << 20)})
         for node in self.nodes:
@@ -82,11 +89,16 @@ class S3(Tools):
         self.assertIn("in progress or was killed", self.tool("backup", killed, status=REFUSED))
 
     def interrupt_downloads(self, proxy: Proxy, url: str) -> None:
-        """A failure is reported both during the check and after it."""
+        """An interrupted download resumes. A lasting failure is reported both during the check and after it."""
+        proxy.has_struck.clear()
         proxy.fault = "cut"
-        self.assertRegex(self.tool("restore", url, "--yes", status=REFUSED), r"cannot read s3://\S+rdb: rclone")
+        self.tool("restore", url, "--dry-run")
+        self.assertTrue(proxy.has_struck.is_set())
+        proxy.fault = ""
+        failure = FileError("cannot read the file")
+        with mock.patch.object(RemoteStorage, "download", side_effect=failure):
+            self.assertIn(str(failure), self.tool("restore", url, "--yes", status=REFUSED))
         self.assertEqual(self.data(), {})
-        proxy.fault = ""
-        with mock.patch.object(BatchRestore, "check", lambda *_, **__: setattr(proxy, "fault", "cut")):
-            self.assertRegex(self.tool("restore", url, "--yes", status=REFUSED), r"cannot read s3://\S+rdb: rclone")
-        proxy.fault = ""
+        with ExitStack() as patches, mock.patch.object(BatchRestore, "check", lambda *_, **__: patches.enter_context(
+                mock.patch.object(RemoteStorage, "download", side_effect=failure))):
+            self.assertIn(str(failure), self.tool("restore", url, "--yes", status=REFUSED))

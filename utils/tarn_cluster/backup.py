@@ -13,7 +13,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import asdict
-from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple
+from functools import partial
+from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple, cast
 
 from .backup_config import SavedConfig, read_config
 from .backup_draft import CONFIG, DESCRIPTION, Draft, drafting
@@ -26,6 +27,7 @@ from .link import NodeError
 from .node import Node, parse_info, parse_slots, slot_ranges
 from .rclone import MissingError
 from .rdb import CHUNK_BYTES, Fetched, FileError, fetch
+from .retry import TransientError, with_retries
 from .storage import is_url, storage_of
 from .versions import version_of
 
@@ -35,11 +37,34 @@ LANES = 4                       # shards that are fetched at once
 LAG_BYTES_MAX = 1 << 20         # a replica that is further behind is not asked
 CATCH_UP_SECONDS_MAX = 5.0
 POLL_SECONDS = 0.02
+PAUSE_SECONDS_MIN = 1.0         # the lowest repl-timeout: no node closes a transfer after a shorter pause
+COUNT_MAX = 1 << 63             # for the numbers in a description
+MALFORMED = (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError)    # raised for odd JSON
 NOTE = "Each file is a consistent snapshot of one shard. The snapshots were taken at different times."
 
 
 class UnknownFormat(NodeError):
     """A cluster.json is damaged, or was written by a newer version or by another program."""
+
+
+class _DroppedAfterPause(TransientError):
+    """A node has ended a transfer, probably because we stopped reading while the storage paused."""
+
+
+class _TimedFile:
+    """Passes on writes to a file, and records how long the slowest one took."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self.name = file.name
+        self.pause_seconds = 0.0
+        self._file = file
+
+    def write(self, part: bytes) -> int:
+        """Writes a part."""
+        began = time.monotonic()
+        count = self._file.write(part)
+        self.pause_seconds = max(self.pause_seconds, time.monotonic() - began)
+        return count
 
 
 class Source(NamedTuple):
@@ -116,6 +141,7 @@ class Backup:
         if failures:
             raise failures[0]
         shards = [job.result() for job in jobs]
+        self.done = Amount(bytes=sum(shard["bytes"] for shard in shards))   # without repeated transfers
         sharded = self.cluster.sharded_databases
         text = json.dumps({"format": FORMAT if sharded is None or threshold_of(sharded) else FORMAT_WITH_SET,
                            "started": started, "ended": _now(), **self._conclude(),
@@ -161,16 +187,14 @@ class Backup:
             raise
 
     def _fetch_from_any(self, draft: Draft, number: int) -> Dict[str, Any]:
-        """The description of one shard, whose file is written then."""
+        """Writes the file of one shard from the first node that can send it, and returns its description."""
         source, name = self.sources[number], f"shard-{number + 1}.rdb"
         for node in source.nodes:
-            started = _now()
             try:
-                self._count(0)
-                with draft.create(name, node.data_bytes()) as file:
-                    fetched = self._receive(source, node, file)
+                started, fetched = with_retries(partial(self._transfer, draft, name, source, node), self.stop)
             except NodeError as error:
-                if node is source.nodes[-1] or isinstance(error, (FileError, Stopped)):
+                may_be_node = isinstance(error, _DroppedAfterPause) or not isinstance(error, (FileError, Stopped))
+                if node is source.nodes[-1] or not may_be_node:
                     raise
                 self.notes.append(f"{error}; the shard was backed up from another node")
                 continue
@@ -180,6 +204,23 @@ class Backup:
                     "asked": started, "node": str(node.address), "version": version_of(node),
                     **({"stale": True, "in_sync": source.survivor.copy.is_in_sync} if source.survivor else {})}
         raise AssertionError("a shard has a primary")
+
+    def _transfer(self, draft: Draft, name: str, source: Source, node: Node) -> Tuple[str, Fetched]:
+        """Makes one attempt to write a shard's file. Also returns when the node was asked.
+
+        A node drops a client that stops reading for repl-timeout, or for a minute with --at. The transfer then has to start
+        again: buffering it would need local disk space, and Redis ignores keepalives during a full sync."""
+        started = _now()
+        self._count(0)
+        with draft.create(name, node.data_bytes()) as file:
+            timed = _TimedFile(file)
+            try:
+                return started, self._receive(source, node, cast(IO[bytes], timed))
+            except NodeError as error:
+                if isinstance(error, (FileError, Stopped)) or timed.pause_seconds < PAUSE_SECONDS_MIN:
+                    raise
+                raise _DroppedAfterPause(f"the storage accepted no data for {timed.pause_seconds:.0f} s, and then the "
+                                         f"transfer failed: {error}") from None
 
     def _receive(self, source: Source, node: Node, file: IO[bytes]) -> Fetched:
         """Writes the node's data to the file."""
@@ -257,20 +298,44 @@ def parse_description(folder: str, content: bytes) -> Tuple[str, List[Shard]]:
     base = folder if is_url(folder) else os.path.abspath(folder)
     try:
         facts = json.loads(content)
-        if facts["format"] not in (FORMAT, FORMAT_WITH_SET):
+        if _count_of(facts["format"]) > FORMAT_WITH_SET:
             raise UnknownFormat(f"the backup in {folder} was created by a newer tarn-cluster: upgrade tarn-cluster to "
                                 "restore it")
         sharded = parse_databases(str(facts["sharded_databases"])) if facts["format"] == FORMAT_WITH_SET else \
             from_threshold(int(facts.get("spread_databases") or 0))
-        shards = [Shard(os.path.join(base, os.path.basename(row["file"])), int(row["bytes"]),
-                        str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
-                        parse_slots(row["slots"]), sharded, int(facts.get("used_databases", 1)),
+        shards = [Shard(os.path.join(base, _file_name_of(row["file"])), _count_of(row["bytes"]),
+                        _text_of(row["sha256"]), _count_of(row["keys_about"]), str(row["version"]),
+                        parse_slots(row["slots"]), sharded, _count_of(facts.get("used_databases", 1)),
                         bool(row.get("stale")), bool(row.get("in_sync", True)), tuple(map(str, facts.get("origin", ()))),
-                        int(facts.get("compression_saved_bytes", 0)))
+                        _count_of(facts.get("compression_saved_bytes", 0)))
                   for row in facts["shards"]]
-        return f"{facts['moment']} (point-in-time backup)" if "moment" in facts else str(facts["started"]), shards
-    except (ValueError, KeyError, TypeError, AttributeError):
+        if facts["format"] < FORMAT or not shards or len({shard.path for shard in shards}) < len(shards):
+            raise ValueError("expected a known format and distinct files")
+        return f"{_text_of(facts['moment'])} (point-in-time backup)" if "moment" in facts else _text_of(facts["started"]), shards
+    except MALFORMED:
         raise UnknownFormat(f"{os.path.join(folder, DESCRIPTION)} is damaged") from None
+
+
+def _count_of(value: Any) -> int:
+    """Returns a number of a description, or raises one of MALFORMED."""
+    if not 0 <= value <= COUNT_MAX:
+        raise ValueError("out of range")
+    return int(value)
+
+
+def _text_of(value: Any) -> str:
+    """Returns a string of a description, or raises one of MALFORMED."""
+    if not str.isprintable(value):
+        raise ValueError("not printable")
+    return str(value)
+
+
+def _file_name_of(value: Any) -> str:
+    """Returns the name of a file within the backup, or raises one of MALFORMED."""
+    name = os.path.basename(_text_of(value))
+    if name in ("", ".", ".."):
+        raise ValueError("not a file name")
+    return name
 
 
 def read_saved_config(folder: str) -> SavedConfig:
@@ -282,7 +347,7 @@ def read_saved_config(folder: str) -> SavedConfig:
         return SavedConfig.parse(json.loads(storage_of(folder).read(path)))
     except MissingError:
         return SavedConfig()
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except MALFORMED:
         raise NodeError(f"{path} is damaged") from None
 
 

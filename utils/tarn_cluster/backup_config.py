@@ -25,12 +25,12 @@ class SavedConfig:
 
     @staticmethod
     def parse(member: Dict[str, Any]) -> SavedConfig:
-        """Reads the contents of config.json. Raises KeyError, TypeError or AttributeError if it is malformed."""
+        """Reads the contents of config.json. Raises KeyError, TypeError, ValueError or AttributeError if it is malformed."""
         config = SavedConfig(member["users"], member["user_overrides"], member["option_overrides"], member["left_out"])
         texts = [*config.users.values(), *config.option_overrides.values(), *config.left_out,
                  *(rules for rules in config.user_overrides.values() if rules is not None)]
-        if not all(isinstance(text, str) for text in texts):
-            raise TypeError("expected strings")
+        for text in (*texts, *config.users, *config.user_overrides, *config.option_overrides):
+            os.fsencode(text)       # fails for anything but a string that a server can have sent
         return config
 
     @property

@@ -37,8 +37,7 @@ class Draft(NamedTuple):
 
     def write(self, name: str, text: str, mode: int = 0o666) -> None:
         """Creates a text file."""
-        with self.storage.create(os.path.join(self.path, name), 0, mode) as file:
-            file.write(text.encode() + b"\n")
+        self.storage.write(os.path.join(self.path, name), text.encode() + b"\n", mode)
 
     def mark(self, name: str = "") -> str:
         """Creates a marker, which shows that files without a cluster.json are those of a backup. Returns its name."""

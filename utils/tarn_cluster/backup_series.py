@@ -6,6 +6,7 @@
 3. A file is deleted only if a cluster.json or a marker shows that it belongs to a backup.
 4. Backups of another cluster are neither counted nor deleted. That includes a lost cluster that this one replaces.
 5. The latest good backup that has keys is never deleted.
+6. A backup whose cluster.json is archived or damaged is neither counted nor deleted, and does not hide the others.
 """
 
 from __future__ import annotations
@@ -15,13 +16,17 @@ import re
 import socket
 import time
 from contextlib import suppress
-from typing import List, Optional, Sequence, Tuple
+from dataclasses import dataclass, field
+from typing import Iterator, List, NamedTuple, Optional, Sequence
 
 from .backup import Shard, UnknownFormat, parse_description
 from .backup_draft import CONFIG, DESCRIPTION, MARKER, PARTIAL, Draft, locked
 from .cluster import Cluster
+from .link import NodeError
 from .node import count_text
-from .rclone import MissingError
+from .rclone import MissingError, UnresponsiveError
+from .rdb import FileError
+from .retry import TransientError
 from .storage import Listing, is_url, storage_of
 
 NAME_FORMAT = "%Y-%m-%dT%H%M%SZ"
@@ -43,6 +48,25 @@ def origin_of(servers: Cluster) -> List[str]:
     return sorted(names)
 
 
+class _Entry(NamedTuple):
+    """A directory that is named like a backup. An incomplete backup has neither shards nor a problem."""
+
+    path: str
+    listing: Listing
+    shards: List[Shard]
+    problem: Optional[NodeError] = None     # why it cannot be read
+
+
+@dataclass
+class Pruned:
+    """The result of Series.prune()."""
+
+    deleted: int = 0
+    foreign: int = 0                                            # backups of another cluster
+    unreadable: List[NodeError] = field(default_factory=list)   # the reason for each, newest first
+    failures: List[NodeError] = field(default_factory=list)     # why retention is incomplete
+
+
 class Series:
     """The backups in a local or remote directory."""
 
@@ -62,61 +86,92 @@ class Series:
             time.sleep(1 - time.time() % 1)
         return os.path.join(self._location, name)
 
-    def prune(self, newest: str, keep: int, origin: Sequence[str]) -> Tuple[int, int]:
-        """Keeps `keep` good backups, starting with the one at `newest`. Returns the number of deleted backups, and the
-        number of those with another origin."""
+    def prune(self, newest: str, keep: int, origin: Sequence[str]) -> Pruned:
+        """Keeps `keep` good backups, starting with the one at `newest`. Continues after a backup that cannot be read or
+        deleted. Raises NodeError if the storage is down."""
         assert keep >= 1
-        kept = deleted = foreign = 0
+        result, kept = Pruned(), 0
         names, has_kept_keys = set(origin), False
-        for path in (path for path in self._paths() if path <= newest):
-            listing, old = self._storage.list(path), Draft(self._storage, path)
-            markers = list(filter(MARKER.fullmatch, listing))
-            if not listing.get(DESCRIPTION):
-                if markers and os.path.basename(path) < _name_at(time.time() - ABANDONED_SECONDS):
-                    old.discard()
-            elif shards := self._read(path):
-                if shards[0].origin and names.isdisjoint(shards[0].origin):
-                    foreign += 1
-                    continue
+        for entry in self._entries([path for path in self._paths() if path <= newest]):
+            shards = entry.shards
+            if entry.problem:
+                # If even the new backup is unreadable, no later run could count or delete it.
+                is_failure = entry.path == newest or isinstance(entry.problem, TransientError)
+                (result.failures if is_failure else result.unreadable).append(entry.problem)
+            elif not shards:
+                if any(map(MARKER.fullmatch, entry.listing)) and \
+                        os.path.basename(entry.path) < _name_at(time.time() - ABANDONED_SECONDS):
+                    self._delete(entry, result)
+            elif shards[0].origin and names.isdisjoint(shards[0].origin):
+                result.foreign += 1
+            else:
                 names.update(shards[0].origin)      # All nodes may be replaced over time.
-                is_good, has_keys = _is_good(shards, listing), any(shard.keys for shard in shards)
+                is_good = _has_all_files(entry) and not any(shard.is_stale for shard in shards)
+                has_keys = any(shard.keys for shard in shards)
                 if kept < keep or has_keys and not has_kept_keys:
                     kept += is_good
                     has_kept_keys |= is_good and has_keys
-                    continue
-                # With a marker, a later run can finish an interrupted deletion.
-                files = listing.keys() & {DESCRIPTION, CONFIG, *(os.path.basename(shard.path) for shard in shards)}
-                old.delete([*files, *(markers or [old.mark()])])
-                self._storage.delete_if_empty(path)
-                deleted += 1
-        return deleted, foreign
+                else:
+                    self._delete(entry, result)
+        return result
 
     def describe(self) -> List[str]:
-        """Returns a line for each of the latest complete backups, newest first."""
-        lines = []
-        for path in self._paths():
-            if shards := self._read(path):
-                lines.append(f"{path}  about {count_text(sum(shard.keys for shard in shards), 'key')}"
-                             + (", taken while a primary was down" if any(shard.is_stale for shard in shards) else ""))
-            if len(lines) == LISTED_MAX:
+        """Returns a line for each of the latest complete backups, newest first, and then notes on unreadable ones."""
+        lines, problems, usable = [], [], 0
+        for entry in self._entries(self._paths()):
+            if entry.problem:
+                problems.append(f"Skipped a backup: {entry.problem}")
+            elif entry.shards:
+                lines.append(f"{entry.path}  about {count_text(sum(shard.keys for shard in entry.shards), 'key')}"
+                             + (", taken while a primary was down" if any(shard.is_stale for shard in entry.shards) else "")
+                             + ("" if _has_all_files(entry) else ", damaged: a file is missing or has the wrong size"))
+                usable += _has_all_files(entry)
+            if usable == LISTED_MAX:
                 break
-        return lines
+        if len(problems) > LISTED_MAX:
+            problems[LISTED_MAX:] = [f"Skipped {count_text(len(problems) - LISTED_MAX, 'older backup')} as well."]
+        return lines + problems
+
+    def _delete(self, entry: _Entry, result: Pruned) -> None:
+        """Deletes a backup or an abandoned upload, and records the outcome."""
+        old = Draft(self._storage, entry.path)
+        try:
+            if not entry.shards:
+                old.discard()
+                return
+            # With a marker, a later run can finish an interrupted deletion.
+            files = entry.listing.keys() & {DESCRIPTION, CONFIG, *(os.path.basename(shard.path) for shard in entry.shards)}
+            old.delete([*files, *(list(filter(MARKER.fullmatch, entry.listing)) or [old.mark()])])
+            self._storage.delete_if_empty(entry.path)
+            result.deleted += 1
+        except (TransientError, UnresponsiveError):
+            raise
+        except FileError as error:
+            result.failures.append(error)
 
     def _paths(self) -> List[str]:
         """Returns the directories that are named like backups, newest first."""
         return sorted((os.path.join(self._location, name) for name, size in self._storage.list(self._location).items()
                        if size is None and NAME.fullmatch(name)), reverse=True)
 
-    def _read(self, path: str) -> Optional[List[Shard]]:
-        """Returns the files of a backup, or None if the directory has no cluster.json that this version understands."""
-        try:
-            return parse_description(path, self._storage.read(os.path.join(path, DESCRIPTION)))[1]
-        except (MissingError, UnknownFormat):
-            return None
+    def _entries(self, paths: Sequence[str]) -> Iterator[_Entry]:
+        """Reads these directories. A storage that hangs, or is too busy for a listing, fails for all of them."""
+        for path in paths:
+            listing: Optional[Listing] = None
+            try:
+                listing = self._storage.list(path)
+                content = self._storage.read(os.path.join(path, DESCRIPTION)) if listing.get(DESCRIPTION) else None
+                yield _Entry(path, listing, parse_description(path, content)[1] if content else [])
+            except MissingError:
+                pass    # Another run is deleting it.
+            except (FileError, UnknownFormat) as error:
+                if isinstance(error, UnresponsiveError) or isinstance(error, TransientError) and listing is None:
+                    raise
+                yield _Entry(path, {}, [], error)
 
 
-def _is_good(shards: List[Shard], listing: Listing) -> bool:
-    return all(not shard.is_stale and listing.get(os.path.basename(shard.path)) == shard.size_bytes for shard in shards)
+def _has_all_files(entry: _Entry) -> bool:
+    return all(entry.listing.get(os.path.basename(shard.path)) == shard.size_bytes for shard in entry.shards)
 
 
 def _name_at(seconds: float) -> str:

@@ -11,7 +11,7 @@ from typing import Optional, Sequence, Tuple
 from rich.console import Console
 
 from .backup import Backup
-from .backup_series import Series, origin_of
+from .backup_series import Pruned, Series, origin_of
 from .backup_status import BackupStatus
 from .cancellation import Stopped
 from .cluster import Cluster
@@ -107,15 +107,20 @@ class BackupSession:
         if not self._series or self._args.keep == KEEP_ALL:
             return 0
         try:
-            deleted, foreign = self._series.prune(self.location, self._args.keep, self._origin)
+            pruned = self._series.prune(self.location, self._args.keep, self._origin)
         except NodeError as error:
-            self._say(f"The backup is complete, but old backups could not be deleted: {error}")
+            pruned = Pruned(failures=[error])
+        if pruned.deleted:
+            self._say(f"Deleted {count_text(pruned.deleted, 'old backup')}.")
+        if pruned.foreign:
+            self._say(f"Kept {count_text(pruned.foreign, 'backup')} of another or an earlier cluster or server. Such backups "
+                      "must be deleted manually.")
+        if pruned.unreadable:
+            self._say(f"Skipped {count_text(len(pruned.unreadable), 'unreadable backup')}. Such backups must be deleted manually "
+                      f"or by a lifecycle rule. The latest: {pruned.unreadable[0]}")
+        if pruned.failures:
+            self._say(f"The backup is complete, but old backups could not be deleted: {pruned.failures[0]}")
             return NOT_FINISHED
-        if deleted:
-            self._say(f"Deleted {count_text(deleted, 'old backup')}.")
-        if foreign:
-            self._say(f"Kept {count_text(foreign, 'backup')} of another or an earlier cluster or server. Such backups must be "
-                      "deleted manually.")
         return 0
 
     def _say(self, *lines: str) -> None:

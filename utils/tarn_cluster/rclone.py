@@ -15,19 +15,21 @@ import subprocess
 import tempfile
 import threading
 from contextlib import contextmanager, suppress
-from typing import IO, Any, Dict, Iterator, Optional, Sequence
+from typing import IO, Any, Dict, Iterator, Mapping, Optional, Sequence, Tuple, Type
 
 from .cancellation import Stopped, on_stop
 from .link import PASSWORD_VARIABLES
 from .node import printable
 from .rdb import FileError
+from .retry import TransientError
+from .s3_options import configure_s3, download_advice, upload_advice
 
 NOT_FOUND_CODES = (3, 4)
 EXIT_SECONDS_MAX = 5            # after SIGTERM, to abort a multipart upload
-ANSWER_SECONDS_MAX = 60         # for a short command; rclone's own timeout is multiplied by two levels of retries
-STALL_SECONDS_MAX = 600         # for a transfer; rclone replaces a dead connection after half of this time
+ANSWER_SECONDS_MAX = 60         # for the first command; rclone's own timeout is multiplied by two levels of retries
+STALL_SECONDS_MAX = 960         # a pause of ten minutes, five more until rclone replaces a dead connection, and a margin
 UPLOAD_RATE_MIN = 1 << 20       # bytes per second, for backends that upload only after the end of their input
-SHORT_RETRIES = "3"             # few enough that rclone reports a refused connection within that time
+SHORT_RETRIES = "3"             # few enough that rclone reports a refused connection within ANSWER_SECONDS_MAX
 ERROR_CHARACTERS_MAX = 600
 # Without these options, a typing error would create a bucket.
 NO_NEW_BUCKETS = {"RCLONE_S3_NO_CHECK_BUCKET": "true", "RCLONE_GCS_NO_CHECK_BUCKET": "true",
@@ -35,10 +37,11 @@ NO_NEW_BUCKETS = {"RCLONE_S3_NO_CHECK_BUCKET": "true", "RCLONE_GCS_NO_CHECK_BUCK
 WRAPPER_TYPES = ("alias", "chunker", "combine", "compress", "crypt", "hasher", "union")     # these can lead to S3
 S3_PARTS_MAX = 10000
 S3_PART_MIB_DEFAULT = 5
-# The variables of the AWS tools, with their options in rclone. The first one that is set wins.
-S3_OPTIONS = {"AWS_ACCESS_KEY_ID": "ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY": "SECRET_ACCESS_KEY",
-              "AWS_SESSION_TOKEN": "SESSION_TOKEN", "AWS_REGION": "REGION", "AWS_DEFAULT_REGION": "REGION",
-              "AWS_ENDPOINT_URL_S3": "ENDPOINT", "AWS_ENDPOINT_URL": "ENDPOINT"}
+# rclone has no exit code for transient failures, so they are recognized by the wording of its backends and of Go.
+BUSY = re.compile(r"(?i)\b(?:status ?code|error|response):? \(?(?:408|429|50[0234])\b|\b(?:SlowDown|RequestTimeout)\b|"
+                  r"\b(?:Service Unavailable|Too Many Requests|Bad Gateway|Gateway Timeout)\b")
+DISCONNECTED = re.compile(r"\b(?:dial|read|write) tcp\b|\bEOF\b|\bconnection (?:reset|lost|broken)\b|\bbroken pipe\b|"
+                          r"\btimeout (?:awaiting|exceeded)\b|\bhandshake timeout\b|\bclosed (?:idle|network) connection\b")
 
 
 class MissingError(FileError):
@@ -110,10 +113,11 @@ class Rclone:
                 raise FileError(f"cannot access {url}: rclone has no remote named '{scheme}'. Create it with "
                                 "`rclone config`, or use s3://BUCKET/PATH")
             self._prefix = ":s3:"
-            _configure_s3(self._environment, url)
+            configure_s3(self._environment, url)
         self.is_s3 = types.get(scheme, "s3") == "s3"
+        self.may_be_s3 = self.is_s3 or types[scheme] in WRAPPER_TYPES
         # The AWS library in rclone 1.60 fails if it sees this variable.
-        if (bundle := self._environment.pop("AWS_CA_BUNDLE", "")) and (self.is_s3 or types[scheme] in WRAPPER_TYPES):
+        if (bundle := self._environment.pop("AWS_CA_BUNDLE", "")) and self.may_be_s3:
             self._environment.setdefault("RCLONE_CA_CERT", bundle)
 
     @contextmanager
@@ -122,10 +126,11 @@ class Rclone:
         with self._start([*command, self._path(url)], f"cannot {action} {url}", self._environment) as pipe:
             yield pipe
 
-    def run(self, action: str, url: str, *command: str) -> bytes:
-        """Returns the output of a short command."""
+    def run(self, action: str, url: str, *command: str, is_first: bool = False) -> bytes:
+        """Returns the output of a short command. With `is_first`, the storage has not answered yet, so a failure to reach
+        it is reported soon, as a probable mistake in the configuration."""
         environment = {"RCLONE_LOW_LEVEL_RETRIES": SHORT_RETRIES, **self._environment}
-        with self._start([*command, self._path(url)], f"cannot {action} {url}", environment, ANSWER_SECONDS_MAX) as pipe:
+        with self._start([*command, self._path(url)], f"cannot {action} {url}", environment, is_first) as pipe:
             return pipe.read()
 
     @contextmanager
@@ -137,17 +142,30 @@ class Rclone:
         with self._start(["rcat", self._path(url)], f"cannot write {url}", environment) as pipe:
             yield pipe
 
+    def add_options(self, options: Mapping[str, str]) -> bool:
+        """Sets those of the variables that are not set yet, for all later commands. Returns whether there were any."""
+        is_changed = not options.keys() <= self._environment.keys()
+        self._environment = {**options, **self._environment}
+        return is_changed
+
+    def _version(self) -> Tuple[int, ...]:
+        """Returns rclone's major and minor version, or an empty tuple."""
+        with suppress(FileError), self._start(["version"], "cannot run rclone", self._environment) as pipe:
+            if found := re.match(rb"rclone v(\d+)\.(\d+)", pipe.read()):
+                return int(found[1]), int(found[2])
+        return ()
+
     def _path(self, url: str) -> str:
         return self._prefix + url.partition("://")[2]
 
     @contextmanager
     def _start(self, words: Sequence[str], failure: str, environment: Dict[str, str],
-               stall_seconds: float = 0) -> Iterator[IO[bytes]]:
+               is_first: bool = False) -> Iterator[IO[bytes]]:
         """Yields the input of rcat, or the output of another command. rclone has exited when the block is left.
 
-        Each wait for rclone is limited, by default to STALL_SECONDS_MAX, unless the user has set rclone's own timeout.
+        Each wait for rclone is limited, unless the user has set rclone's own timeout.
         """
-        seconds = None if "RCLONE_TIMEOUT" in environment else stall_seconds or STALL_SECONDS_MAX
+        seconds = None if "RCLONE_TIMEOUT" in environment else ANSWER_SECONDS_MAX if is_first else STALL_SECONDS_MAX
         with tempfile.TemporaryFile() as errors:
             process = _spawn(words, failure, environment, errors)
             pipe = process.stdin or process.stdout
@@ -161,7 +179,7 @@ class Rclone:
                         yield pipe
                         pipe.flush()    # close() would end the input even after a timeout
                         pipe.close()
-                    except UnresponsiveError:
+                    except (UnresponsiveError, TransientError):
                         raise
                     except (BrokenPipeError, FileError):
                         is_broken = True
@@ -181,19 +199,22 @@ class Rclone:
             if process.returncode or is_broken:
                 if self.stop and self.stop.is_set():
                     raise Stopped("interrupted")
-                kind = MissingError if process.returncode in NOT_FOUND_CODES else FileError
-                raise kind(f"{failure}: rclone: {_last_message(errors) or f'exit code {process.returncode}'}")
+                message = _last_message(errors) or f"exit code {process.returncode}"
+                raise _error_class(process.returncode, message, is_first)(
+                    f"{failure}: rclone: {message[:ERROR_CHARACTERS_MAX]}{self._advice(words[0], message)}")
+
+    def _advice(self, command: str, message: str) -> str:
+        """Returns sentences on permissions and versions to append to rclone's error."""
+        if not self.may_be_s3 or command not in ("cat", "rcat"):
+            return ""
+        return download_advice(message) if command == "cat" else upload_advice(message, self._version())
 
 
-def _configure_s3(environment: Dict[str, str], url: str) -> None:
-    """Adds the options for s3://. rclone's own variables take precedence."""
-    for variable, option in S3_OPTIONS.items():
-        if environment.get(variable):
-            environment.setdefault(f"RCLONE_S3_{option}", environment[variable])
-    if not environment.get("RCLONE_S3_ACCESS_KEY_ID") and not environment.get("RCLONE_S3_ENV_AUTH"):
-        raise FileError(f"cannot access {url}: no credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or "
-                        "RCLONE_S3_ENV_AUTH=true for a profile or an IAM role")
-    environment.setdefault("RCLONE_S3_PROVIDER", "Other" if environment.get("RCLONE_S3_ENDPOINT") else "AWS")
+def _error_class(exit_code: int, message: str, is_first: bool) -> Type[FileError]:
+    """Classifies a failure of rclone."""
+    if exit_code in NOT_FOUND_CODES:
+        return MissingError
+    return TransientError if BUSY.search(message) or not is_first and DISCONNECTED.search(message) else FileError
 
 
 def _spawn(words: Sequence[str], failure: str, environment: Dict[str, str], errors: IO[bytes]) -> subprocess.Popen[bytes]:
@@ -223,4 +244,4 @@ def _last_message(errors: IO[bytes]) -> str:
     errors.seek(0)
     entry = re.split(rb"(?m)^\d{4}/\d\d/\d\d [\d:]+ ", errors.read())[-1]
     entry = re.sub(rb"^(?:[A-Z]+ ?: )?Failed to \w+(?: with \d+ errors: last error was)?: (?:error in ListJSON: )?", b"", entry)
-    return printable(b" ".join(entry.split()))[:ERROR_CHARACTERS_MAX]
+    return printable(b" ".join(entry.split()))

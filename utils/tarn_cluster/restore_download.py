@@ -12,7 +12,6 @@ from typing import Callable, Iterator
 from .backup import Shard, check_digest
 from .cancellation import Stopped, on_stop
 from .link import NodeError
-from .rdb import CHUNK_BYTES
 from .rdb_batches import DecodeError, Input
 from .storage import LocalStorage, RemoteStorage, is_url
 
@@ -72,11 +71,13 @@ def local_copy(directory: str, shard: Shard, stop: threading.Event) -> Shard:
 def _download(shard: Shard, write: Callable[[bytes], object], stop: threading.Event) -> None:
     """Passes on the file in parts. Then raises NodeError if it does not match its description."""
     digest, size_bytes = hashlib.sha256(), 0
-    with RemoteStorage(shard.path, stop).rclone.output("read", shard.path, "cat") as pipe:
-        while part := pipe.read(CHUNK_BYTES):
-            digest.update(part)
-            size_bytes += len(part)
-            write(part)
+
+    def take(part: bytes) -> None:
+        nonlocal size_bytes
+        digest.update(part)
+        size_bytes += len(part)
+        write(part)
+    RemoteStorage(shard.path, stop).download(shard.path, shard.size_bytes, take)
     if size_bytes != shard.size_bytes:
         raise NodeError(f"{shard.path} is missing or damaged: read {size_bytes:,} bytes instead of {shard.size_bytes:,}")
     check_digest(shard, digest.hexdigest())

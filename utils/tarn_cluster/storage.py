@@ -7,10 +7,12 @@ import os
 import re
 import threading
 from contextlib import contextmanager, suppress
-from typing import IO, ContextManager, Dict, Iterator, Optional, Union
+from typing import IO, Any, Callable, ContextManager, Dict, Iterator, Optional, Union
 
 from .rclone import MissingError, Rclone
-from .rdb import FileError
+from .rdb import CHUNK_BYTES, FileError
+from .retry import TransientError, with_retries
+from .s3_options import DENIED, OWNER_ACL, WITHOUT_ETAGS, options_after
 
 Listing = Dict[str, Optional[int]]      # the size of each file by its name; None for a directory
 
@@ -68,6 +70,11 @@ class LocalStorage:
             file.flush()
             os.fsync(file.fileno())
 
+    def write(self, path: str, content: bytes, mode: int = 0o666) -> None:
+        """Creates or replaces a small file."""
+        with self.create(path, mode=mode) as file:
+            file.write(content)
+
     def delete(self, path: str) -> None:
         """Deletes a file, if it exists."""
         with suppress(MissingError), _failing_to("delete", path):
@@ -80,17 +87,28 @@ class LocalStorage:
 
 
 class RemoteStorage:
-    """The remote of a URL, with the methods of LocalStorage. Setting `stop` cancels them."""
+    """The remote of a URL, with the methods of LocalStorage. Setting `stop` cancels them.
+
+    All methods but create() retry after a transient failure."""
 
     def __init__(self, url: str, stop: Optional[threading.Event] = None) -> None:
         self.rclone = Rclone(url)
         self.rclone.stop = stop
+        self._has_answered = False
+        self._has_written = False
+        self._reads_back = False    # rclone cannot verify uploads to this bucket
 
     def list(self, path: str) -> Listing:
         """The listing of a file contains that file. A missing S3 bucket is an error, because some servers would
         create it at the first upload."""
         with suppress(MissingError):
-            rows = json.loads(self.rclone.run("list", path, "lsjson", "--no-modtime", "--no-mimetype"))
+            try:
+                rows = self._list_rows(path)
+            except FileError as error:
+                # rclone first asks whether the path is a file, which a policy for PATH/* forbids. A slash skips that request.
+                if not DENIED.search(str(error)):
+                    raise
+                rows = self._list_rows(f"{path}/")
             return {row["Name"]: None if row["IsDir"] else row["Size"] for row in rows}
         if self.rclone.is_s3:
             scheme, _, rest = path.partition("://")
@@ -100,20 +118,79 @@ class RemoteStorage:
             self.list(f"{scheme}://{bucket}")
         return {}
 
-    def read(self, path: str) -> bytes:
-        """In a bucket, rclone takes a missing file for an empty directory, so an empty file counts as missing."""
-        if content := self.rclone.run("read", path, "cat", "--max-depth=1"):
-            return content
-        raise MissingError(f"{path} is missing")
+    def _list_rows(self, path: str) -> Any:
+        """Returns rclone's listing. Only the first one of all has a short time limit."""
+        is_first, self._has_answered = not self._has_answered, True     # Callers give up if it gets no answer.
+        return json.loads(with_retries(lambda: self.rclone.run("list", path, "lsjson", "--no-modtime", "--no-mimetype",
+                                                               is_first=is_first), self.rclone.stop))
 
-    def create(self, path: str, expected_bytes: int = 0, _mode: int = 0) -> ContextManager[IO[bytes]]:
-        """The remote decides who may read the file."""
+    def read(self, path: str) -> bytes:
+        """An empty file counts as missing. In a bucket, rclone takes a file for an empty directory whenever its HEAD
+        request fails, so only a listing tells whether the file exists."""
+        def attempt() -> bytes:
+            return with_retries(lambda: self.rclone.run("read", path, "cat", "--max-depth=1"), self.rclone.stop)
+        if content := attempt():
+            return content
+        if not self.list(os.path.dirname(path)).get(os.path.basename(path)):
+            raise MissingError(f"{path} is missing")
+        if content := attempt():
+            return content
+        raise FileError(f"cannot read {path}, although it is listed: check the permission to read it (s3:GetObject)")
+
+    def download(self, path: str, size_bytes: int, write: Callable[[bytes], object]) -> None:
+        """Passes on a large file in parts, and resumes an interrupted transfer. The caller must verify the result."""
+        offset = 0
+
+        def advance() -> bool:
+            """Returns whether the file has ended. A transfer that has made progress does not count as a failure."""
+            nonlocal offset
+            start = offset
+            try:
+                with self.rclone.output("read", path, "cat", f"--offset={start}") as pipe:
+                    while part := pipe.read(CHUNK_BYTES):
+                        offset += len(part)
+                        write(part)
+            except TransientError:
+                if offset == start:
+                    raise
+                return offset >= size_bytes
+            return True
+        while not with_retries(advance, self.rclone.stop):
+            pass
+
+    def create(self, path: str, expected_bytes: int = 0) -> ContextManager[IO[bytes]]:
+        """Call write() for another file first, so that the options suit the bucket."""
         return self.rclone.upload(path, expected_bytes)
 
+    def write(self, path: str, content: bytes, _mode: int = 0) -> None:
+        """The remote decides who may read the file. The first call finds the options that a bucket needs."""
+        refusal = None
+        while True:
+            try:
+                with_retries(lambda: self._upload(path, content), self.rclone.stop)
+                break
+            except FileError as error:
+                options = options_after(str(error)) if self.rclone.may_be_s3 and not self._has_written else {}
+                if not self.rclone.add_options(options):
+                    raise refusal or error from None    # The ACL was only a guess, so its own error would mislead.
+                refusal = error if options is OWNER_ACL else None
+                self._reads_back |= options is WITHOUT_ETAGS
+        self._has_written = True
+        if self._reads_back and self.read(path) != content:
+            raise FileError(f"cannot write {path}: the storage returns other contents than were uploaded")
+
+    def _upload(self, path: str, content: bytes) -> None:
+        with self.create(path) as file:
+            file.write(content)
+
     def delete(self, path: str) -> None:
-        """Deletes one file, and never a directory."""
+        """Deletes one file, and never a directory. rclone gets its full number of retries, because it takes a failed
+        HEAD request for a missing file."""
+        def attempt() -> None:
+            with self.rclone.output("delete", path, "deletefile", "--retries=1") as pipe:
+                pipe.read()
         with suppress(MissingError):
-            self.rclone.run("delete", path, "deletefile", "--retries=1")
+            with_retries(attempt, self.rclone.stop)
 
     def delete_if_empty(self, path: str) -> None:
         """Keeps a top-level directory, which may be a bucket."""
