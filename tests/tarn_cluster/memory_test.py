@@ -100,6 +100,20 @@ class Memory(Tools):
         self.assertCountEqual([key["key"] for key in largest if MIB < key["bytes"] < 4 * MIB],
                               [b"queue", b"stream", b"wide", b"job"])
 
+    def test_collections_with_one_long_element_do_not_displace_the_largest_key(self) -> None:
+        node = self.start()
+        long = "x" * 50000
+        node.ask_in_turn([
+            ("SET", "export", long * 4),
+            *(("HSET", f"report:{i}", "body", long, *range(400)) for i in range(300)),
+            *(("HSET", f"wide:{i}", "body", long, *range(2400)) for i in range(100)),
+            *(("SADD", f"set:{i}", long, *(f"m{j}" for j in range(1100))) for i in range(100))])
+        largest = [named_fields(row) for row in named_fields(node.ask("MEMORY", "PATTERNS"))["largest"]]
+        self.assertEqual(largest[0]["key"], b"export")
+        self.assertEqual([key["bytes"] for key in largest], [node.ask("MEMORY", "USAGE", key["key"], "SAMPLES", 0) for key in largest])
+        self.assertEqual(rows_of(node)["report:*"]["bytes"],
+                         sum(node.ask_each([("MEMORY", "USAGE", f"report:{i}", "SAMPLES", 0) for i in range(300)])))
+
     def test_cold_values_stay_on_disk(self) -> None:
         node = self.start("--cold-size-max", "1gb", "--maxmemory", "16mb")
         for i in range(40):

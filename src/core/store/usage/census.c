@@ -36,6 +36,12 @@
 /* A recount can take a millisecond, so a census allows only a few. */
 #define RECOUNT_ELEMENT_SAMPLES 16384
 #define RECOUNTS_MAX 32
+/* A listed collection with at most this many elements is measured completely. */
+#define LISTED_ELEMENTS_MAX 1024
+/* A stream multiplies its samples by those of its groups and consumers. */
+#define STREAM_RECOUNT_SAMPLES 64
+/* The elements that a census spends on such collections, and again on the largest keys. */
+#define EXTRA_ELEMENTS_MAX ((size_t)2 * 1024 * 1024)
 
 /* The position in the current store. */
 struct cursor {
@@ -61,6 +67,8 @@ struct census {
     size_t work;               /* of that step */
     struct cursor cursor;
     uint32_t recounts;
+    size_t listed_elements; /* these two count toward EXTRA_ELEMENTS_MAX */
+    size_t ranked_elements;
     uint32_t listed_count;
     struct large_value listed[LARGE_VALUES_MAX]; /* a copy, so that no key counts twice */
 
@@ -139,9 +147,41 @@ static struct key_group *add_to_group(struct census *census, struct key_group *k
     return &census->groups[census->groups_count - 1];
 }
 
-/* Inserts a key into the list of the largest keys, if it belongs there. */
-static void rank_key(struct census_result *result, const struct key_group *key, struct span name) {
-    const uint64_t bytes = (uint64_t)(key->bytes + key->disk_bytes);
+struct counted_entry {
+    const struct entry *entry;
+    uint32_t database;
+    size_t bytes;
+    size_t listed_bytes; /* of its row among the large values, or 0 */
+    bool is_exact;       /* `bytes` is no extrapolation; false if unknown */
+    double weight;
+};
+
+/* Returns the size by which a key competes for the list of the largest keys. Of many estimates, the
+ * highest are mostly errors: a sample has met a collection's one long element. So a collection that
+ * may belong in the list is measured again. The sums keep the first estimate, because correcting
+ * only the high ones would bias them. */
+static size_t ranked_bytes(struct census *census, const struct counted_entry *counted) {
+    const struct entry *entry = counted->entry;
+    const struct census_result *result = &census->result;
+    const struct largest_key *last = &result->largest[CENSUS_LARGEST_KEYS_MAX - 1];
+    const uint64_t least = last->bytes + last->disk_bytes; /* 0 until the list is full */
+    if (counted->is_exact || !entry_kind_is_large(entry_kind(entry)) ||
+        (counted->bytes <= least && counted->listed_bytes <= least)) {
+        return counted->bytes;
+    }
+    const size_t samples = value_type_of(entry) == VALUE_STREAM           ? STREAM_RECOUNT_SAMPLES
+                           : census->ranked_elements < EXTRA_ELEMENTS_MAX ? RECOUNT_ELEMENT_SAMPLES
+                                                                          : HUGE_ELEMENT_SAMPLES;
+    const size_t elements = value_elements(entry) < samples ? value_elements(entry) : samples;
+    census->ranked_elements += elements;
+    census->work += elements;
+    return value_memory_bytes(census->store, entry, samples);
+}
+
+/* Inserts a key with this much memory into the list of the largest keys, if it belongs there. */
+static void rank_key(struct census_result *result, const struct key_group *key, struct span name,
+                     size_t memory_bytes) {
+    const uint64_t bytes = memory_bytes + (uint64_t)key->disk_bytes;
     struct largest_key *list = result->largest;
     size_t at = result->largest_count;
     while (at > 0 && list[at - 1].bytes + list[at - 1].disk_bytes < bytes) {
@@ -153,7 +193,7 @@ static void rank_key(struct census_result *result, const struct key_group *key, 
     result->largest_count += result->largest_count < CENSUS_LARGEST_KEYS_MAX;
     memmove(list + at + 1, list + at, (result->largest_count - at - 1) * sizeof(*list));
     list[at] = (struct largest_key){
-        .bytes = (uint64_t)key->bytes,
+        .bytes = memory_bytes,
         .disk_bytes = (uint64_t)key->disk_bytes,
         .database = key->database,
         .type = (enum value_type)__builtin_ctz(key->types),
@@ -163,13 +203,6 @@ static void rank_key(struct census_result *result, const struct key_group *key, 
     };
     memcpy(list[at].name, name.bytes, list[at].length);
 }
-
-struct counted_entry {
-    const struct entry *entry;
-    uint32_t database;
-    size_t bytes;
-    double weight;
-};
 
 /* Adds a key to its group, to the largest keys and to the sample of values. */
 static void count_entry(struct census *census, const struct counted_entry *counted) {
@@ -188,7 +221,7 @@ static void count_entry(struct census *census, const struct counted_entry *count
         key.saved_bytes =
             fmax(0, (double)entry_plain_bytes(entry) - (double)entry_value(entry).length);
     }
-    rank_key(&census->result, &key, entry_key(entry));
+    rank_key(&census->result, &key, entry_key(entry), ranked_bytes(census, counted));
     key_pattern_of(entry_key(entry), &key.pattern);
     key_group_scale_keys(&key, counted->weight);
     struct key_group *group = add_to_group(census, &key);
@@ -236,6 +269,24 @@ static size_t measure_listed(struct census *census, const struct entry *entry,
     return bytes;
 }
 
+/* Counts a listed key. A collection with few elements is measured completely, while the budget for
+ * that lasts. */
+static void count_listed_entry(struct census *census, const struct entry *entry, uint32_t database,
+                               const struct large_value *row) {
+    struct counted_entry counted = {
+        .entry = entry, .database = database, .listed_bytes = row->bytes, .weight = 1};
+    if (entry_kind_is_large(entry_kind(entry)) && value_type_of(entry) != VALUE_STREAM &&
+        value_elements(entry) <= LISTED_ELEMENTS_MAX &&
+        census->listed_elements < EXTRA_ELEMENTS_MAX) {
+        census->listed_elements += value_elements(entry);
+        counted.bytes = measure(census, entry, value_elements(entry));
+        counted.is_exact = true;
+    } else {
+        counted.bytes = measure_listed(census, entry, row);
+    }
+    count_entry(census, &counted);
+}
+
 /* Counts the key of the next large value in the next few databases. */
 static void count_listed(struct census *census) {
     const struct store *store = census->store;
@@ -246,12 +297,7 @@ static void count_listed(struct census *census) {
         const uint32_t database = cursor->database++;
         const struct entry *entry = large_value_find(store, database, row);
         if (entry != NULL && !store_hides(store, database, row->slot)) {
-            count_entry(census, &(struct counted_entry){
-                                    .entry = entry,
-                                    .database = database,
-                                    .bytes = measure_listed(census, entry, row),
-                                    .weight = 1,
-                                });
+            count_listed_entry(census, entry, database, row);
             break;
         }
     }

@@ -12,6 +12,10 @@
 #define ONE_CASE_BYTES_MIN 32
 /* Random bytes rarely begin with a word of this length and a separator. */
 #define PREFIX_WORD_BYTES_MIN 3
+/* Likewise a word of this length without a separator, and a text of that length in their midst. */
+#define PLAIN_WORD_BYTES_MIN 4
+#define INNER_TEXT_BYTES_MIN 6
+#define UUID_FIRST_PART_BYTES 8
 
 enum { ENDS_WORD = 1, ENDS_SEGMENT = 2 };
 
@@ -38,6 +42,10 @@ static unsigned is_between(char byte, char first, char last) {
 
 static unsigned is_hex(char byte) {
     return is_between(byte, '0', '9') | is_between((char)(byte | ' '), 'a', 'f');
+}
+
+static bool is_letter(char byte) {
+    return is_between((char)(byte | ' '), 'a', 'z') != 0;
 }
 
 struct word {
@@ -92,6 +100,35 @@ static bool begins_with_uuid(struct span text) {
     return fits;
 }
 
+/* Returns the length of a name to which the first word appends a UUID or a hexadecimal identifier
+ * without a separator, as ASP.NET's cache does with its instance name. Returns 0 if there is none.
+ * A name can end in hexadecimal letters, so the identifier must have one of the usual lengths. */
+static size_t joined_name_bytes(struct span text, const struct word *word) {
+    static const size_t usual_lengths[] = {128, 64, 40, 32, 24, 16};
+    if (word->length > UUID_FIRST_PART_BYTES) {
+        const size_t name = word->length - UUID_FIRST_PART_BYTES;
+        if (begins_with_uuid(span_of(text.bytes + name, text.length - name))) {
+            return name;
+        }
+    }
+    size_t hex = 0;
+    while (hex < word->length && is_hex(text.bytes[word->length - 1 - hex])) {
+        hex++;
+    }
+    for (size_t i = 0; word->digits > 0 && i < sizeof(usual_lengths) / sizeof(size_t); i++) {
+        if (hex >= usual_lengths[i]) {
+            const struct word name =
+                read_word(span_of(text.bytes, word->length - usual_lengths[i]));
+            const bool is_name =
+                name.hex_digits < name.length ||
+                (name.capitals == 1 && name.length > 1 && is_between(text.bytes[0], 'A', 'Z') &&
+                 is_between(text.bytes[1], 'a', 'z'));
+            return is_name && name.length > 1 && name.digits <= 1 ? name.length : 0;
+        }
+    }
+    return 0;
+}
+
 /* Returns the length of an e-mail address that begins the text, or 0. A dot can also follow a
  * prefix, so the local part has dots only if `allows_dots`. */
 static size_t address_bytes(struct span text, bool allows_dots) {
@@ -134,7 +171,7 @@ static void append(struct key_pattern *pattern, char byte) {
 static size_t append_word(struct key_pattern *pattern, struct span key, size_t at,
                           bool may_have_address) {
     const struct span rest = span_of(key.bytes + at, key.length - at);
-    const struct word word = read_word(rest);
+    struct word word = read_word(rest);
     size_t skipped = 0;
     if (begins_with_uuid(rest)) {
         skipped = UUID_BYTES;
@@ -145,6 +182,11 @@ static size_t append_word(struct key_pattern *pattern, struct span key, size_t a
     if (skipped > 0) {
         append(pattern, '*');
         return skipped;
+    }
+    /* The identifier after a joined name is the next word. */
+    const size_t name = joined_name_bytes(rest, &word);
+    if (name > 0) {
+        word = read_word(span_of(rest.bytes, name));
     }
     /* Django begins each key with the cache's version, as in ":1:". */
     const bool is_version = at == 1 && key.bytes[0] == ':' && word.length == 1;
@@ -183,31 +225,92 @@ static size_t binary_prefix_bytes(struct span text) {
                         : is_long && key_pattern_ends_word(byte)) {
             prefix = at + 1;
         }
-        const bool is_letter =
-            is_between((char)(byte | ' '), 'a', 'z') || (unsigned char)byte > INT8_MAX;
-        word = is_letter || is_between(byte, '0', '9') ? word + 1 : 0;
+        word = is_letter(byte) || (unsigned char)byte > INT8_MAX || is_between(byte, '0', '9')
+                   ? word + 1
+                   : 0;
     }
     return prefix;
 }
 
-/* One final star stands for binary data, and for the unread part of a long key. */
-void key_pattern_of(struct span key, struct key_pattern *pattern) {
-    const size_t full_length = key.length;
-    key.length = full_length > KEY_BYTES_READ_MAX ? KEY_BYTES_READ_MAX : full_length;
-    const struct span text = span_of(key.bytes, text_bytes(key));
-    if (text.length < key.length) {
-        key.length = binary_prefix_bytes(text);
+/* Returns the length of the word that begins the bytes, if random bytes would rarely form it: it is
+ * long enough, and its letters after the first have one case. Otherwise returns 0. */
+static size_t plain_word_bytes(struct span bytes) {
+    if (bytes.length < PLAIN_WORD_BYTES_MIN || !is_letter(bytes.bytes[0])) {
+        return 0;
     }
-    const bool may_have_address = key.length > 0 && memchr(key.bytes, '@', key.length) != NULL;
-    pattern->length = 0;
-    for (size_t at = 0; at < key.length;) {
-        if (key_pattern_ends_word(key.bytes[at])) {
-            append(pattern, key.bytes[at++]);
-        } else {
-            at += append_word(pattern, key, at, may_have_address);
+    const bool is_upper =
+        is_between(bytes.bytes[0], 'A', 'Z') && is_between(bytes.bytes[1], 'A', 'Z');
+    size_t length = 1;
+    while (length < bytes.length &&
+           is_between(bytes.bytes[length], is_upper ? 'A' : 'a', is_upper ? 'Z' : 'z')) {
+        length++;
+    }
+    return length >= PLAIN_WORD_BYTES_MIN ? length : 0;
+}
+
+/* Returns the text that begins the bytes. If binary data follows, that is only a prefix. */
+static struct span leading_text(struct span bytes) {
+    const struct span text = span_of(bytes.bytes, text_bytes(bytes));
+    if (text.length == bytes.length) {
+        return text;
+    }
+    const size_t prefix = binary_prefix_bytes(text);
+    return span_of(text.bytes, prefix > 0 ? prefix : plain_word_bytes(text));
+}
+
+/* Returns the offset at which readable text resumes after binary data, or else the length. */
+static size_t find_text(struct span bytes) {
+    /* Java's serialization of a String, which Spring's RedisTemplate applies to keys by default.
+     * Two bytes with the length follow. They can look like letters. */
+    static const struct span java_string = SPAN_LITERAL("\xac\xed\x00\x05t");
+    if (span_starts_with(bytes, java_string) && bytes.length >= java_string.length + 2) {
+        return java_string.length + 2;
+    }
+    for (size_t at = 1; at < bytes.length; at++) {
+        const struct span rest = span_of(bytes.bytes + at, bytes.length - at);
+        const bool is_length = (unsigned char)rest.bytes[0] == rest.length - 1;
+        if (is_length || plain_word_bytes(rest) == 0) {
+            continue;
+        }
+        const size_t length = text_bytes(span_of(
+            rest.bytes, rest.length < INNER_TEXT_BYTES_MIN ? rest.length : INNER_TEXT_BYTES_MIN));
+        const bool follows_colon = bytes.bytes[at - 1] == ':' && at > 1;
+        if (length == INNER_TEXT_BYTES_MIN || (follows_colon && length == rest.length)) {
+            return at - follows_colon;
         }
     }
-    if (key.length < full_length) {
+    return bytes.length;
+}
+
+/* Appends the pattern of a text without binary data. */
+static void append_text(struct key_pattern *pattern, struct span text) {
+    const bool may_have_address = text.length > 0 && memchr(text.bytes, '@', text.length) != NULL;
+    for (size_t at = 0; at < text.length;) {
+        if (key_pattern_ends_word(text.bytes[at])) {
+            append(pattern, text.bytes[at++]);
+        } else {
+            at += append_word(pattern, text, at, may_have_address);
+        }
+    }
+}
+
+/* The pattern has the key's leading text, and the first text after binary data. A star stands for
+ * each of the other parts, and for the unread part of a long key. */
+void key_pattern_of(struct span key, struct key_pattern *pattern) {
+    const bool is_long = key.length > KEY_BYTES_READ_MAX;
+    key.length = is_long ? KEY_BYTES_READ_MAX : key.length;
+    pattern->length = 0;
+    struct span text = leading_text(key);
+    append_text(pattern, text);
+    if (text.length < key.length) {
+        append(pattern, '*');
+        key = span_of(key.bytes + text.length, key.length - text.length);
+        const size_t skipped = find_text(key);
+        key = span_of(key.bytes + skipped, key.length - skipped);
+        text = leading_text(key);
+        append_text(pattern, text);
+    }
+    if (is_long || text.length < key.length) {
         append(pattern, '*');
     }
 }

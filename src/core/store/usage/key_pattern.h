@@ -5,6 +5,9 @@
  *
  *   key: app_cache:user.17:cart     segments: app_cache, user.17, cart
  *
+ * A `*` also stands for binary data. Readable text after it stays, as in `*login:*` for a key that
+ * Java has serialized.
+ *
  * The bytes before a pattern's first `*` are always a prefix of the key. Access checks rely on
  * this. User names and slugs cannot be recognized in a single key: see pattern_folding.h.
  */

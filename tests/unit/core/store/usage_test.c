@@ -130,12 +130,45 @@ START_TEST(identifiers_become_stars) {
         {"{app}:\xff", "{app}:*"},
         {"app:users/\xff", "app:users/*"},
         {"caf\xc3\xa9:17:menu", "caf\xc3\xa9:*:menu"},
+        {"Storefront1b9d6bcd-bbfd-4b2d-abcd-ab8dfbbd4bed", "Storefront*"},
+        {"app:CacheABCDEFAB-BBFD-4B2D-ABCD-AB8DFBBD4BED:data", "app:Cache*:data"},
+        {"Cache0cc175b9c0f1b6a831c399e269772661", "Cache*"},
+        {"Feedacc175b9c0f1b6a831c399e269772661", "Feed*"},
+        {"Shop2da39a3ee5e6b4b0d3255bfef95601890afd80709", "Shop2*"},
+        {"abcd0cc175b9c0f1b6a831c399e269772661", "*"},
+        {"\xa8login:17", "*login:*"},
+        {"\x03\x01USERS:17\xb7", "*USERS:*"},
+        {"session\x01\x81\x02", "session*"},
+        {"user:\x81\x02\xfe:cart", "user:*:cart"},
     };
     for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
         struct key_pattern pattern = {0};
         key_pattern_of(span_of_string(cases[i][0]), &pattern);
         pattern.bytes[pattern.length] = '\0';
         ck_assert_str_eq(pattern.bytes, cases[i][1]);
+    }
+}
+END_TEST
+
+START_TEST(a_key_that_java_has_serialized_keeps_its_text_at_every_length) {
+    static const char *const prefixes[] = {"", "app:"};
+    for (size_t length = 4; length < 600; length++) {
+        for (size_t i = 0; i < UNIT_COUNT(prefixes); i++) {
+            struct buffer key = BUFFER_EMPTY;
+            struct buffer expected = BUFFER_EMPTY;
+            buffer_append_string(&key, prefixes[i]);
+            buffer_append_span(&key, (struct span)SPAN_LITERAL("\xac\xed\x00\x05t"));
+            buffer_append_byte(&key, (char)(length >> 8));
+            buffer_append_byte(&key, (char)length);
+            buffer_format(&key, "id:%0*d", (int)length - 3, 7);
+            buffer_format(&expected, "%s*id:*", prefixes[i]);
+            struct key_pattern pattern;
+            key_pattern_of(buffer_span(&key), &pattern);
+            ck_assert_msg(span_equal(key_pattern_text(&pattern), buffer_span(&expected)),
+                          "%zu: %.*s", length, pattern.length, pattern.bytes);
+            buffer_free(&key);
+            buffer_free(&expected);
+        }
     }
 }
 END_TEST
@@ -307,6 +340,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         identifiers_become_stars,
+        a_key_that_java_has_serialized_keeps_its_text_at_every_length,
         binary_identifiers_form_one_group,
         names_and_slugs_are_folded_and_fixed_words_stay,
         a_shard_allows_for_the_names_on_other_shards,
