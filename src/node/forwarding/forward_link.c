@@ -213,6 +213,7 @@ static void dial(struct forward_link *link, const struct map_node *peer) {
     link->heard_ms = worker->steady_ms;
     link->was_up = false;
     link->is_denied = false;
+    link->has_outlasted_failure = false;
     follow_dial(link, node_dial_begin(&link->dial, &plan));
 }
 
@@ -291,6 +292,7 @@ struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t nod
         join_twins(link);
     } else if (peer->has_failed) {
         link->is_denied = false;
+        link->is_node_failed = true;
         snprintf(link->trouble, sizeof(link->trouble), "the node has failed");
     } else if (clock_monotonic_us() / US_PER_MS >= link->rests_until_ms) {
         dial(link, peer);
@@ -384,6 +386,8 @@ bool forward_links_follow_map(struct forwarding *forwarding) {
             forwarding->by_node[cluster->myself] = link;
         } else if (node != MAP_NOBODY) {
             forwarding->by_node[node] = link;
+            link->has_outlasted_failure |= link->is_node_failed && !map->nodes[node].has_failed;
+            link->is_node_failed = map->nodes[node].has_failed;
             if (map->nodes[node].has_failed && link->state != LINK_DOWN) {
                 end(link, "the node has failed");
             }

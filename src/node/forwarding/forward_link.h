@@ -84,6 +84,8 @@ struct forward_link {
     bool is_late;   /* the node has missed a fanout's time limit, and has sent nothing since */
     bool was_up;    /* since the last dial */
     bool is_denied; /* the last dial was refused, and waiting does not help */
+    bool has_outlasted_failure; /* the node has failed and recovered since the last dial */
+    bool is_node_failed;        /* in the last topology */
     char trouble[FORWARD_LINK_TROUBLE_BYTES]; /* why the link is down, or "" */
     struct forward_link_figures figures;
 };

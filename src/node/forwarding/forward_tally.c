@@ -43,13 +43,19 @@ static void add_peer(struct forward_tally *tally, const struct forward_peer *pee
     }
 }
 
+/* Whether the link's error is from before its node recovered, and so says nothing about it. */
+static bool is_trouble_outdated(const struct forward_link *link) {
+    return link->has_outlasted_failure && !link->is_node_failed;
+}
+
 /* The state of one dialled link. */
 static enum forward_peer_state state_of(const struct forward_link *link) {
     if (link->state == LINK_UP) {
         return FORWARD_PEER_UP;
     }
     if (link->state == LINK_DOWN) {
-        return link->is_denied ? FORWARD_PEER_REFUSED : FORWARD_PEER_DOWN;
+        return link->is_denied && !is_trouble_outdated(link) ? FORWARD_PEER_REFUSED
+                                                             : FORWARD_PEER_DOWN;
     }
     return FORWARD_PEER_CONNECTING;
 }
@@ -69,7 +75,9 @@ static void add_dialled(struct forward_tally *tally, const struct forward_link *
                     .tunnels = link->mux.tunnels_count},
     };
     memcpy(peer.id, link->node, MAP_ID_BYTES);
-    memcpy(peer.trouble, link->trouble, strlen(link->trouble));
+    if (!is_trouble_outdated(link)) {
+        memcpy(peer.trouble, link->trouble, strlen(link->trouble));
+    }
     add_peer(tally, &peer);
 }
 
