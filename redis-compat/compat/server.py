@@ -112,11 +112,11 @@ def die_with_parent():
 class Server:
     """One running server. `options` is what follows the port, directory and log defaults."""
 
-    def __init__(self, program, options=(), label="redis", workers=None, config=None):
-        """`config` is the path of a config file that comes before all options."""
+    def __init__(self, program, options=(), label="redis", workers=None, config=None, *, port=0):
+        """`config` is the path of a config file that comes before all options. `port` is from port_pick(), or 0."""
         self.program = program
         self.label = label
-        self.port = port_pick()
+        self.port = port or port_pick()
         self.owner_port = self.port   # A cluster has another: arrangements.py
         self.directory = tempfile.mkdtemp(prefix="redis-compat-")
         self.log_path = os.path.join(self.directory, "server.log")

@@ -30,7 +30,7 @@
     ROW(OPLOG,           "a log's positions, pending frames and list of segments")                 \
     ROW(COLD_WRITING,    "the turn to write or remove a file of cold values")                      \
     /* No mutex is taken under these. */                                                           \
-    ROW(WEB_INBOX,       "whether the HTTP thread takes messages")                                 \
+    ROW(WEB_INBOX,       "whether the HTTP thread takes messages, and what it shares with INFO")   \
     ROW(USERS,           "the ACL users, for the HTTP and cluster threads, which no stop holds")   \
     ROW(LOG_CHECK,       "whether the check of the log at the start has ended")                    \
     ROW(LOADING,         "the progress of loading, or the workers' queue of log records")          \

@@ -1,6 +1,6 @@
 /* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
- * the sections "cold", "waits", "forwarding" and "workers", and the fields that begin with "tarn_".
- * A section is a function, and a field a call in it: base/protocol/info_fields.h.
+ * the sections "cold", "waits", "forwarding", "labels" and "workers", and the fields that begin
+ * with "tarn_". A section is a function, and a field a call in it: base/protocol/info_fields.h.
  */
 #include "node/server/info/info.h"
 
@@ -51,6 +51,7 @@ static const struct section sections[] = {
     {"waits", "Waits", NULL, info_waits, TALLY_COMMANDS, 0},
     {"cluster", "Cluster", info_cluster, NULL, 0, DEFAULT | SURVEYED},
     {"forwarding", "Forwarding", NULL, info_forwarding, TALLY_FORWARDING, SURVEYED},
+    {"labels", "Labels", info_labels, NULL, 0, 0},
     {"workers", "Workers", info_workers, NULL, 0, 0},
     {"keyspace", "Keyspace", NULL, info_keyspace, TALLY_DATABASES, DEFAULT | SURVEYED},
 };
@@ -64,8 +65,12 @@ static bool has_use(const struct section *section, const struct server *server,
            (section->append != info_cold || node_cold(&server->node) != NULL);
 }
 
-/* Whether the arguments of INFO ask for the section. */
+/* Whether the arguments of INFO ask for the section. The standalone port hides the topology, so it
+ * has no labels. */
 static bool is_wanted(const struct section *section, const struct session *session) {
+    if (section->append == info_labels && connection_sees_one_server(session->connection)) {
+        return false;
+    }
     const struct span *names = session->args + 1;
     const uint32_t count = session->args_count - 1;
     const bool is_default = has_use(section, session_server(session), DEFAULT);
@@ -90,9 +95,9 @@ static void append_section(struct buffer *info, const struct section *section,
     }
 }
 
-/* Two sections are only there with TLS, or in a cluster. */
+/* Some sections exist only with TLS, or in a cluster. */
 static bool is_there(const struct section *section, const struct server *server) {
-    if (section->append_tallied == info_forwarding) {
+    if (section->append_tallied == info_forwarding || section->append == info_labels) {
         return server->node.cluster != NULL;
     }
     return section->append != info_tls || tls_options_are_on(&server->options->tls);

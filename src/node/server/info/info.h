@@ -49,6 +49,8 @@ void info_cold(struct buffer *info, struct server *server);
 void info_cold_reset(const struct node *node);
 /* info_forwarding.c. Only for a node of a cluster. */
 void info_forwarding(struct buffer *info, struct server *server, const struct tally *tally);
+/* info_labels.c. Only for a node of a cluster. */
+void info_labels(struct buffer *info, struct server *server);
 /* info_hot_keys.c */
 void info_hot_keys(struct buffer *info, struct server *server);
 /* A line for each hot key. It has the key's name if the session's user may read that key. */

@@ -5,6 +5,7 @@
 #include "node/cluster/cluster_role.h"
 #include "node/server/info/info.h"
 #include "node/server/persistence.h"
+#include "node/server/web/web.h"
 #include "node/snapshot/saving_backup.h"
 #include "node/snapshot/saving_clock.h"
 #include "node/snapshot/saving_files.h"
@@ -13,6 +14,15 @@
 
 static const char *status_text(bool has_failed) {
     return has_failed ? "err" : "ok";
+}
+
+/* Appends the share of free disk space that the web UI judges by, so that tarn-cluster agrees with
+ * it. Only the HTTP thread measures that share. */
+static void append_free_share(struct buffer *info, const struct server *server) {
+    const struct disk_space space = web_shared_disk_space(server->web);
+    if (space.size_bytes != 0) {
+        info_unsigned(info, "tarn_disk_free_perc", 100 * space.free_bytes / space.size_bytes);
+    }
 }
 
 /* Only with appendonly yes. The log may not be open yet: then its figures are 0. */
@@ -168,6 +178,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_unsigned(info, "tarn_disk_reserve_bytes", status.disk_reserve_bytes);
     info_unsigned(info, "tarn_disk_max_bytes",
                   status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
+    append_free_share(info, server);
     append_losses(info, server);
     saving_backup_append_info(saving, info);
     saving_clock_append_info(saving, info);

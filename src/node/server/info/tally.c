@@ -32,6 +32,7 @@ void tally_free(struct tally *tally) {
     buffer_free(&tally->errors);
     buffer_free(&tally->databases);
     forward_tally_free(&tally->forwarding);
+    client_groups_free(&tally->clients);
     *tally = (struct tally){.commands = NULL};
 }
 
@@ -285,7 +286,8 @@ static bool step_connections(struct tally *tally, struct worker *worker,
         }
         struct list *link = list_pop_front(&worker->connections);
         list_push_back(&worker->connections, link);
-        const struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        client_groups_add_connection(&tally->clients, connection);
         if (!connection->is_away) { /* Otherwise another worker is using its buffers. */
             add_connection(tally, connection);
         }
@@ -393,6 +395,7 @@ void tally_merge(struct tally *tally, const struct tally *other) {
     }
     add_waits(tally, other->waits);
     forward_tally_merge(&tally->forwarding, &other->forwarding);
+    client_groups_merge(&tally->clients, &other->clients);
     buffer_append_span(&tally->errors, buffer_span(&other->errors));
     buffer_append_span(&tally->databases, buffer_span(&other->databases));
 }

@@ -13,6 +13,7 @@
 #include "core/store/compression/compression.h"
 #include "node/forwarding/forward_tally.h"
 #include "node/scripts/scripts.h"
+#include "node/server/info/client_groups.h"
 #include "node/server/info/figures.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
@@ -118,6 +119,7 @@ struct tally {
     struct buffer databases; /* of struct tally_database, those with keys; likewise */
     struct forward_tally forwarding;
 
+    struct client_groups clients;            /* only in a survey */
     struct tally_slots groups[TALLY_GROUPS]; /* only in a survey of a cluster's node */
 
     /* These need a stop. A survey leaves them 0. */

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "base/units.h"
 #include "node/cluster/cluster.h"
 #include "node/server/page/page_message.h"
 #include "node/server/page/page_report.h"
@@ -33,6 +34,8 @@ struct page {
     struct page_history *history;
     struct page_events events;
     struct page_changes changes;
+    struct page_names names;
+    struct page_traffic traffic;
     struct page_letters letters;
     uint32_t offers_left;   /* of the letters */
     uint32_t offers_tried;  /* chooses the next node for an offer */
@@ -55,10 +58,11 @@ static void send_message(const struct page *page, const struct raft_id *target,
 /* ---- the letters of shards ---- */
 
 /* Gives letters to the shards of the survey's map. A survey that comes late replaces that map
- * before the page is told, so each use of the letters begins with this call. */
+ * before the page is told, so each use of the letters begins with this call. INFO gets a copy. */
 static const struct page_letters *renew_letters(struct page *page) {
     if (page_letters_follow(&page->letters, page->survey->map, (uint64_t)clock_wall_ms())) {
         page->offers_left = PAGE_LETTER_OFFERS;
+        web_share_letters(page->server->web, &page->letters);
     }
     return &page->letters;
 }
@@ -92,12 +96,26 @@ static void take_letters(struct page *page, const struct raft_id *source,
         page_letters_consider(&page->letters, page->survey->map, message->letters);
     if (offer == PAGE_OFFER_TAKEN) {
         page->offers_left = PAGE_LETTER_OFFERS;
+        web_share_letters(page->server->web, &page->letters);
     } else if (offer == PAGE_OFFER_BEATEN) {
         send_letters(page, source);
     }
 }
 
 /* ---- requests ---- */
+
+/* Returns what reports are made of, for a user who may be NULL. */
+static struct page_viewer viewer_of(const struct page *page, const struct user *user) {
+    return (struct page_viewer){
+        .server = page->server,
+        .survey = page->survey,
+        .user = user,
+        .events = &page->events,
+        .changes = &page->changes,
+        .traffic = &page->traffic,
+        .names = &page->names,
+    };
+}
 
 static void gathering_end(struct gathering *gathering) {
     web_answer(gathering->request, &(struct web_answer){.status = HTTP_OK,
@@ -191,8 +209,7 @@ static void gathering_start(struct gathering *gathering, const struct page_viewe
 
 void page_serve_data(struct web_request *request) {
     struct page *page = web_page(request->server->web);
-    const struct page_viewer viewer = {page->server, page->survey, request->user, &page->events,
-                                       &page->changes};
+    const struct page_viewer viewer = viewer_of(page, request->user);
     uint32_t samples = 0;
     if (refuse_without_survey(page, request)) {
         return;
@@ -212,8 +229,7 @@ void page_serve_data(struct web_request *request) {
 
 void page_serve_memory(struct web_request *request) {
     struct page *page = web_page(request->server->web);
-    const struct page_viewer viewer = {
-        .server = page->server, .survey = page->survey, .user = request->user};
+    const struct page_viewer viewer = viewer_of(page, request->user);
     if (!refuse_without_survey(page, request)) {
         struct gathering *gathering = gathering_new(page, request, PAGE_MEMORY_QUESTION);
         page_report_memory(&viewer, &gathering->reports);
@@ -236,9 +252,10 @@ static void answer_question(const struct page *page, const struct raft_id *sourc
         char id[MAP_ID_TEXT_BYTES];
         web_note_failed_login(page->server->web, question->user, map_id_format(id, source->bytes));
     }
-    const struct page_viewer viewer = {page->server, page->survey, fits ? user : NULL,
-                                       page->survey->myself < PAGE_WITNESSES ? &page->events : NULL,
-                                       &page->changes};
+    struct page_viewer viewer = viewer_of(page, fits ? user : NULL);
+    if (page->survey->myself >= PAGE_WITNESSES) {
+        viewer.events = NULL;
+    }
     struct buffer report = BUFFER_EMPTY;
     if (message->kind == PAGE_MEMORY_QUESTION) {
         page_report_memory(&viewer, &report);
@@ -374,6 +391,7 @@ void page_take_survey(struct page *page, const struct survey *survey) {
     const int64_t now_ms = clock_wall_ms();
     page->survey = survey;
     page_history_add(page->history, survey, now_ms);
+    page_traffic_add(&page->traffic, &survey->tally, survey->taken_us / US_PER_MS);
     if (atomic_exchange(&page->server->web_users_are_stale, false)) {
         follow_users(page);
     }
@@ -389,6 +407,9 @@ struct page *page_new(struct server *server, struct loop *loop) {
     page->server = server;
     page->loop = loop;
     page->history = page_history_new(server);
+    page_names_add(&page->names, &server->options->cluster.peers);
+    page_names_add(&page->names, &server->options->cluster.remote_peers);
+    page->events.names = &page->names;
     list_init(&page->gatherings);
     follow_users(page);
     return page;
@@ -400,6 +421,8 @@ void page_free(struct page *page) {
     }
     page_events_free(&page->events);
     page_changes_free(&page->changes);
+    page_traffic_free(&page->traffic);
+    page_names_free(&page->names);
     page_history_free(page->history);
     memory_free(page);
 }

@@ -18,8 +18,14 @@ struct address {
     char text[MAP_NAME_BYTES + sizeof("[]:65535")];
 };
 
-static struct address address_of(const struct map_node *node) {
+/* Returns the node's name in cluster-peers, or else its address. */
+static struct address address_of(const struct comparison *maps, const struct map_node *node) {
     struct address address;
+    const char *name = maps->events->names == NULL ? "" : page_name_of(maps->events->names, node);
+    if (name[0] != '\0') {
+        snprintf(address.text, sizeof(address.text), "%s", name);
+        return address;
+    }
     const char *host = map_facts_host(&node->facts);
     snprintf(address.text, sizeof(address.text), strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u",
              host, map_facts_port(&node->facts, false));
@@ -73,7 +79,7 @@ static void compare_node(const struct comparison *maps, uint16_t index) {
     const struct map_node *node = &maps->after->nodes[index];
     const uint16_t place = map_find(maps->before, node->id);
     const struct map_node *former = place == MAP_NOBODY ? NULL : &maps->before->nodes[place];
-    const struct address address = address_of(node);
+    const struct address address = address_of(maps, node);
     char letter[PAGE_LETTER_TEXT_BYTES];
     if (former == NULL) {
         note("join", maps, "%s joined the cluster", address.text);
@@ -100,8 +106,8 @@ static void compare_primary(const struct comparison *maps, uint16_t shard) {
     char letter[PAGE_LETTER_TEXT_BYTES];
     if (memcmp(former->id, primary->id, MAP_ID_BYTES) != 0) {
         note("failover", maps, "Failover in shard %s: %s took over from %s",
-             page_letter_format(letter, maps->letters[shard]), address_of(primary).text,
-             address_of(former).text);
+             page_letter_format(letter, maps->letters[shard]), address_of(maps, primary).text,
+             address_of(maps, former).text);
     }
 }
 
@@ -138,7 +144,7 @@ static void compare(const struct comparison *maps) {
     for (uint16_t node = 0; node < maps->before->nodes_count; node++) {
         if (map_find(maps->after, maps->before->nodes[node].id) == MAP_NOBODY) {
             note("removal", maps, "%s left the cluster",
-                 address_of(&maps->before->nodes[node]).text);
+                 address_of(maps, &maps->before->nodes[node]).text);
         }
     }
 }

@@ -12,6 +12,7 @@
 
 #include "node/server/info/survey.h"
 #include "node/server/page/page_letters.h"
+#include "node/server/page/page_names.h"
 
 #define PAGE_EVENTS_MAX 40
 #define PAGE_EVENT_TEXT_BYTES 320 /* a longer sentence is cut */
@@ -30,6 +31,7 @@ struct page_events {
     struct page_event list[PAGE_EVENTS_MAX]; /* the newest first */
     struct map *map;                         /* the last one, borrowed; or NULL */
     uint16_t letters[MAP_NODES_MAX];         /* of that map's shards */
+    const struct page_names *names;          /* set by the owner; NULL: events use addresses */
 };
 
 /* Notes how the map differs from the last one. `letters` has followed the map. The map of another

@@ -1,5 +1,9 @@
 #include "node/server/page/page_letters.h"
 
+#include "core/cluster/map/map_sites.h"
+
+#include <stdlib.h>
+
 #define ALPHABET 26
 
 static const unsigned char no_shard[MAP_ID_BYTES];
@@ -32,13 +36,41 @@ static bool match_shards(struct page_letters *letters, const struct map *map) {
     return found == listed && found == map->shards_count;
 }
 
-/* Gives letters to the new shards with slots, or to those without, as their nodes have joined.
- * Returns the number of these shards. */
+/* Orders nodes by their place in cluster-peers, and then by address. */
+static int compare_nodes(const void *a, const void *b) {
+    const struct map_node *one = *(const struct map_node *const *)a;
+    const struct map_node *other = *(const struct map_node *const *)b;
+    if (one->listing.position != other->listing.position) {
+        return one->listing.position - other->listing.position;
+    }
+    int order = strcmp(map_facts_host(&one->facts), map_facts_host(&other->facts));
+    if (order == 0) {
+        order = map_facts_port(&one->facts, false) - map_facts_port(&other->facts, false);
+    }
+    return order != 0 ? order : memcmp(one->id, other->id, MAP_ID_BYTES);
+}
+
+/* Lists the nodes in the order in which their shards get letters. The standby site has its own
+ * cluster-peers, so its nodes come last. */
+static void sort_nodes(const struct map *map, const struct map_node *nodes[MAP_NODES_MAX]) {
+    size_t home = 0;
+    size_t standby = map->nodes_count;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        nodes[map_is_standby(map, i) ? --standby : home++] = &map->nodes[i];
+    }
+    qsort((void *)nodes, home, sizeof(struct map_node *), compare_nodes);
+    qsort((void *)(nodes + home), map->nodes_count - home, sizeof(struct map_node *),
+          compare_nodes);
+}
+
+/* Gives letters to the new shards with slots, or to those without. Returns their number. */
 static uint32_t deal(struct page_letters *letters, const struct map *map, bool with_slots) {
+    const struct map_node *nodes[MAP_NODES_MAX];
+    sort_nodes(map, nodes);
     uint32_t dealt = 0;
     uint16_t letter = 0;
     for (uint16_t node = 0; node < map->nodes_count; node++) {
-        const uint16_t shard = map->nodes[node].shard;
+        const uint16_t shard = nodes[node]->shard;
         if (letters->of_shard[shard] != MAP_NOBODY ||
             (map->shards[shard].slots > 0) != with_slots) {
             continue;

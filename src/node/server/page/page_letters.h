@@ -2,7 +2,8 @@
  *
  *  1. A new shard gets the lowest free letter, and keeps the letter while the shard exists.
  *  2. Until all slots have had an owner, the letters are dealt anew for each map. So the shards of
- *     a new cluster are A, B, C, whichever nodes become replicas.
+ *     a new cluster are A, B, C, whichever nodes become replicas. They follow the order of
+ *     cluster-peers, or else of the nodes' addresses.
  *  3. Letters are neither in the map nor on disk. A node offers its table to other nodes after each
  *     change, and the table that was dealt first wins. So a restarted node gets its letters back.
  *  4. Of two tables with the same origin, the first to have all shards wins. So a node that was cut

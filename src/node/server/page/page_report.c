@@ -17,6 +17,7 @@
 /* The fields of INFO that the page shows, or judges. */
 static const char *const info_names[] = {
     "aof_enabled",
+    "aof_last_bgrewrite_status",
     "aof_last_write_status",
     "evicted_keys",
     "keyspace_hits",
@@ -30,6 +31,7 @@ static const char *const info_names[] = {
     "mem_not_counted_for_evict",
     "rdb_last_bgsave_status",
     "role",
+    "tarn_cluster_recent_restarts",
     "tarn_cold_bytes",
     "tarn_cold_dead_bytes",
     "tarn_cold_enabled",
@@ -44,7 +46,11 @@ static const char *const info_names[] = {
     "tarn_compression_enabled",
     "tarn_compression_saved_bytes",
     "tarn_disk_log_bytes",
+    "tarn_divergence_effects",
     "tarn_double_memory_hit_perc",
+    "tarn_file_losses",
+    "tarn_files_missing",
+    "tarn_forward_prepared_age_ms",
     "tarn_log_is_at_max",
     "tarn_maxmemory_percent",
     "tarn_memory_limit",
@@ -68,6 +74,18 @@ bool page_viewer_may(const struct page_viewer *viewer, const char *full_name) {
     const struct command_entry *top = command->parent == NULL ? command : command->parent;
     return !top->is_off && top->new_name == NULL &&
            web_may_run(viewer->server, viewer->user, full_name);
+}
+
+/* Writes how many keys could be evicted under a volatile-* policy, and how many there are. */
+static void write_key_counts(const struct survey *survey, struct buffer *out) {
+    size_t count = 0;
+    const struct tally_database *databases = tally_databases(&survey->tally, &count);
+    uint64_t volatile_keys = 0;
+    for (size_t i = 0; i < count; i++) {
+        volatile_keys += databases[i].volatile_keys;
+    }
+    json_number(out, "volatile_keys", volatile_keys);
+    json_number(out, "keys", survey->tally.sums.keys);
 }
 
 static void write_info(const struct page_viewer *viewer, struct buffer *out) {
@@ -172,6 +190,40 @@ static void write_ordering_losses(const struct survey *survey, struct buffer *ou
     json_close(out, ']');
 }
 
+/* Writes the fields that a group of clients shares with the sum of the remaining groups. */
+static void write_client_amounts(const struct client_group *group, struct buffer *out) {
+    json_number(out, "connections", group->connections);
+    json_number(out, "blocked", group->blocked);
+    json_number(out, "bytes", group->memory_bytes);
+    json_number(out, "per_minute",
+                (uint64_t)llround(group->commands_per_second * SECONDS_PER_MINUTE));
+}
+
+/* Writes a row for each group of clients. A last row without names has the remaining ones. */
+static void write_clients(const struct client_groups *groups, struct buffer *out) {
+    size_t count = 0;
+    const struct client_group *rows = client_groups_rows(groups, &count);
+    json_open(out, "clients", '[');
+    for (size_t i = 0; i < count; i++) {
+        json_open(out, NULL, '{');
+        json_text(out, "host", rows[i].identity.host);
+        json_text(out, "user", rows[i].identity.user);
+        json_text(out, "name", rows[i].identity.name);
+        json_text(out, "library", rows[i].identity.library);
+        if (rows[i].last_command != NULL) {
+            json_text(out, "command", rows[i].last_command->full_name);
+        }
+        write_client_amounts(&rows[i], out);
+        json_close(out, '}');
+    }
+    if (groups->others.connections > 0) {
+        json_open(out, NULL, '{');
+        write_client_amounts(&groups->others, out);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
 /* Writes the changes of the period that the samples cover. A browser asks for many samples at
  * first, and then gets the older changes too. */
 static void write_changes(const struct page_viewer *viewer, uint32_t samples, struct buffer *out) {
@@ -216,6 +268,11 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
     json_number(out, "now_ms", (uint64_t)clock_wall_ms());
     if (web_may_run(viewer->server, viewer->user, "info")) { /* As for /metrics. */
         write_info(viewer, out);
+        if (survey->map != NULL) {
+            json_text(out, "peer_name",
+                      page_name_of(viewer->names, &survey->map->nodes[survey->myself]));
+        }
+        write_key_counts(survey, out);
         write_disk(viewer, out);
         page_history_write_samples(history, samples, out);
         write_replicas(viewer->server->replication, out);
@@ -223,6 +280,10 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         write_forwarding(survey, out);
         write_ordering_losses(survey, out);
         write_changes(viewer, samples, out);
+        page_traffic_write(viewer->traffic, viewer->server->node.commands, out);
+        if (page_viewer_may(viewer, "client|list")) {
+            write_clients(&survey->tally.clients, out);
+        }
     }
     if (survey->map != NULL && page_viewer_may(viewer, "cluster|slot-stats")) {
         page_history_write_slots(history, out);

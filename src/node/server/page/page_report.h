@@ -4,6 +4,8 @@
  * A user gets a part of a report only if the user may run the command that shows the same:
  *
  *   figures, replicas, weaknesses   INFO
+ *   commands, error codes           INFO
+ *   clients                         INFO and CLIENT LIST
  *   names of hot keys               INFO, and the right to read the key
  *   flushes, configuration changes  INFO
  *   values of changed options       CONFIG GET
@@ -23,6 +25,7 @@
 #include "node/server/page/page_changes.h"
 #include "node/server/page/page_events.h"
 #include "node/server/page/page_history.h"
+#include "node/server/page/page_traffic.h"
 
 #define PAGE_SLOW_COMMANDS_MAX 10
 #define PAGE_SLOW_ARGUMENTS_MAX 8
@@ -35,6 +38,8 @@ struct page_viewer {
     const struct user *user;          /* NULL: this node does not know the user, or the password */
     const struct page_events *events; /* NULL: the report is to have none */
     const struct page_changes *changes;
+    const struct page_traffic *traffic;
+    const struct page_names *names;
 };
 
 /* Tells whether the viewer may run the command with this full name, such as "slowlog|get". A

@@ -15,8 +15,9 @@ static void write_id(struct buffer *out, const char *name, const unsigned char i
 }
 
 /* Writes what the topology and the cluster bus say about one node. */
-static void write_node(const struct map *map, uint16_t index, const struct map_peer *peer,
-                       struct buffer *out) {
+static void write_node(const struct page_viewer *viewer, uint16_t index, struct buffer *out) {
+    const struct map *map = viewer->survey->map;
+    const struct map_peer *peer = &viewer->survey->peers[index];
     const struct map_node *node = &map->nodes[index];
     const char *name = node->facts.human_name;
     json_open(out, NULL, '{');
@@ -24,11 +25,16 @@ static void write_node(const struct map *map, uint16_t index, const struct map_p
     json_text(out, "host", map_facts_host(&node->facts));
     json_number(out, "port", map_facts_port(&node->facts, false));
     json_text(out, "name", name[0] == MAP_NAMED_MARK ? name + 1 : name);
+    json_text(out, "peer_name", page_name_of(viewer->names, node));
     json_text(out, "zone", node->facts.zone);
     json_number(out, "shard", node->shard);
     json_bool(out, "is_primary", map_is_primary(map, index));
     json_bool(out, "is_in_sync", node->is_in_sync);
     json_bool(out, "has_failed", node->has_failed);
+    json_bool(out, "no_failover", node->no_failover);
+    json_bool(out, "has_standalone_port",
+              node->ports.standalone != 0 || node->ports.standalone_tls != 0);
+    json_bool(out, "has_sentinel_port", node->ports.sentinel != 0 || node->ports.sentinel_tls != 0);
     json_bool(out, "is_reached", peer->is_connected && !peer->is_suspected);
     json_bool(out, "is_loading", peer->is_loading);
     if (map_has_standby(map)) {
@@ -50,10 +56,10 @@ static void write_sites(const struct map *map, struct buffer *out) {
     }
 }
 
-static void write_nodes(const struct survey *survey, struct buffer *out) {
+static void write_nodes(const struct page_viewer *viewer, struct buffer *out) {
     json_open(out, "nodes", '[');
-    for (uint16_t i = 0; i < survey->map->nodes_count; i++) {
-        write_node(survey->map, i, &survey->peers[i], out);
+    for (uint16_t i = 0; i < viewer->survey->map->nodes_count; i++) {
+        write_node(viewer, i, out);
     }
     json_close(out, ']');
 }
@@ -194,7 +200,7 @@ void page_report_cluster(const struct page_viewer *viewer, const struct page_let
     write_health(viewer->survey, out);
     write_scripts(viewer, out);
     if (page_viewer_may(viewer, "cluster|nodes")) {
-        write_nodes(viewer->survey, out);
+        write_nodes(viewer, out);
         write_sites(map, out);
         write_letters(map, letters, out);
         write_owners(map, out);

@@ -9,6 +9,7 @@
 #include "base/units.h"
 #include "node/server/metrics/disk_trend.h"
 #include "node/server/page/page.h"
+#include "node/server/page/page_letters.h"
 #include "node/server/web/exchanges.h"
 #include "node/server/web/web_login.h"
 #include "node/snapshot/saving.h"
@@ -25,8 +26,10 @@ struct web {
     struct inbox inbox;
     struct server *server;
     struct mutex control_mutex; /* held while the thread is ended or started */
-    struct mutex inbox_mutex;   /* of takes_messages */
+    struct mutex inbox_mutex;   /* of the next three */
     bool takes_messages;
+    struct page_letters *shared_letters; /* NULL: none yet */
+    struct disk_space shared_disk_space;
     bool has_ended;
     bool is_running;
     atomic_bool is_stopping;
@@ -79,7 +82,7 @@ static void advise_on_hosts(struct web *web) {
     web->has_advised = is_exposed;
 }
 
-/* Listens again, asks for a survey, samples the room on the disk, and looks at the password. */
+/* Listens again, asks for a survey, looks at the password, and measures the free disk space. */
 static void period_is_over(void *context) {
     struct web *web = context;
     for (int i = 0; i < web->listeners_count; i++) {
@@ -87,9 +90,12 @@ static void period_is_over(void *context) {
     }
     web->is_survey_due |= web->port != 0;
     advise_on_hosts(web);
-    disk_trend_add(
-        &web->disk_trend, clock_monotonic_us() / US_PER_MS,
-        saving_free_bytes(atomic_load(&web->server->saving), web_disk_space(web).free_bytes));
+    const struct disk_space space = web_disk_space(web);
+    disk_trend_add(&web->disk_trend, clock_monotonic_us() / US_PER_MS,
+                   saving_free_bytes(atomic_load(&web->server->saving), space.free_bytes));
+    mutex_lock(&web->inbox_mutex);
+    web->shared_disk_space = space;
+    mutex_unlock(&web->inbox_mutex);
 }
 
 /* Passes a new survey to everything that uses it. */
@@ -151,7 +157,32 @@ void web_note_failed_login(const struct web *web, struct span user, const char *
     denial_log_add_http(&web->server->node.denials, user, address, web->denials_max);
 }
 
+void web_share_letters(struct web *web, const struct page_letters *letters) {
+    struct page_letters *copy = memory_copy(letters, sizeof(*letters));
+    mutex_lock(&web->inbox_mutex);
+    struct page_letters *old = web->shared_letters;
+    web->shared_letters = copy;
+    mutex_unlock(&web->inbox_mutex);
+    memory_free(old);
+}
+
 /* ---- from other threads ---- */
+
+void web_shared_letters(struct web *web, struct page_letters *letters) {
+    memset(letters, 0, sizeof(*letters));
+    mutex_lock(&web->inbox_mutex);
+    if (web->shared_letters != NULL) {
+        *letters = *web->shared_letters;
+    }
+    mutex_unlock(&web->inbox_mutex);
+}
+
+struct disk_space web_shared_disk_space(struct web *web) {
+    mutex_lock(&web->inbox_mutex);
+    const struct disk_space space = web->shared_disk_space;
+    mutex_unlock(&web->inbox_mutex);
+    return space;
+}
 
 void web_set_phase(struct web *web, enum web_phase phase) {
     atomic_store(&web->phase, (int)phase);
@@ -363,6 +394,7 @@ void web_free(struct web *web) {
         loop_free(web->loop);
     }
     buffer_free(&web->bind);
+    memory_free(web->shared_letters);
     mutex_destroy(&web->inbox_mutex);
     mutex_destroy(&web->control_mutex);
     memory_free(web);

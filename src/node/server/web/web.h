@@ -25,6 +25,7 @@
 
 struct disk_trend;
 struct page;
+struct page_letters;
 
 /* Where the server is between its start and its end. */
 enum web_phase { WEB_STARTING, WEB_RUNNING, WEB_STOPPING };
@@ -50,6 +51,12 @@ bool web_take_scrape(struct node *node, struct transport *transport, struct span
 /* Runs the function on the thread, with the server as its owner. Any thread. False: there is no
  * thread, and the function will not run. Messages that are left at the end run in web_end(). */
 bool web_send(struct web *web, inbox_function function, const void *argument, size_t size_bytes);
+
+/* For INFO, on any thread: what the thread has last found. Both are zeroed until then. */
+void web_shared_letters(struct web *web, struct page_letters *letters);
+struct disk_space web_shared_disk_space(struct web *web);
+/* Sets the result of web_shared_letters(). On the thread. */
+void web_share_letters(struct web *web, const struct page_letters *letters);
 
 /* For routes, on the thread. */
 struct page *web_page(const struct web *web);

@@ -316,6 +316,10 @@ struct connection {
     uint64_t read_bytes;
     uint64_t written_bytes;
     uint32_t exec_commands; /* of its last transaction: large_replies.h */
+    /* The recent rate of `commands`, which surveys measure for the web UI. */
+    int64_t surveyed_ms; /* 0: never */
+    uint64_t surveyed_commands;
+    double commands_per_second;
     struct remote_client remote;
     struct delay delay; /* how long the next request has waited, and its timeout: delays.h */
 

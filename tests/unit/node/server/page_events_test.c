@@ -1,4 +1,5 @@
 /* What the page makes of a row of maps: the letters of shards, and events. */
+#include "core/cluster/member/formats/peer_address.h"
 #include "node/server/page/page_events.h"
 
 #include "tests/unit/core/cluster/map/maps.h"
@@ -67,6 +68,34 @@ START_TEST(the_shards_of_a_new_cluster_have_the_first_letters) {
     change(maps_slots(MAP_SLOTS_ADD, 'a', 0, 99));
     ck_assert_int_eq(letter_of(&letters, 'a'), 'A');
     ck_assert_int_eq(letter_of(&letters, 'c'), 'B');
+}
+END_TEST
+
+START_TEST(letters_follow_the_addresses_and_not_the_order_of_joining) {
+    change(maps_node_add('c'));
+    change(maps_node_add('a'));
+    change(maps_slots(MAP_SLOTS_ADD, 'c', 0, 99));
+    change(maps_slots(MAP_SLOTS_ADD, 'a', 100, SLOTS - 1));
+    ck_assert_int_eq(letter_of(&letters, 'a'), 'A');
+    ck_assert_int_eq(letter_of(&letters, 'c'), 'B');
+}
+END_TEST
+
+START_TEST(a_node_is_named_by_its_entry_with_the_client_port) {
+    static char *entries[] = {"tarn-0", "Tarn-1:7000@7001", "[::1]", "[::1]:7000", "tarn-2@7001"};
+    static const char *const expected[] = {"tarn-0:6379", "Tarn-1:7000", "[::1]:6379", "[::1]:7000",
+                                           "tarn-2:6379"};
+    struct page_names names = {.rows = BUFFER_EMPTY};
+    struct map_node node = {.shard = 0};
+    page_names_add(&names, &(struct option_list){entries, UNIT_COUNT(entries)});
+    ck_assert_str_eq(page_name_of(&names, &node), "");
+    for (size_t i = 0; i < UNIT_COUNT(entries); i++) {
+        struct peer_address address;
+        ck_assert_ptr_null(peer_address_parse(span_of_string(entries[i]), &address));
+        node.listing.name = address.name;
+        ck_assert_str_eq(page_name_of(&names, &node), expected[i]);
+    }
+    page_names_free(&names);
 }
 END_TEST
 
@@ -168,6 +197,8 @@ int main(void) {
     const TTest *tests[] = {
         a_shard_keeps_its_letter_and_a_new_one_fills_the_gap,
         the_shards_of_a_new_cluster_have_the_first_letters,
+        letters_follow_the_addresses_and_not_the_order_of_joining,
+        a_node_is_named_by_its_entry_with_the_client_port,
         a_restarted_node_takes_the_older_letters,
         a_node_that_has_missed_maps_renames_no_shard,
         a_table_that_is_cut_too_long_or_has_a_shard_twice_is_ignored,

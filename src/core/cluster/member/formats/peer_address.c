@@ -5,7 +5,6 @@
 
 #include <ctype.h>
 
-#define DEFAULT_PORT 6379
 #define EXPECTED_FORM "expected HOST:PORT, [IPV6]:PORT or HOST:PORT@BUSPORT, separated by spaces"
 
 /* Cuts a suffix of the separator and a number off the text, if there is one. */
@@ -43,7 +42,7 @@ static const char *parse_host(struct span text, char host[MAP_NAME_BYTES]) {
 
 const char *peer_address_parse(struct span text, struct peer_address *address) {
     *address = (struct peer_address){.name = 0};
-    int64_t port = DEFAULT_PORT;
+    int64_t port = PEER_DEFAULT_PORT;
     int64_t bus_port = -1;
     take_port(&text, '@', &bus_port);
     take_port(&text, ':', &port);

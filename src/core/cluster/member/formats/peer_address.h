@@ -6,6 +6,8 @@
 
 /* The longest list. A position must fit in struct map_listing. */
 #define PEER_ADDRESSES_MAX UINT8_MAX
+/* The client port of an entry that has none. */
+#define PEER_DEFAULT_PORT 6379
 /* The default distance between a client port and the bus port, as in Redis. */
 #define CLUSTER_BUS_PORT_DISTANCE 10000
 

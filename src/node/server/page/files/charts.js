@@ -37,10 +37,13 @@ function describeWaits(sample) {
     return `${format.count(Math.ceil(sample.waits_per_minute / 60))}/s, mostly for ${CAUSES[cause]}`;
 }
 
-/** @param {Sample} sample */
+/**
+ * Returns the hit ratio and the rate of errors. The latter leads to the table of errors.
+ * @param {Sample} sample
+ */
 function describeCommands({ hits, misses, errors }) {
     const lookups = hits + misses > 0 ? `${format.percent(hits / (hits + misses))} hits, ` : "";
-    return `${lookups}${format.count(errors)} errors/s`;
+    return [lookups, element("button.jump", { type: "button", "data-section": "errors" }, `${format.count(errors)} errors/s`)];
 }
 
 /** @param {number} us */
@@ -48,7 +51,7 @@ const shortTime = (us) => (us < 1 ? "< 1 µs" : format.duration(us));
 
 /**
  * @type {{id: string, title: string, unit?: string, least: number, base?: number, value: (sample: Sample) => number,
- *     write: (value: number) => string, describe: (sample: Sample) => string}[]}
+ *     write: (value: number) => string, describe: (sample: Sample) => string | (string | Element)[]}[]}
  * `least` is the lowest top of the scale, so that noise stays flat.
  */
 const CHARTS = [{

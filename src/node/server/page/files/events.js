@@ -2,7 +2,7 @@
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
-import { clockOffsetMs, newestChanges } from "./model.js";
+import { clockOffsetMs, newestChanges, withNames } from "./model.js";
 import { fold, forbidden, icon, remark, section } from "./parts.js";
 
 const UNFOLDED_MAX = 5;
@@ -36,7 +36,7 @@ function topologyRows(model, nowMs) {
         .sort((one, other) => one.since_ms - other.since_ms);
     return (known?.list ?? []).map(({ kind, slots, text, time_ms }) => ({
         kind,
-        text: (slots > 0 ? `${format.several(slots, "slot")} ` : "") + format.readable(text),
+        text: (slots > 0 ? `${format.several(slots, "slot")} ` : "") + withNames(model, format.readable(text)),
         detail: "",
         time_ms: time_ms + clockOffsetMs(known.nowMs, nowMs),
     }));

@@ -2,17 +2,39 @@
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
-import { sampleAt, sum } from "./model.js";
+import { sampleAt, sum, withNames } from "./model.js";
 import { icon, link, remark, section, table } from "./parts.js";
 
 const ROWS_MAX = 12;
 const CLIENTS_MAX = 5;
 
 /**
- * A link that is down is dialled again by the next request, so only a refusal needs a person.
- * @type {Record<ForwardPeer["state"], Level>}
+ * Whether a refused link blocks requests. tarn-cluster check has the same rule.
+ * @param {Model} model
+ * @param {ForwardPeer} peer
  */
-const LINK_LEVELS = { up: "good", connecting: "note", down: "note", refused: "danger" };
+export function isBlocking(model, peer) {
+    const owner = model.members.find((member) => member.id === peer.id);
+    return peer.state === "refused" && (!owner?.shard || (owner.facts?.is_primary && owner.shard.ranges.length > 0));
+}
+
+/**
+ * Returns the level, state and explanation of a link. A closed link to a working node is only idle, because the next
+ * request opens it again.
+ * @param {Model} model
+ * @param {ForwardPeer} peer
+ * @returns {[Level, string, string]}
+ */
+function linkState(model, peer) {
+    const trouble = withNames(model, format.readable(peer.trouble));
+    if (peer.state !== "down") {
+        return [peer.state === "up" ? "good" : isBlocking(model, peer) ? "danger" : "note", peer.state, trouble];
+    }
+    if (model.members.find((member) => member.id === peer.id)?.facts?.has_failed) {
+        return ["note", "down", "the node has failed"];
+    }
+    return ["note", "idle", `reconnects on demand${trouble && ` (last error: ${trouble})`}`];
+}
 
 /**
  * The row of one front and one node to which the front forwards.
@@ -22,12 +44,13 @@ const LINK_LEVELS = { up: "good", connecting: "note", down: "note", refused: "da
  */
 function peerRow(model, front, peer) {
     const owner = model.members.find((member) => member.id === peer.id);
+    const [level, state, explanation] = linkState(model, peer);
     return [
         [
             element("span.route", {}, link(front), " to ", owner ? link(owner) : `node ${peer.id.slice(0, 8)}`),
-            element("span.quiet.under", {}, format.readable(peer.trouble)),
+            element("span.quiet.under", {}, explanation),
         ],
-        element("span.state", {}, icon(LINK_LEVELS[peer.state]), peer.state),
+        element("span.state", {}, icon(level), state),
         format.count(peer.requests),
         format.bytes(peer.bytes),
         peer.round_trip_us > 0 ? format.duration(peer.round_trip_us) : format.UNKNOWN,

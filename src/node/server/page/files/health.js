@@ -1,8 +1,11 @@
 // The verdict at the top: what is wrong now, and what the data would not survive.
+//
+// tarn-cluster check reports the same, in utils/tarn_cluster/findings.py and risk_notes.py. Change both sides together.
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
-import { SLOTS, slotCount, sum } from "./model.js";
+import { isBlocking } from "./forwarding.js";
+import { SLOTS, slotCount, sum, withNames } from "./model.js";
 import { icon } from "./parts.js";
 import { SITE_LAG_WARNING_MS, unreachableSite } from "./sites.js";
 
@@ -13,6 +16,11 @@ export const LAG_WARNING_MS = 1000;
 const MEMORY_WARNING_SHARE = 0.9;
 const UNGUARDED_WARNING_SHARE = 0.75;
 const DISK_FREE_SHARE = 0.1;
+const RESTARTS_PER_HOUR_MAX = 3;
+const STUCK_TRANSACTION_MS = 10000;
+const CLOCK_MS_MAX = 500;
+// PAGE_PATIENCE_MS in page.h: another node's report can be this much newer than that of the serving node.
+const REPORT_DELAY_MS_MAX = 1000;
 const NAMES_MAX = 8;
 const SCRIPTS_MAX = 3;
 const LEVELS = ["danger", "warning", "note", "good"];
@@ -28,15 +36,42 @@ const DANGERS = ["no_map", "two_clusters", "no_majority", "shard_down", "no_quor
 export const countedMemory = (info) => Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0);
 
 /**
+ * Whether eviction keeps the node writable. A volatile policy needs enough keys with an expiration time.
+ * @param {Info} info
+ * @param {NodeReport} [report]
+ */
+function canEvict(info, report) {
+    if (!info.maxmemory_policy?.startsWith("volatile-") || report?.keys === undefined) {
+        return info.maxmemory_policy !== "noeviction";
+    }
+    return report.keys - (report.volatile_keys ?? 0) < MEMORY_WARNING_SHARE * report.keys;
+}
+
+/**
  * A cache that may evict is meant to be full. So is the memory of a node whose values can go to disk.
  * @param {Info} info
+ * @param {NodeReport} [report]
  */
-export const isNearMaxmemory = (info) => info.maxmemory_policy === "noeviction" && Number(info.maxmemory) > 0 &&
+export const isNearMaxmemory = (info, report) => !canEvict(info, report) && Number(info.maxmemory) > 0 &&
     info.tarn_cold_status !== "ok" && countedMemory(info) >= MEMORY_WARNING_SHARE * Number(info.maxmemory);
 
-/** @param {Info} info */
-export const isNearColdLimit = (info) => info.maxmemory_policy === "noeviction" && info.tarn_cold_enabled === "1" &&
-    Number(info.tarn_cold_bytes) >= MEMORY_WARNING_SHARE * Number(info.tarn_cold_share_bytes);
+/**
+ * @param {Info} info
+ * @param {NodeReport} [report]
+ */
+export const isNearColdLimit = (info, report) => info.tarn_cold_status === "disk_full" ||
+    (!canEvict(info, report) && info.tarn_cold_enabled === "1" &&
+    Number(info.tarn_cold_bytes) >= MEMORY_WARNING_SHARE * Number(info.tarn_cold_share_bytes));
+
+/**
+ * Whether a node's clock differs from that of the serving node by more than a slow answer can explain.
+ * @param {NodeReport} report
+ * @param {Model} model
+ */
+function hasOtherClock(report, model) {
+    const aheadMs = report.now_ms - (model.self.report?.now_ms ?? report.now_ms);
+    return model.fresh.has(report.id) && (aheadMs < -CLOCK_MS_MAX || aheadMs > CLOCK_MS_MAX + REPORT_DELAY_MS_MAX);
+}
 
 /**
  * Whether the container has a memory limit, and maxmemory does not keep the server below it.
@@ -82,7 +117,17 @@ const CHECKS = [{
     title: "Writes to tiered storage are failing",
     text: "maxmemory-policy applies meanwhile. See the server log for the error.",
 }, {
-    applies: (_, report) => report.forwarding?.some((peer) => peer.state === "refused"),
+    applies: (info) => Number(info.tarn_files_missing) > 0,
+    level: "danger",
+    title: "Data files were deleted, altered or moved",
+    text: "A restart would lose data. Keep the node running while it saves them again, and see its server log.",
+}, {
+    applies: (info) => Number(info.tarn_forward_prepared_age_ms) > STUCK_TRANSACTION_MS,
+    level: "danger",
+    title: "A cross-shard transaction keeps slots locked",
+    text: "Restart the shard that CLUSTER TRANSACTIONS lists on that node. If it is permanently lost, run tarn-cluster recover.",
+}, {
+    applies: (_, report, model) => report.forwarding?.some((peer) => isBlocking(model, peer)),
     level: "danger",
     title: "Requests cannot be forwarded",
     text: "Another node refuses the connection. See the Forwarding section for the reason.",
@@ -110,7 +155,7 @@ const CHECKS = [{
     applies: isNearMaxmemory,
     level: "warning",
     title: "Memory is nearly full",
-    text: "Writes are refused at maxmemory, because the policy is noeviction.",
+    text: "Writes are refused at maxmemory, because maxmemory-policy allows too few keys to be evicted.",
 }, {
     applies: (info) => info.master_link_status === "down",
     level: "warning",
@@ -127,6 +172,32 @@ const CHECKS = [{
     level: "warning",
     title: "The standby site is lagging behind this primary",
     text: "A promotion would lose the writes that the site lacks.",
+}, {
+    applies: (info, report, model) => info.aof_last_bgrewrite_status === "err" &&
+        model.members.some(({ id, facts }) => id === report.id && facts?.is_in_sync === false && !facts.is_standby),
+    level: "warning",
+    title: "A replica cannot finish its full sync",
+    text: "It could not save the data. Check its server log and its disk.",
+}, {
+    applies: (_, report, model) => hasOtherClock(report, model),
+    level: "warning",
+    title: "A clock differs from that of the node that serves this web UI",
+    text: "Synchronize the clocks with NTP.",
+}, {
+    applies: (info) => Number(info.tarn_cluster_recent_restarts) > RESTARTS_PER_HOUR_MAX,
+    level: "note",
+    title: "A node has restarted repeatedly in the past hour",
+    text: "Unless this was planned, check its server log and its memory limit.",
+}, {
+    applies: (info) => Number(info.tarn_file_losses) > 0 && Number(info.tarn_files_missing) === 0,
+    level: "note",
+    title: "Data files were deleted, altered or moved while the server was running",
+    text: "They are complete again, but point-in-time recovery may not cover earlier writes. Find the process that did this.",
+}, {
+    applies: (info) => Number(info.tarn_divergence_effects) > 0,
+    level: "note",
+    title: "A failover discarded writes",
+    text: "They may include acknowledged ones, and were saved in divergence files. See tarn-log diverged list.",
 }, {
     applies: (info) => info.loading === "1",
     level: "note",
@@ -158,12 +229,13 @@ function about(finding, members) {
 /**
  * The last sentences belong to the kinds that are counted, in their order. A sentence before them
  * tells that the node cannot write the cluster's own log.
+ * @param {Model} model
  * @param {ClusterReport} cluster
  * @returns {Finding[]}
  */
-function weaknesses(cluster) {
+function weaknesses(model, cluster) {
     const kinds = cluster.weaknesses.split(",").filter((pair) => !pair.endsWith("=0")).map((pair) => pair.split("=")[0]);
-    const sentences = format.readable(cluster.weakness).split(" | ").filter(Boolean);
+    const sentences = withNames(model, format.readable(cluster.weakness)).split(" | ").filter(Boolean);
     return sentences.map((sentence, i) => {
         const kind = kinds[i - sentences.length + kinds.length];
         const [title, ...rest] = sentence.split(": ");
@@ -205,6 +277,42 @@ function scriptFindings(model, cluster) {
 }
 
 /**
+ * Reports the problems that the cluster topology shows, and for which the server has no health warning.
+ * @param {Model} model
+ * @param {ClusterReport} cluster
+ * @returns {Finding[]}
+ */
+function topologyFindings(model, cluster) {
+    const running = model.members.filter(({ facts }) => facts && !facts.has_failed);
+    /** @type {(option: string, field: "has_standalone_port" | "has_sentinel_port") => Finding[]} */
+    const portFindings = (option, field) => about(
+        { level: "warning", title: `Other nodes have a ${option}, but it is not set here`, text: `Restart each of these nodes with ${option}.` },
+        running.some(({ facts }) => facts?.[field]) ? running.filter(({ facts }) => !facts?.[field]) : []);
+    const withoutSuccessor = model.shards.filter(({ ranges, members }) => {
+        const replicas = members.slice(1).filter(({ facts }) => !facts?.is_standby);
+        return ranges.length > 0 && replicas.length > 0 && replicas.every(({ facts }) => facts?.no_failover && !facts.has_failed);
+    });
+    const retried = (cluster.moves ?? []).filter((move) => move.state === "running" && move.error !== "").map((move) => move.source);
+    return [
+        ...about({
+            level: "warning",
+            title: "No replica would take over automatically from this primary",
+            text: "All of its replicas have cluster-replica-no-failover.",
+        }, withoutSuccessor.map((shard) => shard.members[0])),
+        ...portFindings("cluster-standalone-port", "has_standalone_port"),
+        ...portFindings("sentinel-port", "has_sentinel_port"),
+        ...about({
+            level: "warning",
+            title: "A slot migration from this node is being tried again",
+            text: "See the Slot migrations section for the error.",
+        }, model.members.filter(({ id }) => retried.includes(id))),
+        ...about({ level: "note", title: "A replica is not in sync yet", text: "It cannot take over until it is." },
+            running.filter(({ facts, shard }) => !facts?.is_in_sync && !facts?.is_standby && shard?.ranges.length)),
+    ];
+}
+
+/**
+ * Reports what is wrong with the cluster as a whole.
  * @param {Model} model
  * @param {ClusterReport} cluster
  */
@@ -221,7 +329,8 @@ function clusterFindings(model, cluster) {
             others.filter(({ facts }) => facts?.has_failed)),
         ...about({ level: "warning", title: "A node cannot be reached", text: "The cluster has not marked it as failed yet." },
             others.filter(({ facts }) => !facts?.has_failed && !facts?.is_reached)),
-        ...weaknesses(cluster),
+        ...weaknesses(model, cluster),
+        ...topologyFindings(model, cluster),
         ...scriptFindings(model, cluster),
         ...about({
             level: "note",

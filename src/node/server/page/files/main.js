@@ -12,6 +12,7 @@ import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
 import { sitesSection } from "./sites.js";
 import { slotsSection } from "./slots.js";
 import { cacheSection, coldSection, compressionSection, storageSection } from "./storage.js";
+import { clientsSection, commandsSection, errorsSection } from "./traffic.js";
 import { largestSection, patternsSection } from "./usage.js";
 import { mergeUsage, UsageSource } from "./usage_model.js";
 
@@ -25,7 +26,8 @@ const KEY_STEPS = { ArrowLeft: -1, ArrowRight: 1, PageUp: 10, PageDown: -10, Hom
 
 // The sections that the navigation bar offers, if they are present.
 const SHORTCUTS = {
-    "slow": "Slow commands", "events": "Events", "patterns": "Memory", "largest": "Largest keys", "hot-keys": "Hot keys",
+    "slow": "Slow commands", "events": "Events", "command-table": "Commands", "errors": "Errors", "client-table": "Clients",
+    "patterns": "Memory", "largest": "Largest keys", "hot-keys": "Hot keys",
     "nodes": "Nodes", "replicas": "Replicas", "sites": "Sites", "slots": "Slots", "storage": "Disk",
 };
 
@@ -62,6 +64,8 @@ function sections(shown) {
         element("div", {}, view.member && detailsSection(shown, view.member), areSitesUrgent && sites),
         chartsSection(shown, view),
         element("div.pair", {}, slowSection(shown, view, members), eventsSection(shown, view)),
+        element("div.pair", {}, commandsSection(view, members), errorsSection(view, members)),
+        clientsSection(view, members),
         patternsSection(shown, view, keys),
         element("div.pair", {}, largestSection(view, keys), hotKeysSection(view, members)),
         shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report?.replicas ?? []),
@@ -245,7 +249,7 @@ content.addEventListener("click", ({ target }) => {
     }
 });
 // The shortcuts are not links, because the URL's fragment selects the node.
-byId("shortcuts").addEventListener("click", ({ target }) => {
+document.body.addEventListener("click", ({ target }) => {
     if (target instanceof HTMLElement && target.dataset.section !== undefined) {
         byId(target.dataset.section).scrollIntoView();
         byId(`${target.dataset.section}-title`).focus({ preventScroll: true });

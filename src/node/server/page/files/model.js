@@ -1,6 +1,6 @@
 // Keeps the nodes' reports and histories, and joins them with the map of the cluster.
 
-import { address } from "./format.js";
+import { address, readable } from "./format.js";
 
 // As in page_changes.h, page_history.h and info/tally.h.
 const CHANGES_MAX = 20;
@@ -48,6 +48,21 @@ export function sampleAt(member, period) {
     const later = history.get(period + 1) ?? history.get(period + 2);
     // A short gap is covered by the sample behind it. A node that answers may not have taken that one yet.
     return history.get(period) ?? (earlier && (later ?? (report?.info && earlier)));
+}
+
+/**
+ * Replaces the addresses in a sentence of the server with the nodes' names. A new node can receive the IP address of a
+ * failed one. Such an address is ambiguous, and stays.
+ * @param {Model} model
+ * @param {string} text
+ */
+export function withNames(model, text) {
+    return text.replace(/(?<![\w.:/-])(?:\[[\da-f:.]+\]|[\w.:-]+):\d+(?![\w-]|[.:]\w)/gi, (found) => {
+        const plain = found.replace(/[[\]]/g, "");
+        const names = new Set(model.members.filter(({ facts }) => `${facts?.host}:${facts?.port}` === plain)
+            .map((member) => member.address));
+        return names.size === 1 ? [...names][0] : found;
+    });
 }
 
 /**
@@ -144,17 +159,20 @@ export class Memory {
         this.answeredMs = Date.now();
         this.lacksSamples &&= samples < SAMPLES_MAX;
         const period = Math.floor(own.now_ms / PERIOD_MS) - 1;
+        const fresh = new Set([...this.nodes].filter(([, known]) => known.misses === 0).map(([id]) => id));
         if (cluster?.nodes === undefined) {
             const self = this.member(own.id, address(location.hostname.replace(/[[\]]/g, ""), own.info?.tcp_port ?? ""));
-            return { self, cluster, members: [self], shards: [], period };
+            return { self, cluster, members: [self], shards: [], period, fresh };
         }
         const members = cluster.nodes.map((facts) => {
-            const member = { ...this.member(facts.id, address(facts.host, facts.port)), facts };
+            // Until the serving node restarts, its cluster-peers lacks the nodes that were added later.
+            const name = readable(facts.peer_name || (this.nodes.get(facts.id)?.report.peer_name ?? ""));
+            const member = { ...this.member(facts.id, name || address(facts.host, facts.port)), facts };
             const isAway = facts.id !== own.id && !facts.is_reached && this.nodes.get(facts.id)?.misses !== 0;
             return isAway ? { ...member, report: undefined } : member;
         });
         const shards = shardsOf(members, cluster);
         const self = members.find((member) => member.id === own.id) ?? members[0];
-        return { self, cluster, members: shards.flatMap((shard) => shard.members), shards, period };
+        return { self, cluster, members: shards.flatMap((shard) => shard.members), shards, period, fresh };
     }
 }

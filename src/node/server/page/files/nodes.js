@@ -3,7 +3,7 @@
 import { element } from "./dom.js";
 import * as format from "./format.js";
 import { LAG_WARNING_MS } from "./health.js";
-import { sampleAt, slotCount } from "./model.js";
+import { sampleAt, slotCount, withNames } from "./model.js";
 import { chip, gauge, icon, link, remark, section, table } from "./parts.js";
 import { isReady, siteLag } from "./sites.js";
 
@@ -100,14 +100,20 @@ export function replicasSection(replicas) {
         ]])));
 }
 
-/** @param {Info} info */
-function describeNode(info) {
+/**
+ * Returns the details of a node by their titles.
+ * @param {Model} model
+ * @param {Member} member
+ * @param {Info} info
+ */
+function describeNode(model, { facts }, info) {
     const limit = Number(info.maxmemory);
     const whole = Number(info.tarn_memory_limit) > 0 ? "container" : "machine";
     const part = Number(info.tarn_maxmemory_percent) > 0 ? `, ${info.tarn_maxmemory_percent} % of the ${whole}` : "";
-    const primary = format.address(info.master_host ?? "", info.master_port ?? "");
+    const primary = withNames(model, format.address(info.master_host ?? "", info.master_port ?? ""));
     return {
         "Role": info.role === "master" ? "primary" : `replica of ${primary}, link ${info.master_link_status}`,
+        ...facts && { "Address": format.address(facts.host, facts.port) },
         "Version": format.readable(info.tarn_version ?? ""),
         "Commit": format.readable(info.tarn_commit ?? "unknown"),
         "Uptime": format.age(Number(info.uptime_in_seconds)),
@@ -124,7 +130,7 @@ export function detailsSection(model, member) {
     const back = model.members.length > 1 && element("a", { href: "#" }, "Show the whole cluster");
     return section("details", `Node ${member.address}`, back,
         info === undefined ? remark("This node reports no metrics.") : element("dl", {},
-            Object.entries(describeNode(info)).map(([name, value]) =>
+            Object.entries(describeNode(model, member, info)).map(([name, value]) =>
                 element("div", {}, element("dt.quiet", {}, name), element("dd", {}, value)))),
         member.id !== "" && element("p.quiet", {}, "ID ", element("code", {}, member.id)));
 }

@@ -29,9 +29,9 @@ const shareCell = (used, limit, isNear, value = format.bytes(used)) => [
 ];
 
 /** @param {Figures} figures */
-function memoryCell({ info }) {
+function memoryCell({ info, report }) {
     const limit = Number(info.maxmemory);
-    return limit > 0 ? shareCell(countedMemory(info), limit, isNearMaxmemory(info)) : cell(format.bytes(countedMemory(info)), "no maxmemory");
+    return limit > 0 ? shareCell(countedMemory(info), limit, isNearMaxmemory(info, report)) : cell(format.bytes(countedMemory(info)), "no maxmemory");
 }
 
 /** @param {Figures} figures */
@@ -92,8 +92,8 @@ const COLD_STATUSES = {
 const COLD_CELLS = {
     "Keys": ({ info, sample }) => cell(format.count(Number(info.tarn_cold_keys)),
         COLD_STATUSES[info.tarn_cold_status ?? ""] ?? (sample ? `of ${format.count(sample.keys)}` : "")),
-    "Values": ({ info }) => (info.tarn_cold_share_bytes === "0" ? format.bytes(Number(info.tarn_cold_bytes)) :
-        shareCell(Number(info.tarn_cold_bytes), Number(info.tarn_cold_share_bytes), isNearColdLimit(info))),
+    "Values": ({ info, report }) => (info.tarn_cold_share_bytes === "0" ? format.bytes(Number(info.tarn_cold_bytes)) :
+        shareCell(Number(info.tarn_cold_bytes), Number(info.tarn_cold_share_bytes), isNearColdLimit(info, report))),
     "Files": ({ info }) => cell(format.bytes(Number(info.tarn_cold_file_bytes)), `${format.bytes(Number(info.tarn_cold_dead_bytes))} obsolete`),
     "Hits": ({ sample }) => sample && cell(`${format.count(sample.cold_hits)}/s`, `${format.count(sample.commands)} commands/s`),
     "Reads": ({ sample }) => sample && cell(`${format.count(sample.cold_reads)}/s`,

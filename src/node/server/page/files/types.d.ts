@@ -31,6 +31,43 @@ interface NodeReport {
     events?: { since_ms: number; list: NodeEvent[] };
     /** Older changes are omitted when few samples were requested. */
     changes?: NodeChange[];
+    /** The node's entry in its own cluster-peers, or empty. */
+    peer_name?: string;
+    keys?: number;
+    volatile_keys?: number;
+    commands?: CommandCounts[];
+    errors?: ErrorCounts[];
+    /** Needs the permission for CLIENT LIST. */
+    clients?: ClientGroup[];
+}
+
+/** Of an error code or a command. Rates are moving averages. */
+interface ErrorCounts {
+    name: string;
+    /** Since startup or CONFIG RESETSTAT. */
+    errors: number;
+    errors_per_minute: number;
+    /** The time since the last error, if that is known. */
+    error_age_ms?: number;
+}
+
+interface CommandCounts extends ErrorCounts {
+    per_minute: number;
+    us_per_minute: number;
+}
+
+/** The open connections of one application. */
+interface ClientGroup {
+    /** These five are missing in the row for all other clients. */
+    host?: string;
+    user?: string;
+    name?: string;
+    library?: string;
+    command?: string;
+    connections: number;
+    blocked: number;
+    bytes: number;
+    per_minute: number;
 }
 
 /** The file system of `dir`. */
@@ -150,11 +187,16 @@ interface MapNode {
     host: string;
     port: number;
     name: string;
+    /** The node's entry in the cluster-peers of the serving node, or empty. */
+    peer_name: string;
     zone: string;
     shard: number;
     is_primary: boolean;
     is_in_sync: boolean;
     has_failed: boolean;
+    no_failover: boolean;
+    has_standalone_port: boolean;
+    has_sentinel_port: boolean;
     is_reached: boolean;
     is_loading: boolean;
     /** These three exist only in a cluster with two sites. */
@@ -244,6 +286,7 @@ type Sample = Record<string, number>;
 
 interface Member {
     id: string;
+    /** The node's name in cluster-peers, or else its address. */
     address: string;
     /** Without a cluster, or without the right to see it, the next two are missing. */
     facts?: MapNode;
@@ -273,6 +316,8 @@ interface Model {
     shards: Shard[];
     /** The newest period of which all nodes should have a sample. */
     period: number;
+    /** The ids of the nodes whose reports are from the last answer. */
+    fresh: Set<string>;
 }
 
 /** What the person has chosen. */

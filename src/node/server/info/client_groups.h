@@ -1,0 +1,59 @@
+/* Client groups: the open connections of a survey, added up by application. Connections form a
+ * group if they have the same host, user, client name and library.
+ *
+ *  1. There are at most CLIENT_GROUPS_MAX groups. When they are all taken, a busier group replaces
+ *     the least busy one, which then counts toward `others`.
+ *  2. A forwarded client counts only on its entry node.
+ *
+ * Lifecycle: a zeroed struct is empty; client_groups_free(). The groups point to nothing of a
+ * worker, so any thread may read them.
+ */
+#ifndef TARN_SERVER_CLIENT_GROUPS_H
+#define TARN_SERVER_CLIENT_GROUPS_H
+
+#include "base/buffer.h"
+
+#define CLIENT_GROUPS_MAX 64
+#define CLIENT_GROUP_TEXT_BYTES 64 /* with the zero; a longer text is truncated */
+
+struct command_entry;
+struct connection;
+
+/* The bytes after each text are zero. */
+struct client_identity {
+    char host[CLIENT_GROUP_TEXT_BYTES]; /* or the path of the Unix socket */
+    char user[CLIENT_GROUP_TEXT_BYTES];
+    char name[CLIENT_GROUP_TEXT_BYTES];
+    char library[CLIENT_GROUP_TEXT_BYTES];
+};
+
+struct client_group {
+    uint64_t hash; /* of the identity */
+    double commands_per_second;
+    uint64_t connections;
+    uint64_t blocked;
+    uint64_t memory_bytes;
+    const struct command_entry *last_command; /* of the busiest connection, or NULL */
+    struct client_identity identity;
+};
+
+struct client_groups {
+    struct buffer rows; /* of struct client_group */
+    struct client_group others;
+};
+
+/* Adds a connection, and renews its rate of commands. Call it on the connection's home worker. */
+void client_groups_add_connection(struct client_groups *groups, struct connection *connection);
+/* Adds a group whose identity is set. The function computes the hash. */
+void client_groups_add(struct client_groups *groups, struct client_group *group);
+void client_groups_merge(struct client_groups *groups, const struct client_groups *other);
+void client_groups_free(struct client_groups *groups);
+
+/* Returns the groups in no particular order, and sets their number. */
+static inline struct client_group *client_groups_rows(const struct client_groups *groups,
+                                                      size_t *count) {
+    *count = groups->rows.length / sizeof(struct client_group);
+    return (void *)groups->rows.bytes;
+}
+
+#endif
