@@ -99,7 +99,7 @@ class Family(undo_test.Tools):
         for node in self.nodes:
             self.assertEqual(str(node.ask("CLUSTER", "SHARDS")).count("online"), 3)
             self.assertEqual(node.info("tarn_cluster_voters"), "3")
-        self.assertEqual(self.tool("check"), "All is well.\n")
+        self.assertRegex(self.tool("check"), "^Note: the loss of one host .*\nNo other problems were found.\n$")
 
     def test_later_versions_of_redis_py_are_told_to_speak_resp2(self) -> None:
         for version, protocol in ((4, None), (5, 2), (8, 2)):

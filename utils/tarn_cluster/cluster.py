@@ -11,6 +11,7 @@ from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Opti
 
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
+from .labels import assign_names
 from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal, is_socket_path
 from .node import (FENCES, STANDALONE, Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info,
                    parse_peers, parse_zones, read_nodes, read_peers, read_sites)
@@ -150,13 +151,13 @@ class Cluster:
         """A node by its address, its port, the beginning of its ID, or another name, if only one fits. An emptied node
         that has joined again shares its address with its lost predecessor."""
         found = [node for node in self.nodes.values()
-                 if name in (str(node.address), str(node.address.port))
+                 if name in (str(node.address), str(node.address.port), node.label)
                  or len(name) >= 4 and node.id.startswith(name)] or self._named(name)
         if prefers_lost and len(found) > 1:
             found = [node for node in found if node.problem] or found
         if len(found) != 1:
             raise NodeError(f"'{name}' matches {'more than one' if found else 'no'} node in this cluster. The nodes are: "
-                            + ", ".join(sorted(str(node.address) for node in self.nodes.values())))
+                            + ", ".join(sorted(node.label for node in self.nodes.values())))
         return found[0]
 
     def _named(self, name: str) -> List[Node]:
@@ -250,6 +251,7 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True,
                     cluster.bytes[slot] = facts["memory-bytes"]
                 if "cpu-usec" in facts:
                     cluster.spent_usec[slot] = facts["cpu-usec"]
+    assign_names(cluster.nodes)
     if lacks_leader and any("myself" in node.flags and node.problem and node.address != address for node in nodes):
         cluster.moved_to = address
     if len(nodes) == 1:

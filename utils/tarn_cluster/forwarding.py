@@ -60,9 +60,9 @@ def port_lines(cluster: Cluster) -> List[str]:
 
 
 def _trouble_text(peer: Peer) -> str:
-    """Describes a link's last error. A closed link keeps its error until a request needs it, even if the node is back."""
+    """Describes a link's last error. A closed link keeps its error until a request needs it, or a failed node recovers."""
     if not peer.trouble:
-        return ""
+        return "; reconnects on demand" if peer.state == "down" else ""
     if peer.state == "down":
         return f"; reconnects on demand (last error: {peer.trouble})"
     return f"; {peer.state}: {peer.trouble}"

@@ -16,6 +16,7 @@ from rich.console import Console
 from .cluster import READERS, Cluster
 from .effort import size_text
 from .key_file import key_text
+from .labels import Names
 from .link import Access, NodeError, Refusal
 from .node import Node, count_text, named_fields
 from .single_server import read_servers
@@ -85,6 +86,7 @@ class Report:
     other: Group = field(default_factory=Group)
     largest: List[Dict[str, Any]] = field(default_factory=list)
     problems: List[str] = field(default_factory=list)
+    names: Names = Names()
     is_exact: bool = True
     seconds: int = 0    # 0: no node has replied
 
@@ -159,7 +161,7 @@ def read_report(cluster: Cluster) -> Report:
     """Asks all nodes at once. If a primary does not reply, its keys are counted on a replica."""
     with ThreadPoolExecutor(READERS) as readers:
         replies = dict(zip(cluster.nodes, readers.map(lambda node: _ask(cluster, node), cluster.nodes.values())))
-    report = Report()
+    report = Report(names=Names(cluster.nodes.values()))
     for shard in cluster.shards:
         counted = next((node for node in shard if not isinstance(replies[node.id], str)), None)
         for node in shard:
@@ -206,9 +208,10 @@ def _group_row(group: Group, total: Group, is_exact: bool) -> Dict[str, str]:
             "db": "" if group.db is None else str(group.db), "pattern": group.pattern or "(other)"}
 
 
-def _key_row(key: Dict[str, Any]) -> Dict[str, str]:
+def _key_row(key: Dict[str, Any], names: Names) -> Dict[str, str]:
+    """Formats one of the largest keys."""
     return {"memory": size_text(key["bytes"]), "on disk": size_text(key["disk_bytes"]), "type": key["type"],
-            "TTL": "yes" if key["has_ttl"] else "no", "node": key["node"], "db": str(key["db"]),
+            "TTL": "yes" if key["has_ttl"] else "no", "node": names(key["node"]), "db": str(key["db"]),
             "key": key["key"] + "..." * key["truncated"] if key["key"] else "(not permitted)"}
 
 
@@ -245,8 +248,9 @@ def report_lines(report: Report, top: int, is_single: bool) -> List[str]:
     if useless:
         lines += ["", *useless]
     if report.largest:
-        lines += ["", "Largest keys:", *_table(list(map(_key_row, report.largest[:LARGEST_KEYS_SHOWN])), hidden)[1:]]
-    return [*lines, "", *report.problems] if report.problems else lines
+        lines += ["", "Largest keys:", *_table([_key_row(key, report.names) for key in report.largest[:LARGEST_KEYS_SHOWN]],
+                                               hidden)[1:]]
+    return [*lines, "", *map(report.names, report.problems)] if report.problems else lines
 
 
 def show_memory(args: argparse.Namespace, console: Console, access: Access) -> int:

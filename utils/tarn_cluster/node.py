@@ -71,6 +71,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     is_connected: bool = True       # to the node that reported this row, on the cluster bus
     successor_id: str = ""          # of the node that has replaced this one at its address
     hostname: str = ""              # cluster-announce-hostname
+    name: str = ""                  # its entry in cluster-peers, as HOST:PORT
     epoch: int = 0                  # the config epoch
     clone_of: str = ""              # the ID of a fenced server that answers at this node's address
     occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
@@ -82,6 +83,11 @@ class Node:  # pylint: disable=too-many-instance-attributes
     is_standby: bool = False
     is_in_sync: bool = False
     is_complete: bool = False       # it lacks at most the latest writes of its shard
+
+    @property
+    def label(self) -> str:
+        """How people know the node: by its name in cluster-peers, or else by its address."""
+        return self.name or str(self.address)
 
     @property
     def blocks_promotion(self) -> bool:

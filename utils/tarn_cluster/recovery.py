@@ -53,6 +53,7 @@ class RecoveryRun(Run):
         """Brings a cluster back into service with the nodes that are left."""
         found = self._survey()
         node = found.newest.node
+        self.use_names(found.cluster)
         if len(found.newest.rows) == 1 and (peer := find_foreign_peer(node, self.access)):
             raise NodeError(f"{node.address} has claimed slots outside the cluster of its peer {peer}. Recovering it would "
                             f"create a second cluster.\n    {discard_stray(found.cluster, node)}")

@@ -22,6 +22,7 @@ from .database_set import databases_text
 from .effort import Amount, progress_text, size_text
 from .findings import Finding, findings, job_text, not_survived, totals, weaknesses
 from .forwarding import ordering_lines, ordering_losses, peers, port_lines, traffic_lines
+from .labels import Names, letter_rank, lettered
 from .node import count_text, database_keys, slot_ranges
 from .plan import SLOTS, Move
 from .unsafe_scripts import status_lines as script_lines
@@ -31,15 +32,14 @@ CELL_SLOTS = 64
 DATABASE_0_IS_UNSHARDED = "Cluster clients cannot use database 0. Connect standalone clients to cluster-standalone-port."
 ROW_CELLS = 64
 MARGIN = 7                      # signs before the cells of a row
-MARKS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 COLOURS = ("cyan", "yellow", "green", "magenta", "blue", "red", "white")
 LEVELS = " ▁▂▃▄▅▆▇█"
 LEVELS_ASCII = " .:-=+*#@"
 PLAIN_WIDTH = 160
-WORDS = ("shard", "node", "role", "site", "zone", "version")
+WORDS = ("shard", "node", "address", "role", "site", "zone", "version")
 NUMBERS = ("slots", "keys", "memory", "on disk", "ops/s", "lag")
 # What a narrow terminal does without, first the first.
-SPARE_COLUMNS = ("version", "zone", "lag", "ops/s", "on disk", "memory", "site", "role")
+SPARE_COLUMNS = ("version", "address", "zone", "lag", "ops/s", "on disk", "memory", "site", "role")
 LINE_SECONDS = 5
 POLL_SECONDS = 0.2
 
@@ -70,6 +70,7 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     if cluster.is_single:
         _show_single(console, cluster)
         return
+    names = Names(cluster.nodes.values())
     sums = totals(cluster)
     empty = len(cluster.shards) - sums["shards"]
     shards = count_text(sums["shards"], "shard") + (f" (and {empty} without slots)" if empty else "")
@@ -79,12 +80,12 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     console.print(nodes_table(cluster, console))
     for node in cluster.nodes.values():
         if node.problem:
-            console.print(node.problem, soft_wrap=True)
+            console.print(names(node.problem), soft_wrap=True)
     for text in (*version_lines(cluster), *database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster),
                  *ordering_lines(cluster), *sites.status_lines(cluster)):
-        console.print(text, soft_wrap=True)
+        console.print(names(text), soft_wrap=True)
     for job in cluster.running_jobs:
-        console.print(f"In progress: {job_text(cluster, job)}, {job.slots_left:,} left"
+        console.print(f"In progress: {names(job_text(cluster, job))}, {job.slots_left:,} left"
                       + (f". Last error: {job.error}" if job.error else ""), soft_wrap=True)
     console.print("\nSlots by owner, keys and load; each character represents 64 slots", soft_wrap=True)
     row_cells = ROW_CELLS
@@ -92,18 +93,20 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
         row_cells //= 2
     for line in slots_picture(cluster, load, console.options.ascii_only, row_cells):
         console.print(line)
-    unknown = [str(node.address) for node in cluster.nodes.values()
+    if any(len(letter) > 1 for letter in lettered(cluster.shards)):
+        console.print("A lowercase letter is the last letter of a shard after Z, such as a for AA", soft_wrap=True)
+    unknown = [node.label for node in cluster.nodes.values()
                if any(load[slot] is None for slot in node.slots)]
     if unknown:
         console.print(f"Per-slot load is not available from {', '.join(unknown)}", soft_wrap=True)
     losses = not_survived(cluster)
     console.print()
     if losses:
-        console.print("Data would be lost if any of these were lost:\n  " + "\n  ".join(losses))
+        console.print("Data would be lost if any of these were lost:\n  " + "\n  ".join(map(names, losses)))
     elif sums["slots"]:
         console.print("No single node, host or zone has the only copy of a slot")
     for text in weaknesses(cluster):
-        console.print(text)
+        console.print(names(text))
     for text in script_lines(cluster):
         console.print(text, soft_wrap=True)
 
@@ -143,6 +146,8 @@ def nodes_table(cluster: Cluster, console: Console) -> Table:
         names.remove("on disk")
     if not cluster.sites.standby:
         names.remove("site")
+    if all(node.label == str(node.address) for node in cluster.nodes.values()):
+        names.remove("address")
     for spare in ("", *SPARE_COLUMNS):
         names = [name for name in names if name != spare]
         table = _nodes_table(cluster, names)
@@ -157,11 +162,11 @@ def _nodes_table(cluster: Cluster, names: Sequence[str]) -> Table:
     table = Table(box=None, pad_edge=False)
     for name in names:
         table.add_column(name, justify="right" if name in NUMBERS else "left", no_wrap=True)
-    for i, shard in enumerate(cluster.shards):
+    for letter, shard in lettered(cluster.shards).items():
         for node in shard:
             behind = shard[0].number("master_repl_offset") - node.number("slave_repl_offset")
             role = "replica" if node.primary_id else "primary"
-            row = {"shard": MARKS[i % len(MARKS)] if node is shard[0] else "", "node": str(node.address),
+            row = {"shard": letter if node is shard[0] else "", "node": node.label, "address": str(node.address),
                    "role": role, "site": node.site, "zone": node.zone, "slots": str(len(node.slots) or "")}
             if node.failed:
                 row["keys"] = "failed" if "fail" in node.flags else "no answer"
@@ -180,7 +185,7 @@ def slots_picture(cluster: Cluster, load: Sequence[Optional[float]], ascii_only:
                   row_cells: int = ROW_CELLS) -> List[Text]:
     """Rows of owners, each with rows of keys and of load beneath it. A slot without an owner, and an unknown
     load, show as `?`."""
-    marks = {shard[0].id: i for i, shard in enumerate(cluster.shards)}
+    letters = {shard[0].id: letter for letter, shard in lettered(cluster.shards).items()}
     owners = cluster.owners
     levels = LEVELS_ASCII if ascii_only else LEVELS
     keys, loads = _levels(cluster.keys, levels), _levels(load, levels)
@@ -190,9 +195,10 @@ def slots_picture(cluster: Cluster, load: Sequence[Optional[float]], ascii_only:
         for slot in range(first, first + CELL_SLOTS * row_cells, CELL_SLOTS):
             cell = owners[slot:slot + CELL_SLOTS]
             owner = "" if "" in cell else Counter(cell).most_common(1)[0][0]
-            mark = marks.get(owner, -1)
-            above.append("?" if mark < 0 else MARKS[mark % len(MARKS)],
-                         "bold red" if mark < 0 else COLOURS[mark % len(COLOURS)])
+            if letter := letters.get(owner):
+                above.append(letter if len(letter) == 1 else letter[-1].lower(), COLOURS[letter_rank(letter) % len(COLOURS)])
+            else:
+                above.append("?", "bold red")
         part = slice(first // CELL_SLOTS, first // CELL_SLOTS + row_cells)
         lines += [above, Text(f" keys  {keys[part]}"), Text(f" load  {loads[part]}")]
     return lines
@@ -209,6 +215,7 @@ def _levels(counts: Sequence[Optional[float]], levels: str) -> str:
 
 def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
     """What `status --json` prints."""
+    letters = {shard[0].id: letter for letter, shard in lettered(cluster.shards).items()}
     return {
         **totals(cluster),
         "databases": databases(cluster),
@@ -227,7 +234,7 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
             "bytes": node.number("used_memory"), "cold_bytes": node.number("tarn_cold_bytes"),
             "operations_per_second": node.number("instantaneous_ops_per_sec"),
             "offset": node.number("master_repl_offset"), "version": version_of(node),
-            "commit": node.info.get("tarn_commit"),
+            "commit": node.info.get("tarn_commit"), "name": node.label, "shard_letter": letters[shard[0].id],
         } for shard in cluster.shards for node in shard],
     }
 
@@ -245,7 +252,7 @@ def show_moves(console: Console, cluster: Cluster, moves: Sequence[Move], sizes:
         ranges = slot_ranges(move.slots)
         keys = sum(cluster.keys[slot] for slot in move.slots)
         size = sum(sizes[slot] for slot in move.slots)
-        table.add_row(str(cluster.nodes[move.source].address), str(cluster.nodes[move.target].address),
+        table.add_row(cluster.nodes[move.source].label, cluster.nodes[move.target].label,
                       ranges if len(ranges) <= 40 or not console.is_terminal else ranges[:37] + "...", str(len(move.slots)),
                       f"{keys:,}", size_text(size) if size or not keys else "?")
     console.print(table)

@@ -152,7 +152,7 @@ class SettingsRun:
         if setting.variants:
             self.say(setting.title)
         for variant in setting.variants:
-            where = "all nodes" if len(variant.nodes) == len(self.nodes) else named(node.address for node in variant.nodes)
+            where = "all nodes" if len(variant.nodes) == len(self.nodes) else named(node.label for node in variant.nodes)
             self.say(f"    {where}: {setting.text_of(variant)}")
         for line in self.overrides.lines(setting.kind, setting.name):
             self.say(line)

@@ -58,7 +58,7 @@ class PromotionRun(Run):
             wait_until(f"{link.address} has received the topology of the promoted site. If its disk is full, use another node",
                        lambda: "tarn_site_fenced:1" not in link.text("INFO", "cluster"))
         cluster = read_cluster(self.args.node, self.access, counts_slots=False, skips=lambda node, own: node.site != own.site)
-        cluster.require_standby()
+        self.use_names(cluster).require_standby()
         check_disks(cluster, cluster.nodes.values(), is_emergency=True)
         newest = max(cluster.nodes.values(), key=lambda node: (
             not node.problem and not node.disk_error, node.number("tarn_cluster_topology_index"), "myself" in node.flags))

@@ -23,6 +23,7 @@ from .findings_sites import require_leader
 from .findings_users import user_notes
 from .forwarding import NO_PORTS, port_lines
 from .joiner import Joiner
+from .labels import Names
 from .layout import Place, shards_of, with_standby
 from .link import Access, Address, NodeError
 from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, refuse_stray_keys,
@@ -30,6 +31,7 @@ from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_
 from .move import Mover
 from .node import Node, count_text, named, slot_ranges
 from .quorums import intended_quorum_notes
+from .risk_notes import risk_notes
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .settings_overrides import lowered_quorum_notes
@@ -49,6 +51,8 @@ LOAD_SECONDS = 10              # for that which `rebalance` evens out
 class Run:
     """One call of the program."""
 
+    names = Names()     # of the cluster that was read last
+
     def __init__(self, args: argparse.Namespace, console: Console, access: Access) -> None:
         self.args = args
         self.console = console
@@ -65,21 +69,26 @@ class Run:
         return [*self._running, *self._half_moved]
 
     def say(self, text: str) -> None:
-        """A line for the user."""
-        self.console.print(text, soft_wrap=True)
+        """Prints a line, in which nodes have their names in cluster-peers."""
+        self.console.print(self.names(text), soft_wrap=True)
 
     def say_list(self, title: str, lines: Sequence[str]) -> None:
         """Prints indented lines under a title, or nothing if there are none."""
         if lines:
             self.say("\n    ".join([f"{title}:", *lines]))
 
+    def use_names(self, cluster: Cluster) -> Cluster:
+        """Makes say() use the names of this cluster's nodes, and returns the cluster."""
+        self.names = Names(cluster.nodes.values())
+        return cluster
+
     def read(self) -> Cluster:
         """The cluster of --node."""
-        return read_cluster(self.args.node, self.access)
+        return self.use_names(read_cluster(self.args.node, self.access))
 
     def read_nodes(self) -> Cluster:
         """The same without the figures of the slots, which is much faster."""
-        return read_cluster(self.args.node, self.access, counts_slots=False)
+        return self.use_names(read_cluster(self.args.node, self.access, counts_slots=False))
 
     # ---- looking ----
 
@@ -114,7 +123,9 @@ class Run:
         return self.check_cluster(read_settings(read_servers(self.args.node, self.access, counts_slots=False)))
 
     def check_cluster(self, cluster: Cluster) -> int:
-        """Runs `check` on a cluster whose settings have been read."""
+        """Runs `check` on a cluster whose settings have been read. All is well only if there is no note either."""
+        self.use_names(cluster)
+        said = []
         script_notes = unsafe_scripts.check_notes(cluster)
         replica_notes = capacity_plans.replica_notes(cluster)
         for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
@@ -122,15 +133,15 @@ class Run:
                      *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
                      *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster), *replica_notes,
                      *script_notes):
-            self.say(note)
-        rescued = list(rescue_notes(cluster))
-        for note in (*setup_notes(cluster), *rescued):
+            said.append(note)
+        said += [*risk_notes(cluster), *setup_notes(cluster), *rescue_notes(cluster)]
+        for note in said:
             self.say(note)
         found = findings(cluster)
         for finding in found:
             self.say(f"{finding.text}\n    {finding.command}")
         if not found:
-            has_risks = rescued or script_notes or replica_notes or sync_notes(cluster)
+            has_risks = any(note.startswith(("Note:", "Warning:")) for note in said)
             self.say("No other problems were found." if has_risks else "All is well.")
         return NOT_WELL if found else 0
 

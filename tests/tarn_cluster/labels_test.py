@@ -1,0 +1,129 @@
+"""The tool and the web UI use the same shard letters and node names, and report the same risks."""
+
+import base64
+import json
+import re
+import subprocess
+import unittest
+from contextlib import closing
+from http.client import HTTPConnection
+from typing import Any, Dict, List
+from unittest import mock
+
+from advice import TOP
+from compat.cluster import wait_until
+from peer_nodes import PASSWORD, Peer, PeersCase
+from reading_test import A, B, C, cluster
+from tarn_cluster.labels import Names, letter_rank, lettered
+from tarn_cluster.risk_notes import risk_notes
+from tarn_cluster.verbs import Run
+
+PAIR = (f"{A} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-16383\n"
+        f"{B} 10.0.0.2:7000@17000 slave {A} 0 0 1 connected\n")
+
+
+def labels(since_ms: int, **letters: str) -> Dict[str, str]:
+    """Returns INFO labels. Each keyword is the character of which a node's ID consists."""
+    rows = {f"tarn_label{i}": f"id={name * 40},shard={letter},name=" for i, (name, letter) in enumerate(letters.items())}
+    return {"tarn_letters_since_ms": str(since_ms), **rows}
+
+
+class Rules(unittest.TestCase):
+    """Tests without servers."""
+
+    def test_the_oldest_remembered_letters_win(self) -> None:
+        found = cluster()
+        self.assertEqual([(letter, shard[0].id) for letter, shard in lettered(found.shards).items()], [("A", A), ("B", B)])
+        found.nodes[A].info = labels(0, a="A", b="B")
+        found.nodes[B].info = labels(9, a="B", b="A")
+        found.nodes[C].info = labels(5, a="AA", b="Z")
+        self.assertEqual([(letter, shard[0].id) for letter, shard in lettered(found.shards).items()], [("Z", B), ("AA", A)])
+        self.assertEqual(list(map(letter_rank, ("A", "Z", "AA", "AMJ"))), [0, 25, 26, 1023])
+
+    def test_a_shard_without_a_letter_of_its_own_gets_a_free_one(self) -> None:
+        found = cluster()
+        for known in labels(1, b="A"), labels(1, a="A", b="A"):
+            found.nodes[A].info = known
+            self.assertEqual({letter: shard[0].id for letter, shard in lettered(found.shards).items()}, {"A": B, "B": A})
+
+    def test_names_replace_whole_addresses_outside_commands(self) -> None:
+        nodes = cluster().nodes
+        nodes[A].name, nodes[B].name = "one:6379", "two:6379"
+        names = Names(nodes.values())
+        self.assertEqual(names("10.0.0.1:7000: (::1:7001, [::1]:7001, 10.0.0.3:7002) on 10.0.0.1:7000."),
+                         "one:6379: (two:6379, two:6379, 10.0.0.3:7002) on one:6379.")
+        for text in ("110.0.0.1:7000 10.0.0.1:70001 lock:10.0.0.1:7000 10.0.0.1:7000:x",
+                     "run: utils/tarn-cluster remove 10.0.0.1:7000 --node 10.0.0.1:7000"):
+            self.assertEqual(names(text), text)
+        nodes[C].address, nodes[C].name = nodes[A].address, "three:6379"
+        self.assertEqual(Names(nodes.values())("10.0.0.1:7000"), "10.0.0.1:7000")
+
+    def test_a_warning_of_the_web_ui_is_a_note_and_not_all_well(self) -> None:
+        container = {"tarn_memory_limit": "1000", "tarn_memory_limit_used": "800"}
+        for info, text in (({}, ""), (container, "container"), ({**container, "maxmemory": "750"}, ""),
+                           ({"aof_enabled": "1", "tarn_disk_free_perc": "9"}, "disk"),
+                           ({"aof_enabled": "1", "tarn_disk_free_perc": "10"}, ""),
+                           ({"slave0": "ip=10.0.0.2,port=7000,state=online,lag_ms=1000"}, "lagging"),
+                           ({"slave0": "ip=10.0.0.2,port=7000,state=online,lag_ms=999"}, "")):
+            pair, run = cluster(PAIR), mock.Mock()
+            pair.nodes[A].info = info
+            self.assertRegex("".join(risk_notes(pair)), rf"^Note: .*{text}.* \(10.0.0.1:7000\)" if text else "^$")
+            self.assertEqual(Run.check_cluster(run, pair), 0)
+            run.say.assert_called_with("No other problems were found." if text else "All is well.")
+
+
+class Agreement(PeersCase):
+    """Tests that compare the tool's output with the data of the web UI."""
+
+    def tool(self, *words: str, status: int = 0) -> str:
+        """Runs tarn-cluster at the first peer."""
+        result = subprocess.run([f"{TOP}/utils/tarn-cluster", *words, "--node", str(self.peers[0].port)], check=False, text=True,
+                                capture_output=True, env={"PATH": "/usr/bin:/bin", "REDISCLI_AUTH": PASSWORD,
+                                                          "PYTHONDONTWRITEBYTECODE": "1"})
+        self.assertEqual(result.returncode, status, result.stdout + result.stderr)
+        return result.stdout
+
+    @staticmethod
+    def web(peer: Peer) -> List[Dict[str, Any]]:
+        """Returns the reports of a peer's web UI."""
+        login = base64.b64encode(f"default:{PASSWORD}".encode()).decode()
+        with closing(HTTPConnection("127.0.0.1", peer.metrics_port, timeout=60)) as connection:
+            connection.request("GET", "/data?samples=1", headers={"Authorization": f"Basic {login}"})
+            response = connection.getresponse()
+            return list(map(json.loads, response.read().splitlines())) if response.status == 200 else []
+
+    def web_letters(self, peer: Peer) -> Dict[str, str]:
+        """Returns the letter of each node's shard in the web UI, by the node's name."""
+        return {node["peer_name"]: report["letters"][node["shard"]][1]
+                for report in self.web(peer) for node in report.get("nodes", ())}
+
+    def tool_letters(self) -> Dict[str, str]:
+        """Returns the letter of each primary in `status`, by its name."""
+        return {name: letter for letter, name in re.findall(r"(?m)^([A-Z]) +(\S+) .*primary", self.tool("status"))}
+
+    def test_letters_follow_the_peers_and_outlast_a_removed_shard(self) -> None:
+        first, second, third = self.configure(3)
+        for peer in first, second, third:
+            peer.start("--cluster-copies", "1", "--write-quorum", "1", *["--metrics-port", "0"] * (peer is not third))
+        expected = {f"localhost:{peer.port}": letter for peer, letter in zip(self.peers, "ABC")}
+        wait_until("the cluster is formed", lambda: all(peer.info().get("cluster_state") == "ok" for peer in self.peers))
+        wait_until("the web UI has the letters", lambda: third.ask("INFO", "labels").count("since_ms:0") == 0)
+        self.assertEqual((self.web_letters(third), self.tool_letters()), (expected, expected))
+        self.assertRegex(self.tool("remove", f"localhost:{second.port}", "--yes"), f"(?m)^localhost:{second.port} +localhost:")
+        del expected[f"localhost:{second.port}"]
+        self.assertEqual(self.tool_letters(), expected)
+        wait_until("the web UI agrees", lambda: self.web_letters(third) == expected)
+        self.assertNotIn("tarn_label", first.ask("INFO", "everything", port=first.standalone_port))
+
+    def test_a_failed_node_keeps_its_name_and_one_host_is_a_note(self) -> None:
+        first, _, third = self.form()
+        self.assertRegex(self.tool("check"), r"Note: the loss of one host would stop a shard: .*\nNo other problems")
+        wait_until("the web UI shows all nodes", lambda: len(self.web_letters(first)) == 3)
+        third.stop()
+        name, address = f"localhost:{third.port}", f"127.0.0.1:{third.port}"
+        wait_until("the event has the name", lambda: f"{name} went down" in str(self.web(first)))
+        said = self.tool("check", status=1)
+        self.assertRegex(said, f"{name} has failed\n.*\n.*tarn-cluster remove {address} ")
+        self.assertRegex(self.tool("status"), f"{name} +{address} +replica +failed")
+        members = json.loads(self.tool("status", "--json"))["members"]
+        self.assertIn((address, name, "A"), [(row["address"], row["name"], row["shard_letter"]) for row in members])
