@@ -58,6 +58,12 @@ class Rules(unittest.TestCase):
         nodes[C].address, nodes[C].name = nodes[A].address, "three:6379"
         self.assertEqual(Names(nodes.values())("10.0.0.1:7000"), "10.0.0.1:7000")
 
+    def test_a_node_is_found_by_a_name_that_does_not_resolve_here(self) -> None:
+        found = cluster()
+        found.nodes[C].name = "tarn-2:6379"
+        with mock.patch.object(found, "_named", return_value=[]):
+            self.assertEqual(found.find("tarn-2:6379").id, C)
+
     def test_a_warning_of_the_web_ui_is_a_note_and_not_all_well(self) -> None:
         container = {"tarn_memory_limit": "1000", "tarn_memory_limit_used": "800"}
         for info, text in (({}, ""), (container, "container"), ({**container, "maxmemory": "750"}, ""),

@@ -151,8 +151,9 @@ class Cluster:
         """A node by its address, its port, the beginning of its ID, or another name, if only one fits. An emptied node
         that has joined again shares its address with its lost predecessor."""
         found = [node for node in self.nodes.values()
-                 if name in (str(node.address), str(node.address.port), node.label)
+                 if name in (str(node.address), str(node.address.port))
                  or len(name) >= 4 and node.id.startswith(name)] or self._named(name)
+        found = found or [node for node in self.nodes.values() if node.label == name]
         if prefers_lost and len(found) > 1:
             found = [node for node in found if node.problem] or found
         if len(found) != 1:

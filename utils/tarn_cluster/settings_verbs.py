@@ -15,6 +15,7 @@ from .capacity_plans import announce, option_shortages
 from .cluster import read_info
 from .command_line import NOT_FINISHED, agreed
 from .findings import remedy_of
+from .labels import Names
 from .link import Access, Link, NodeError
 from .node import Node, count_text, named
 from .quorums import QUORUM_OPTIONS, option_warnings
@@ -119,7 +120,7 @@ class SettingsRun:
         if not self.args.action:
             self._show_overrides(kind, [setting.name for setting in settings])
         for node in silent:
-            self.say(f"Not compared: {node.problem or f'{node.address} rejected {READ_COMMANDS[kind]}'}")
+            self.say("Not compared: " + Names([node])(node.problem or f"{node.address} rejected {READ_COMMANDS[kind]}"))
         return DIFFERENT if silent or settings and not self.args.action else 0
 
     def _show_overrides(self, kind: str, shown_names: Sequence[str]) -> None:
@@ -134,7 +135,7 @@ class SettingsRun:
             self.say(f"The cluster also overrides these users: {', '.join(map(shown, self.overrides.names(USER)))}")
         if self.overrides.ignoring:
             self.say("Warning: these nodes ignore the overrides until they restart without cluster-ignore-overrides: "
-                     + named(node.address for node in self.overrides.ignoring))
+                     + named(node.label for node in self.overrides.ignoring))
 
     def _matching(self, kind: str) -> List[Setting]:
         """Returns the settings that match the given patterns, including users that the cluster has deleted."""
@@ -233,7 +234,7 @@ class SettingsRun:
             for command in commands:
                 send(link, command)
         self.say("Stored in the cluster. The change survives restarts, and reaches nodes that are down or join later.")
-        unreached = [each.address for each in self.nodes if each.problem or each.failed]
+        unreached = [each.label for each in self.nodes if each.problem or each.failed]
         if unreached and commands[0][0] == "ACL":
             self.say(f"Warning: revoked logins may work on these nodes until they reconnect: {named(unreached)}")
 
@@ -265,7 +266,7 @@ class SettingsRun:
             if node.problem:
                 how = f", with --node {node.address} and logged in with the old password" if self._changes_login else ""
                 self.say(f"{node.problem.rstrip('.')}. Repeat this command when that node is back{how}.")
-        fleeting = [node.address for node in nodes if not can_store(node, kinds)]
+        fleeting = [node.label for node in nodes if not can_store(node, kinds)]
         if fleeting:
             self.say(f"These nodes have no config file, so the change lasts only until a restart: {named(fleeting)}")
         return nodes
