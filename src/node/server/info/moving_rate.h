@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 /* The time constant. */
-#define MOVING_RATE_SECONDS 10.0
+#define MOVING_RATE_SECONDS 5.0
 /* A rate over a shorter time would be noise. */
 #define MOVING_RATE_INTERVAL_MS_MIN 1000
 
